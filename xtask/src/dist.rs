@@ -111,7 +111,7 @@ fn make(release: &Release, binary: &Path, out: &Path) -> Result<Vec<PathBuf>> {
 }
 
 /// Builds the static binary without the paths of this machine in it.
-fn build(root: &Path) -> Result<PathBuf> {
+pub(crate) fn build(root: &Path) -> Result<PathBuf> {
     let home = env::var("CARGO_HOME").or_else(|_| env::var("HOME").map(|home| format!("{home}/.cargo")))?;
     let flags = [
         "-Ctarget-feature=+crt-static".to_owned(),
@@ -120,7 +120,9 @@ fn build(root: &Path) -> Result<PathBuf> {
     ];
     // The flags apply only to this target, so build scripts and macros are built as usual.
     let status = crate::cargo()
-        .args(["build", "--locked", "--profile", "dist", "--package", "mainstay", "--target", TARGET])
+        .args(["rustc", "--locked", "--profile", "dist", "--package", "mainstay", "--target", TARGET])
+        // Generic functions often have the same code for several types. The linker keeps one of each.
+        .args(["--bin", "mainstay", "--", "-Clink-arg=-Wl,--icf=all"])
         .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}"))
         .current_dir(root)
         .status()?;

@@ -42,6 +42,22 @@ func TestEmptyRoot(t *testing.T) {
 	putAndGet(harness.Context(t, limit), t, dial(t, "127.0.9.1"), dial(t, "127.0.9.3"), "k")
 }
 
+// TestArchiveSize checks the archive of a real release. That of the binary under test is larger.
+func TestArchiveSize(t *testing.T) {
+	const bytesMax = 15_000_000
+	archive := release(t, "mainstay-*-linux-amd64.tar.gz")
+	if _, static := emptyRoot(t, archive); !static {
+		t.Skip("skipped: " + releaseEnv + " does not name a release (docs/testing-interop.md)")
+	}
+	info, err := os.Stat(archive)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if info.Size() > bytesMax {
+		t.Errorf("%s has %d bytes, more than %d", archive, info.Size(), bytesMax)
+	}
+}
+
 // TestEmptyRootByDefault starts a member without flags in a system that cannot even resolve
 // localhost.
 func TestEmptyRootByDefault(t *testing.T) {
