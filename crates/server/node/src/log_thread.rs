@@ -73,6 +73,8 @@ pub(crate) struct Journal {
     bytes: u64,
     /// Bytes of entries since the last raft snapshot was requested. A start must read them all.
     bytes_since_snapshot: u64,
+    /// Bytes of entries since old files were last removed.
+    bytes_since_purge: u64,
 }
 
 impl Journal {
@@ -85,6 +87,7 @@ impl Journal {
             appends: VecDeque::new(),
             bytes: 0,
             bytes_since_snapshot,
+            bytes_since_purge: 0,
         }
     }
 
@@ -103,6 +106,7 @@ impl Journal {
         let bytes = data_len(&work.entries);
         self.bytes += bytes;
         self.bytes_since_snapshot += bytes;
+        self.bytes_since_purge += bytes;
         self.send(work, must_sync, now);
     }
 
@@ -154,6 +158,10 @@ impl Journal {
         self.bytes_since_snapshot
     }
 
+    pub(crate) fn bytes_since_purge(&self) -> u64 {
+        self.bytes_since_purge
+    }
+
     /// Saves a raft snapshot, so that the log can begin there afterwards.
     pub(crate) fn save_snapshot(&mut self, snapshot: Snapshot) {
         self.bytes_since_snapshot = 0;
@@ -162,7 +170,8 @@ impl Journal {
 
     /// Removes old segments and `.snap` files; 0 keeps all. Entries from `below` on are always kept. Also
     /// removes databases received for indexes up to `held`.
-    pub(crate) fn purge(&self, keep_segments: usize, keep_snaps: usize, below: u64, held: u64) {
+    pub(crate) fn purge(&mut self, keep_segments: usize, keep_snaps: usize, below: u64, held: u64) {
+        self.bytes_since_purge = 0;
         self.thread.send(LogJob::Purge { keep_segments, keep_snaps, below, held });
     }
 

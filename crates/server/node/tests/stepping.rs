@@ -1123,3 +1123,44 @@ fn no_read_returns_part_of_a_failed_entry() {
     }
     panic!("the transaction has not failed");
 }
+
+/// Puts values of this size, while the clock stands still, so that no timer fires.
+fn put_at_once(world: &mut World, count: usize, bytes: usize) {
+    let port = world.member.handle().port();
+    for _ in 0..count {
+        let request =
+            PutRequest { key: "k".into(), value: vec![b'v'; bytes].into(), ..PutRequest::default() };
+        let mut call = pin!(port.put(Caller::default(), request));
+        assert_eq!(poll(&port, &mut call), None);
+        world.settle();
+        poll(&port, &mut call).unwrap().unwrap();
+    }
+}
+
+#[test]
+fn large_values_are_committed_before_the_interval_ends() {
+    for (backend_batch_limit, is_committed) in [(10_000, true), (100_000, false)] {
+        let disk = SimDisk::new();
+        let config = Config { backend_batch_limit, ..config() };
+        let mut world = World::with(config, FakePeers::default(), disk.clone());
+        world.lead();
+        let has_grown = || disk.contents(Path::new("/data/member/snap/db")).unwrap().len() > 1 << 20;
+        put_at_once(&mut world, 3, 600 << 10);
+        assert!(!has_grown());
+        put_at_once(&mut world, 1, 600 << 10);
+        assert_eq!(has_grown(), is_committed, "with a limit of {backend_batch_limit}");
+    }
+}
+
+#[test]
+fn a_log_that_grows_fast_is_purged_without_the_timer() {
+    let disk = SimDisk::new();
+    let config = Config { segment_bytes: 8 << 10, snapshot_count: 10, wals_max: 5, ..config() };
+    let mut world = World::with(config, FakePeers::default(), disk.clone());
+    world.lead();
+    put_at_once(&mut world, 200, 1 << 10);
+    let files = disk.list(Path::new("/data/member/wal")).unwrap();
+    let segments = files.iter().filter(|file| file.name.ends_with(".wal")).count();
+    // 25 were written, less than two of them since the last snapshot.
+    assert!((5..=7).contains(&segments), "{files:?}");
+}

@@ -104,7 +104,7 @@ pub(super) const MEMBER: &[Flag] = &[
         "backend-batch-limit",
         Kind::Signed,
         "0",
-        "Number of operations that cause an immediate backend commit; 0 for 10000.",
+        "Number of operations that cause an immediate backend commit; 0 for 10000. Large values cause it earlier.",
     ),
     Flag::new(
         "max-txn-ops",

@@ -14,7 +14,7 @@ impl Core {
             self.keep_house();
         }
         if self.leadership.timers.purge_due(now) {
-            self.persist.purge(&self.journal, &self.local);
+            self.persist.purge(&mut self.journal, &self.local);
             meters::show_open_files();
         }
         if self.stopping.is_none() && self.membership.has_left(now) {

@@ -26,6 +26,11 @@ use crate::{
 /// A raft snapshot is made after this many bytes of entries, even if the number of entries is small. A start
 /// keeps all entries since the last snapshot in memory.
 const SNAPSHOT_BYTES: u64 = 256 << 20;
+/// A batch is full when its keys and values have this many bytes. Until it is durable, they are in memory three times:
+/// as entries, rows and pages. And while the disk writes it, the log waits.
+const BATCH_BYTES: u64 = 2 << 20;
+/// If `--backend-batch-limit` asks for larger batches, they may have this many bytes for each operation.
+const BATCH_BYTES_PER_WRITE: u64 = 200;
 /// How long the stopping core waits for the log or backend thread before it checks again.
 pub(super) const SEAL_POLL: Duration = Duration::from_millis(100);
 
@@ -244,7 +249,10 @@ impl Persist {
             }
         }
         let due = *self.due.get_or_insert(local.now + local.config.backend_batch_interval);
-        let full = state.dirty_writes() >= local.config.backend_batch_limit;
+        let writes_max = local.config.backend_batch_limit;
+        let bytes_max = BATCH_BYTES.max(BATCH_BYTES_PER_WRITE.saturating_mul(writes_max as u64));
+        let full =
+            state.dirty_writes() >= writes_max || self.unflushed_bytes(state.counts().put_bytes) >= bytes_max;
         if due <= local.now || full || self.wanted {
             self.seal(state, journal, local.now);
             self.send_sealed(journal, local.now);
@@ -400,7 +408,7 @@ impl Persist {
     }
 
     /// Removes files of the log that are no longer needed.
-    pub(super) fn purge(&self, journal: &Journal, local: &Local) {
+    pub(super) fn purge(&self, journal: &mut Journal, local: &Local) {
         let wals_max = local.config.wals_max;
         // On a full disk, segments that are only kept by configuration are removed first. 0 always keeps all.
         let keep_segments = if self.gauge.level() > Level::Ample { wals_max.min(1) } else { wals_max };

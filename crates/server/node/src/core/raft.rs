@@ -110,8 +110,10 @@ impl Core {
             LogDone::SnapshotSaved { index } => {
                 self.persist.snapshot_saved(index);
                 super::versions::migrate_storage(&mut self.state, &mut self.persist, &self.local);
-                if self.persist.gauge().level() > crate::space::Level::Ample {
-                    self.persist.purge(&self.journal, &self.local);
+                // Under full load, the log would grow by gigabytes until the timer's next purge.
+                let has_grown = self.journal.bytes_since_purge() >= self.local.config.segment_bytes;
+                if has_grown || self.persist.gauge().level() > crate::space::Level::Ample {
+                    self.persist.purge(&mut self.journal, &self.local);
                 }
             }
             LogDone::ReceivedFound { message, exists } => self.received_found(*message, exists),
