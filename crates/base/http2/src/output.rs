@@ -42,6 +42,11 @@ impl Output {
         self.removed + self.len() as u64
     }
 
+    /// All bytes to be written, unless some are in shared buffers.
+    pub fn in_one_piece(&self) -> Option<&[u8]> {
+        self.shared.is_empty().then(|| &self.own[self.written..])
+    }
+
     /// Fills `slices` with the next bytes to be written. Returns the number of slices used.
     pub fn slices<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
         let (mut at, mut filled, room) = (self.written, 0, slices.len());

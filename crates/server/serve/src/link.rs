@@ -14,7 +14,7 @@ use tokio::{
 use crate::{frame_police::Totals, wire::Socket};
 
 /// Maximum number of pieces that one system call writes.
-const SLICES: usize = 32;
+const SLICES: usize = 128;
 
 /// Buffer size for data that is read and discarded.
 const REST_BYTES: usize = 4096;
@@ -60,10 +60,12 @@ impl<T> Link<T> {
         let socket = &mut self.socket;
         let mut output = self.frames.output_mut();
         while !output.is_empty() {
-            let mut slices = [IoSlice::new(&[]); SLICES];
-            let written = match output.slices(&mut slices) {
-                1 => ready!(Pin::new(&mut *socket).poll_write(cx, &slices[0]))?,
-                filled => ready!(Pin::new(&mut *socket).poll_write_vectored(cx, &slices[..filled]))?,
+            let written = if let Some(all) = output.in_one_piece() {
+                ready!(Pin::new(&mut *socket).poll_write(cx, all))?
+            } else {
+                let mut slices = [IoSlice::new(&[]); SLICES];
+                let filled = output.slices(&mut slices);
+                ready!(Pin::new(&mut *socket).poll_write_vectored(cx, &slices[..filled]))?
             };
             if written == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
