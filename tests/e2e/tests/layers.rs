@@ -10,7 +10,7 @@ use std::{
 /// The folders from the lowest to the highest, with their crates. A crate may depend on earlier crates of its
 /// own folder, and on all crates of lower folders.
 const FLOORS: [(&str, &[&str]); 9] = [
-    ("crates/base", &["types", "vfs", "telemetry", "http2", "tls", "proto", "config", "cmdline"]),
+    ("crates/base", &["types", "prefetch", "vfs", "telemetry", "http2", "tls", "proto", "config", "cmdline"]),
     ("crates/storage", &["wal", "bolt"]),
     ("crates/core", &["mvcc", "lease", "auth", "cluster", "consensus", "watch", "state"]),
     (
@@ -35,8 +35,9 @@ const FORBIDDEN: [(&str, &str); 6] = [
 ];
 
 /// Crates that must be deterministic: the same inputs produce the same outputs.
-const DETERMINISTIC: [&str; 12] = [
+const DETERMINISTIC: [&str; 13] = [
     "types",
+    "prefetch",
     "http2",
     "proto",
     "wal",

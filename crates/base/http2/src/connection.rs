@@ -148,6 +148,12 @@ impl<T> Connection<T> {
         })
     }
 
+    /// Loads the state of the streams into the processor's cache, because frames will be read or written.
+    pub fn prefetch(&self) {
+        prefetch::value(&*self.reader.shared);
+        self.reader.shared.borrow().streams.prefetch();
+    }
+
     /// The next request.
     pub fn next_request(&mut self) -> Option<Request<T>> {
         self.reader.requests.pop_front()

@@ -145,6 +145,12 @@ impl Streams {
         slot
     }
 
+    /// Loads the streams into the processor's cache.
+    pub(crate) fn prefetch(&self) {
+        prefetch::value(&*self.slots);
+        prefetch::value(&*self.free);
+    }
+
     /// The position of an open stream.
     pub(crate) fn find(&mut self, id: u32) -> Option<Slot> {
         self.open.find(id)

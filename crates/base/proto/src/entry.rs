@@ -17,6 +17,7 @@ use crate::{
 /// Field numbers of `InternalRaftRequest`.
 const ID: u32 = 1;
 pub(crate) const PUT: u32 = 4;
+const DELETE_RANGE: u32 = 5;
 const TXN: u32 = 6;
 const HEADER: u32 = 100;
 
@@ -109,6 +110,27 @@ impl<'a> EntryContent<'a> {
             auth_revision: header.auth_revision,
             operation: Operation::of(entry).map(|operation| EntryOperation::Other(Box::new(operation))),
         })
+    }
+}
+
+/// A key that an entry is likely to change, found without decoding all of it: that of a put or a deletion, or the
+/// first that a transaction compares.
+pub fn likely_key(entry: &[u8]) -> Option<&[u8]> {
+    // The header has the highest number, and comes last.
+    match Field::take(&mut { entry })? {
+        Field::Bytes(PUT | DELETE_RANGE, request) => bytes_field(request, 1),
+        Field::Bytes(TXN, txn) => bytes_field(bytes_field(txn, 1)?, 3),
+        _ => None,
+    }
+}
+
+/// The first field of a message with this number.
+fn bytes_field(mut message: &[u8], number: u32) -> Option<&[u8]> {
+    loop {
+        match Field::take(&mut message)? {
+            Field::Bytes(found, bytes) if found == number => return Some(bytes),
+            _ => {}
+        }
     }
 }
 
@@ -355,6 +377,24 @@ mod tests {
         for entry in [twice.freeze(), encoded(&both)].into_iter().chain(odd) {
             assert_eq!(usual(&entry), None, "{entry:?}");
             assert_eq!(EntryContent::decode(&entry).map(meaning), expected(entry.clone()));
+        }
+    }
+
+    #[test]
+    fn the_likely_key_is_that_of_the_operation() {
+        let compare = pb::Compare { key: "compared".into(), target: 2, ..pb::Compare::default() };
+        let cases: [(Operation, Option<&[u8]>); 5] = [
+            (put("put").into(), Some(b"put")),
+            (pb::DeleteRangeRequest { key: "deleted".into(), ..Default::default() }.into(), Some(b"deleted")),
+            (pb::TxnRequest { compare: vec![compare], ..Default::default() }.into(), Some(b"compared")),
+            (pb::TxnRequest::default().into(), None),
+            (pb::LeaseGrantRequest { id: 1, ttl: 1 }.into(), None),
+        ];
+        for (operation, key) in cases {
+            let mut entry = BytesMut::new();
+            operation.encode(&mut entry);
+            push_header(&mut entry, 7, "user", 1);
+            assert_eq!(likely_key(&entry), key, "{operation:?}");
         }
     }
 

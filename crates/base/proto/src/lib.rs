@@ -27,7 +27,7 @@ mod txn;
 mod weight;
 
 pub use decode::{DEPTH_MAX, Malformed, STACK_BYTES, decode};
-pub use entry::{EntryContent, EntryOperation, Put, push_header};
+pub use entry::{EntryContent, EntryOperation, Put, likely_key, push_header};
 pub use operation::Operation;
 pub use put::EncodedPut;
 pub use short::ShortBytes;

@@ -12,6 +12,7 @@ mod tree;
 
 use std::ops::{Add, ControlFlow};
 
+use smallvec::SmallVec;
 use types::{
     KeyRange, Revision,
     mutant::{self, Mutant},
@@ -23,7 +24,7 @@ use self::{
     record::Head,
     tree::{Entry, Tree},
 };
-use crate::row::framed_len;
+use crate::{limits::EXPECTED_KEYS_MAX, row::framed_len};
 
 /// The index of all keys.
 #[derive(Default)]
@@ -127,14 +128,17 @@ impl KeyIndex {
         let older = &mut self.older;
         self.tree.upsert(key, |head| {
             let record = make(head.as_ref().map(|head| &head.record));
-            let slot = head.as_ref().map(|head| {
-                assert!(record.rev > head.record.rev, "revision {} after {}", record.rev, head.record.rev);
-                older.push(head.older, &head.record)
-            });
             pushed = Some((head.map(|head| head.record), record));
-            Head { record, older: slot }
+            follow(head, record, older)
         });
         pushed.expect("`upsert` calls back once")
+    }
+
+    /// Loads what changes of `keys` will need into the processor's cache.
+    pub(crate) fn prefetch(&self, keys: &[&[u8]]) {
+        let mut slots: SmallVec<[u32; EXPECTED_KEYS_MAX]> = SmallVec::new();
+        self.tree.prefetch(keys, |head| slots.extend(head.older.inspect(|slot| self.older.prefetch(*slot))));
+        slots.into_iter().for_each(|slot| self.older.prefetch_end(slot));
     }
 
     /// Calls `each` for the keys of `range` that exist at `at`, in key order, until it breaks or `max`
@@ -339,6 +343,16 @@ impl KeyIndex {
             self.tree.remove(&trim.key);
         }
     }
+}
+
+/// The entry of a key after the change `record`. The change that was the newest moves to `older`.
+#[inline]
+fn follow(head: Option<Head>, record: Record, older: &mut OlderSlots) -> Head {
+    let slot = head.map(|head| {
+        assert!(record.rev > head.record.rev, "revision {} after {}", record.rev, head.record.rev);
+        older.push(head.older, &head.record)
+    });
+    Head { record, older: slot }
 }
 
 /// A key visited by [`KeyIndex::visit`], not yet assembled.

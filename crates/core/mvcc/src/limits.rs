@@ -10,6 +10,12 @@ pub(crate) const INNER_CHILDREN_MAX: usize = if cfg!(test) { 32 } else { 256 };
 /// A node with fewer entries or children is merged with a neighbour if both fit into one.
 pub(crate) const NODE_ENTRIES_MIN: usize = 16;
 
+/// Maximum number of keys in one call of [`Store::expect`](crate::Store::expect). Processors wait for about as many
+/// loads at a time.
+pub const EXPECTED_KEYS_MAX: usize = 16;
+/// An index with fewer keys stays in the processor's cache anyway.
+pub(crate) const CACHED_KEYS_MAX: u64 = 4096;
+
 /// Maximum number of rows that are sorted before they are added to the index at the start. Of a million keys in
 /// random order, about four are then in each leaf. In tests (but not in measurements), small stores have several
 /// batches, too.

@@ -4,11 +4,19 @@ use std::{cell::OnceCell, sync::Arc};
 
 use bolt::{Op, Snapshot};
 use bytes::Bytes;
+use smallvec::SmallVec;
 use types::{KeyRange, LeaseId};
 
 use crate::{
-    Change, MvccError, Pin, compact::Compaction, hash::CompactionHashes, index::KeyIndex, outbox::Outbox,
-    pins::Pins, restore, txn::WriteTxn,
+    Change, MvccError, Pin,
+    compact::Compaction,
+    hash::CompactionHashes,
+    index::KeyIndex,
+    limits::{CACHED_KEYS_MAX, EXPECTED_KEYS_MAX},
+    outbox::Outbox,
+    pins::Pins,
+    restore,
+    txn::WriteTxn,
 };
 
 /// All revisions of all keys that are not compacted. The crate's documentation explains how it works.
@@ -84,6 +92,15 @@ impl Store {
     /// Begins a write transaction. All its changes have the same main revision (contract/semantics.md 1.2).
     pub fn txn(&mut self) -> WriteTxn<'_> {
         WriteTxn::new(self)
+    }
+
+    /// Says that these keys will be changed next, which is then faster. Only the first
+    /// [`EXPECTED_KEYS_MAX`] count.
+    pub fn expect<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
+        if self.index.live() > CACHED_KEYS_MAX {
+            let keys: SmallVec<[&[u8]; EXPECTED_KEYS_MAX]> = keys.take(EXPECTED_KEYS_MAX).collect();
+            self.index.prefetch(&keys);
+        }
     }
 
     /// Takes back the changes of a transaction. The next one uses the memory of the list, because an allocation

@@ -5,7 +5,7 @@ mod v2;
 
 use auth::Subject;
 use cluster::{ClusterError, Version};
-use mvcc::Change as KeyChange;
+use mvcc::{Change as KeyChange, limits::EXPECTED_KEYS_MAX};
 use prost::Message;
 use proto::{EntryContent, EntryOperation, Operation, Put, etcdserverpb as pb, raftpb};
 use types::{
@@ -69,6 +69,17 @@ impl State {
                 None => self.apply_part(entry, |_| false)?,
             };
         }
+    }
+
+    /// Says which entries will be applied next, which is then faster. Returns for how many of them that was of use;
+    /// it should be called again after those.
+    pub fn expect(&self, entries: &[Entry]) -> usize {
+        let (next, later) = entries.split_at(entries.len().min(EXPECTED_KEYS_MAX));
+        if next.len() > 1 {
+            self.store.expect(next.iter().filter_map(|entry| proto::likely_key(&entry.data)));
+        }
+        later.iter().take(EXPECTED_KEYS_MAX).for_each(|entry| prefetch::value(&*entry.data));
+        next.len()
     }
 
     /// Applies the next committed entry, or a part of it if it deletes many keys. In that case, returns `None` until

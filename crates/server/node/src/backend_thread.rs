@@ -35,6 +35,8 @@ const LONG_TURN: Duration = Duration::from_millis(2);
 const LATE: Duration = Duration::from_millis(30);
 /// Operations between two checks of the clock.
 const OPS_BETWEEN_LOOKS: usize = 64;
+/// How many operations before its turn a key is loaded into the processor's cache.
+const OPS_AHEAD: usize = 8;
 
 /// A job of the backend thread. Jobs are done in order.
 #[derive(Debug)]
@@ -132,9 +134,13 @@ impl BackendThread {
     fn commit(&mut self, ops: Vec<Write>, batch: u64) -> Result<BackendDone, Failure> {
         let begun = Instant::now();
         let mut turn = begun;
-        for (number, op) in ops.into_iter().enumerate() {
+        let mut ops = ops.into_iter();
+        while let Some(op) = ops.next() {
+            if let Some(later) = ops.as_slice().get(OPS_AHEAD) {
+                prefetch::value(&*later.key);
+            }
             self.db.change(op.bucket.as_bytes(), op.key, op.value)?;
-            if number % OPS_BETWEEN_LOOKS != 0 {
+            if !ops.len().is_multiple_of(OPS_BETWEEN_LOOKS) {
                 continue;
             }
             let now = Instant::now();

@@ -108,7 +108,23 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
             *worker = Some(Box::pin(hire(Rc::clone(&self.seat))));
         }
         self.seat.request.set(Some(request));
+        self.prefetch_worker(self.free.last());
         self.poll(number, clock);
+    }
+
+    /// Loads what a turn begins with into the processor's cache.
+    pub(crate) fn prefetch(&self) {
+        prefetch::value(&*self.places);
+        prefetch::value(&*self.free);
+        prefetch::value(&*self.woken);
+        prefetch::value(&*self.seat);
+    }
+
+    /// Loads the worker that runs after the current one into the processor's cache.
+    fn prefetch_worker(&self, number: Option<&usize>) {
+        if let Some(Place { worker: Some(worker), .. }) = number.and_then(|number| self.places.get(*number)) {
+            prefetch::value::<F>(worker);
+        }
     }
 
     fn add_place(&mut self) -> usize {
@@ -141,13 +157,16 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
     pub(crate) fn turn(&mut self, cx: &mut Context<'_>, clock: &Clock) {
         let mut due = std::mem::take(&mut self.due);
         self.woken.collect(&mut due, cx.waker());
-        for number in due.drain(..) {
+        self.prefetch_worker(due.first());
+        for (position, &number) in due.iter().enumerate() {
+            self.prefetch_worker(due.get(position + 1));
             // A waker may be used after its call has ended, or even after its place was given back. Then
             // there is no call, or one that is polled in vain.
             if self.places.get(number).is_some_and(|place| place.is_busy) {
                 self.poll(number, clock);
             }
         }
+        due.clear();
         due.shrink_to(DUE_MAX);
         self.due = due;
         if self.is_empty() && !self.places.is_empty() {

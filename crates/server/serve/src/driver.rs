@@ -108,6 +108,8 @@ where
             return Poll::Pending;
         }
         self.pause = None;
+        self.calls.prefetch();
+        self.link.frames.prefetch();
         let was_blocked = self.link.frames.is_blocked();
         if let Poll::Ready(ended) = self.poll_requests(cx) {
             return Poll::Ready(ended.into());

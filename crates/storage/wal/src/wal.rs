@@ -261,7 +261,10 @@ impl Wal {
             let start = self.encoder.record(RecordKind::Snapshot, [&snapshot.encode(), &[]]);
             self.name_record(start, RecordKind::Snapshot, (snapshot.index, snapshot.term));
         }
-        for entry in entries {
+        for (position, entry) in entries.iter().enumerate() {
+            if let Some(later) = entries.get(position + 2) {
+                prefetch::value(&*later.data);
+            }
             let start = self.encoder.record(RecordKind::Entry, [&entry_head(entry), &entry.data]);
             self.name_record(start, RecordKind::Entry, (entry.index, entry.term));
         }

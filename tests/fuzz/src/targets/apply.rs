@@ -34,8 +34,10 @@ fn run(input: &[u8]) {
     let with_users = input.flag();
     let mut machine = meter::unmeasured(|| if with_users { Machine::with_users() } else { Machine::new() });
     while !input.is_empty() {
+        let entry = input.long();
+        assert!(proto::likely_key(entry).is_none_or(|key| key.len() < entry.len()));
         // An undecodable entry stops the member, so no later entries are applied.
-        if machine.apply(input.long()).is_err() {
+        if machine.apply(entry).is_err() {
             return meter::unmeasured(|| drop(machine));
         }
     }

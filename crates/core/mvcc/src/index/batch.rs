@@ -4,7 +4,7 @@
 //! wait for memory. Neighbours in key order are in the same leaf, which is then in the processor's cache.
 
 use super::{
-    KeyIndex,
+    KeyIndex, follow,
     packed::common_len,
     record::{Head, Record},
 };
@@ -55,11 +55,16 @@ impl Batch {
         complete: impl Fn(Record, Option<&Record>) -> Record,
     ) {
         sort(&self.bytes, &mut self.places, ROUNDS);
-        for place in self.places.drain(..) {
-            let key = place.key(&self.bytes);
-            let record = Head::decode(&self.bytes[place.start as usize + key.len()..]).record;
-            index.push(key, |newest| complete(record, newest));
-        }
+        let (Batch { bytes, places }, KeyIndex { tree, older }) = (&*self, index);
+        let changes = places.iter().map(|place| {
+            let key = place.key(bytes);
+            (key, &bytes[place.start as usize + key.len()..])
+        });
+        tree.upsert_all(changes, |packed, head| {
+            let record = complete(Head::decode(packed).record, head.as_ref().map(|head| &head.record));
+            follow(head, record, older)
+        });
+        self.places.clear();
         self.bytes.clear();
     }
 }

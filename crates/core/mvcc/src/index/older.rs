@@ -178,6 +178,18 @@ impl OlderSlots {
         u32::try_from(self.slots.len() - 1).expect("fewer keys than 2^32 fit into memory")
     }
 
+    /// Loads what [`OlderSlots::prefetch_end`] reads into the processor's cache.
+    pub(super) fn prefetch(&self, slot: u32) {
+        prefetch::value(&self.slots[slot as usize]);
+    }
+
+    /// Loads the place of the next change in `slot`.
+    pub(super) fn prefetch_end(&self, slot: u32) {
+        if let Some(last) = self.older(slot).past.back() {
+            prefetch::line(std::ptr::from_ref(last).wrapping_add(1));
+        }
+    }
+
     /// The older changes in `slot`.
     pub(super) fn older(&self, slot: u32) -> &Older {
         self.slots[slot as usize].as_ref().expect("a leaf names only slots in use")

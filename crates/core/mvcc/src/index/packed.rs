@@ -141,13 +141,7 @@ impl Packed {
         if self.ends_before(suffix, begins) {
             return Err(self.len());
         }
-        let mut low = count_below(&self.slots, begins);
-        let is_equal = |slot: &Slot| slot.beginning() == begins;
-        // At most one entry has this beginning, except in nodes with long suffixes.
-        let mut high = low + usize::from(self.slots.get(low).is_some_and(is_equal));
-        if high > low && self.slots.get(high).is_some_and(is_equal) {
-            high += self.slots[high..].partition_point(is_equal);
-        }
+        let Range { start: mut low, end: mut high } = self.beginning_with(begins);
         while low < high {
             let middle = low.midpoint(high);
             match self.entry(middle).cmp_rest(suffix) {
@@ -157,6 +151,42 @@ impl Packed {
             }
         }
         Err(low)
+    }
+
+    /// The positions of the entries whose suffixes have this beginning.
+    #[inline]
+    fn beginning_with(&self, begins: u32) -> Range<usize> {
+        let low = count_below(&self.slots, begins);
+        let is_equal = |slot: &Slot| slot.beginning() == begins;
+        // At most one entry has this beginning, except in nodes with long suffixes.
+        let mut high = low + usize::from(self.slots.get(low).is_some_and(is_equal));
+        if high > low && self.slots.get(high).is_some_and(is_equal) {
+            high += self.slots[high..].partition_point(is_equal);
+        }
+        low..high
+    }
+
+    /// Loads what [`Packed::prefetch_entries`] reads into the processor's cache.
+    pub(super) fn prefetch_slots(&self) {
+        prefetch::value(&*self.prefix);
+        prefetch::value(&*self.slots);
+    }
+
+    /// Loads the entries that a search for `key` compares, or that its insert moves. Returns the positions of the
+    /// former.
+    pub(super) fn prefetch_entries(&self, key: &[u8]) -> Range<usize> {
+        let Some(suffix) = key.get(self.prefix.len()..) else { return 0..0 };
+        let candidates = self.beginning_with(beginning(suffix));
+        let end = if candidates.is_empty() { self.data.len() } else { self.end(candidates.end - 1) };
+        prefetch::value(&self.data[self.start(candidates.start)..end]);
+        candidates
+    }
+
+    /// Whether `key` is less than the key at `position`.
+    pub(super) fn is_before(&self, key: &[u8], position: usize) -> bool {
+        let Some(suffix) = key.strip_prefix(&*self.prefix) else { return key < &*self.prefix };
+        let rests = || self.entry(position).cmp_rest(suffix);
+        self.slots[position].beginning().cmp(&beginning(suffix)).then_with(rests).is_gt()
     }
 
     /// Whether the last entry is less than the one with this suffix, which has the beginning `begins`. New keys often

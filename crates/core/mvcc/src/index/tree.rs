@@ -3,6 +3,9 @@
 //! Leaves and separators are [`Packed`]. For each child, an inner node has totals over the whole subtree
 //! ([`Stats`]). They make counting O(log n), and allow a walk to skip subtrees without relevant entries.
 
+mod ahead;
+mod run;
+
 use std::ops::ControlFlow;
 
 use super::{
@@ -131,7 +134,13 @@ impl Tree {
     /// Replaces the entry of `key` by the result of `update`, which gets the current one.
     pub(super) fn upsert(&mut self, key: &[u8], update: impl FnOnce(Option<Head>) -> Head) {
         let change = self.root.upsert(key, update);
-        self.total.add(&change);
+        self.changed(&change, key);
+    }
+
+    /// Counts a change below the root. Splits the root if it has become too large with `key`.
+    #[inline]
+    fn changed(&mut self, change: &Stats, key: &[u8]) {
+        self.total.add(change);
         if self.root.is_too_large() {
             let whole = std::mem::take(&mut self.root);
             let mut root =
@@ -183,10 +192,7 @@ impl Node {
             Node::Inner(inner) => {
                 let child = inner.child_of(key);
                 let change = inner.children[child].upsert(key, update);
-                inner.stats[child].add(&change);
-                if inner.children[child].is_too_large() {
-                    inner.split_child(child, key);
-                }
+                inner.changed(child, &change, key);
                 change
             }
         }
@@ -302,6 +308,15 @@ impl Inner {
         match self.separators.search(key) {
             Ok(position) => position + 1,
             Err(position) => position,
+        }
+    }
+
+    /// Counts a change in a child. Splits the child if it has become too large with `key`.
+    #[inline]
+    fn changed(&mut self, child: usize, change: &Stats, key: &[u8]) {
+        self.stats[child].add(change);
+        if self.children[child].is_too_large() {
+            self.split_child(child, key);
         }
     }
 

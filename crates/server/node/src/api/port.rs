@@ -53,6 +53,9 @@ pub(crate) struct ReplyTo {
     pub(crate) slot: SlotId,
 }
 
+/// So many letters are delivered in the time that a load from memory takes.
+const LETTERS_AHEAD: usize = 4;
+
 type Answer = Result<Reply, Error>;
 
 /// Stored in place because slots are reused; a box would be allocated for every call.
@@ -85,6 +88,18 @@ impl Slots {
         let slot = &mut self.slots[index as usize];
         slot.state = SlotState::Waiting(None);
         SlotId { index, generation: slot.generation }
+    }
+
+    /// Loads what some of the next `letters` will need into the processor's cache: first the slot, later its waker.
+    fn prefetch(&self, letters: &[Letter]) {
+        let slot = |ahead: usize| match letters.get(ahead)? {
+            Letter::Reply(id, _) => self.slots.get(id.index as usize),
+            Letter::Watch(..) => None,
+        };
+        slot(2 * LETTERS_AHEAD).into_iter().for_each(prefetch::value);
+        if let Some(Slot { state: SlotState::Waiting(Some(waker)), .. }) = slot(LETTERS_AHEAD) {
+            prefetch::line(waker.data());
+        }
     }
 
     /// Whether the caller still waits.
@@ -255,7 +270,9 @@ impl Port {
             if letters.is_empty() {
                 return Poll::Pending;
             }
-            for letter in letters.drain(..) {
+            let mut letters = letters.drain(..);
+            while let Some(letter) = letters.next() {
+                shared.slots.borrow().prefetch(letters.as_slice());
                 let waker = match letter {
                     Letter::Reply(slot, answer) => {
                         let mut slots = shared.slots.borrow_mut();

@@ -109,11 +109,15 @@ impl Core {
         let before = self.state.counts();
         let expected = (Moment(0) + self.local.config.warning_apply).0;
         let mut begun = self.local.clock.now();
-        for entry in entries {
+        let mut unexpected = 0;
+        for (position, entry) in entries.iter().enumerate() {
             // After a restart, raft returns entries that the file already contains. Others were applied in an
             // earlier call, which has stopped at a later one.
             if entry.index <= self.state.applied() {
                 continue;
+            }
+            if position >= unexpected {
+                unexpected = position + self.state.expect(&entries[position..]);
             }
             let (mark, since) = self.apply_queue.begun.take().unwrap_or_else(|| (self.state.mark(), begun));
             match self.state.apply_part(entry, |request_id| self.proposals.is_awaited(request_id)) {

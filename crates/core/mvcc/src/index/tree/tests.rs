@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use types::Revision;
 
 use super::*;
-use crate::index::record::Record;
+use crate::{index::record::Record, limits::EXPECTED_KEYS_MAX};
 
 impl Tree {
     /// Checks all invariants of the structure.
@@ -131,6 +131,39 @@ proptest! {
                 }
             }
             check(&tree, &model, &bounds);
+        }
+    }
+
+    #[test]
+    fn many_changes_at_once_are_those_in_turn(
+        batches in proptest::collection::vec((any::<bool>(), proptest::collection::vec(0_u16..9000, 0..2000)), 1..6),
+    ) {
+        let (mut tree, mut model, mut main) = (Tree::default(), BTreeMap::new(), 0);
+        for (is_sorted, numbers) in batches {
+            let mut keys: Vec<Vec<u8>> = numbers.into_iter().map(key).collect();
+            if is_sorted {
+                keys.sort();
+            }
+            tree.upsert_all(keys.iter().map(|key| (&key[..], key)), |key, old| {
+                main += 1;
+                assert_eq!(old.map(|old| old.record.rev.main), model.insert(key.clone(), main));
+                head(main, false)
+            });
+            check(&tree, &model, &[(0, 2999)]);
+        }
+    }
+
+    #[test]
+    fn prefetching_reaches_the_entries_that_exist(
+        count in 0_u16..3000, numbers in proptest::collection::vec(0_u16..4000, 0..=EXPECTED_KEYS_MAX - 2),
+    ) {
+        let mut tree = Tree::default();
+        (0..count).for_each(|number| tree.upsert(&key(number), |_| head(number.into(), false)));
+        let keys: Vec<Vec<u8>> = numbers.iter().map(|number| key(*number)).chain([vec![], vec![0xff]]).collect();
+        let mut found = Vec::new();
+        tree.prefetch(&keys.iter().map(|key| &key[..]).collect::<Vec<_>>(), |head| found.push(head));
+        for entry in keys.iter().filter_map(|key| tree.find(key)) {
+            prop_assert!(found.contains(&entry), "{entry:?}");
         }
     }
 }
