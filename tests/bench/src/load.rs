@@ -15,6 +15,7 @@ use proto::etcdserverpb::{
 use tokio::task::LocalSet;
 
 use crate::{
+    alarm::Alarm,
     client::{Client, Target},
     process,
     requests::Worker,
@@ -261,6 +262,10 @@ async fn closed(clients: &[Client], load: Load, progress: &Rc<Progress>) -> Resu
     Ok(())
 }
 
+/// Requests of a fixed rate are due at multiples of this. A virtual processor that sleeps for less keeps running on
+/// its host, with the same effect as a loop that reads the clock; see [`Alarm`].
+const TICK: Duration = Duration::from_millis(1);
+
 /// Sends requests at a fixed rate. Latency counts from the time when a request was due, so that delays of
 /// earlier requests are included.
 async fn open(
@@ -271,17 +276,15 @@ async fn open(
     busy: &dyn Fn() -> bool,
 ) -> Result<()> {
     ensure!(load.kind != Kind::Update, "an update needs the answer to the one before it");
+    let mut alarm = Alarm::new()?;
     let begun = Instant::now();
     let mut asked = Vec::new();
     for (number, client) in (0..).zip(clients.iter().cycle()) {
         if number >= load.requests && !busy() {
             break;
         }
-        let due = begun + Duration::from_secs_f64(number as f64 / rate);
-        // Timers are too coarse, and this processor has no other work.
-        while Instant::now() < due {
-            tokio::task::yield_now().await;
-        }
+        let due = begun + TICK * (number as f64 / rate / TICK.as_secs_f64()) as u32;
+        alarm.wait_until(due).await?;
         let mut worker = Worker::new(client.clone(), load, number);
         let progress = Rc::clone(progress);
         asked.push(tokio::task::spawn_local(async move {

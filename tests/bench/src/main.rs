@@ -5,13 +5,14 @@
 //! Processor time per request is read from the operating system for all processes of all members, because
 //! noise influences it least.
 //!
-//! `bench threads` shows which threads of a member need processor time.
+//! `bench threads` shows which threads of a member need processor time, `bench redis` compares puts with Redis.
 //!
 //! `bench growth` measures how the cost of an operation depends on the number of keys, watchers and members.
 //!
 //! `bench ranges`, `bench stream`, `bench slow`, `bench storm` and `bench scale` test a server under
 //! excessive load. They fail if it exceeds its limits.
 
+mod alarm;
 mod authority;
 mod client;
 mod compare;
@@ -23,6 +24,7 @@ mod load;
 mod maintenance;
 mod process;
 mod ranges;
+mod redis;
 mod requests;
 mod scale;
 mod slow;
@@ -43,6 +45,7 @@ const USAGE: &str = "usage:
   bench load ADDRESS[,ADDRESS...] KIND [--connections N] [--in-flight N] [--rate N] [--requests N] [--value BYTES] [--keys N]
   bench compare MAINSTAY ETCD [--requests N] [--rounds N] [--keys N] [--members N] [--tls 1] [--pinned 0] [--only WORK,...] [--out DIR]
   bench threads SERVER [--requests N]                    processor time of each thread of a member
+  bench redis SERVER [--requests N]                      puts beside the SETs of Redis
   bench growth SERVER... [--keys N] [--watchers N] [--requests N]   cost of an operation, from few to so many
   bench ranges SERVER [--clients N] [--mib N]            lists of so many MiB at once
   bench stream SERVER [--keys N] [--value BYTES] [--rate N]   a streamed list beside writes
@@ -52,7 +55,7 @@ const USAGE: &str = "usage:
   bench scale SERVER [--keys N] [--value BYTES] [--rate N]   ten million keys; 60 GB free at TMPDIR
 KIND: put, get (linearizable), serializable, update (a transaction), list, pages, stream (of all keys), grant (a lease), kubernetes
 (a mix), login (as root; makes the user and enables authentication). With --rate so many a second are asked, and timed from when due.
-WORK: put, put-4k, latency, get, serializable, update, list, kubernetes, watch-100, watch-1000, watch-keys, leases,
+WORK: put, put-4k, latency, steady, get, serializable, update, list, kubernetes, watch-100, watch-1000, watch-keys, leases,
 catch-up, compactions; with --keys also memory and stalls";
 
 fn main() -> Result<()> {
@@ -167,6 +170,7 @@ fn main() -> Result<()> {
             slow::run(server, &plan)
         }
         ["threads", server, rest @ ..] => threads::run(server, requests(rest, 200_000)?),
+        ["redis", server, rest @ ..] => redis::run(server, requests(rest, 300_000)?),
         ["storm", server, rest @ ..] => storm::run(server, requests(rest, 20_000)?),
         ["followers", address, prefix, watchers, seconds] => {
             followers::run(address, prefix, watchers.parse()?, seconds.parse()?)

@@ -303,7 +303,7 @@ pub(crate) fn pin(core: usize) -> Result<()> {
 }
 
 /// Starts a program without output. It ends when this process ends, in whatever way; see [`become_member`].
-fn spawn(words: &[String]) -> Result<Child> {
+pub(crate) fn spawn(words: &[String]) -> Result<Child> {
     let mut command = Command::new(env::current_exe()?);
     command.arg(MEMBER).args(words).spawn().with_context(|| format!("starting {}", words.join(" ")))
 }
@@ -329,7 +329,7 @@ fn page(address: &str, path: &str) -> Result<String> {
 }
 
 /// Different ports that nobody uses. All are taken before the first is released, because the system may offer one twice.
-fn free_ports(count: usize) -> Result<Vec<u16>> {
+pub(crate) fn free_ports(count: usize) -> Result<Vec<u16>> {
     let taken = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>()?;
     taken.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
 }

@@ -32,6 +32,7 @@ const BARS: &[(&str, &str, f64)] = &[
     ("put", "CPU per put, µs", 0.1),
     ("put", "bytes to disk per put", 1.0),
     ("latency", "put p99 at 50 % of etcd's rate, ms", 0.35),
+    ("steady", "CPU per put, µs", 0.08),
     ("get", "gets/s", 10.0),
     ("list", "lists/s", 6.0),
     ("list", "paged lists/s", 6.0),

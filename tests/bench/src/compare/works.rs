@@ -54,6 +54,7 @@ pub(crate) const WORKS: &[Work] = &[
     Work { name: SATURATION, what: "put, 256 B", needs_keys: false, run: |bench| puts(bench, 256, 1) },
     Work { name: "put-4k", what: "put, 4 KiB", needs_keys: false, run: |bench| puts(bench, 4096, 4) },
     Work { name: "latency", what: "put, 256 B, at a fixed rate", needs_keys: false, run: latencies },
+    Work { name: "steady", what: "put, 256 B, at half of etcd's rate", needs_keys: false, run: steady },
     Work { name: "get", what: "linearizable get", needs_keys: false, run: |bench| gets(bench, Kind::Get) },
     Work {
         name: "serializable",
@@ -101,6 +102,10 @@ impl Bench<'_> {
         Cluster::set_up(&Setup { command, dir, members, authority, core, flags })
     }
 
+    fn etcd_rate(&self) -> Result<f64> {
+        self.etcd_rate.context("fixed rates are parts of etcd's, so add the benchmark `put`")
+    }
+
     pub(super) fn requests(&self, share: u64) -> u64 {
         (self.plan.requests / share).max(1)
     }
@@ -110,8 +115,8 @@ pub(super) fn figure(name: impl Into<String>, value: f64) -> Figure {
     Figure { name: name.into(), value }
 }
 
-/// Adds the figures of a load that saturates the server: rate, latencies, and processor time of both sides.
-fn saturate(cluster: &Cluster, load: Load, one: &str, figures: &mut Vec<Figure>) -> Result<Outcome> {
+/// Adds the figures of a load: rate, latencies, and processor time of both sides.
+fn measure(cluster: &Cluster, load: Load, one: &str, figures: &mut Vec<Figure>) -> Result<Outcome> {
     let before = cluster.cpu_secs()?;
     let outcome = load::run(&cluster.targets, &load)?;
     let cpu = cluster.cpu_secs()? - before;
@@ -133,7 +138,7 @@ fn puts(bench: &Bench<'_>, value_bytes: usize, share: u64) -> Result<Vec<Figure>
     let mut figures = Vec::new();
     let before = cluster.written_bytes()?;
     let load = Load { requests: bench.requests(share), ..load };
-    let outcome = saturate(&cluster, load, "put", &mut figures)?;
+    let outcome = measure(&cluster, load, "put", &mut figures)?;
     let written = cluster.written_bytes()? - before;
     figures.push(figure("bytes to disk per put", written as f64 / outcome.requests as f64));
     cluster.stop()?;
@@ -141,9 +146,7 @@ fn puts(bench: &Bench<'_>, value_bytes: usize, share: u64) -> Result<Vec<Figure>
 }
 
 fn latencies(bench: &Bench<'_>) -> Result<Vec<Figure>> {
-    let most = bench
-        .etcd_rate
-        .context("latencies are measured relative to etcd's rate, so add the benchmark `put`")?;
+    let most = bench.etcd_rate()?;
     let cluster = bench.start()?;
     load::run(&cluster.targets, &Load { requests: bench.requests(10), ..Load::new(Kind::Put) })?;
     let mut figures = Vec::new();
@@ -160,11 +163,29 @@ fn latencies(bench: &Bench<'_>) -> Result<Vec<Figure>> {
     Ok(figures)
 }
 
+/// Processor time when both servers get the same puts in the same time.
+fn steady(bench: &Bench<'_>) -> Result<Vec<Figure>> {
+    let rate = Some(bench.etcd_rate()? / 2.0);
+    let cluster = bench.start()?;
+    load::run(&cluster.targets, &Load { requests: bench.requests(10), ..Load::new(Kind::Put) })?;
+    let mut figures = Vec::new();
+    measure(
+        &cluster,
+        Load { rate, requests: bench.requests(10), ..Load::new(Kind::Put) },
+        "put",
+        &mut figures,
+    )?;
+    cluster.stop()?;
+    // The rate was given.
+    figures.remove(0);
+    Ok(figures)
+}
+
 fn gets(bench: &Bench<'_>, kind: Kind) -> Result<Vec<Figure>> {
     let cluster = bench.start()?;
     load::run(&cluster.targets, &Load { requests: 100_000, keys: 0, ..Load::new(Kind::Put) })?;
     let mut figures = Vec::new();
-    saturate(&cluster, Load { requests: bench.requests(1), ..Load::new(kind) }, "get", &mut figures)?;
+    measure(&cluster, Load { requests: bench.requests(1), ..Load::new(kind) }, "get", &mut figures)?;
     cluster.stop()?;
     Ok(figures)
 }
@@ -174,7 +195,7 @@ fn updates(bench: &Bench<'_>) -> Result<Vec<Figure>> {
     let load = Load { value_bytes: 1024, ..Load::new(Kind::Update) };
     load::run(&cluster.targets, &Load { requests: bench.requests(10), ..load })?;
     let mut figures = Vec::new();
-    saturate(&cluster, Load { requests: bench.requests(2), ..load }, "update", &mut figures)?;
+    measure(&cluster, Load { requests: bench.requests(2), ..load }, "update", &mut figures)?;
     cluster.stop()?;
     Ok(figures)
 }
@@ -189,7 +210,7 @@ fn lists(bench: &Bench<'_>) -> Result<Vec<Figure>> {
     {
         let requests = bench.requests(1_000);
         let load = Load { requests, connections: 4, in_flight: 1, ..Load::new(kind) };
-        saturate(&cluster, load, one, &mut figures)?;
+        measure(&cluster, load, one, &mut figures)?;
     }
     cluster.stop()?;
     Ok(figures)
@@ -275,7 +296,7 @@ fn leases(bench: &Bench<'_>) -> Result<Vec<Figure>> {
     let cluster = bench.start()?;
     let mut figures = Vec::new();
     let load = Load { requests: bench.requests(1), ..Load::new(Kind::Grant) };
-    saturate(&cluster, load, "grant", &mut figures)?;
+    measure(&cluster, load, "grant", &mut figures)?;
     let before = cluster.cpu_secs()?;
     let begun = Instant::now();
     let leases = load::blocking(maintenance::renew_all(&cluster.targets[0], IN_FLIGHT))?;

@@ -1,0 +1,52 @@
+//! Waits until a time.
+
+use std::time::Instant;
+
+use anyhow::Result;
+use rustix::time::{
+    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
+};
+use tokio::{io::AsyncReadExt, net::unix::pipe::Receiver};
+
+/// A timer of the kernel. Those of the runtime are up to a millisecond late.
+///
+/// A loop that reads the clock would be even more exact. But the host of a virtual machine may limit the time of all
+/// its processors and of its disk together, and then stops the whole machine for a tenth of the time.
+pub(crate) struct Alarm(Receiver);
+
+impl Alarm {
+    pub(crate) fn new() -> Result<Alarm> {
+        let timer =
+            timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC)?;
+        // It is read like a pipe.
+        Ok(Alarm(Receiver::from_owned_fd_unchecked(timer)?))
+    }
+
+    /// Returns at once if `time` has passed.
+    pub(crate) async fn wait_until(&mut self, time: Instant) -> Result<()> {
+        // A time of zero would stop the timer.
+        while let Some(left) = time.checked_duration_since(Instant::now()).filter(|left| !left.is_zero()) {
+            let once = Itimerspec { it_interval: Timespec::default(), it_value: left.try_into()? };
+            timerfd_settime(&self.0, TimerfdTimerFlags::empty(), &once)?;
+            self.0.read_u64().await?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn it_rings_each_time_and_never_early() {
+        let mut alarm = Alarm::new().unwrap();
+        for micros in [0, 300, 1, 2000] {
+            let time = Instant::now() + Duration::from_micros(micros);
+            alarm.wait_until(time).await.unwrap();
+            assert!(Instant::now() >= time);
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Puts beside the SETs of Redis with `appendfsync always`, which people compare with.
+
+use std::{
+    io::{Read, Write},
+    net::TcpStream,
+    path::Path,
+    process::{Child, Command},
+    thread,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result, ensure};
+
+use crate::{
+    compare::CORES,
+    load::{self, Kind, Load},
+    process::{self, Cluster, Setup},
+};
+
+const PAIRS: usize = 9;
+/// The required ratio.
+const BAR: f64 = 0.9;
+const START_MAX: Duration = Duration::from_secs(10);
+
+/// Measures both in turn, on the same processor and disk, and prints a table.
+pub(crate) fn run(server: &str, requests: u64) -> Result<()> {
+    process::pin(CORES.1)?;
+    let load = Load { requests, ..Load::new(Kind::Put) };
+    let mut pairs = Vec::new();
+    for _ in 0..PAIRS {
+        let scratch = tempfile::tempdir()?;
+        let sets = Redis::start(scratch.path())?.sets_per_second(&load)?;
+        let cluster =
+            Cluster::set_up(&Setup { core: Some(CORES.0), ..Setup::new(server, scratch.path(), 1) })?;
+        let puts = load::run(&cluster.targets, &load)?.rate();
+        cluster.stop()?;
+        pairs.push([puts, sets, puts / sets]);
+    }
+    let [puts, sets, ratios] = [0, 1, 2].map(|column| {
+        let mut values: Vec<f64> = pairs.iter().map(|pair| pair[column]).collect();
+        values.sort_by(f64::total_cmp);
+        [values[PAIRS / 2], values[0], values[PAIRS - 1]]
+    });
+    let text = |[median, least, most]: [f64; 3], digits: usize| {
+        format!("{median:.digits$} ({least:.digits$}–{most:.digits$})")
+    };
+    let verdict = if ratios[0] >= BAR { "reached" } else { "missed" };
+    println!("`redis-benchmark -c 100 -P 10 -d 256`, {PAIRS} pairs; median (least–most)\n");
+    println!("| mainstay, puts/s | Redis, SETs/s | ratio | bar |\n|---|---|---|---|");
+    println!("| {} | {} | {} | ≥ {BAR:.2}: {verdict} |", text(puts, 0), text(sets, 0), text(ratios, 2));
+    Ok(())
+}
+
+/// A running server. Dropping this kills it.
+struct Redis {
+    child: Child,
+    port: u16,
+}
+
+impl Redis {
+    fn start(dir: &Path) -> Result<Redis> {
+        let found = Command::new("redis-server").arg("--version").output();
+        found.context("redis-server is needed: install the package of that name")?;
+        let port = process::free_ports(1)?[0];
+        let command = format!(
+            "taskset -c {} redis-server --bind 127.0.0.1 --port {port} --appendonly yes --appendfsync always --save",
+            CORES.0
+        );
+        let mut words: Vec<String> = command.split(' ').map(str::to_owned).collect();
+        words.extend([String::new(), "--dir".into(), dir.display().to_string()]);
+        let redis = Redis { child: process::spawn(&words)?, port };
+        let begun = Instant::now();
+        while !redis.answers().unwrap_or(false) {
+            ensure!(begun.elapsed() < START_MAX, "{command} does not answer");
+            thread::sleep(Duration::from_millis(5));
+        }
+        Ok(redis)
+    }
+
+    fn answers(&self) -> std::io::Result<bool> {
+        let mut socket = TcpStream::connect(("127.0.0.1", self.port))?;
+        socket.set_read_timeout(Some(START_MAX))?;
+        socket.write_all(b"PING\r\n")?;
+        let mut answer = [0; 5];
+        socket.read_exact(&mut answer)?;
+        Ok(&answer == b"+PONG")
+    }
+
+    /// Has Redis' own generator make the same load.
+    fn sets_per_second(self, load: &Load) -> Result<f64> {
+        let Load { connections, in_flight, value_bytes, keys, requests, .. } = load;
+        let options = format!(
+            "-h 127.0.0.1 -p {} -c {connections} -P {in_flight} -d {value_bytes} -r {keys} -n {requests} -t set --csv",
+            self.port
+        );
+        let output = Command::new("redis-benchmark").args(options.split(' ')).output();
+        let text = String::from_utf8(output.context("running redis-benchmark")?.stdout)?;
+        let rate = text.lines().find_map(|line| line.strip_prefix("\"SET\",\"")?.split('"').next());
+        Ok(rate.with_context(|| format!("redis-benchmark printed no rate: {text:?}"))?.parse()?)
+    }
+}
+
+impl Drop for Redis {
+    fn drop(&mut self) {
+        // Both calls fail if the process has already ended.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
