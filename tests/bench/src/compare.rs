@@ -9,6 +9,7 @@ use std::{fs, path::PathBuf};
 
 use anyhow::{Context, Result, bail};
 
+pub(crate) use self::report::Spread;
 use self::{
     report::{Report, Side},
     works::{Bench, WORKS, Work},

@@ -12,7 +12,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 
 use crate::{
-    compare::CORES,
+    compare::{CORES, Spread},
     load::{self, Kind, Load},
     process::{self, Cluster, Setup},
 };
@@ -36,18 +36,12 @@ pub(crate) fn run(server: &str, requests: u64) -> Result<()> {
         cluster.stop()?;
         pairs.push([puts, sets, puts / sets]);
     }
-    let [puts, sets, ratios] = [0, 1, 2].map(|column| {
-        let mut values: Vec<f64> = pairs.iter().map(|pair| pair[column]).collect();
-        values.sort_by(f64::total_cmp);
-        [values[PAIRS / 2], values[0], values[PAIRS - 1]]
-    });
-    let text = |[median, least, most]: [f64; 3], digits: usize| {
-        format!("{median:.digits$} ({least:.digits$}–{most:.digits$})")
-    };
-    let verdict = if ratios[0] >= BAR { "reached" } else { "missed" };
+    let [puts, sets, ratios] =
+        [0, 1, 2].map(|column| Spread::of(pairs.iter().map(|pair| pair[column]).collect()));
+    let verdict = if ratios.median >= BAR { "reached" } else { "missed" };
     println!("`redis-benchmark -c 100 -P 10 -d 256`, {PAIRS} pairs; median (least–most)\n");
     println!("| mainstay, puts/s | Redis, SETs/s | ratio | bar |\n|---|---|---|---|");
-    println!("| {} | {} | {} | ≥ {BAR:.2}: {verdict} |", text(puts, 0), text(sets, 0), text(ratios, 2));
+    println!("| {} | {} | {} | ≥ {BAR:.2}: {verdict} |", puts.text(), sets.text(), ratios.text());
     Ok(())
 }
 

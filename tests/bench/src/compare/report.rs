@@ -60,10 +60,7 @@ struct Row {
 
 impl Row {
     fn spread(&self, side: Side) -> Spread {
-        let mut sorted = self.values[side as usize].clone();
-        sorted.sort_by(f64::total_cmp);
-        let at = |place: usize| sorted.get(place).copied().unwrap_or(f64::NAN);
-        Spread { median: at(sorted.len() / 2), least: at(0), most: at(sorted.len().saturating_sub(1)) }
+        Spread::of(self.values[side as usize].clone())
     }
 
     fn ratio(&self) -> f64 {
@@ -90,14 +87,21 @@ impl Row {
     }
 }
 
-struct Spread {
-    median: f64,
+/// The median and the extremes of a figure.
+pub(crate) struct Spread {
+    pub(crate) median: f64,
     least: f64,
     most: f64,
 }
 
 impl Spread {
-    fn text(&self) -> String {
+    pub(crate) fn of(mut values: Vec<f64>) -> Spread {
+        values.sort_by(f64::total_cmp);
+        let at = |place: usize| values.get(place).copied().unwrap_or(f64::NAN);
+        Spread { median: at(values.len() / 2), least: at(0), most: at(values.len().saturating_sub(1)) }
+    }
+
+    pub(crate) fn text(&self) -> String {
         format!("{} ({}–{})", short(self.median), short(self.least), short(self.most))
     }
 
