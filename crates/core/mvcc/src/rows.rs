@@ -1,8 +1,8 @@
 //! Rows that can be read on another thread.
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
-use bolt::{Cursor, Snapshot};
+use bolt::{Cursor, GROUP_KEYS_MAX, Group, Snapshot};
 use bytes::Bytes;
 use smallvec::SmallVec;
 use types::{Revision, bucket};
@@ -148,15 +148,56 @@ impl Rows {
         Ok(row.into())
     }
 
-    /// Appends row `i` to `out`; see [`fetch_next_to`](Rows::fetch_next_to). This is the cheapest way to send
-    /// many rows.
+    /// Appends the rows at `positions` to `out`, each after what `begin` writes for its length. This is the cheapest
+    /// way to send many rows.
     ///
     /// # Errors
-    /// As [`fetch`](Rows::fetch). Nothing is appended then.
+    /// As [`fetch`](Rows::fetch). A part is appended then.
     ///
     /// # Panics
     /// As [`fetch`](Rows::fetch).
-    pub fn append_next_to(&mut self, i: usize, out: &mut Vec<u8>) -> Result<(), MvccError> {
+    pub fn append_all(
+        &mut self,
+        positions: Range<usize>,
+        out: &mut Vec<u8>,
+        begin: impl Fn(usize, &mut Vec<u8>),
+    ) -> Result<(), MvccError> {
+        for first in positions.clone().step_by(GROUP_KEYS_MAX) {
+            let some = first..positions.end.min(first + GROUP_KEYS_MAX);
+            let group = self.group(some.clone())?;
+            for i in some {
+                begin(self.row_len(i) as usize, out);
+                if let Some(group) = &group
+                    && let Source::Stored(rev, row_len) = self.sources[i]
+                    && let Some(row) = group.value(i - first, &rev.encode())
+                {
+                    out.extend_from_slice(check_len(rev, row_len, row)?);
+                } else {
+                    self.append_next_to(i, out)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Prepares reads of some rows. `None` for a single row and for consecutive ones, which a cursor reads faster.
+    #[inline]
+    fn group(&self, positions: Range<usize>) -> Result<Option<Box<Group>>, MvccError> {
+        let sources = &self.sources[positions];
+        let revisions = sources.iter().map(|source| match source {
+            Source::Pending(_) => None,
+            Source::Stored(rev, _) => Some(*rev),
+        });
+        let follows = |last: &Revision, next: &Revision| last < next && next.main - last.main <= 1;
+        if revisions.clone().flatten().is_sorted_by(follows) {
+            return Ok(None);
+        }
+        let keys = revisions.map(|rev| rev.map(|rev| rev.encode()));
+        Ok(Some(Box::new(self.snapshot.group(bucket::KEY, keys)?)))
+    }
+
+    /// Appends row `i` to `out`; see [`fetch_next_to`](Rows::fetch_next_to).
+    fn append_next_to(&mut self, i: usize, out: &mut Vec<u8>) -> Result<(), MvccError> {
         let (rev, row_len) = match &self.sources[i] {
             Source::Pending(row) => {
                 out.extend_from_slice(row);

@@ -122,15 +122,24 @@ impl RangeRows {
         }
     }
 
-    /// Appends row `i` to `out`, which costs less than [`RangeRows::fetch`].
+    /// Appends the rows at `positions` to `out`, each after what `begin` writes for its length. That costs less than
+    /// [`RangeRows::fetch`].
     ///
     /// # Errors
     /// Fails if the disk is unreadable.
-    pub fn append(&mut self, i: usize, out: &mut Vec<u8>) -> Result<(), MvccError> {
+    pub fn append(
+        &mut self,
+        positions: std::ops::Range<usize>,
+        out: &mut Vec<u8>,
+        begin: impl Fn(usize, &mut Vec<u8>),
+    ) -> Result<(), MvccError> {
         match &mut self.0 {
-            Source::Stored(rows) => rows.append_next_to(i, out),
+            Source::Stored(rows) => rows.append_all(positions, out, begin),
             Source::Encoded(rows) => {
-                out.extend_from_slice(&rows[i]);
+                for row in &rows[positions] {
+                    begin(row.len(), out);
+                    out.extend_from_slice(row);
+                }
                 Ok(())
             }
         }

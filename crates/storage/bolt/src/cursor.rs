@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::{
     error::BoltError,
     format::{BUCKET_ELEMENT_FLAG, TREE_DEPTH_MAX},
-    page::Page,
+    page::{Page, part_below},
     snapshot::{BucketRoot, Snapshot},
 };
 
@@ -85,8 +85,8 @@ impl Cursor {
         while !path[depth].page.is_leaf() {
             let step = &mut path[depth];
             check_depth(depth, &step.page)?;
-            let (index, below) = step.page.child_near(key);
-            part = below;
+            let (index, span) = step.page.child_near(key);
+            part = part_below(span, key);
             let last = std::mem::replace(&mut step.index, index);
             let (child, is_same) = (step.page.child(step.index), step.index == last);
             if !is_same || depth + 1 == path.len() {

@@ -42,6 +42,30 @@ struct KeyPrefixes {
     prefixes: Box<[u64]>,
 }
 
+/// The keys under one child of a branch, as far as their [`KeyPrefixes`] tell. Only good for guesses.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Span {
+    shared_len: usize,
+    /// The prefix of its first key, and that of the next child's.
+    first: u64,
+    next: u64,
+}
+
+impl Span {
+    /// Which part of the child's keys is probably below `key`; `None` if `key` seems to belong to another child.
+    #[inline]
+    pub(crate) fn part_below(self, key: &[u8]) -> Option<f64> {
+        let own = prefix(key.get(self.shared_len..)?);
+        let is_inside = (self.first..self.next).contains(&own);
+        is_inside.then(|| (own - self.first) as f64 / (self.next - self.first) as f64)
+    }
+}
+
+/// Like [`Span::part_below`], but 0 if nothing is known.
+pub(crate) fn part_below(span: Option<Span>, key: &[u8]) -> f64 {
+    span.and_then(|span| span.part_below(key)).unwrap_or(0.0)
+}
+
 /// The content of a leaf element.
 pub(crate) struct LeafEntry<'a> {
     pub(crate) flags: u32,
@@ -240,6 +264,7 @@ impl Page {
         self.bytes.slice(self.value_range(index))
     }
 
+    #[inline]
     pub(crate) fn leaf_entry(&self, index: usize) -> LeafEntry<'_> {
         debug_assert!(self.leaf);
         let at = element_at(index);
@@ -290,11 +315,19 @@ impl Page {
     /// Like [`Page::search`], but first looks where `key` must be if `part` of all keys are below it. Rows of
     /// etcd mostly have consecutive revisions, and are found at once, without loading other keys.
     pub(crate) fn search_near(&self, key: &[u8], part: f64) -> Result<usize, usize> {
-        let guess = (part * self.count as f64 + 0.5) as usize;
-        if guess < self.count && self.key(guess) == key {
-            return Ok(guess);
-        }
-        self.search(key)
+        self.guess(part).filter(|guess| self.key(*guess) == key).map_or_else(|| self.search(key), Ok)
+    }
+
+    /// The position of a key if `part` of all keys are below it; `None` in an empty page.
+    #[inline]
+    pub(crate) fn guess(&self, part: f64) -> Option<usize> {
+        Some(((part * self.count as f64 + 0.5) as usize).min(self.count.checked_sub(1)?))
+    }
+
+    /// Loads an element into the processor's cache.
+    #[inline]
+    pub(crate) fn prefetch_element(&self, index: usize) {
+        prefetch::line(self.bytes.as_ptr().wrapping_add(element_at(index)));
     }
 
     /// The value of `key` in a leaf; `None` if it is missing or a bucket. For `part` see
@@ -304,19 +337,15 @@ impl Page {
         (!entry.is_bucket()).then_some(entry.value)
     }
 
-    /// The child for `key`, and which part of its keys is probably below `key`.
-    pub(crate) fn child_near(&self, key: &[u8]) -> (usize, f64) {
+    /// The child for `key`, and the span of its keys, if that is known.
+    pub(crate) fn child_near(&self, key: &[u8]) -> (usize, Option<Span>) {
         let index = self.child_index(key);
-        (index, self.part_below(index, key).unwrap_or(0.0))
+        (index, self.span(index))
     }
 
-    /// Where `key` is between the first key of child `index` and that of the next child, from 0 to 1.
-    fn part_below(&self, index: usize, key: &[u8]) -> Option<f64> {
+    fn span(&self, index: usize) -> Option<Span> {
         let KeyPrefixes { shared_len, prefixes, .. } = self.keys.get()?;
-        let (first, next) = (prefixes[index], *prefixes.get(index + 1)?);
-        let below = prefix(key.get(*shared_len..)?).checked_sub(first)?;
-        // Changes of a damaged file without checksums can write branches whose keys are not in order.
-        Some(below as f64 / next.checked_sub(first)? as f64)
+        Some(Span { shared_len: *shared_len, first: prefixes[index], next: *prefixes.get(index + 1)? })
     }
 
     /// The child for `key`.

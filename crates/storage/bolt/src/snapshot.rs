@@ -15,7 +15,7 @@ use crate::{
     format::{BUCKET_HEADER_LEN, PageId, Run, TREE_DEPTH_MAX, Txid, u64_at},
     image::Image,
     meta::Meta,
-    page::Page,
+    page::{Page, Span, part_below},
     store::Store,
 };
 
@@ -41,6 +41,9 @@ impl Drop for Pinned {
         self.store.remove_reader(self.meta.txid);
     }
 }
+
+/// A leaf, and the span of its keys if that is known.
+type Leaf = (Arc<Page>, Option<Span>);
 
 /// The beginning of a bucket's tree.
 #[derive(Clone, Debug)]
@@ -124,27 +127,37 @@ impl Snapshot {
         load: impl Fn(PageId) -> Result<Option<Arc<Page>>, BoltError>,
         read: impl FnOnce(&Bytes, &[u8]) -> T,
     ) -> Result<Option<T>, BoltError> {
-        let (mut id, mut part) = match self.bucket(bucket.as_bytes())? {
-            Some(BucketRoot::Page(id)) => (id, 0.0),
-            Some(BucketRoot::Inline(leaf)) => {
-                return Ok(leaf.value_near(key, 0.0).map(|value| read(leaf.bytes(), value)));
-            }
-            None => return Ok(None),
+        let Some(root) = self.bucket(bucket.as_bytes())? else { return Ok(None) };
+        let Some((leaf, span)) = self.leaf_near(&root, key, load)? else { return Ok(None) };
+        Ok(leaf.value_near(key, part_below(span, key)).map(|value| read(leaf.bytes(), value)))
+    }
+
+    /// The leaf for `key`. For `load` see [`Snapshot::find`].
+    #[inline]
+    pub(crate) fn leaf_near(
+        &self,
+        root: &BucketRoot,
+        key: &[u8],
+        load: impl Fn(PageId) -> Result<Option<Arc<Page>>, BoltError>,
+    ) -> Result<Option<Leaf>, BoltError> {
+        let (mut id, mut span) = match root {
+            BucketRoot::Page(id) => (*id, None),
+            BucketRoot::Inline(leaf) => return Ok(Some((Arc::clone(leaf), None))),
         };
         let child = |branch: &Page| {
-            let (index, part) = branch.child_near(key);
-            (branch.child(index), part)
+            let (index, span) = branch.child_near(key);
+            (branch.child(index), span)
         };
         for _ in 0..TREE_DEPTH_MAX {
             if let Some(branch) = self.pinned.branches.find(id) {
-                (id, part) = child(branch);
+                (id, span) = child(branch);
                 continue;
             }
             let Some(page) = load(id)? else { return Ok(None) };
             if page.is_leaf() {
-                return Ok(page.value_near(key, part).map(|value| read(page.bytes(), value)));
+                return Ok(Some((page, span)));
             }
-            (id, part) = child(&page);
+            (id, span) = child(&page);
             self.pinned.branches.keep(page);
         }
         Err(BoltError::corrupt(id, "tree is too deep"))

@@ -183,3 +183,20 @@ fn branches_never_keep_a_single_child() {
         after_deleting(&|n| mixed(n / (1 + seed % 3) as u16) < 40 + seed % 200);
     }
 }
+
+#[test]
+fn a_group_finds_rows_of_revisions_in_any_order() {
+    let mut run = Run::new(options(4096, 64 << 20, false));
+    let key = |main: u64| [&main.to_be_bytes()[..], b"_", &[0; 8]].concat();
+    (1..5000)
+        .for_each(|main| put(run.db.as_mut().unwrap(), &mut run.model, "key", &key(main), &value(main, 300)));
+    run.commit();
+    let snapshot = run.db().snapshot();
+    for (first, step) in [(1, 1), (40, 4998), (4990, 1), (7, 311)] {
+        let mains = (0..16).map(|n| (first - 1 + n * step) % 4999 + 1);
+        let group = snapshot.group("key", mains.clone().map(|main| Some(key(main)))).unwrap();
+        for (position, main) in mains.enumerate() {
+            assert_eq!(group.value(position, &key(main)), Some(&value(main, 300)[..]), "{main}");
+        }
+    }
+}

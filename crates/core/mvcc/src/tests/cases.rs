@@ -489,6 +489,13 @@ fn rows_read_in_any_order_are_the_same() {
     for i in forwards.chain(backwards).chain(leaps).collect::<Vec<_>>() {
         assert_eq!(rows.fetch_next_to(i).unwrap(), rows.fetch(i).unwrap(), "row {i}");
     }
+    for positions in [0..0, 1..2, 2..3, 0..16, 5..38, 0..count] {
+        let with_len = |i| [&[rows.row_len(i) as u8][..], &rows.fetch(i).unwrap()].concat();
+        let (expected, mut found): (Vec<u8>, _) =
+            (positions.clone().flat_map(with_len).collect(), Vec::new());
+        rows.append_all(positions.clone(), &mut found, |len, out| out.push(len as u8)).unwrap();
+        assert_eq!(found, expected, "{positions:?}");
+    }
 }
 
 #[test]

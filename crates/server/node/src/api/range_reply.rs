@@ -207,7 +207,7 @@ impl RangeReply {
     /// the stream.
     pub async fn fill(&mut self, piece: &mut Vec<u8>, full: usize) -> Result<(), Error> {
         let before = piece.len();
-        let has_room = |piece: &Vec<u8>, len: usize| piece.len() + len <= full || piece.len() == before;
+        let has_room = |filled: usize, len: usize| filled + len <= full || filled == before;
         if self.stage == Stage::Header {
             self.put_header(piece);
             self.stage = Stage::Rows;
@@ -217,13 +217,17 @@ impl RangeReply {
                 self.stage = Stage::Tail;
                 break;
             }
-            let row_len = self.rows.row_len(self.next);
-            if !has_room(piece, framed_len(row_len)) {
+            let (mut end, mut filled) = (self.next, piece.len());
+            while end < self.rows.len() && has_room(filled, framed_len(self.rows.row_len(end))) {
+                filled += framed_len(self.rows.row_len(end));
+                end += 1;
+            }
+            if end == self.next {
                 return Ok(());
             }
-            self.put_row(row_len, piece)?;
+            self.put_rows(end, filled - piece.len(), piece)?;
         }
-        if self.stage == Stage::Tail && has_room(piece, self.tail_len()) {
+        if self.stage == Stage::Tail && has_room(piece.len(), self.tail_len()) {
             self.put_tail(piece);
             self.stage = Stage::Done;
         }
@@ -250,13 +254,15 @@ impl RangeReply {
         }
     }
 
-    fn put_row(&mut self, len: usize, piece: &mut Vec<u8>) -> Result<(), Error> {
-        piece.reserve(framed_len(len));
-        piece.put_u8(KEY_KVS);
-        encoding::encode_varint(len as u64, piece);
-        let appended = self.rows.append(self.next, piece);
+    /// Appends the next rows up to `end`, which take `len` bytes.
+    fn put_rows(&mut self, end: usize, len: usize, piece: &mut Vec<u8>) -> Result<(), Error> {
+        piece.reserve(len);
+        let appended = self.rows.append(self.next..end, piece, |row_len, piece| {
+            piece.push(KEY_KVS);
+            encoding::encode_varint(row_len as u64, piece);
+        });
         appended.map_err(|error| self.report(error.to_string()))?;
-        self.next += 1;
+        self.next = end;
         Ok(())
     }
 

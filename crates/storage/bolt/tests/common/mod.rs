@@ -102,6 +102,11 @@ pub fn assert_same(snapshot: &Snapshot, model: &Model) {
                 assert_eq!(snapshot.get(bucket, &probe).unwrap(), None);
             }
         }
+        let some: Vec<_> = rows.iter().rev().step_by(3).take(bolt::GROUP_KEYS_MAX).collect();
+        let group = snapshot.group(bucket, some.iter().map(|(key, _)| Some(key))).unwrap();
+        for (position, (key, value)) in some.into_iter().enumerate() {
+            assert!(group.value(position, key).is_none_or(|found| found == value));
+        }
     }
 }
 

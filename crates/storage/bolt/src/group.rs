@@ -1,0 +1,86 @@
+//! Reads the values of several keys together.
+//!
+//! A single read waits for memory three times in a row: for the element of its key, the key, and the value. Here, the
+//! first two steps are taken for all keys together, so that their loads overlap.
+
+use std::sync::Arc;
+
+use crate::{
+    error::BoltError,
+    page::{Page, Span, part_below},
+    snapshot::Snapshot,
+};
+
+/// Maximum number of keys in a group. Processors wait for about as many loads at a time.
+pub const GROUP_KEYS_MAX: usize = 16;
+
+/// The leaves of some keys, as far as they are in memory.
+#[derive(Debug, Default)]
+pub struct Group {
+    /// A key that seems to have the same leaf as the one before it has none here.
+    leaves: [Option<Arc<Page>>; GROUP_KEYS_MAX],
+    /// For each key, the position of its leaf, and its probable position in that.
+    places: [Option<(usize, usize)>; GROUP_KEYS_MAX],
+}
+
+impl Snapshot {
+    /// Prepares reads of the first [`GROUP_KEYS_MAX`] of `keys`; `None` is a position that needs none. Never waits for
+    /// the disk, except to find the bucket.
+    ///
+    /// # Errors
+    /// Like [`Snapshot::get`].
+    pub fn group<K: AsRef<[u8]>>(
+        &self,
+        bucket: &str,
+        keys: impl Iterator<Item = Option<K>>,
+    ) -> Result<Group, BoltError> {
+        let mut group = Group::default();
+        let Some(root) = self.bucket(bucket.as_bytes())? else { return Ok(group) };
+        let mut last: Option<(usize, Span)> = None;
+        for (position, key) in keys.take(GROUP_KEYS_MAX).enumerate() {
+            let Some(key) = key.as_ref().map(K::as_ref) else { continue };
+            let (at, part) = match last.and_then(|(at, span)| Some((at, span.part_below(key)?))) {
+                Some(near) => near,
+                None => {
+                    let found = self.leaf_near(&root, key, |id| Ok(self.store().cache.find(id)))?;
+                    let Some((leaf, span)) = found else { continue };
+                    group.leaves[position] = Some(leaf);
+                    last = span.map(|span| (position, span));
+                    (position, part_below(span, key))
+                }
+            };
+            if let Some(leaf) = &group.leaves[at]
+                && let Some(index) = leaf.guess(part)
+            {
+                leaf.prefetch_element(index);
+                group.places[position] = Some((at, index));
+            }
+        }
+        for (leaf, index) in (0..GROUP_KEYS_MAX).filter_map(|position| group.place(position)) {
+            prefetch::line(leaf.leaf_entry(index).key.as_ptr());
+        }
+        Ok(group)
+    }
+}
+
+impl Group {
+    /// The value of `key`, which had this position among the keys. `None` says nothing: its leaf may not have been in
+    /// memory, or was guessed wrong.
+    #[inline]
+    pub fn value(&self, position: usize, key: &[u8]) -> Option<&[u8]> {
+        let (leaf, index) = self.place(position)?;
+        let guessed = Some(leaf.leaf_entry(index)).filter(|entry| entry.key == key);
+        let entry = guessed.or_else(|| Some(leaf.leaf_entry(leaf.search(key).ok()?)))?;
+        // The next value arrives while the caller copies this one.
+        if let Some((leaf, index)) = self.place(position + 1) {
+            prefetch::value(leaf.leaf_entry(index).value);
+        }
+        (!entry.is_bucket()).then_some(entry.value)
+    }
+
+    #[inline]
+    fn place(&self, position: usize) -> Option<(&Page, usize)> {
+        let (at, index) = (*self.places.get(position)?)?;
+        Some((self.leaves[at].as_deref()?, index))
+    }
+}
