@@ -4,7 +4,7 @@
 //! the lost records. `MAINSTAY_EXHAUSTIVE=1` runs a hundred times as many cases.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
-use std::{collections::BTreeMap, env, time::Duration};
+use std::{collections::BTreeMap, env, ops::RangeInclusive, time::Duration};
 
 use sim::{FaultKind, Options, run_with};
 
@@ -21,9 +21,9 @@ struct Row {
     checked: u64,
 }
 
-fn row(members: usize, kind: FaultKind, seeds: u64) -> Row {
+fn row(members: usize, kind: FaultKind, seeds: RangeInclusive<u64>) -> Row {
     let mut row = Row::default();
-    for seed in 1..=seeds {
+    for seed in seeds {
         let options = Options {
             members,
             // Members are restarted, so that damage in unused parts is found.
@@ -53,7 +53,7 @@ fn no_damage_gives_a_wrong_answer_and_clusters_heal() {
     let mut sums: BTreeMap<usize, Row> = BTreeMap::new();
     for members in [1, 3, 5] {
         for kind in KINDS {
-            let row = row(members, kind, seeds);
+            let row = row(members, kind, 1..=seeds);
             println!("{members} members, {kind:?}: {row:?}");
             let sum = sums.entry(members).or_default();
             sum.hurt += row.hurt;
@@ -65,7 +65,10 @@ fn no_damage_gives_a_wrong_answer_and_clusters_heal() {
     for (members, sum) in &sums {
         assert!(sum.hurt >= 3 * seeds, "{members} members were hurt {} times", sum.hurt);
         if *members > 1 {
-            assert!(sum.repaired > 0, "{members} members: nothing was repaired: {sum:?}");
+            // Much damage hits bytes that are never read again, so a single seed may need no repair.
+            let repairs = |seed| KINDS.iter().any(|kind| row(*members, *kind, seed..=seed).repaired > 0);
+            let is_repaired = sum.repaired > 0 || (seeds + 1..seeds + 5).any(repairs);
+            assert!(is_repaired, "{members} members: nothing was repaired: {sum:?}");
         }
     }
 }

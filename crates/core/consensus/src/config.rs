@@ -52,6 +52,9 @@ pub struct Config {
     pub read_mode: ReadMode,
     /// Whether a follower forwards proposals to the leader. Otherwise it drops them.
     pub proposal_forwarding: bool,
+    /// Whether a follower responds to an append that only raises its commit index. The response repeats an earlier
+    /// one. If that was lost, the leader asks again after the next heartbeat, with the same commit index.
+    pub acknowledge_commits: bool,
     /// Whether the leader refuses conf changes that do not fit the active configuration. Otherwise the caller
     /// must ensure that they fit when they are applied.
     pub conf_change_validation: bool,
@@ -81,6 +84,7 @@ impl Config {
             pre_vote: true,
             read_mode: ReadMode::Safe,
             proposal_forwarding: true,
+            acknowledge_commits: true,
             conf_change_validation: true,
             step_down_on_removal: false,
             seed: 0,

@@ -538,6 +538,8 @@ fn assemble(
         applied: state.applied(),
         message_bytes_max: config.append_bytes_max,
         pre_vote: config.pre_vote,
+        // At low rates, these responses would be a quarter of all messages.
+        acknowledge_commits: false,
         seed: config.seed,
         ..consensus::Config::new(member_id.0)
     };

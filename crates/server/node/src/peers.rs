@@ -51,6 +51,8 @@ pub trait Peers: Send {
 pub enum PeerInput {
     /// Messages for this member, in the order of their arrival.
     Messages(Vec<Message>),
+    /// The same from a connection that waits: the turn is dropped when they have been processed.
+    Batch(Vec<Message>, Turn),
     /// A message for that member was dropped or could not be delivered.
     Unreachable(MemberId),
     /// The transfer of a snapshot has ended.
@@ -60,12 +62,10 @@ pub enum PeerInput {
         /// Whether the receiver has the complete snapshot.
         delivered: bool,
     },
-    /// Not a message. When it is dropped, everything that was passed on before it has been processed.
-    Turn(Turn),
 }
 
 /// Notifies its creator when the last clone is dropped. The queue to the core is unbounded, so a transport
-/// passes on the next batch of a connection only after the turn behind the previous one was dropped.
+/// passes on the next batch of a connection only after the turn of the previous one was dropped.
 #[derive(Clone)]
 pub struct Turn(Arc<OnDrop>);
 

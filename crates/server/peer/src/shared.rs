@@ -303,9 +303,9 @@ impl Shared {
         }
     }
 
-    /// Passes a batch to the core, followed by a turn. Returns `false` if the core has stopped.
+    /// Passes a batch to the core. Returns `false` if the core has stopped.
     pub(crate) fn hand_over(&self, messages: Vec<Message>, turn: Turn) -> bool {
-        (self.config.deliver)(PeerInput::Messages(messages)) && (self.config.deliver)(PeerInput::Turn(turn))
+        (self.config.deliver)(PeerInput::Batch(messages, turn))
     }
 
     pub(crate) fn report_unreachable(&self, id: MemberId) {

@@ -23,7 +23,7 @@ impl Turns {
         }
     }
 
-    /// The turn to pass on after the next batch. [`Turns::come`] must be called first.
+    /// The turn to pass on with the next batch. [`Turns::come`] must be called first.
     pub(crate) fn next(&self) -> Turn {
         let turns = Arc::clone(&self.0);
         Turn::new(move || turns.add_permits(1))

@@ -119,9 +119,13 @@ fn append<S: LogStore>(core: &mut Core<S>, message: Message) -> Result<(), Error
         return Ok(());
     }
     let prev = EntryId { term: log_term, index };
+    let (is_empty, committed) = (message.entries.is_empty(), core.log.committed());
     let taken = core.log.try_append(prev, message.entries, message.commit, &mut core.journal)?;
     if let Some(index) = taken {
-        core.send(Message { index, ..response });
+        let only_commits = is_empty && core.log.committed() > committed;
+        if core.config.acknowledge_commits || !only_commits {
+            core.send(Message { index, ..response });
+        }
         return Ok(());
     }
     note!(

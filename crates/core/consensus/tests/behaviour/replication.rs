@@ -197,3 +197,37 @@ fn invalid_messages_are_refused() {
     after.progress = before.progress.clone();
     assert_eq!(after, before);
 }
+
+#[test]
+fn an_append_that_only_commits_needs_no_response() {
+    for (acknowledge_commits, expected) in [(true, 4), (false, 2)] {
+        let mut group = Group::led(3, |config| config.acknowledge_commits = acknowledge_commits);
+        group.propose(1, "x");
+        group.settle();
+        assert!(group.applied.iter().all(|applied| applied == &["x"]));
+        let responses = group.delivered.iter().filter(|message| message.kind == MessageKind::AppendResp);
+        assert_eq!(responses.count(), expected);
+    }
+}
+
+#[test]
+fn without_such_responses_a_lost_one_is_repeated_after_a_heartbeat() {
+    let mut group = Group::led(3, |config| {
+        config.acknowledge_commits = false;
+        config.inflight_messages_max = 1;
+    });
+    group.cut.insert(3);
+    group.propose(1, "x");
+    group.settle();
+    // Member 3 has the entry too, but its response is lost, and so is the new commit index.
+    let to_2 = group.delivered.iter().find(|message| !message.entries.is_empty()).unwrap().clone();
+    group.node(3).step(Message { to: 3, ..to_2 }).unwrap();
+    group.settle();
+    group.cut.clear();
+    let last = group.commit(1);
+    let matched = |group: &mut Group| group.node(1).status().progress[&3].matched;
+    group.tick(1, 1);
+    assert_eq!((group.commit(3), matched(&mut group)), (last, last - 1));
+    group.tick(1, 1);
+    assert_eq!(matched(&mut group), last);
+}

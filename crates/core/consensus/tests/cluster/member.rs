@@ -40,6 +40,7 @@ impl Member {
             check_quorum: scenario.guarded,
             pre_vote: scenario.guarded,
             step_down_on_removal: id.is_multiple_of(2),
+            acknowledge_commits: id.is_multiple_of(3),
             log_level: Level::Off,
             seed: id,
             ..Config::new(id)

@@ -155,20 +155,25 @@ impl Core {
 
     pub(super) fn peer_input(&mut self, input: PeerInput) {
         match input {
-            PeerInput::Messages(messages) => {
-                messages.into_iter().for_each(|message| self.take_message(message));
-                let (raft, applied) = (&self.raft, self.state.applied());
-                self.persist
-                    .sent
-                    .forget(|id| raft.status().progress.get(&id.0).is_some_and(|p| p.matched >= applied));
+            PeerInput::Messages(messages) => self.take_messages(messages),
+            PeerInput::Batch(messages, turn) => {
+                self.take_messages(messages);
+                drop(turn);
             }
             PeerInput::Unreachable(id) => self.raft.report_unreachable(id.0),
             PeerInput::SnapshotSent { to, delivered } => {
                 self.persist.sent.end(to, delivered, self.local.now);
                 self.raft.report_snapshot(to.0, delivered);
             }
-            PeerInput::Turn(turn) => drop(turn),
         }
+    }
+
+    fn take_messages(&mut self, messages: Vec<Message>) {
+        messages.into_iter().for_each(|message| self.take_message(message));
+        let (raft, applied) = (&self.raft, self.state.applied());
+        self.persist
+            .sent
+            .forget(|id| raft.status().progress.get(&id.0).is_some_and(|p| p.matched >= applied));
     }
 
     /// Passes another member's message to raft. Proposals that raft cannot accept now are kept.

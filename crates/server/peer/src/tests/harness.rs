@@ -60,9 +60,11 @@ impl TestMember {
         let told = Arc::clone(&removed);
         let turns = Arc::new(AtomicBool::new(false));
         let shown = Arc::clone(&turns);
-        let deliver = move |input| {
-            let passes = shown.load(Ordering::SeqCst) || !matches!(input, PeerInput::Turn(_));
-            !passes || sender.send(input).is_ok()
+        let deliver = move |input| match input {
+            PeerInput::Batch(messages, _) if !shown.load(Ordering::SeqCst) => {
+                sender.send(PeerInput::Messages(messages)).is_ok()
+            }
+            input => sender.send(input).is_ok(),
         };
         let dir = tempfile::tempdir().unwrap();
         let id = MemberId(id);

@@ -108,10 +108,8 @@ fn a_slow_core_gets_one_batch_per_connection() {
     let next = || b.inputs.recv_timeout(Duration::from_secs(20)).unwrap();
     let mut got = Vec::new();
     while got.len() < sent.len() {
-        let PeerInput::Messages(messages) = next() else { panic!("no messages") };
+        let PeerInput::Batch(messages, turn) = next() else { panic!("no messages") };
         got.extend(messages);
-        let turn = next();
-        assert!(matches!(turn, PeerInput::Turn(_)));
         // While the turn is held, no batch may arrive.
         let patience = Duration::from_millis(if got.len() == 1 { 300 } else { 0 });
         assert_eq!(b.inputs.recv_timeout(patience), Err(RecvTimeoutError::Timeout));

@@ -210,7 +210,7 @@ impl Raft {
 
     fn input(&mut self, input: PeerInput) {
         match input {
-            PeerInput::Messages(messages) => {
+            PeerInput::Messages(messages) | PeerInput::Batch(messages, _) => {
                 for message in messages {
                     match self.node.step(message) {
                         Ok(()) | Err(consensus::Error::ProposalDropped | consensus::Error::UnknownPeer) => {}
@@ -223,7 +223,6 @@ impl Raft {
                 self.node.report_snapshot(to.0, delivered);
                 self.seen.lock().unwrap().delivered += usize::from(delivered);
             }
-            PeerInput::Turn(turn) => drop(turn),
         }
     }
 
