@@ -1,6 +1,7 @@
 //! The parts of the binary. They run a member with its network servers.
 
 pub mod advice;
+pub mod allocator;
 pub mod apiserver;
 mod backups;
 pub mod causes;

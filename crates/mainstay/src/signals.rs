@@ -18,6 +18,8 @@ use signal_hook::{
 };
 use telemetry::log;
 
+use crate::allocator;
+
 /// Interval at which the member's end and stop signals are checked.
 pub(crate) const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -74,12 +76,13 @@ impl StopSignal {
         self.came.get().is_some()
     }
 
-    /// Waits for a signal. Returns `None` if `ended` returns `true` before.
+    /// Waits for a signal. Returns `None` if `ended` returns `true` before. Meanwhile, unused memory is
+    /// returned to the system.
     pub(crate) fn wait(&self, ended: impl Fn() -> bool) -> Option<i32> {
         while self.came().is_none() {
             match self.received.recv_timeout(WATCH_INTERVAL) {
                 Ok(signal) => self.take(signal),
-                Err(RecvTimeoutError::Timeout) if !ended() => {}
+                Err(RecvTimeoutError::Timeout) if !ended() => allocator::return_memory(),
                 Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => break,
             }
         }

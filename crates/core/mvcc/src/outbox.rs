@@ -27,6 +27,8 @@ const ROOM_MAX: usize = 16 << 10;
 pub(crate) struct Outbox {
     /// Operations that the caller has not taken yet.
     ops: Vec<Op>,
+    /// An empty list for the operations after these.
+    spare: Vec<Op>,
     /// Number of all operations so far.
     emitted: u64,
     /// Number of operations that are in the store's snapshot; never more than `emitted`.
@@ -71,7 +73,20 @@ impl Outbox {
         // The next ones are probably about as many, and the caller adds a few. A list that grows step by step
         // is copied each time.
         let room = self.ops.len() + self.ops.len() / 4 + 4;
-        std::mem::replace(&mut self.ops, Vec::with_capacity(room.min(ROOM_MAX)))
+        let room = room.min(ROOM_MAX);
+        let mut next = std::mem::take(&mut self.spare);
+        if next.capacity() > 4 * room || next.capacity() < room {
+            next = Vec::with_capacity(room.next_power_of_two());
+        }
+        std::mem::replace(&mut self.ops, next)
+    }
+
+    /// Takes back a list of [`Outbox::take`].
+    pub(crate) fn reuse(&mut self, mut ops: Vec<Op>) {
+        if ops.capacity() <= ROOM_MAX {
+            ops.clear();
+            self.spare = ops;
+        }
     }
 
     /// The operations not taken yet, without the first `emitted` of all.

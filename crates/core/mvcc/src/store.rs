@@ -117,6 +117,12 @@ impl Store {
         self.outbox.take()
     }
 
+    /// Takes back a list of [`Store::take_ops`] that was applied. With a new one for each batch, the system would
+    /// provide its pages again and again.
+    pub fn reuse_ops(&mut self, ops: Vec<Op>) {
+        self.outbox.reuse(ops);
+    }
+
     /// The operations not taken yet, without the first `emitted` of all.
     pub fn ops_after(&self, emitted: u64) -> &[Op] {
         self.outbox.after(emitted)

@@ -131,10 +131,10 @@ impl BackendThread {
         BackendThread { db, install, core }
     }
 
-    fn commit(&mut self, ops: Vec<Write>, batch: u64) -> Result<BackendDone, Failure> {
+    fn commit(&mut self, mut list: Vec<Write>, batch: u64) -> Result<BackendDone, Failure> {
         let begun = Instant::now();
         let mut turn = begun;
-        let mut ops = ops.into_iter();
+        let mut ops = list.drain(..);
         while let Some(op) = ops.next() {
             if let Some(later) = ops.as_slice().get(OPS_AHEAD) {
                 prefetch::value(&*later.key);
@@ -149,6 +149,7 @@ impl BackendThread {
                 turn = Instant::now();
             }
         }
+        drop(ops);
         let applied = Instant::now();
         if self.db.size() >= SHRINK_FROM_BYTES && self.db.size_in_use() < self.db.size() / 2 {
             self.db.shrink_step(SHRINK_PAGES_PER_COMMIT)?;
@@ -166,6 +167,7 @@ impl BackendThread {
             snapshot: self.db.snapshot(),
             size: FileSize::of(&self.db),
             secs: begun.elapsed().as_secs_f64(),
+            ops: list,
         })
     }
 

@@ -96,8 +96,8 @@ pub(crate) struct LogTiming {
 /// A report of the backend thread.
 #[derive(Debug)]
 pub(crate) enum BackendDone {
-    /// Batch number `batch` is durable.
-    Committed { batch: u64, snapshot: Snapshot, size: FileSize, secs: f64 },
+    /// Batch number `batch` is durable. `ops` is its list, now empty.
+    Committed { batch: u64, snapshot: Snapshot, size: FileSize, secs: f64, ops: Vec<types::Write> },
     /// A step of a defragmentation is finished; `done` tells whether it was the last.
     Defragmented { done: bool, snapshot: Snapshot, size: FileSize },
     /// The file was replaced. `state` contains its content.

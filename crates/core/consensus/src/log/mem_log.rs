@@ -10,6 +10,9 @@ use types::raft::{ConfState, Entry, HardState, Snapshot, SnapshotMeta, data_len}
 use super::{LogStore, StoreError, size};
 use crate::EntryId;
 
+/// Number of entries for which room is kept. Under full load, about so many come and go with each compaction.
+const ROOM_KEPT: usize = 16 << 10;
+
 /// The entries in memory, the hard state, and the last snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemLog {
@@ -93,8 +96,8 @@ impl MemLog {
         self.entries.drain(forgotten);
         self.base = EntryId { term, index };
         // Releases memory after a temporary growth.
-        if self.entries.capacity() > 1024 && self.entries.capacity() / 4 > self.entries.len() {
-            self.entries.shrink_to(self.entries.len() * 2);
+        if self.entries.capacity() / 4 > self.entries.len() {
+            self.entries.shrink_to(ROOM_KEPT.max(self.entries.len() * 2));
         }
         Ok(())
     }

@@ -4,9 +4,9 @@
 //! contains it.
 
 use bytes::Bytes;
-use consensus::MemLog;
+use consensus::{LogStore, MemLog};
 use telemetry::log;
-use types::raft::{Entry, SnapshotMeta, data_len};
+use types::raft::{ConfState, Entry, SnapshotMeta, data_len};
 
 use super::{local::Local, sent_databases::SentDatabases};
 
@@ -41,6 +41,8 @@ pub(super) fn trim(
     log.create_snapshot(index, Some(conf_state.clone()), data.clone())
         .map_err(|error| format!("raft's log does not accept a snapshot at {index}: {error}"))?;
     let (entries_max, bytes_max) = match sent.needed_after(local.now) {
+        // A new member needs the database anyway, once the first entry is gone.
+        None if is_alone(conf_state) && log.first_index() > 1 => (0, 0),
         None => (local.config.snapshot_catchup_entries, KEPT_BYTES_MAX),
         Some(_) if log.bytes() <= SENDING_BYTES_MAX => return Ok(()),
         Some(_) => (u64::MAX, SENDING_BYTES_MAX),
@@ -51,6 +53,11 @@ pub(super) fn trim(
     log.compact(last).map_err(|error| format!("raft's log cannot be compacted up to {last}: {error}"))?;
     log!(Debug, "compacted Raft logs", "compact-index" => last);
     Ok(())
+}
+
+/// Whether the cluster has a single member.
+fn is_alone(members: &ConfState) -> bool {
+    members.voters.len() + members.learners.len() + members.voters_outgoing.len() == 1
 }
 
 /// The last entry that can be dropped, so that at most `entries_max` entries and about `bytes_max` bytes

@@ -51,9 +51,10 @@ impl Core {
     pub(super) fn backend_done(&mut self, done: BackendDone) {
         self.proposals.room = None;
         match done {
-            BackendDone::Committed { batch, snapshot, size, secs } => {
+            BackendDone::Committed { batch, snapshot, size, secs, ops } => {
                 telemetry::metrics().disk_backend_commit_duration_seconds.observe(secs);
                 self.state.committed(batch, snapshot.clone());
+                self.state.store_mut().reuse_ops(ops);
                 self.persist.batch_committed(snapshot, size);
                 let raft = &mut self.raft;
                 let snapped = self.persist.make_snapshots(raft, &mut self.journal, &self.local);

@@ -1,0 +1,198 @@
+//! Lists and deletions that take many turns.
+
+use std::pin::pin;
+
+use consensus::Message;
+use node::{Caller, ClusterRejection, Error, PeerInput, Rejection, stepping::Part};
+use proto::etcdserverpb::{
+    DeleteRangeRequest, LeaseKeepAliveRequest, LeaseTimeToLiveRequest, MemberPromoteRequest, PutRequest,
+    RangeRequest, RequestOp, TxnRequest, range_request::SortTarget, request_op::Request,
+};
+
+use crate::{World, answer, poll};
+
+/// A leader with more keys than it lists in one turn, and a request for all of them.
+fn with_many_keys() -> (World, RangeRequest) {
+    let mut world = World::new();
+    world.lead();
+    let port = world.member.handle().port();
+    let put = |n| PutRequest { key: format!("k{n:05}").into(), ..PutRequest::default() };
+    let success = (0..9_000).map(|n| RequestOp { request: Some(Request::RequestPut(put(n))) }).collect();
+    let mut txn = pin!(port.txn(Caller::default(), TxnRequest { success, ..TxnRequest::default() }));
+    assert!(poll(&port, &mut txn).is_none());
+    world.settle();
+    assert!(poll(&port, &mut txn).is_some_and(|answer| answer.is_ok()));
+
+    let all = RangeRequest { key: "k".into(), range_end: "l".into(), ..RangeRequest::default() };
+    (world, RangeRequest { serializable: true, ..all })
+}
+
+/// Large lists are processed one after the other, in turns of the core.
+#[test]
+fn a_large_list_ends_although_new_ones_arrive() {
+    let (mut world, all) = with_many_keys();
+    let port = world.member.handle().port();
+    let request = RangeRequest { keys_only: true, ..all };
+    let mut first = pin!(port.range(Caller::default(), request.clone()));
+    assert!(poll(&port, &mut first).is_none());
+    let mut later = Vec::new();
+    let answer = (0..100).find_map(|_| {
+        later.push(Box::pin(port.range(Caller::default(), request.clone())));
+        assert!(later.last_mut().is_some_and(|call| poll(&port, &mut call.as_mut()).is_none()));
+        world.member.turn();
+        while world.member.take_jobs(Part::Reader) {
+            assert!(!world.member.work(Part::Reader, false));
+        }
+        poll(&port, &mut first)
+    });
+    assert_eq!(answer.expect("it is answered").unwrap().len(), 9_000);
+}
+
+/// Entries wait for a deletion of many keys. Renewals of leases do not, and neither do reads of the state before it.
+#[test]
+fn a_large_deletion_lets_other_calls_run_in_between() {
+    let (mut world, all) = with_many_keys();
+    let port = world.member.handle().port();
+    let ttl = world.grant(&port, 5);
+    let deletion = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
+    let mut delete = pin!(port.delete_range(Caller::default(), deletion));
+    let mut put = pin!(port.put(Caller::default(), PutRequest { key: "k".into(), ..PutRequest::default() }));
+    assert!(poll(&port, &mut delete).is_none() && poll(&port, &mut put).is_none());
+    let mut turns = 0;
+    let deleted = (0..100).find_map(|_| {
+        turns += 1;
+        let count = RangeRequest { count_only: true, ..all.clone() };
+        let mut count = pin!(port.range(Caller::default(), count));
+        let mut renewal = pin!(port.lease_keep_alive(Caller::default(), LeaseKeepAliveRequest { id: 7 }));
+        assert!(poll(&port, &mut count).is_none() && poll(&port, &mut renewal).is_none());
+        world.step();
+        assert_eq!(poll(&port, &mut count).unwrap().unwrap().count(), 9_000);
+        assert_eq!(poll(&port, &mut renewal).unwrap().unwrap().ttl, ttl);
+        poll(&port, &mut delete)
+    });
+    let deleted = deleted.expect("it ends").unwrap();
+    assert!(turns > 9, "{turns}");
+    assert_eq!(deleted.deleted, 9_000);
+    world.settle();
+    let after = poll(&port, &mut put).unwrap().unwrap();
+    assert_eq!(after.header.unwrap().revision, deleted.header.unwrap().revision + 1);
+}
+
+/// After a pause, a leader asks the others before it renews a lease. The answer confirms an index that is not applied
+/// before the end of the deletion, and the lease might end earlier.
+#[test]
+fn a_confirmed_renewal_does_not_wait_for_a_large_deletion() {
+    let (mut world, _) = with_many_keys();
+    let port = world.member.handle().port();
+    let ttl = world.grant(&port, 5);
+    let deletion = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
+    let mut delete = pin!(port.delete_range(Caller::default(), deletion));
+    assert!(poll(&port, &mut delete).is_none());
+    (0..4).for_each(|_| world.step());
+    world.wait(500);
+    let mut renewal = pin!(port.lease_keep_alive(Caller::default(), LeaseKeepAliveRequest { id: 7 }));
+    assert_eq!(poll(&port, &mut renewal), None);
+    let renewed = (0..4).find_map(|_| {
+        world.step();
+        poll(&port, &mut renewal)
+    });
+    assert_eq!(renewed.expect("it is renewed").unwrap().ttl, ttl);
+    assert!(poll(&port, &mut delete).is_none(), "the deletion goes on");
+}
+
+/// Regression test: calls that need all committed entries were refused when a deletion took longer than a second.
+/// Renewals still are, because later answers of their stream wait for theirs.
+#[test]
+fn calls_wait_longer_than_a_second_for_a_large_deletion() {
+    let (mut world, _) = with_many_keys();
+    let port = world.member.handle().port();
+    world.grant(&port, 60);
+    let deletion = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
+    let mut delete = pin!(port.delete_range(Caller::default(), deletion));
+    assert!(poll(&port, &mut delete).is_none());
+    (0..3).for_each(|_| world.step());
+    let query = LeaseTimeToLiveRequest { id: 7, keys: false };
+    let mut left = pin!(port.lease_time_to_live(Caller::default(), query));
+    let mut promotion = pin!(port.member_promote(Caller::default(), MemberPromoteRequest { id: 1 }));
+    let mut renewal = pin!(port.lease_keep_alive(Caller::default(), LeaseKeepAliveRequest { id: 8 }));
+    assert!(poll(&port, &mut left).is_none() && poll(&port, &mut promotion).is_none());
+    assert_eq!(poll(&port, &mut renewal), None);
+    world.step();
+    for _ in 0..2 {
+        world.wait(600);
+        world.step();
+    }
+    assert!(poll(&port, &mut delete).is_none(), "the deletion goes on");
+    assert_eq!(poll(&port, &mut left), None);
+    assert_eq!(poll(&port, &mut promotion), None);
+    assert_eq!(poll(&port, &mut renewal), Some(Err(Error::TimeoutWaitApplied)));
+    (0..10).for_each(|_| world.step());
+    assert!(poll(&port, &mut delete).is_some_and(|answer| answer.is_ok()));
+    assert_eq!(poll(&port, &mut left).unwrap().unwrap().granted_ttl, 60);
+    let unknown = Error::Rejected(Rejection::Cluster(ClusterRejection::IdNotFound));
+    assert_eq!(poll(&port, &mut promotion), Some(Err(unknown)));
+}
+
+/// A lease loses its keys part by part, so they must not be listed in between.
+#[test]
+fn the_keys_of_a_lease_are_not_listed_during_a_large_deletion() {
+    let mut world = World::new();
+    world.lead();
+    let port = world.member.handle().port();
+    world.grant(&port, 60);
+    let attached = |n| PutRequest { key: format!("k{n:05}").into(), lease: 7, ..PutRequest::default() };
+    let success = (0..2_500).map(|n| RequestOp { request: Some(Request::RequestPut(attached(n))) }).collect();
+    let mut txn = pin!(port.txn(Caller::default(), TxnRequest { success, ..TxnRequest::default() }));
+    assert!(poll(&port, &mut txn).is_none());
+    world.settle();
+    assert!(poll(&port, &mut txn).is_some_and(|answer| answer.is_ok()));
+
+    let other = PutRequest { key: "other".into(), ..PutRequest::default() };
+    let mut put = pin!(port.put(Caller::default(), other));
+    let deletion = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
+    let mut delete = pin!(port.delete_range(Caller::default(), deletion));
+    assert!(poll(&port, &mut put).is_none() && poll(&port, &mut delete).is_none());
+    world.member.turn();
+    while world.member.take_jobs(Part::Log) {
+        assert!(!world.member.work(Part::Log, false));
+    }
+    // When the list is requested, only the put is committed. Both entries are then applied in the same turn.
+    let sent = std::mem::take(&mut world.peers.0.lock().unwrap().0);
+    let both = sent.iter().find(|message| message.entries.len() == 2).and_then(answer).unwrap();
+    let first = Message { index: both.index - 1, ..both.clone() };
+    world.member.handle().peer_input(PeerInput::Messages(vec![first]));
+    let query = LeaseTimeToLiveRequest { id: 7, keys: true };
+    let mut list = pin!(port.lease_time_to_live(Caller::default(), query));
+    assert!(poll(&port, &mut list).is_none());
+    world.member.handle().peer_input(PeerInput::Messages(vec![both]));
+    world.member.turn();
+    assert!(poll(&port, &mut put).is_some_and(|answer| answer.is_ok()));
+    assert!(poll(&port, &mut delete).is_none(), "only a part is deleted");
+    assert!(poll(&port, &mut list).is_none());
+    (0..4).for_each(|_| world.step());
+    assert_eq!(poll(&port, &mut delete).unwrap().unwrap().deleted, 2_500);
+    assert!(poll(&port, &mut list).unwrap().unwrap().keys.is_empty());
+}
+
+/// A list keeps all its values in memory until it is sorted.
+#[test]
+fn lists_are_sorted_by_value_one_after_the_other() {
+    let (mut world, all) = with_many_keys();
+    let port = world.member.handle().port();
+    let request = RangeRequest { sort_target: SortTarget::Value.into(), ..all };
+    let mut calls: Vec<_> =
+        (0..2).map(|_| Box::pin(port.range(Caller::default(), request.clone()))).collect();
+    let mut answered = Vec::new();
+    for turn in 0..1_000 {
+        calls.retain_mut(|call| {
+            let answer = poll(&port, &mut call.as_mut());
+            answered.extend(answer.is_some().then_some(turn));
+            answer.is_none()
+        });
+        world.member.turn();
+        if world.member.take_jobs(Part::Reader) {
+            assert!(!world.member.work(Part::Reader, false));
+        }
+    }
+    assert!(answered.len() == 2 && answered[1] > answered[0] * 3 / 2, "{answered:?}");
+}

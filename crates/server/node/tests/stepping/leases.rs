@@ -1,0 +1,171 @@
+//! Renewals and revocations of leases while the leader changes or pauses.
+
+use std::pin::pin;
+
+use consensus::{Message, MessageKind};
+use node::{Caller, Error, PeerInput};
+use proto::etcdserverpb::{LeaseKeepAliveRequest, MoveLeaderRequest};
+use types::Moment;
+
+use crate::{World, answer, poll};
+
+/// Regression test: after a pause, a leader may receive all missed messages in one turn: first one from a new
+/// leader, and then a renewal. It must not renew the lease, even though its lease store still considers it
+/// the leader.
+#[test]
+fn a_paused_leader_renews_no_lease_once_it_knows_another_leader() {
+    let mut world = World::new();
+    world.lead();
+    let port = world.member.handle().port();
+    assert_eq!(world.grant(&port, 60), 60);
+    let mut renewal = pin!(port.lease_keep_alive(Caller::default(), LeaseKeepAliveRequest { id: 7 }));
+    assert_eq!(poll(&port, &mut renewal), None);
+    world.settle();
+    assert_eq!(poll(&port, &mut renewal).unwrap().unwrap().ttl, 60, "a leader renews");
+
+    world.wait(5_000);
+    let own = world.member.handle().summary().member_id.0;
+    let other = world.peers.0.lock().unwrap().1[0].id.0;
+    let term = world.member.figures().unwrap().term + 1;
+    let news = Message { kind: MessageKind::Heartbeat, from: other, to: own, term, ..Message::default() };
+    world.member.handle().peer_input(PeerInput::Messages(vec![news]));
+    let mut late = pin!(port.lease_keep_alive(Caller::default(), LeaseKeepAliveRequest { id: 7 }));
+    assert_eq!(poll(&port, &mut late), None);
+    world.member.turn();
+    assert!(!world.leads());
+    assert_eq!(poll(&port, &mut late), Some(Err(Error::NotPrimary)));
+}
+
+/// Messages that were missed during a pause need not arrive in the first turn after it.
+#[test]
+fn a_paused_leader_asks_before_it_renews() {
+    let mut world = World::new();
+    world.lead();
+    let port = world.member.handle().port();
+    assert_eq!(world.grant(&port, 60), 60);
+    world.wait(5_000);
+    world.member.turn();
+    assert!(world.leads(), "it does not know of another leader yet");
+    let mut renewal = pin!(port.lease_keep_alive(Caller::default(), LeaseKeepAliveRequest { id: 7 }));
+    assert_eq!(poll(&port, &mut renewal), None);
+    world.member.turn();
+    assert_eq!(poll(&port, &mut renewal), None, "another may lead by now");
+    world.settle();
+    assert_eq!(poll(&port, &mut renewal).unwrap().unwrap().ttl, 60, "the others still follow it");
+}
+
+/// Regression test: a large delete kept the core busy for seconds. The renewals that arrived meanwhile came
+/// too late, although their clients had sent them in time.
+#[test]
+fn a_long_turn_ends_no_lease() {
+    let mut world = World::new();
+    world.lead();
+    let port = world.member.handle().port();
+    let ttl = world.grant(&port, 2);
+    // The next heartbeat is due, and the turn that sends it takes long.
+    world.wait(100);
+    let later = Moment(world.time.now().0 + 10_000_000_000);
+    *world.peers.2.lock().unwrap() = Some((world.time.clone(), later));
+    world.member.turn();
+    assert_eq!(world.time.now(), later);
+    let mut renewal = pin!(port.lease_keep_alive(Caller::default(), LeaseKeepAliveRequest { id: 7 }));
+    assert_eq!(poll(&port, &mut renewal), None);
+    world.settle();
+    assert_eq!(poll(&port, &mut renewal).unwrap().unwrap().ttl, ttl);
+
+    for _ in 0..=20 * ttl + 20 {
+        world.wait(50);
+        world.settle();
+    }
+    let mut late = pin!(port.lease_keep_alive(Caller::default(), LeaseKeepAliveRequest { id: 7 }));
+    assert_eq!(poll(&port, &mut late), None);
+    world.settle();
+    assert_eq!(poll(&port, &mut late).unwrap().unwrap().ttl, 0, "it ends without renewals");
+}
+
+/// Regression test: the renewal of an expired lease waits for the revocation. If another member leads before
+/// that, it has restarted the lease, which would end there while the client waits here.
+#[test]
+fn a_former_leader_keeps_no_renewals_waiting() {
+    let mut world = World::new();
+    world.lead();
+    let port = world.member.handle().port();
+    let ttl = world.grant(&port, 2);
+    // The others follow, but take no entries, so the revocation is not committed.
+    let mut heartbeats =
+        |message: &Message| answer(message).filter(|_| message.kind == MessageKind::Heartbeat);
+    for _ in 0..=20 * ttl {
+        world.wait(50);
+        world.settle_with(&mut heartbeats);
+    }
+    let mut renewal = pin!(port.lease_keep_alive(Caller::default(), LeaseKeepAliveRequest { id: 7 }));
+    assert_eq!(poll(&port, &mut renewal), None);
+    world.member.turn();
+    assert!(world.leads());
+    assert_eq!(poll(&port, &mut renewal), None, "it waits for the revocation");
+
+    let from = world.peers.0.lock().unwrap().1[0].id.0;
+    let term = world.member.figures().unwrap().term + 1;
+    let news = Message { kind: MessageKind::Heartbeat, from, to: world.own(), term, ..Message::default() };
+    world.member.handle().peer_input(PeerInput::Messages(vec![news]));
+    world.member.turn();
+    assert_eq!(poll(&port, &mut renewal), Some(Err(Error::NotPrimary)));
+}
+
+/// Regression test: raft accepts no proposals during a leadership transfer. Revocations of expired leases had
+/// waited during that time and went to the next leader, which had renewed the leases by then.
+#[test]
+fn lease_revocations_are_not_forwarded_to_the_next_leader() {
+    let mut world = World::new();
+    world.lead();
+    let port = world.member.handle().port();
+    let ttl = world.grant(&port, 2);
+    world.wait(1000 * ttl as u64);
+    let target_id = world.peers.0.lock().unwrap().1[0].id.0;
+    let mut transfer = pin!(port.move_leader(Caller::default(), MoveLeaderRequest { target_id }));
+    assert_eq!(poll(&port, &mut transfer), None);
+    // First the heartbeat after the beginning of the transfer, then the next check of the leases.
+    world.member.turn();
+    world.wait(600);
+    world.member.turn();
+    assert!(world.leads(), "the other has not taken over yet");
+    world.peers.0.lock().unwrap().0.clear();
+    let term = world.member.figures().unwrap().term + 1;
+    let news = Message {
+        kind: MessageKind::Heartbeat,
+        from: target_id,
+        to: world.own(),
+        term,
+        ..Message::default()
+    };
+    world.member.handle().peer_input(PeerInput::Messages(vec![news]));
+    world.member.turn();
+    let sent = std::mem::take(&mut world.peers.0.lock().unwrap().0);
+    assert!(sent.iter().any(|message| message.kind == MessageKind::HeartbeatResp), "it follows: {sent:?}");
+    assert!(sent.iter().all(|message| message.kind != MessageKind::Propose), "{sent:?}");
+}
+
+/// Regression test: the target of a transfer can become leader while the old leader is still active. If the
+/// old leader could send messages but receive none, it did not learn of the new leader, and renewed leases
+/// for up to two more election timeouts.
+#[test]
+fn a_leader_renews_nothing_alone_after_it_began_a_transfer() {
+    let mut world = World::new();
+    world.lead();
+    let port = world.member.handle().port();
+    assert_eq!(world.grant(&port, 60), 60);
+    let target_id = world.peers.0.lock().unwrap().1[0].id.0;
+    let mut transfer = pin!(port.move_leader(Caller::default(), MoveLeaderRequest { target_id }));
+    assert_eq!(poll(&port, &mut transfer), None);
+    world.member.turn();
+    let sent = std::mem::take(&mut world.peers.0.lock().unwrap().0);
+    assert!(sent.iter().any(|message| message.kind == MessageKind::TimeoutNow), "{sent:?}");
+
+    let mut renewal = pin!(port.lease_keep_alive(Caller::default(), LeaseKeepAliveRequest { id: 7 }));
+    assert_eq!(poll(&port, &mut renewal), None);
+    world.member.turn();
+    assert!(world.leads(), "it does not know of another leader");
+    assert_eq!(poll(&port, &mut renewal), None, "it cannot know");
+    world.settle();
+    assert_eq!(poll(&port, &mut renewal).unwrap().unwrap().ttl, 60, "the others still follow it");
+}

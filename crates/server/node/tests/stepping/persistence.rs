@@ -1,0 +1,99 @@
+//! When batches and raft snapshots are written, and what remains of the log.
+
+use std::{path::Path, pin::pin};
+
+use node::{Caller, Config, stepping::Part};
+use proto::etcdserverpb::PutRequest;
+use vfs::{Disk, SimDisk};
+
+use crate::{FakePeers, World, answer, config, poll};
+
+/// They must be at the same indexes as in other releases, however long the database takes to write a batch.
+#[test]
+fn raft_snapshots_are_made_at_fixed_indexes() {
+    const COUNT: u64 = 10;
+    let disk = SimDisk::new();
+    let config = Config { snapshot_count: COUNT, ..config() };
+    let mut world = World::with(config, FakePeers::default(), disk.clone());
+    world.lead();
+    let port = world.member.handle().port();
+    let others: Vec<Part> = Part::ALL.into_iter().filter(|part| *part != Part::Backend).collect();
+    for number in 0..4 * COUNT {
+        let put = PutRequest { key: format!("{number}").into(), ..PutRequest::default() };
+        let mut call = pin!(port.put(Caller::default(), put));
+        assert!(poll(&port, &mut call).is_none());
+        world.settle_parts(&others, &mut answer);
+        assert!(poll(&port, &mut call).is_some_and(|answer| answer.is_ok()));
+    }
+    for _ in 0..2 {
+        world.settle();
+        world.wait(1_000);
+    }
+    let names = disk.list(Path::new("/data/member/snap")).unwrap();
+    let index = |name: &str| u64::from_str_radix(name.strip_suffix(".snap")?.split_once('-')?.1, 16).ok();
+    let mut made: Vec<u64> = names.iter().filter_map(|entry| index(&entry.name)).collect();
+    made.sort_unstable();
+    assert!(made.len() == 4, "{made:?}");
+    assert!(made.iter().zip(1..).all(|(index, number)| *index == number * (COUNT + 1)), "{made:?}");
+}
+
+/// Puts values of this size, while the clock stands still, so that no timer fires.
+fn put_at_once(world: &mut World, count: usize, bytes: usize) {
+    let port = world.member.handle().port();
+    for _ in 0..count {
+        let request =
+            PutRequest { key: "k".into(), value: vec![b'v'; bytes].into(), ..PutRequest::default() };
+        let mut call = pin!(port.put(Caller::default(), request));
+        assert_eq!(poll(&port, &mut call), None);
+        world.settle();
+        poll(&port, &mut call).unwrap().unwrap();
+    }
+}
+
+#[test]
+fn large_values_are_committed_before_the_interval_ends() {
+    for (backend_batch_limit, is_committed) in [(10_000, true), (100_000, false)] {
+        let disk = SimDisk::new();
+        let config = Config { backend_batch_limit, ..config() };
+        let mut world = World::with(config, FakePeers::default(), disk.clone());
+        world.lead();
+        let has_grown = || disk.contents(Path::new("/data/member/snap/db")).unwrap().len() > 1 << 20;
+        put_at_once(&mut world, 3, 600 << 10);
+        assert!(!has_grown());
+        put_at_once(&mut world, 1, 600 << 10);
+        assert_eq!(has_grown(), is_committed, "with a limit of {backend_batch_limit}");
+    }
+}
+
+#[test]
+fn a_log_that_grows_fast_is_purged_without_the_timer() {
+    let disk = SimDisk::new();
+    let config = Config { segment_bytes: 8 << 10, snapshot_count: 10, wals_max: 5, ..config() };
+    let mut world = World::with(config, FakePeers::default(), disk.clone());
+    world.lead();
+    put_at_once(&mut world, 200, 1 << 10);
+    let files = disk.list(Path::new("/data/member/wal")).unwrap();
+    let segments = files.iter().filter(|file| file.name.ends_with(".wal")).count();
+    // 25 were written, less than two of them since the last snapshot.
+    assert!((5..=7).contains(&segments), "{files:?}");
+}
+
+/// As long as the log begins with its first entry, a new member can do without a database, as in etcd.
+#[test]
+fn a_single_member_keeps_no_entries_for_others_once_the_first_is_gone() {
+    let alone = Config { initial_cluster: "a=http://a:2380".into(), ..config() };
+    for (config, expected) in [(alone, [None, Some(200), Some(0)]), (config(), [None, Some(200), Some(200)])]
+    {
+        let config = Config { snapshot_catchup_entries: 200, ..config };
+        let mut world = World::with(config, FakePeers::default(), SimDisk::new());
+        world.lead();
+        let kept = [(); 3].map(|()| {
+            put_at_once(&mut world, 150, 1);
+            world.wait(100);
+            world.settle();
+            let entries = world.member.entries(1, u64::MAX);
+            entries.first().is_none_or(|first| first.index > 1).then_some(entries.len())
+        });
+        assert_eq!(kept, expected);
+    }
+}
