@@ -23,7 +23,7 @@ const MEMORY: Place = Some("/dev/shm");
 const PARTS: [(&str, &str, Place); 9] = [
     ("One member", "--rounds 3 --requests 60000 --only put,latency,get,list", DISK),
     ("Watchers", "--rounds 3 --requests 300000 --only watch-100", DISK),
-    ("One member, a million keys", "--rounds 1 --keys 1000000 --only memory", DISK),
+    ("One member, a million keys", "--rounds 3 --keys 1000000 --only memory", DISK),
     ("Maintenance", "--rounds 3 --keys 500000 --only stalls", DISK),
     ("One member, files in memory", "--rounds 1 --keys 500000 --only put,latency,stalls", MEMORY),
     ("Three members", "--rounds 1 --members 3 --only put,get", DISK),

@@ -156,7 +156,8 @@ impl Body {
         match taken.await? {
             Ok(data) => Ok(Some(data)),
             Err(None) => bail!("{}: a reply without grpc-status", self.path),
-            Err(Some(Status { code, text })) => {
+            Err(Some(status)) => {
+                let Status { code, text } = &*status;
                 ensure!(code == "0", "{}: grpc-status {code}: {text}", self.path);
                 Ok(None)
             }

@@ -41,6 +41,10 @@ use crate::{
     load::{Kind, Load},
 };
 
+/// The generator must cost less than the server that it measures.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const USAGE: &str = "usage:
   bench load ADDRESS[,ADDRESS...] KIND [--connections N] [--in-flight N] [--rate N] [--requests N] [--value BYTES] [--keys N]
   bench compare MAINSTAY ETCD [--requests N] [--rounds N] [--keys N] [--members N] [--tls 1] [--pinned 0] [--only WORK,...] [--out DIR]

@@ -1,15 +1,18 @@
 //! The requests of a load, as one client makes them.
 
+mod page;
+
 use anyhow::{Context, Result, ensure};
 use bytes::{Bytes, BytesMut};
 use prost::Message;
 use proto::etcdserverpb::{
-    Compare, LeaseGrantRequest, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse,
+    Compare, LeaseGrantRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, TxnResponse,
     compare::{CompareResult, CompareTarget, TargetUnion},
     request_op::Request,
     response_op::Response,
 };
 
+use self::page::Page;
 use crate::{
     client::{Client, PREFIX},
     load::{Kind, LOGIN, Load, Progress, login},
@@ -28,7 +31,18 @@ pub(crate) const PREFIX_KEY: &str = "/registry/bench/";
 pub(crate) const PREFIX_END: &str = "/registry/bench0";
 
 pub(crate) fn key(number: u64) -> String {
-    format!("{PREFIX_KEY}namespace/object-{number:010}")
+    format!("{PREFIX_KEY}namespace/object-{number:0DIGITS$}")
+}
+
+const DIGITS: usize = 10;
+
+/// Replaces the number in the key of an encoded request. The key is its first field, after a tag and a length.
+fn renumber(request: &mut [u8], mut number: u64) {
+    let end = 2 + usize::from(request[1]);
+    for digit in request[end - DIGITS..end].iter_mut().rev() {
+        *digit = b'0' + (number % 10) as u8;
+        number /= 10;
+    }
 }
 
 /// A client that makes one request after the other.
@@ -39,11 +53,13 @@ pub(crate) struct Worker {
     number: u64,
     /// The last known revision of that key.
     revision: i64,
+    /// The last put or get, encoded. The next one only has another number in its key.
+    request: Vec<u8>,
 }
 
 impl Worker {
     pub(crate) fn new(client: Client, load: Load, number: u64) -> Worker {
-        Worker { client, load, number, revision: 0 }
+        Worker { client, load, number, revision: 0, request: Vec::new() }
     }
 
     /// Makes one request and reads the whole reply.
@@ -51,8 +67,11 @@ impl Worker {
         let drawn = if self.load.keys == 0 { number } else { progress.random() % self.load.keys };
         match self.load.kind {
             Kind::Put => {
-                let put = PutRequest { key: key(drawn).into(), value: self.value(), ..PutRequest::default() };
-                self.client.call(PUT, &put.encode_to_vec()).await?;
+                if self.request.is_empty() {
+                    let put = PutRequest { key: key(0).into(), value: self.value(), ..PutRequest::default() };
+                    self.request = put.encode_to_vec();
+                }
+                self.repeat(PUT, drawn).await?;
             }
             Kind::Get => self.get(drawn, false).await?,
             Kind::SerializableGet => self.get(drawn, true).await?,
@@ -85,10 +104,17 @@ impl Worker {
         vec![b'v'; self.load.value_bytes].into()
     }
 
-    async fn get(&self, drawn: u64, serializable: bool) -> Result<()> {
-        let range = RangeRequest { key: key(drawn).into(), serializable, ..RangeRequest::default() };
-        self.client.call(RANGE, &range.encode_to_vec()).await?;
-        Ok(())
+    async fn get(&mut self, drawn: u64, serializable: bool) -> Result<()> {
+        if self.request.is_empty() {
+            let range = RangeRequest { key: key(0).into(), serializable, ..RangeRequest::default() };
+            self.request = range.encode_to_vec();
+        }
+        self.repeat(RANGE, drawn).await
+    }
+
+    async fn repeat(&mut self, path: &'static str, drawn: u64) -> Result<()> {
+        renumber(&mut self.request, drawn);
+        self.client.count(path, &self.request).await.map(drop)
     }
 
     async fn grant(&self) -> Result<()> {
@@ -131,20 +157,20 @@ impl Worker {
     async fn pages(&self) -> Result<()> {
         let (mut from, mut revision, mut read) = (Bytes::from_static(PREFIX_KEY.as_bytes()), 0, 0);
         loop {
-            let page = self.page_after(from, revision).await?;
-            read += page.kvs.len();
-            revision = page.header.context("a reply without a header")?.revision;
-            let Some(last) = page.kvs.last().filter(|_| page.more) else { break };
+            let range = RangeRequest { key: from, limit: PAGE, revision, ..all() };
+            let mut body = self.client.begin(RANGE, &range.encode_to_vec(), true).await?;
+            let mut page = Page::default();
+            while let Some(chunk) = body.chunk().await? {
+                page.feed(&chunk)?;
+            }
+            read += page.rows;
+            let reply = page.with_last_row()?;
+            revision = reply.header.context("a reply without a header")?.revision;
+            let Some(last) = reply.kvs.last().filter(|_| reply.more) else { break };
             from = [&last.key[..], &[0]].concat().into();
         }
         ensure!(read >= 1_000, "the list has only {read} keys");
         Ok(())
-    }
-
-    async fn page_after(&self, from: Bytes, revision: i64) -> Result<RangeResponse> {
-        let range = RangeRequest { key: from, limit: PAGE, revision, ..all() };
-        let reply = self.client.call(RANGE, &range.encode_to_vec()).await?;
-        Ok(RangeResponse::decode(message(reply)?)?)
     }
 }
 
@@ -156,4 +182,19 @@ fn all() -> RangeRequest {
 pub(crate) fn message(reply: BytesMut) -> Result<Bytes> {
     ensure!(reply.len() >= PREFIX, "the reply has only {} bytes", reply.len());
     Ok(reply.freeze().slice(PREFIX..))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_gets_another_key() {
+        let put = |number| PutRequest { key: key(number).into(), value: "v".into(), ..PutRequest::default() };
+        let mut request = put(0).encode_to_vec();
+        for number in [9_876_543_210, 7] {
+            renumber(&mut request, number);
+            assert_eq!(request, put(number).encode_to_vec());
+        }
+    }
 }

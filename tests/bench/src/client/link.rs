@@ -5,6 +5,7 @@
 use std::{
     cell::RefCell,
     collections::HashMap,
+    hash::{BuildHasherDefault, Hasher},
     pin::Pin,
     rc::Rc,
     task::{Context, Poll, Waker},
@@ -23,8 +24,11 @@ const BUFFER: usize = 64 << 10;
 /// After a part of this length, more of the reply is expected.
 const LONG: usize = 8 << 10;
 
+/// Number of header fields of a call without a token.
+const FIELDS: usize = 6;
+
 /// The status with which the server ended a call.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) struct Status {
     pub(super) code: String,
     pub(super) text: String,
@@ -40,7 +44,7 @@ pub(super) struct Stream {
     pub(super) data: BytesMut,
     /// Gets the data instead of the reader.
     tap: Option<Tap>,
-    pub(super) status: Option<Status>,
+    pub(super) status: Option<Rc<Status>>,
     pub(super) ended: bool,
     /// Number of bytes that the server accepts.
     window: i64,
@@ -53,7 +57,9 @@ pub(super) struct Stream {
 pub(super) struct Link {
     out: Vec<u8>,
     encoder: Encoder,
-    streams: HashMap<u32, Stream>,
+    /// The path and the header block of the last call, if the same block is valid again.
+    repeated: Option<(&'static str, [u8; FIELDS])>,
+    streams: HashMap<u32, Stream, BuildHasherDefault<StreamHasher>>,
     next_stream: u32,
     /// Number of bytes that the server accepts on the connection, and on a new stream.
     window: i64,
@@ -68,12 +74,26 @@ pub(super) struct Link {
     pub(super) gone: Option<String>,
 }
 
+/// Hashes the number of a stream. The usual function would take a twentieth of the generator's time.
+#[derive(Default)]
+struct StreamHasher(u64);
+
+impl Hasher for StreamHasher {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 = bytes.iter().rev().fold(self.0, |number, byte| number << 8 | u64::from(*byte));
+    }
+
+    fn finish(&self) -> u64 {
+        (self.0 >> 1).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+    }
+}
+
 /// Decodes replies.
 struct Reader {
     input: Input,
     decoder: Decoder,
     /// Header blocks that were decoded before, with their results. Valid until the decoder's table changes.
-    known: Vec<(Vec<u8>, Option<Status>)>,
+    known: Vec<(Vec<u8>, Option<Rc<Status>>)>,
 }
 
 impl Link {
@@ -82,7 +102,8 @@ impl Link {
         let mut link = Link {
             out: PREFACE.to_vec(),
             encoder: Encoder::default(),
-            streams: HashMap::new(),
+            repeated: None,
+            streams: HashMap::default(),
             next_stream: 1,
             window: frame::WINDOW_DEFAULT,
             window_initial: frame::WINDOW_DEFAULT,
@@ -112,24 +133,31 @@ impl Link {
         let id = self.next_stream;
         self.next_stream += 2;
         self.streams.insert(id, Stream { window: self.window_initial, ..Stream::default() });
+        if let Some((_, block)) = self.repeated.filter(|(last, _)| *last == path && token.is_none()) {
+            self.frame(frame::HEADERS, frame::END_HEADERS, id, &block);
+            return id;
+        }
         let mut block = Vec::with_capacity(64);
         let encoder = &mut self.encoder;
         encoder.begin(&mut block);
         let scheme = if secure { "https" } else { "http" };
-        for (name, value) in [
+        let fields: [_; FIELDS] = [
             (":method", "POST"),
             (":scheme", scheme),
             (":path", path),
             (":authority", "localhost"),
             ("content-type", "application/grpc"),
             ("te", "trailers"),
-        ] {
+        ];
+        for (name, value) in fields {
             encoder.known(name, value, &mut block);
         }
         if let Some(token) = token {
             encoder.field(b"token", token.as_bytes(), &mut block);
         }
         self.frame(frame::HEADERS, frame::END_HEADERS, id, &block);
+        // With one byte for each field, it only refers to the table, and has not changed it.
+        self.repeated = block.try_into().ok().map(|block| (path, block));
         id
     }
 
@@ -210,7 +238,10 @@ impl Link {
             let &[n0, n1, v0, v1, v2, v3] = setting else { continue };
             let value = u32::from_be_bytes([v0, v1, v2, v3]);
             match u16::from_be_bytes([n0, n1]) {
-                frame::SET_HEADER_TABLE_SIZE => self.encoder.resize(value),
+                frame::SET_HEADER_TABLE_SIZE => {
+                    self.encoder.resize(value);
+                    self.repeated = None;
+                }
                 frame::SET_INITIAL_WINDOW_SIZE => {
                     let by = i64::from(value) - self.window_initial;
                     self.window_initial += by;
@@ -233,7 +264,7 @@ impl Link {
 
 impl Reader {
     /// The status in a header block, if it contains one.
-    fn status(&mut self, block: &[u8]) -> Result<Option<Status>, Fault> {
+    fn status(&mut self, block: &[u8]) -> Result<Option<Rc<Status>>, Fault> {
         if let Some((_, status)) = self.known.iter().find(|(known, _)| known == block) {
             return Ok(status.clone());
         }
@@ -246,7 +277,7 @@ impl Reader {
             _ => {}
         });
         read.map_err(|_| Fault::new(Code::COMPRESSION_ERROR, "undecodable headers in a reply"))?;
-        let status = code.map(|code| Status { code, text });
+        let status = code.map(|code| Rc::new(Status { code, text }));
         if before != self.decoder.changes() {
             self.known.clear();
         } else if self.known.len() < 16 {
@@ -303,7 +334,7 @@ impl Reader {
             frame::RST_STREAM => {
                 if let Some(stream) = link.streams.get_mut(&id) {
                     let text = format!("reset by the server: {payload:?}");
-                    stream.status = Some(Status { code: "reset".into(), text });
+                    stream.status = Some(Rc::new(Status { code: "reset".into(), text }));
                     stream.ended = true;
                     stream.waker.take().into_iter().for_each(Waker::wake);
                 }

@@ -208,7 +208,7 @@ fn lists(bench: &Bench<'_>) -> Result<Vec<Figure>> {
     for (kind, one) in
         [(Kind::List, "list"), (Kind::PagedList, "paged list"), (Kind::StreamedList, "streamed list")]
     {
-        let requests = bench.requests(1_000);
+        let requests = bench.requests(250);
         let load = Load { requests, connections: 4, in_flight: 1, ..Load::new(kind) };
         measure(&cluster, load, one, &mut figures)?;
     }
