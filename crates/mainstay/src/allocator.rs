@@ -9,8 +9,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// `mi_option_purge_delay` in `mimalloc.h`: after how many milliseconds unused memory goes back to the system.
 const PURGE_DELAY: c_int = 15;
-/// After each delay, all unused memory is returned, also what the next batch needs again. With 100 ms, that takes
-/// 8 % of the processor time under full load. With the default of a second, a member holds 10 MB more.
+/// After each delay, all unused memory is returned, also what the next batch needs again. With 100 ms, a member under
+/// full load has twice the page faults. With the default of a second, a member holds 10 MB more.
 const PURGE_DELAY_MS: c_long = 500;
 
 #[expect(unsafe_code, reason = "the crate does not offer these functions")]
