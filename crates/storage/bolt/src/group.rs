@@ -69,13 +69,12 @@ impl Group {
     #[inline]
     pub fn value(&self, position: usize, key: &[u8]) -> Option<&[u8]> {
         let (leaf, index) = self.place(position)?;
-        let guessed = Some(leaf.leaf_entry(index)).filter(|entry| entry.key == key);
-        let entry = guessed.or_else(|| Some(leaf.leaf_entry(leaf.search(key).ok()?)))?;
+        let value = leaf.value_near(key, Some(index))?;
         // The next value arrives while the caller copies this one.
         if let Some((leaf, index)) = self.place(position + 1) {
             prefetch::value(leaf.leaf_entry(index).value);
         }
-        (!entry.is_bucket()).then_some(entry.value)
+        Some(value)
     }
 
     #[inline]

@@ -330,10 +330,12 @@ impl Page {
         prefetch::line(self.bytes.as_ptr().wrapping_add(element_at(index)));
     }
 
-    /// The value of `key` in a leaf; `None` if it is missing or a bucket. For `part` see
-    /// [`Page::search_near`].
-    pub(crate) fn value_near(&self, key: &[u8], part: f64) -> Option<&[u8]> {
-        let entry = self.leaf_entry(self.search_near(key, part).ok()?);
+    /// The value of `key` in a leaf; `None` if it is missing or a bucket. Looks first at the position of a
+    /// [`guess`](Page::guess).
+    #[inline]
+    pub(crate) fn value_near(&self, key: &[u8], guess: Option<usize>) -> Option<&[u8]> {
+        let guessed = guess.map(|index| self.leaf_entry(index)).filter(|entry| entry.key == key);
+        let entry = guessed.or_else(|| Some(self.leaf_entry(self.search(key).ok()?)))?;
         (!entry.is_bucket()).then_some(entry.value)
     }
 

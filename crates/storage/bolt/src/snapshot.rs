@@ -129,7 +129,7 @@ impl Snapshot {
     ) -> Result<Option<T>, BoltError> {
         let Some(root) = self.bucket(bucket.as_bytes())? else { return Ok(None) };
         let Some((leaf, span)) = self.leaf_near(&root, key, load)? else { return Ok(None) };
-        Ok(leaf.value_near(key, part_below(span, key)).map(|value| read(leaf.bytes(), value)))
+        Ok(leaf.value_near(key, leaf.guess(part_below(span, key))).map(|value| read(leaf.bytes(), value)))
     }
 
     /// The leaf for `key`. For `load` see [`Snapshot::find`].
