@@ -86,22 +86,6 @@ func (g *group) takeOver(l *load, h *hashes, old, target harness.Binary) {
 	}
 }
 
-// snapshotUnderLoad kills and restarts a member under load, and repeats this until the member needs
-// a snapshot.
-func (g *group) snapshotUnderLoad(l *load, i int, bin harness.Binary) {
-	g.Helper()
-	for try := range 5 {
-		g.Members[i].Kill()
-		l.await(g, 1000<<try)
-		g.Revive(i, bin)
-		g.caughtUp(g.Members[i].Client(g.T))
-		if g.snapshotsReceived(g.Members[i]) {
-			return
-		}
-	}
-	g.Fatalf("%s at %s needs no snapshot", g.Members[i].Bin.Label, g.Members[i].Addr)
-}
-
 // reaches waits until every member reports this cluster version, this storage version, and this
 // target of a downgrade (empty without one). The cluster version is read from the /version page.
 func (g *group) reaches(cluster, storage, target string) {

@@ -260,6 +260,31 @@ func TestSnapshotToFollower(t *testing.T) {
 	})
 }
 
+// logHeld is how long a leader keeps its whole log after it has sent a snapshot to any member
+// (contract/semantics.md 15.7).
+const logHeld = 30 * time.Second
+
+// snapshotUnderLoad kills and restarts a member under load, and repeats this until the member needs
+// a snapshot. Once is not always enough: a new leader sends a snapshot to every member that is a
+// little behind, and then keeps all entries for [logHeld].
+func (g *group) snapshotUnderLoad(l *load, i int, bin harness.Binary) {
+	g.Helper()
+	// A snapshot for the third member may still be on its way, so this allows for more than logHeld.
+	released := time.Now().Add(2 * logHeld)
+	for try := 0; ; try++ {
+		last := time.Now().After(released)
+		g.Members[i].Kill()
+		// These are more entries than the others keep for a member that is down.
+		l.await(g, 1000<<min(try, 2))
+		g.Revive(i, bin)
+		g.caughtUp(g.Members[i].Client(g.T))
+		if last || g.snapshotsReceived(g.Members[i]) {
+			g.gotSnapshot(g.Members[i])
+			return
+		}
+	}
+}
+
 // gotSnapshot checks that the member has received a snapshot, because otherwise the test would
 // prove nothing.
 func (g *group) gotSnapshot(s *harness.Server) {

@@ -23,15 +23,13 @@ func TestHashes(t *testing.T) {
 			for i := range bins {
 				h.await(g, *thousandsFlag)
 				g.lead((i + 1) % len(bins))
-				g.Members[i].Kill()
-				// These are more entries than the others keep for a member that is down.
-				l.await(g, 1000)
-				g.Revive(i, bins[i])
+				g.snapshotUnderLoad(l, i, bins[i])
 				h.await(g, *thousandsFlag)
-				g.gotSnapshot(g.Members[i])
 				g.must(g.Members[i].Pause())
 				l.await(g, 100)
 				g.must(g.Members[i].Resume())
+				// Otherwise the next leader could send it a snapshot, which delays the next one.
+				g.caughtUp(g.Members[i].Client(t))
 			}
 			h.await(g, *thousandsFlag)
 			h.check(g, 7**thousandsFlag)
