@@ -180,6 +180,12 @@ impl Core {
         self.barrier.begin_turn();
         self.state.store_mut().begin_reads();
         let only_ranges = !inputs.is_empty() && inputs.iter().all(Input::is_range);
+        if !only_ranges && !self.persist.installation.is_running() {
+            // Not at the end of the last turn, where it would delay the answers.
+            let trimmed =
+                raft_log::trim_applied(&mut self.raft, &mut self.state, &mut self.persist.sent, &self.local);
+            self.check(trimmed);
+        }
         for input in inputs.drain(..) {
             self.handle(input);
         }

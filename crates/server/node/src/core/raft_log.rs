@@ -1,14 +1,15 @@
 //! Decides how much of raft's log is kept in memory, for members that are slightly behind.
 //!
 //! A member that is further behind gets the database instead, so no entry is dropped before the backend
-//! contains it.
+//! contains it. Only a single member does not wait for that.
 
 use bytes::Bytes;
 use consensus::{LogStore, MemLog};
+use state::State;
 use telemetry::log;
 use types::raft::{ConfState, Entry, SnapshotMeta, data_len};
 
-use super::{local::Local, sent_databases::SentDatabases};
+use super::{Raft, local::Local, sent_databases::SentDatabases};
 
 /// Bytes of entries to keep. There is also a limit for their number, which is not enough when values are
 /// large.
@@ -41,8 +42,7 @@ pub(super) fn trim(
     log.create_snapshot(index, Some(conf_state.clone()), data.clone())
         .map_err(|error| format!("raft's log does not accept a snapshot at {index}: {error}"))?;
     let (entries_max, bytes_max) = match sent.needed_after(local.now) {
-        // A new member needs the database anyway, once the first entry is gone.
-        None if is_alone(conf_state) && log.first_index() > 1 => (0, 0),
+        None if serves_nobody(log, conf_state) => (0, 0),
         None => (local.config.snapshot_catchup_entries, KEPT_BYTES_MAX),
         Some(_) if log.bytes() <= SENDING_BYTES_MAX => return Ok(()),
         Some(_) => (u64::MAX, SENDING_BYTES_MAX),
@@ -55,9 +55,35 @@ pub(super) fn trim(
     Ok(())
 }
 
-/// Whether the cluster has a single member.
-fn is_alone(members: &ConfState) -> bool {
+/// Lets a single member drop the entries that it has applied, so that the next requests reuse their memory. If a
+/// member is added, it gets a database that contains them: that is only sent when the backend has everything applied.
+///
+/// # Errors
+/// As [`trim`].
+pub(super) fn trim_applied(
+    raft: &mut Raft,
+    state: &mut State,
+    sent: &mut SentDatabases,
+    local: &Local,
+) -> Result<(), String> {
+    let index = state.applied();
+    let is_due = index > raft.store().last_snapshot().meta.index.saturating_add(STEP);
+    // After a start, raft still needs the entries that it has not handed out again.
+    if !is_due || state.cluster().members().nth(1).is_some() || raft.basic_status().applied != index {
+        return Ok(());
+    }
+    let meta = SnapshotMeta { index, term: state.term(), conf_state: state.cluster().conf_state() };
+    let log = raft.store_mut();
+    if log.term(index) != Ok(meta.term) || !serves_nobody(log, &meta.conf_state) {
+        return Ok(());
+    }
+    trim(log, (&meta, &state.membership()), false, sent, local)
+}
+
+/// Whether no other member can use the entries. A new one needs the database anyway, once the first entry is gone.
+fn serves_nobody(log: &MemLog, members: &ConfState) -> bool {
     members.voters.len() + members.learners.len() + members.voters_outgoing.len() == 1
+        && log.first_index() > 1
 }
 
 /// The last entry that can be dropped, so that at most `entries_max` entries and about `bytes_max` bytes

@@ -2,8 +2,9 @@
 
 use std::{path::Path, pin::pin};
 
+use consensus::{Message, MessageKind};
 use node::{Caller, Config, stepping::Part};
-use proto::etcdserverpb::PutRequest;
+use proto::etcdserverpb::{MemberAddRequest, PutRequest};
 use vfs::{Disk, SimDisk};
 
 use crate::{FakePeers, World, answer, config, poll};
@@ -78,22 +79,63 @@ fn a_log_that_grows_fast_is_purged_without_the_timer() {
     assert!((5..=7).contains(&segments), "{files:?}");
 }
 
+/// A leader that keeps 200 entries for the others in this cluster.
+fn leader_of(initial_cluster: &str) -> World {
+    let config =
+        Config { initial_cluster: initial_cluster.into(), snapshot_catchup_entries: 200, ..config() };
+    let mut world = World::with(config, FakePeers::default(), SimDisk::new());
+    world.lead();
+    world
+}
+
+/// Puts 150 values, and lets the backend commit them. Returns the number of entries in memory, or `None` while the
+/// first one is among them.
+fn kept_after_a_batch(world: &mut World) -> Option<usize> {
+    put_at_once(world, 150, 1);
+    world.wait(100);
+    world.settle();
+    let entries = world.member.entries(1, u64::MAX);
+    entries.first().is_none_or(|first| first.index > 1).then_some(entries.len())
+}
+
+const ALONE: &str = "a=http://a:2380";
+
 /// As long as the log begins with its first entry, a new member can do without a database, as in etcd.
 #[test]
 fn a_single_member_keeps_no_entries_for_others_once_the_first_is_gone() {
-    let alone = Config { initial_cluster: "a=http://a:2380".into(), ..config() };
-    for (config, expected) in [(alone, [None, Some(200), Some(0)]), (config(), [None, Some(200), Some(200)])]
-    {
-        let config = Config { snapshot_catchup_entries: 200, ..config };
-        let mut world = World::with(config, FakePeers::default(), SimDisk::new());
-        world.lead();
-        let kept = [(); 3].map(|()| {
-            put_at_once(&mut world, 150, 1);
-            world.wait(100);
-            world.settle();
-            let entries = world.member.entries(1, u64::MAX);
-            entries.first().is_none_or(|first| first.index > 1).then_some(entries.len())
-        });
-        assert_eq!(kept, expected);
-    }
+    let kept = |mut world| [(); 3].map(|()| kept_after_a_batch(&mut world));
+    assert_eq!(kept(leader_of(&config().initial_cluster)), [None, Some(200), Some(200)]);
+    // Entries are dropped in groups of 101.
+    assert_eq!(kept(leader_of(ALONE)), [None, Some(200), Some(150 - 101)]);
+}
+
+#[test]
+fn a_new_member_gets_the_entries_that_were_dropped_before_the_backend_had_them() {
+    let mut world = leader_of(ALONE);
+    assert_eq!([(); 2].map(|()| kept_after_a_batch(&mut world)), [None, Some(200)]);
+    let stored = world.member.figures().unwrap().applied;
+    put_at_once(&mut world, 150, 1);
+    let first_kept = world.member.entries(1, u64::MAX)[0].index;
+    assert!(first_kept > stored + 100, "the log begins at {first_kept}, the backend ends at {stored}");
+
+    let port = world.member.handle().port();
+    let learner = MemberAddRequest { peer_ur_ls: vec!["http://b:2380".into()], is_learner: true };
+    let mut add = pin!(port.member_add(Caller::default(), learner));
+    assert!(poll(&port, &mut add).is_none());
+    let mut databases = Vec::new();
+    let mut empty_member = |message: &Message| match message.kind {
+        MessageKind::Append => {
+            answer(message).map(|end| Message { index: message.index, reject: true, ..end })
+        }
+        MessageKind::Snapshot => {
+            databases.push(message.snapshot.as_ref().unwrap().meta.index);
+            None
+        }
+        _ => answer(message),
+    };
+    world.settle_with(&mut empty_member);
+    world.wait(100);
+    world.settle_with(&mut empty_member);
+    poll(&port, &mut add).unwrap().unwrap();
+    assert_eq!(databases, [world.member.figures().unwrap().applied]);
 }
