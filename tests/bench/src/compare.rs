@@ -5,7 +5,7 @@ mod plot;
 mod report;
 mod works;
 
-use std::{fs, path::PathBuf};
+use std::{fs, path::PathBuf, time::Duration};
 
 use anyhow::{Context, Result, bail};
 
@@ -22,6 +22,9 @@ pub(crate) struct Plan {
     etcd: String,
     /// Number of requests of loads that saturate a server. The sizes of other loads depend on it.
     pub(crate) requests: u64,
+    /// Those loads take at least this long. Otherwise the faster server would be done before its log needs a new
+    /// file, and one slow moment of the machine would decide its figure.
+    pub(crate) at_least: Duration,
     pub(crate) rounds: usize,
     /// Members per cluster. Requests go to all of them.
     pub(crate) members: usize,
@@ -46,6 +49,7 @@ impl Plan {
             mainstay: mainstay.into(),
             etcd: etcd.into(),
             requests: 100_000,
+            at_least: Duration::from_secs(4),
             rounds: 3,
             members: 1,
             keys: 0,

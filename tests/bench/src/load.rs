@@ -77,6 +77,8 @@ pub(crate) struct Load {
     /// request is due.
     pub(crate) rate: Option<f64>,
     pub(crate) requests: u64,
+    /// A load without a rate makes more requests until it has run for so long.
+    pub(crate) at_least: Duration,
     pub(crate) value_bytes: usize,
     /// Number of keys, of which a random one is used each time; 0 writes new keys in order.
     pub(crate) keys: u64,
@@ -90,6 +92,7 @@ impl Load {
             in_flight: 10,
             rate: None,
             requests: 100_000,
+            at_least: Duration::ZERO,
             value_bytes: 256,
             keys: 100_000,
         }
@@ -151,7 +154,7 @@ pub(crate) fn blocking<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
 
 /// The state that all workers of a load share.
 pub(crate) struct Progress {
-    left: Cell<u64>,
+    taken: Cell<u64>,
     /// In microseconds.
     latencies: RefCell<Vec<u32>>,
     given_up: Cell<u64>,
@@ -161,18 +164,19 @@ pub(crate) struct Progress {
 impl Progress {
     fn new(load: &Load) -> Progress {
         Progress {
-            left: Cell::new(load.requests),
+            taken: Cell::new(0),
             latencies: RefCell::new(Vec::with_capacity(load.requests as usize)),
             given_up: Cell::new(0),
             random: Cell::new(0x9e37_79b9_7f4a_7c15),
         }
     }
 
-    /// The number of the next request; `None` after the last.
-    fn take(&self) -> Option<u64> {
-        let left = self.left.get().checked_sub(1)?;
-        self.left.set(left);
-        Some(left)
+    /// The number of the next request of a load that has run for `elapsed`; `None` after the last.
+    fn take(&self, load: &Load, elapsed: Duration) -> Option<u64> {
+        let taken = self.taken.get();
+        let number = load.requests.checked_sub(taken + 1).or((elapsed < load.at_least).then_some(taken))?;
+        self.taken.set(taken + 1);
+        Some(number)
     }
 
     pub(crate) fn random(&self) -> u64 {
@@ -243,15 +247,17 @@ pub(crate) async fn drive_while(targets: &[Target], load: Load, busy: &dyn Fn() 
 
 /// Keeps a fixed number of requests in flight.
 async fn closed(clients: &[Client], load: Load, progress: &Rc<Progress>) -> Result<()> {
-    let mut workers = Vec::new();
+    let (mut workers, start) = (Vec::new(), Instant::now());
     for (number, client) in clients.iter().cycle().take(clients.len() * load.in_flight).enumerate() {
         let mut worker = Worker::new(client.clone(), load, number as u64);
         let progress = Rc::clone(progress);
         workers.push(tokio::task::spawn_local(async move {
-            while let Some(number) = progress.take() {
-                let begun = Instant::now();
+            let mut begun = Instant::now();
+            while let Some(number) = progress.take(&load, begun - start) {
                 worker.ask(number, &progress).await?;
-                progress.took(begun.elapsed());
+                let ended = Instant::now();
+                progress.took(ended - begun);
+                begun = ended;
             }
             anyhow::Ok(())
         }));
@@ -338,4 +344,20 @@ async fn make_user(client: &Client) -> Result<()> {
     client.call("/etcdserverpb.Auth/AuthEnable", &AuthEnableRequest {}.encode_to_vec()).await?;
     client.call(LOGIN, &login()).await?;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_load_ends_when_both_its_requests_and_its_time_are_over() {
+        let load = Load { requests: 3, at_least: Duration::from_secs(2), ..Load::new(Kind::Put) };
+        let numbers = |seconds: [u64; 5]| {
+            let progress = Progress::new(&load);
+            seconds.map(|elapsed| progress.take(&load, Duration::from_secs(elapsed)))
+        };
+        assert_eq!(numbers([0, 0, 0, 1, 2]), [Some(2), Some(1), Some(0), Some(3), None]);
+        assert_eq!(numbers([0, 2, 3, 4, 5]), [Some(2), Some(1), Some(0), None, None]);
+    }
 }

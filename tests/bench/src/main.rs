@@ -47,7 +47,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const USAGE: &str = "usage:
   bench load ADDRESS[,ADDRESS...] KIND [--connections N] [--in-flight N] [--rate N] [--requests N] [--value BYTES] [--keys N]
-  bench compare MAINSTAY ETCD [--requests N] [--rounds N] [--keys N] [--members N] [--tls 1] [--pinned 0] [--only WORK,...] [--out DIR]
+  bench compare MAINSTAY ETCD [--requests N] [--secs N] [--rounds N] [--keys N] [--members N] [--tls 1] [--pinned 0] [--only WORK,...] [--out DIR]
   bench threads SERVER [--requests N]                    processor time of each thread of a member
   bench redis SERVER [--requests N]                      puts beside the SETs of Redis
   bench growth SERVER... [--keys N] [--watchers N] [--requests N]   cost of an operation, from few to so many
@@ -94,6 +94,7 @@ fn main() -> Result<()> {
             options(&rest, |name, value| {
                 match name {
                     "--requests" => plan.requests = value,
+                    "--secs" => plan.at_least = std::time::Duration::from_secs(value),
                     "--rounds" => plan.rounds = value as usize,
                     "--keys" => plan.keys = value,
                     "--members" => plan.members = value as usize,

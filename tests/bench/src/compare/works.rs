@@ -109,6 +109,11 @@ impl Bench<'_> {
     pub(super) fn requests(&self, share: u64) -> u64 {
         (self.plan.requests / share).max(1)
     }
+
+    /// `load`, long enough to be measured.
+    fn lasting(&self, share: u64, load: Load) -> Load {
+        Load { requests: self.requests(share), at_least: self.plan.at_least, ..load }
+    }
 }
 
 pub(super) fn figure(name: impl Into<String>, value: f64) -> Figure {
@@ -137,8 +142,7 @@ fn puts(bench: &Bench<'_>, value_bytes: usize, share: u64) -> Result<Vec<Figure>
     load::run(&cluster.targets, &Load { requests: bench.requests(share * 10), ..load })?;
     let mut figures = Vec::new();
     let before = cluster.written_bytes()?;
-    let load = Load { requests: bench.requests(share), ..load };
-    let outcome = measure(&cluster, load, "put", &mut figures)?;
+    let outcome = measure(&cluster, bench.lasting(share, load), "put", &mut figures)?;
     let written = cluster.written_bytes()? - before;
     figures.push(figure("bytes to disk per put", written as f64 / outcome.requests as f64));
     cluster.stop()?;
@@ -185,7 +189,7 @@ fn gets(bench: &Bench<'_>, kind: Kind) -> Result<Vec<Figure>> {
     let cluster = bench.start()?;
     load::run(&cluster.targets, &Load { requests: 100_000, keys: 0, ..Load::new(Kind::Put) })?;
     let mut figures = Vec::new();
-    measure(&cluster, Load { requests: bench.requests(1), ..Load::new(kind) }, "get", &mut figures)?;
+    measure(&cluster, bench.lasting(1, Load::new(kind)), "get", &mut figures)?;
     cluster.stop()?;
     Ok(figures)
 }
@@ -195,7 +199,7 @@ fn updates(bench: &Bench<'_>) -> Result<Vec<Figure>> {
     let load = Load { value_bytes: 1024, ..Load::new(Kind::Update) };
     load::run(&cluster.targets, &Load { requests: bench.requests(10), ..load })?;
     let mut figures = Vec::new();
-    measure(&cluster, Load { requests: bench.requests(2), ..load }, "update", &mut figures)?;
+    measure(&cluster, bench.lasting(2, load), "update", &mut figures)?;
     cluster.stop()?;
     Ok(figures)
 }
@@ -208,8 +212,7 @@ fn lists(bench: &Bench<'_>) -> Result<Vec<Figure>> {
     for (kind, one) in
         [(Kind::List, "list"), (Kind::PagedList, "paged list"), (Kind::StreamedList, "streamed list")]
     {
-        let requests = bench.requests(250);
-        let load = Load { requests, connections: 4, in_flight: 1, ..Load::new(kind) };
+        let load = bench.lasting(250, Load { connections: 4, in_flight: 1, ..Load::new(kind) });
         measure(&cluster, load, one, &mut figures)?;
     }
     cluster.stop()?;
@@ -229,7 +232,7 @@ fn kubernetes(bench: &Bench<'_>) -> Result<Vec<Figure>> {
         range_end: format!("{PREFIX_KEY}namespace/object-{n:09}:"),
     };
     let watched: Vec<Watched> = (0..PREFIXES).map(prefix).collect();
-    let load = Load { requests: bench.requests(2), value_bytes: 1024, ..Load::new(Kind::Kubernetes) };
+    let load = bench.lasting(2, Load { value_bytes: 1024, ..Load::new(Kind::Kubernetes) });
     let before = cluster.cpu_secs()?;
     let outcome = load::blocking(async {
         let _crowd = Crowd::open(&cluster.targets, 10, &watched).await?;
@@ -273,16 +276,17 @@ fn own_keys(bench: &Bench<'_>) -> Result<Vec<Figure>> {
 fn watch(bench: &Bench<'_>, watched: &[Watched], load: Load, hearers: u64) -> Result<Vec<Figure>> {
     const CONNECTIONS: usize = 10;
     let cluster = bench.start()?;
-    let events = load.requests * hearers;
+    let load = Load { at_least: bench.plan.at_least, ..load };
     let (outcome, cpu, seconds) = load::blocking(async {
         let crowd = Crowd::open(&cluster.targets, CONNECTIONS, watched).await?;
         let before = cluster.cpu_secs()?;
         let begun = Instant::now();
         let outcome = load::drive(&cluster.targets, load).await?;
-        crowd.arrived.wait_for(events).await;
+        crowd.arrived.wait_for(outcome.requests * hearers).await;
         anyhow::Ok((outcome, cluster.cpu_secs()? - before, begun.elapsed().as_secs_f64()))
     })?;
     cluster.stop()?;
+    let events = outcome.requests * hearers;
     Ok(vec![
         figure("watched puts/s", outcome.rate()),
         figure("events/s", events as f64 / seconds),
