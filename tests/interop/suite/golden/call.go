@@ -44,6 +44,8 @@ type call struct {
 	pattern *regexp.Regexp
 	// alarm raises an alarm on the server before the call.
 	alarm bool
+	// addsLearner is true for calls that add the only learner.
+	addsLearner bool
 	// loose replaces all numbers and column widths, for tables with sizes and indexes.
 	loose bool
 	// limit is the maximum duration of a slow command.
@@ -74,6 +76,7 @@ func (c call) interruptedBy(key string) call { c.untilKey = key; return c }
 func (c call) loosely() call                 { c.loose = true; return c }
 func (c call) lasting(d time.Duration) call  { c.limit = d; return c }
 func (c call) underAlarm() call              { c.alarm = true; return c }
+func (c call) addingLearner() call           { c.addsLearner = true; return c }
 func (c call) under(env ...string) call      { c.env = env; return c }
 func (c call) capturing(name, pattern string) call {
 	c.capture, c.pattern = name, regexp.MustCompile(pattern)

@@ -77,10 +77,15 @@ func different(t *testing.T, want, got *side, table []call) map[string]string {
 	for _, c := range table {
 		var a, b result
 		var errA, errB error
-		var both sync.WaitGroup
-		both.Go(func() { a, errA = want.run(t.Context(), c) })
-		b, errB = got.run(t.Context(), c)
-		both.Wait()
+		for try := 1; ; try++ {
+			var both sync.WaitGroup
+			both.Go(func() { a, errA = want.run(t.Context(), c) })
+			b, errB = got.run(t.Context(), c)
+			both.Wait()
+			if errA != nil || errB != nil || !c.addsLearner || try == addTries || !undoUnequalLearners(t, want, got) {
+				break
+			}
+		}
 		if errA != nil || errB != nil {
 			t.Errorf("%q: reference: %v, ours: %v", c.name(), errA, errB)
 			continue
@@ -90,4 +95,38 @@ func different(t *testing.T, want, got *side, table []call) map[string]string {
 		}
 	}
 	return differ
+}
+
+// addTries is how often a learner is added at most.
+const addTries = 10
+
+// undoUnequalLearners removes the learners of both sides if their ids differ, and reports whether it
+// did. An id depends on the second in which the member is added. It cannot be normalised, because
+// it decides the order of lists, and is binary in protobuf.
+func undoUnequalLearners(t *testing.T, a, b *side) bool {
+	t.Helper()
+	ctx := harness.Context(t, callLimit)
+	ids := map[*side]uint64{}
+	for _, s := range []*side{a, b} {
+		list, err := s.client.Cluster.MemberList(ctx, &pb.MemberListRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, member := range list.Members {
+			if member.IsLearner {
+				ids[s] = member.ID
+			}
+		}
+	}
+	if len(ids) < 2 || ids[a] == ids[b] {
+		return false
+	}
+	for s, id := range ids {
+		if _, err := s.client.Cluster.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: id}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// The id of this second may be a removed one now.
+	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
+	return true
 }

@@ -219,7 +219,7 @@ func members() []call {
 		ctl("member"), ctl("member list --consistency=s"), ctl("member list --consistency=x"), ctl("member add"), ctl("member add x"), ctl("member add x http://a HTTPS://b"), ctl("member add x y"),
 		ctl("member add x --peer-urls=nonsense"), ctl("member remove"), ctl("member remove 1234"), ctl("member remove xyz"), ctl("member remove -- -1"), ctl("member promote"), ctl("member promote 1234"),
 		ctl("member promote 10000000000000000"), ctl("member update"), ctl("member update 1234"), ctl("member update xyz --peer-urls=http://127.0.0.1:1"), ctl("member update 1234 --peer-urls=http://127.0.0.1:1"),
-		ctl("member add new --learner --peer-urls=http://127.0.0.1:1,http://127.0.0.1:2").capturing("member", `Member +([0-9a-f]+) added`),
+		ctl("member add new --learner --peer-urls=http://127.0.0.1:1,http://127.0.0.1:2").addingLearner().capturing("member", `Member +([0-9a-f]+) added`),
 	}
 	for _, f := range formats {
 		cs = append(cs, ctl("member list -w "+f).loosely(), ctl("member list --hex -w "+f).loosely())
@@ -229,7 +229,7 @@ func members() []call {
 	}
 	return append(cs, ctl("member promote {member}"), ctl("member add two --learner --peer-urls=http://127.0.0.1:4"), ctl("member update {member} --peer-urls=http://127.0.0.1:5 --hex -w json"),
 		ctl("member remove {member} --hex -w json"), ctl("member remove {member}"), ctl("member list"),
-		ctl("member add x --learner --peer-urls=http://127.0.0.1:6 -w json").capturing("third", `"member":\{"ID":(\d+)`), ctl("member remove {member} -w table"))
+		ctl("member add x --learner --peer-urls=http://127.0.0.1:6 -w json").addingLearner().capturing("third", `"member":\{"ID":(\d+)`), ctl("member remove {member} -w table"))
 }
 
 func endpoints() []call {
