@@ -7,7 +7,8 @@
 //! exit 0
 //! ```
 //!
-//! `$` compares the whole output. `~` ignores numbers, such as sizes, times, terms and random ids. `!`
+//! `$` compares the whole output. `~` ignores numbers, such as sizes, times, terms and random ids. `+` does
+//! the same for reports, which may get more lines, and more words at the end of a line. `!`
 //! compares only the exit code, for output that is written for people. Words before the name of the program
 //! set environment variables: `A=b etcdctl ...`. Standard error is never compared. JSON output is stored on
 //! one line.
@@ -16,6 +17,7 @@ use std::{
     fs::File,
     io::{Read, Write},
     os::unix::fs::symlink,
+    path::Path,
     process::{Child, Command, Stdio},
 };
 
@@ -48,7 +50,7 @@ pub struct Call {
 pub fn parse(text: &str) -> Vec<Call> {
     let mut calls: Vec<Call> = Vec::new();
     for line in text.lines() {
-        if ["$ ", "~ ", "! "].iter().any(|mark| line.starts_with(mark)) {
+        if ["$ ", "~ ", "+ ", "! "].iter().any(|mark| line.starts_with(mark)) {
             calls.push(Call { line: line.to_owned(), output: Vec::new(), code: None });
             continue;
         }
@@ -87,6 +89,11 @@ impl Tools {
         Tools { dir, endpoint: endpoint.to_owned() }
     }
 
+    /// The working directory of the calls.
+    pub fn dir(&self) -> &Path {
+        self.dir.path()
+    }
+
     /// The command for a program, with a clean environment.
     pub fn command(&self, program: &str) -> Command {
         let mut command = Command::new(self.dir.path().join(program));
@@ -115,6 +122,7 @@ impl Tools {
         let output = match mark {
             "$ " => lines,
             "~ " => lines.iter().map(|line| shape(line)).collect(),
+            "+ " => lines.iter().map(|line| shape(line).replace("N ms", "N s")).collect(),
             _ => Vec::new(),
         };
         Call { line: line.to_owned(), output, code }
@@ -206,25 +214,22 @@ fn shape_of_json(json: Value) -> Value {
 }
 
 /// Repeats a recorded script and compares the results. JSON may have new fields, and the formats `fields` and
-/// YAML and the output of `version` may have new lines. Everything else must be equal. If the run records a
-/// release, the results are stored instead.
+/// YAML, reports and the output of `version` may have new lines. Everything else must be equal. If the run
+/// records a release, the results are then stored.
 ///
 /// # Panics
 /// Panics if there are differences, and lists them.
 pub fn hold(recording: &str, tools: &Tools) {
     let recorded = parse(&recorded::read(recording));
     let now: Vec<Call> = recorded.iter().map(|call| tools.run(&call.line)).collect();
-    if crate::recording().is_some() {
-        recorded::write(recording, &now.iter().map(format).collect::<String>());
-        return;
-    }
     let corrected = recorded::corrections();
     let is_corrected = |call: &Call, line: &String| {
         let line = format!("{}: {line}", &call.line[2..]);
         corrected.contains(&Correction { recording: recording.to_owned(), line })
     };
     let mut broken = String::new();
-    for (was, is) in recorded.iter().zip(&now) {
+    let is_new = |call: &Call| call.code.is_none() && crate::recording().is_some();
+    for (was, is) in recorded.iter().zip(&now).filter(|(was, _)| !is_new(was)) {
         let mut lost = lost(was, is);
         lost.retain(|line| !is_corrected(was, line));
         if !lost.is_empty() {
@@ -233,6 +238,9 @@ pub fn hold(recording: &str, tools: &Tools) {
         }
     }
     assert!(broken.is_empty(), "{recording}: an earlier release said something else\n{broken}");
+    if crate::recording().is_some() {
+        recorded::write(recording, &now.iter().map(format).collect::<String>());
+    }
 }
 
 /// The recorded lines that are missing or different now.
@@ -241,7 +249,8 @@ fn lost(was: &Call, is: &Call) -> Vec<String> {
     if was.code != is.code {
         lost.push(format!("exit {}", was.code.unwrap_or(-1)));
     }
-    let may_grow = [" fields", " yaml", "version"].iter().any(|end| was.line.ends_with(end));
+    let is_report = was.line.starts_with("+ ");
+    let may_grow = is_report || [" fields", " yaml", "version"].iter().any(|end| was.line.ends_with(end));
     if !may_grow && is.output.len() > was.output.len() {
         lost.push("(no more lines)".to_owned());
     }
@@ -249,7 +258,7 @@ fn lost(was: &Call, is: &Call) -> Vec<String> {
     for line in &was.output {
         let mut ahead = rest.clone();
         let found = if may_grow {
-            ahead.any(|now| now == line)
+            ahead.any(|now| now == line || is_report && now.starts_with(line.as_str()))
         } else {
             ahead.next().is_some_and(|now| same(line, now))
         };
@@ -277,7 +286,7 @@ fn same(was: &str, is: &str) -> bool {
 }
 
 /// Whether `is` contains everything in `was`.
-fn holds(was: &Value, is: &Value) -> bool {
+pub fn holds(was: &Value, is: &Value) -> bool {
     match (was, is) {
         (Value::Object(was), Value::Object(is)) => {
             was.iter().all(|(name, value)| is.get(name).is_some_and(|now| holds(value, now)))
@@ -307,6 +316,9 @@ mod tests {
         let fields = call("$ x -w fields", &["a : 1", "b : 2"]);
         assert_eq!(lost(&fields, &call("$ x -w fields", &["a : 1", "new : 0", "b : 2"])), [""; 0]);
         assert_eq!(lost(&fields, &call("$ x -w fields", &["b : 2"])), ["a : 1"]);
+        let report = call("+ x", &["A B", "N N"]);
+        assert_eq!(lost(&report, &call("+ x", &["new", "A B C", "N N N"])), [""; 0]);
+        assert_eq!(lost(&report, &call("+ x", &["A C B", "N N N"])), ["A B"]);
         let simple = call("$ x", &["a", "b"]);
         assert_eq!(lost(&simple, &call("$ x", &["a", "b", "c"])), ["(no more lines)"]);
         assert_eq!(lost(&simple, &call("$ x", &["a"])), ["b"]);

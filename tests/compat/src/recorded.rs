@@ -27,15 +27,16 @@ pub fn corrections() -> BTreeSet<Correction> {
     text.lines().skip(1).map(row).collect()
 }
 
-/// Checks that `now` contains each recorded line, except corrected ones. If the run records a release, `now`
-/// is stored instead.
+/// Checks that `now` contains each recorded line, except corrected ones. If the run records a release, the
+/// lines of `now` are added first.
 ///
 /// # Panics
 /// Panics if lines are missing, and lists them.
 pub fn hold(recording: &str, now: &BTreeSet<String>) {
     if crate::recording().is_some() {
-        write(recording, &now.iter().map(|line| format!("{line}\n")).collect::<String>());
-        return;
+        let earlier = fs::read_to_string(path(recording)).unwrap_or_default();
+        let all: BTreeSet<&str> = earlier.lines().chain(now.iter().map(String::as_str)).collect();
+        write(recording, &all.iter().map(|line| format!("{line}\n")).collect::<String>());
     }
     let corrected = corrections();
     let recorded = read(recording);

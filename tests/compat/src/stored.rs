@@ -1,19 +1,26 @@
 //! The data of releases. [`store`] creates it, [`open`] opens it, and [`facts`] describes its content as
-//! lines to compare.
+//! lines to compare. [`backup`] and [`kubernetes`] do the same for backups and for the API server.
 
+pub mod backup;
 mod facts;
+pub mod kubernetes;
 mod make;
 
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::Command,
+    process::{Child, Command},
 };
 
-use e2e::server::{NAME, PEER_URL, Server};
+use e2e::server::{NAME, PEER_URL, Server, poll};
 use tempfile::TempDir;
 
 pub use facts::facts;
+
+/// The first release, which had no backups and no API server.
+const FIRST_RELEASE: &str = "461d878";
+/// Marks the keys in stored data.
+const TEST_KEY: &str = "TEST KEY: it is public, and protects only data that was made up for tests.";
 
 /// A kind of data that is kept for each release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,15 +49,13 @@ pub const KINDS: [(Kind, &str); 5] = [
 /// Data that a release has stored.
 #[derive(Clone, Debug)]
 pub struct Stored {
-    /// The kind of data.
-    pub kind: Kind,
     /// The compressed archive with its files.
     archive: PathBuf,
 }
 
 impl Stored {
-    fn new(release: &str, kind: Kind, name: &str) -> Stored {
-        Stored { kind, archive: crate::root().join("data").join(release).join(format!("{name}.tar.gz")) }
+    fn new(release: &str, name: &str) -> Stored {
+        Stored { archive: crate::root().join("data").join(release).join(format!("{name}.tar.gz")) }
     }
 
     /// The description of the content from the time when it was stored.
@@ -95,22 +100,50 @@ fn tar(command: &mut Command) {
 /// # Panics
 /// Panics if there is none.
 pub fn of_all_releases(kind: Kind) -> Vec<(String, Stored)> {
-    let (_, name) = KINDS.into_iter().find(|(other, _)| *other == kind).expect("each kind has a name");
+    named(name(kind), &[])
+}
+
+fn name(kind: Kind) -> &'static str {
+    KINDS.into_iter().find(|(other, _)| *other == kind).expect("each kind has a name").1
+}
+
+/// The data with this name of all releases, except those that did not have the feature.
+fn named(name: &str, except: &[&str]) -> Vec<(String, Stored)> {
     let releases = fs::read_dir(crate::root().join("data")).expect("releases stored something");
     let mut all: Vec<_> = releases
         .map(|release| release.expect("the folder can be read").file_name().to_string_lossy().into_owned())
-        .map(|release| (release.clone(), Stored::new(&release, kind, name)))
+        .filter(|release| !except.contains(&release.as_str()))
+        .map(|release| (release.clone(), Stored::new(&release, name)))
         .collect();
     all.sort_by(|a, b| a.0.cmp(&b.0));
-    assert!(!all.is_empty(), "no release stored anything");
+    assert!(!all.is_empty(), "no release stored {name}");
     all
 }
 
 /// Creates the data of a release with the current binary.
 pub fn store(release: &str, kind: Kind) {
-    let (_, name) = KINDS.into_iter().find(|(other, _)| *other == kind).expect("each kind has a name");
     let (dir, facts) = make::make(kind);
-    Stored::new(release, kind, name).pack(dir.path(), &facts);
+    Stored::new(release, name(kind)).pack(dir.path(), &facts);
+}
+
+/// A process that is killed when the test ends.
+struct Process(Child);
+
+impl Process {
+    /// Sends SIGTERM, and waits until the process has ended without an error.
+    fn stop(mut self) {
+        assert!(Command::new("kill").arg(self.0.id().to_string()).status().expect("kill runs").success());
+        let status = poll(|| self.0.try_wait().expect("a child can be waited for"));
+        assert!(status.is_some_and(|status| status.success()), "it ended with {status:?}");
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // Both calls fail if the process has already ended.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
 }
 
 /// Starts the current binary with the data that was unpacked to `dir`.

@@ -1,7 +1,7 @@
 //! Describes the whole content of a server as lines of text.
 
 use e2e::client::Client;
-use proto::etcdserverpb as pb;
+use proto::{etcdserverpb as pb, mvccpb::KeyValue};
 
 /// Maximum number of compared hashes. They are distributed over the whole history.
 const HASHES_MAX: i64 = 8;
@@ -18,22 +18,25 @@ pub fn facts(client: &Client) -> String {
     let newest = all.header.expect("replies have headers").revision;
     facts.push(format!("revision {newest}"));
     hashes(client, newest, &mut facts);
-    for kv in &all.kvs {
-        facts.push(format!(
-            "key {} created {} modified {} version {} lease {} value {}",
-            kv.key.escape_ascii(),
-            kv.create_revision,
-            kv.mod_revision,
-            kv.version,
-            kv.lease,
-            shown(&kv.value)
-        ));
-    }
+    facts.extend(all.kvs.iter().map(key));
     leases(client, &mut facts);
     people(client, &mut facts);
     let alarms = client.ok(pb::AlarmRequest::default()).alarms;
     facts.extend(alarms.iter().map(|alarm| format!("alarm {}", alarm.alarm().as_str_name())));
     facts.iter().map(|fact| format!("{fact}\n")).collect()
+}
+
+/// Describes a key.
+pub(super) fn key(kv: &KeyValue) -> String {
+    format!(
+        "key {} created {} modified {} version {} lease {} value {}",
+        kv.key.escape_ascii(),
+        kv.create_revision,
+        kv.mod_revision,
+        kv.version,
+        kv.lease,
+        shown(&kv.value)
+    )
 }
 
 /// Logs in as root if authentication is enabled.

@@ -20,7 +20,7 @@ pub(super) const ROOT: &str = "root";
 /// The password of all users.
 pub(super) const PASSWORD: &str = "secret";
 /// In seconds. Leases must not expire before any future release is tested.
-const TTL: i64 = 8_000_000_000;
+pub(super) const TTL: i64 = 8_000_000_000;
 
 /// Creates a directory that contains either `data` or `snapshot.db`, and returns it with the server's
 /// description of the content.
@@ -69,14 +69,14 @@ fn stop(server: Server) -> String {
     facts
 }
 
-fn put(key: &str, value: impl Into<Vec<u8>>, lease: i64) -> pb::PutRequest {
+pub(super) fn put(key: &str, value: impl Into<Vec<u8>>, lease: i64) -> pb::PutRequest {
     let (key, value) = (key.as_bytes().to_vec().into(), value.into().into());
     pb::PutRequest { key, value, lease, ..Default::default() }
 }
 
 /// Writes keys with a history, deleted keys, transactions, binary data, a value that needs many pages, and
 /// leases.
-fn write(client: &Client) {
+pub(super) fn write(client: &Client) {
     for id in [7, 8] {
         client.ok(pb::LeaseGrantRequest { ttl: TTL + id, id });
     }
