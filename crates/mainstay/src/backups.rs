@@ -13,7 +13,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, anyhow};
-use backup::{Event, Packing, Retention, Schedule, Target};
+use backup::{Access, Event, Packing, Retention, Schedule, Target};
 use config::Settings;
 use telemetry::{log, metrics};
 use tokio::{runtime, sync::oneshot};
@@ -57,13 +57,18 @@ pub(crate) fn plan(settings: &Settings) -> Result<Option<backup::Settings>> {
         .map_err(|error| anyhow!("--backup-encrypt-to: {error}"))?;
     let planned = backup::Settings {
         client,
-        target: Target::open(&wanted.to).context("--backup-to")?.packed(packing),
+        target: Target::open_with(&wanted.to, access(wanted)).context("--backup-to")?.packed(packing),
         schedule: Schedule::parse(&wanted.schedule).map_err(|error| anyhow!("--backup-schedule: {error}"))?,
         retention: Retention::parse(&wanted.keep).map_err(|error| anyhow!("--backup-keep: {error}"))?,
         check_every: CHECK_EVERY,
     };
     planned.check()?;
     Ok(Some(planned))
+}
+
+/// The sources of credentials that the settings allow.
+pub(crate) fn access(wanted: &config::Backup) -> Access {
+    Access { instance_credentials: wanted.instance_credentials }
 }
 
 fn read_login(path: &Path) -> Result<(String, String)> {

@@ -35,7 +35,8 @@ pub(crate) fn plan(settings: &Settings) -> Result<Plan> {
     let (tokens, kind) = tokens::tokens(&settings.auth)?;
     // Only the web page shows the backups. Reading them can block a thread.
     let shown = settings.backup.as_ref().filter(|_| settings.monitoring.ui);
-    let known = shown.map(|backup| Known::new(&backup.to, &backup.schedule, &backup.keep));
+    let known = shown
+        .map(|backup| Known::new(&backup.to, crate::backups::access(backup), &backup.schedule, &backup.keep));
     let backups = known.transpose().context("--backup-to")?;
     Ok(Plan {
         node: node::Config { tokens: kind, ..node(settings) },

@@ -242,6 +242,8 @@ pub struct Backup {
     pub compress: bool,
     /// Keys that they are encrypted to; empty for none.
     pub encrypt_to: String,
+    /// Whether the metadata service of the cloud instance may be asked for credentials.
+    pub instance_credentials: bool,
     /// The file with user name and password; `None` without a login.
     pub login_file: Option<PathBuf>,
 }

@@ -42,6 +42,7 @@ const OWN: [&str; 11] = [
     "backup-keep",
     "backup-compress",
     "backup-encrypt-to",
+    "backup-instance-credentials",
     "backup-login-file",
     "ui",
 ];

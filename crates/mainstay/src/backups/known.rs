@@ -84,9 +84,9 @@ impl Known {
     ///
     /// # Errors
     /// Fails if the target cannot contain backups.
-    pub(crate) fn new(to: &str, schedule: &str, keep: &str) -> Result<Arc<Known>> {
+    pub(crate) fn new(to: &str, access: backup::Access, schedule: &str, keep: &str) -> Result<Arc<Known>> {
         Ok(Arc::new(Known {
-            target: Target::open(to)?,
+            target: Target::open_with(to, access)?,
             schedule: schedule.to_owned(),
             keep: keep.to_owned(),
             last: AsyncMutex::default(),
@@ -219,7 +219,7 @@ mod tests {
     #[tokio::test]
     async fn an_empty_target_has_no_backups_and_an_unreadable_one_an_error() {
         let dir = tempfile::tempdir().unwrap();
-        let at = |to: &str| Known::new(to, "every 12h", "last=5");
+        let at = |to: &str| Known::new(to, backup::Access::default(), "every 12h", "last=5");
         let folder = dir.path().join("backups");
         let told = at(folder.to_str().unwrap()).unwrap().tell().await;
         assert_eq!(told["stock"]["count"], 0, "{told}");
@@ -232,7 +232,9 @@ mod tests {
     #[tokio::test]
     async fn a_target_that_hangs_does_not_delay_each_request() {
         let dir = tempfile::tempdir().unwrap();
-        let known = Known::new(dir.path().to_str().unwrap(), "every 12h", "last=5").unwrap();
+        let known =
+            Known::new(dir.path().to_str().unwrap(), backup::Access::default(), "every 12h", "last=5")
+                .unwrap();
         let (_hangs, look) = oneshot::channel();
         known.last.lock().await.look = Some((Instant::now(), look));
         let first = known.stock().await;

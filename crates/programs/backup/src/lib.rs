@@ -33,4 +33,4 @@ pub use error::{Error, Result};
 pub use restore::{Restore, Restored, Until, restore};
 pub use run::{Event, Report, Settings, now, run};
 pub use source::now as clock;
-pub use target::{Packing, Target};
+pub use target::{Access, Packing, Target};

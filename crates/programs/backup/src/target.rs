@@ -71,6 +71,13 @@ pub trait Store: Send + Sync {
     fn pace(&self) -> u64;
 }
 
+/// Where the credentials for an object store may come from, besides variables and files.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Access {
+    /// Whether the metadata service of the cloud instance may be asked.
+    pub instance_credentials: bool,
+}
+
 /// A place that can store backups.
 #[derive(Clone)]
 pub struct Target {
@@ -113,6 +120,14 @@ impl Target {
     /// # Errors
     /// `Misused` for other texts, and for invalid settings of S3.
     pub fn open(url: &str) -> Result<Target> {
+        Target::open_with(url, Access::default())
+    }
+
+    /// Like [`Target::open`], with further sources of credentials.
+    ///
+    /// # Errors
+    /// As [`Target::open`].
+    pub fn open_with(url: &str, _access: Access) -> Result<Target> {
         // Some tools accept an access key before the name. It must not appear in logs.
         let shown = match (url.split_once("://"), url.rsplit_once('@')) {
             (Some((scheme, _)), Some((_, place))) => format!("{scheme}://...@{place}"),

@@ -380,6 +380,7 @@ fn backup(values: &Values) -> Option<Backup> {
         keep: values.text("backup-keep"),
         compress: values.bool("backup-compress"),
         encrypt_to: values.text("backup-encrypt-to"),
+        instance_credentials: values.bool("backup-instance-credentials"),
         login_file,
     })
 }

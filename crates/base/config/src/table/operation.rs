@@ -163,7 +163,7 @@ pub(super) const BACKUP: &[Flag] = &[
         "backup-to",
         Kind::Text,
         "",
-        "Target for automatic backups: a directory such as /var/backups/etcd, or s3://BUCKET/FOLDER; empty disables them. Only one of the members with this flag writes.",
+        "Target for automatic backups: a directory such as /var/backups/etcd, s3://BUCKET/FOLDER, az://CONTAINER/FOLDER or gs://BUCKET/FOLDER; empty disables them. Only one of the members with this flag writes.",
     ),
     Flag::new(
         "backup-schedule",
@@ -183,6 +183,12 @@ pub(super) const BACKUP: &[Flag] = &[
         Kind::Text,
         "",
         "Public keys (age1...) that backups are encrypted to, or files with keys, separated by commas; empty stores them in clear.",
+    ),
+    Flag::new(
+        "backup-instance-credentials",
+        Kind::Bool,
+        "false",
+        "Without other credentials for the bucket, ask the metadata service of this cloud instance.",
     ),
     Flag::new(
         "backup-login-file",

@@ -9,7 +9,8 @@ mod told;
 use std::{sync::Arc, time::Duration};
 
 use backup::{
-    Archive, Error, Event, History, Packing, Restore, Retention, Schedule, Settings, Target, Time, Until,
+    Access, Archive, Error, Event, History, Packing, Restore, Retention, Schedule, Settings, Target, Time,
+    Until,
 };
 use client::Interrupt;
 use etcdutl::NewMember;
@@ -46,7 +47,15 @@ fn target(context: &Context, flag: &str) -> Done<Target> {
         .map_err(|error| Failed::misused(format!("--encrypt-to: {error}")))?
         .with_key_file(given("key-file"))
         .map_err(|error| Failed::misused(format!("--key-file: {error}")))?;
-    Ok(Target::open(flags.text(flag))?.packed(packing))
+    Ok(Target::open_with(flags.text(flag), access(context))?.packed(packing))
+}
+
+fn access(context: &Context) -> Access {
+    let flags = &context.flags;
+    Access {
+        instance_credentials: flags.find("instance-credentials").is_some()
+            && flags.bool("instance-credentials"),
+    }
 }
 
 fn settings(context: &Context) -> Done<Settings> {
@@ -242,11 +251,12 @@ fn peer_urls(cluster: &str, name: &str) -> String {
 }
 
 /// The command that restores the other members of a cluster to the same state.
-fn for_others(from: &str, key_file: &str, plan: &str, cluster: &str) -> String {
+fn for_others(from: &str, access: Access, key_file: &str, plan: &str, cluster: &str) -> String {
     let key = if key_file.is_empty() { String::new() } else { format!(" --key-file {}", quoted(key_file)) };
+    let instance = if access.instance_credentials { " --instance-credentials" } else { "" };
     let (from, cluster) = (quoted(from), quoted(cluster));
     format!(
-        "mainstay restore --from {from}{key} --plan {plan} --initial-cluster {cluster} --name NAME --data-dir DIRECTORY"
+        "mainstay restore --from {from}{instance}{key} --plan {plan} --initial-cluster {cluster} --name NAME --data-dir DIRECTORY"
     )
 }
 
@@ -292,7 +302,7 @@ pub(crate) async fn restore(context: Context) -> Done {
         quoted(&restore.member.data_dir)
     ));
     if let Some(plan) = &restored.plan_id {
-        let command = for_others(&text("from"), &text("key-file"), plan, &cluster);
+        let command = for_others(&text("from"), access(&context), &text("key-file"), plan, &cluster);
         plain.push_str(&format!("the others: {command}\n"));
     }
     output::one(context.format, row, plain)
@@ -313,10 +323,11 @@ mod tests {
     fn the_other_members_are_restored_with_the_same_key() {
         let cluster = "a=http://x:1,b=http://y:1";
         assert_eq!(
-            for_others("/backups", "my key.txt", "p-1", cluster),
+            for_others("/backups", Access::default(), "my key.txt", "p-1", cluster),
             "mainstay restore --from /backups --key-file 'my key.txt' --plan p-1 \
              --initial-cluster a=http://x:1,b=http://y:1 --name NAME --data-dir DIRECTORY"
         );
-        assert!(!for_others("/backups", "", "p-1", cluster).contains("--key-file"));
+        let command = for_others("s3://b", Access { instance_credentials: true }, "", "p-1", cluster);
+        assert!(command.contains("s3://b --instance-credentials --plan"), "{command}");
     }
 }

@@ -5,7 +5,13 @@ use cmdline::{Action, Command, Flag, Kind, Positional};
 use super::{BACKUPS, Run, YES};
 use crate::commands::backup;
 
-const TO: Flag = Flag::text("to", "where the backup is: a folder, or s3://BUCKET/FOLDER").required();
+const WHERE: &str =
+    "where the backup is: a folder, s3://BUCKET/FOLDER, az://CONTAINER/FOLDER or gs://BUCKET/FOLDER";
+const TO: Flag = Flag::text("to", WHERE).required();
+const INSTANCE_CREDENTIALS: Flag = Flag::switch(
+    "instance-credentials",
+    "without other credentials for the bucket, ask the metadata service of this cloud instance",
+);
 const KEEP: Flag = Flag::new(
     "keep",
     Kind::Text,
@@ -44,6 +50,7 @@ static RUN: Command<Run> = Command {
     example: "  mainstay backup run --endpoints 10.0.0.1:2379,10.0.0.2:2379 --to /var/backups/etcd",
     flags: &[
         TO,
+        INSTANCE_CREDENTIALS,
         Flag::new(
             "schedule",
             Kind::Text,
@@ -63,7 +70,7 @@ static RUN: Command<Run> = Command {
 static NOW: Command<Run> = Command {
     name: "now",
     short: "Take a full backup now",
-    flags: &[TO, COMPRESS, ENCRYPT_TO],
+    flags: &[TO, INSTANCE_CREDENTIALS, COMPRESS, ENCRYPT_TO],
     positional: Positional::Never,
     action: run!(backup::now),
     ..Command::NEW
@@ -72,7 +79,7 @@ static NOW: Command<Run> = Command {
 static LIST: Command<Run> = Command {
     name: "list",
     short: "List the full backups, and the last revision that can be restored from each",
-    flags: &[TO],
+    flags: &[TO, INSTANCE_CREDENTIALS],
     positional: Positional::Never,
     action: run!(backup::list),
     ..Command::NEW
@@ -83,7 +90,7 @@ static SHOW: Command<Run> = Command {
     usage: "[TIME]",
     short: "Show what can be restored, or which revision belongs to a time",
     example: "  mainstay backup show --to /var/backups/etcd \"10m ago\"",
-    flags: &[TO],
+    flags: &[TO, INSTANCE_CREDENTIALS],
     positional: Positional::Between(0, 1),
     action: run!(backup::show),
     ..Command::NEW
@@ -96,6 +103,7 @@ static GET: Command<Run> = Command {
     example: "  mainstay backup get --to s3://backups/one --key-file key.txt snapshot.db\n  etcdutl snapshot restore snapshot.db --data-dir restored",
     flags: &[
         TO,
+        INSTANCE_CREDENTIALS,
         KEY_FILE,
         Flag::int("revision", "the full backup of this revision, as `list` shows it; the newest without it"),
     ],
@@ -116,7 +124,7 @@ static NEW_KEY: Command<Run> = Command {
 static VERIFY: Command<Run> = Command {
     name: "verify",
     short: "Read everything and compare it with its checksums",
-    flags: &[TO, KEY_FILE],
+    flags: &[TO, INSTANCE_CREDENTIALS, KEY_FILE],
     positional: Positional::Never,
     action: run!(backup::verify),
     ..Command::NEW
@@ -127,6 +135,7 @@ static DRILL: Command<Run> = Command {
     short: "Restore the newest state into a scratch member, check it and measure the time",
     flags: &[
         TO,
+        INSTANCE_CREDENTIALS,
         KEY_FILE,
         Flag::text(
             "scratch-dir",
@@ -141,7 +150,7 @@ static DRILL: Command<Run> = Command {
 static PRUNE: Command<Run> = Command {
     name: "prune",
     short: "Remove what --keep does not keep, as `run` does after each full backup",
-    flags: &[TO, KEEP, KEY_FILE, ENCRYPT_TO, YES],
+    flags: &[TO, INSTANCE_CREDENTIALS, KEEP, KEY_FILE, ENCRYPT_TO, YES],
     positional: Positional::Never,
     action: run!(backup::prune),
     ..Command::NEW
@@ -155,7 +164,8 @@ pub(super) static RESTORE: Command<Run> = Command {
     example: "  mainstay restore --from /var/backups/etcd --data-dir /var/lib/etcd\n  mainstay restore --from /var/backups/etcd --data-dir /var/lib/etcd --at \"10m ago\"",
     group: BACKUPS,
     flags: &[
-        Flag::text("from", "where the backup is: a folder, or s3://BUCKET/FOLDER").required(),
+        Flag::text("from", WHERE).required(),
+        INSTANCE_CREDENTIALS,
         Flag::text("data-dir", "the directory to make; it must be missing or empty").required(),
         KEY_FILE,
         Flag::text("at", "the state at a time, such as 2026-12-21T04:05:06Z or \"10m ago\""),
