@@ -18,6 +18,7 @@ mod run;
 pub mod simulated;
 mod source;
 mod target;
+pub mod undo;
 
 pub use age::{Identity, Recipient};
 pub use archive::{Archive, Found};

@@ -106,6 +106,35 @@ pub fn restore(restore: &Restore, tell: &dyn Fn(&str)) -> Result<Restored> {
     })
 }
 
+/// A database with the keys of a stored state.
+pub(crate) struct Database {
+    pub(crate) path: PathBuf,
+    pub(crate) lineage: String,
+    pub(crate) revision: i64,
+    /// See [`Restored::time`].
+    pub(crate) time: Option<Time>,
+}
+
+/// Builds the database of a state in `workshop`, as a restore does, for reading its keys. Only reads the target.
+pub(crate) fn database(
+    target: Target,
+    until: Until,
+    lineage: Option<String>,
+    workshop: &Path,
+) -> Result<Database> {
+    let member = NewMember {
+        name: String::new(),
+        data_dir: String::new(),
+        wal_dir: String::new(),
+        advertise_peer_urls: String::new(),
+        initial_cluster: String::new(),
+        initial_cluster_token: String::new(),
+    };
+    let restore = Restore { target, until, lineage, keep_revisions: true, plan: None, member };
+    let (Chosen { plan, time, .. }, built) = gather(&restore, workshop, &|_| {})?;
+    Ok(Database { path: built.path, lineage: plan.lineage, revision: plan.revision, time })
+}
+
 /// Chooses the state, and builds its database. Starts again if a writer joins or removes files meanwhile.
 fn gather(restore: &Restore, workshop: &Path, tell: &dyn Fn(&str)) -> Result<(Chosen, Built)> {
     let attempt = || -> Result<(Chosen, Built)> {

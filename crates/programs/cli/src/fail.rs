@@ -9,6 +9,8 @@ pub(crate) const FAILED: u8 = 1;
 pub(crate) const MISUSED: u8 = 2;
 /// Exit code for an unhealthy cluster.
 pub(crate) const UNHEALTHY: u8 = 3;
+/// Exit code for an undo that has skipped keys.
+pub(crate) const INCOMPLETE: u8 = 4;
 /// Exit code for a closed output pipe. Shells use the same one for programs that SIGPIPE has ended.
 pub(crate) const CLOSED_PIPE: u8 = 141;
 

@@ -13,6 +13,7 @@ mod cluster;
 mod keys;
 mod recover;
 mod tools;
+mod undo;
 
 use std::pin::Pin;
 
@@ -28,6 +29,7 @@ use self::{
         APISERVER, BBOLT, COMPLETION, DEMO, ETCDCTL, ETCDUTL, GATEWAY, GRPC_PROXY, HELP, MAN, MIGRATE,
         REPAIR, SERVER, VERSION,
     },
+    undo::UNDO,
 };
 use crate::{context::Context, fail::Done, output::Format};
 
@@ -75,6 +77,7 @@ pub(crate) static PROGRAM: Program<Run> = Program {
             &BENCH,
             &BACKUP,
             &RESTORE,
+            &UNDO,
             &RECOVER,
             &CERT,
             &ETCDCTL,

@@ -5,6 +5,7 @@ mod drill;
 mod get;
 mod key;
 mod told;
+pub(crate) mod undo;
 
 use std::{sync::Arc, time::Duration};
 

@@ -8,7 +8,7 @@ use crate::commands::backup;
 const WHERE: &str =
     "where the backup is: a folder, s3://BUCKET/FOLDER, az://CONTAINER/FOLDER or gs://BUCKET/FOLDER";
 const TO: Flag = Flag::text("to", WHERE).required();
-const INSTANCE_CREDENTIALS: Flag = Flag::switch(
+pub(super) const INSTANCE_CREDENTIALS: Flag = Flag::switch(
     "instance-credentials",
     "without other credentials for the bucket, ask the metadata service of this cloud instance",
 );

@@ -1,0 +1,195 @@
+//! Finds the keys that differ between the backup and the cluster, a page at a time.
+//!
+//! Each page is read at the newest revision. A common revision is not needed, because each write checks its own key.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use client::Client;
+use mvcc::RowRef;
+use proto::{etcdserverpb as pb, mvccpb::KeyValue};
+use types::Revision;
+
+use super::{
+    Action, Outcome, Progress, Undo,
+    earlier::Earlier,
+    journal::{Draft, Entry},
+};
+use crate::error::Result;
+
+/// Prefix of the keys that backups write themselves. An earlier lock or owner would stop the backup.
+const OWN: &[u8] = b"mainstay/backup/";
+/// Number of keys in the first page, and the maximum for later ones.
+const PAGE_KEYS_FIRST: usize = 16;
+const PAGE_KEYS_MAX: usize = 500;
+/// Pages get fewer keys if they would be larger than this.
+const PAGE_BYTES: usize = 4 << 20;
+/// Maximum number of leases whose existence is remembered.
+const LEASES_MAX: usize = 10_000;
+
+/// The lowest key with a prefix. The empty key does not exist.
+pub(super) fn first_key(prefix: &[u8]) -> Bytes {
+    if prefix.is_empty() { Bytes::from_static(&[0]) } else { Bytes::copy_from_slice(prefix) }
+}
+
+fn after(key: &[u8]) -> Bytes {
+    [key, &[0]].concat().into()
+}
+
+/// Adds all differences to the journal, in the order of their keys.
+pub(super) async fn compare(
+    undo: &Undo,
+    earlier: &Earlier,
+    client: &Client,
+    journal: &mut Draft,
+    report: &dyn Fn(Progress),
+) -> Result<()> {
+    let index = earlier.index()?;
+    let end = Bytes::from(client::prefix_end(&undo.prefix));
+    let mut leases = Leases { client, known: BTreeMap::new() };
+    let (mut next, mut limit, mut compared) = (Some(first_key(&undo.prefix)), PAGE_KEYS_FIRST, 0);
+    while let Some(from) = next {
+        let mut rows = index.rows(from.clone(), end.clone(), limit)?;
+        // The page ends with the backup's rows. With an open end, etcd would count all later keys for each page.
+        let mut bytes = 0;
+        let is_full = |row: &RowRef| {
+            bytes += row.row_len as usize;
+            bytes >= PAGE_BYTES
+        };
+        let last = rows.iter().position(is_full).unwrap_or(limit - 1);
+        next = rows.get(last).map(|last| after(&last.key));
+        rows.truncate(last + 1);
+        let range_end = next.clone().unwrap_or_else(|| end.clone());
+        let page = client
+            .range(pb::RangeRequest { key: from, range_end, limit: limit as i64, ..Default::default() })
+            .await?;
+        if let Some(last) = page.kvs.last().filter(|_| page.more) {
+            rows.retain(|row| row.key <= last.key);
+            next = Some(after(&last.key));
+        }
+        let largest = page.kvs.iter().map(|pair| pair.key.len() + pair.value.len()).max().unwrap_or(1);
+        limit = (PAGE_BYTES / largest.max(1)).clamp(1, PAGE_KEYS_MAX.min(2 * limit));
+
+        let mut keys: BTreeMap<Bytes, (Option<Revision>, Option<KeyValue>)> =
+            rows.into_iter().map(|row| (row.key, (Some(row.rev), None))).collect();
+        for pair in page.kvs {
+            let both = keys.entry(pair.key.clone()).or_default();
+            both.1 = Some(pair);
+        }
+        compared += keys.len() as u64;
+        for (_, (row, live)) in keys.into_iter().filter(|(key, _)| !key.starts_with(OWN)) {
+            let old = match row {
+                None => None,
+                Some(row) => {
+                    let pair = earlier.pair(row)?;
+                    let is_same = live.as_ref().is_some_and(|live| live.lease == pair.lease);
+                    Some(Old { row, has_expired: !is_same && leases.has_expired(pair.lease).await?, pair })
+                }
+            };
+            let entry = difference(old.as_ref(), live.as_ref(), undo.include_leased);
+            if let Some(entry) = entry.filter(|entry| undo.actions.contains(&entry.action)) {
+                journal.add(&entry)?;
+            }
+        }
+        report(Progress::Compared(compared));
+    }
+    Ok(())
+}
+
+/// A key in the backup.
+struct Old {
+    row: Revision,
+    pair: KeyValue,
+    /// Whether it has a lease that the cluster no longer has.
+    has_expired: bool,
+}
+
+fn difference(old: Option<&Old>, live: Option<&KeyValue>, include_leased: bool) -> Option<Entry> {
+    let has_expired = old.is_some_and(|old| old.has_expired);
+    let lease = old.filter(|_| !has_expired).map_or(0, |old| old.pair.lease);
+    let (action, key) = match (old, live) {
+        (None, None) => return None,
+        (Some(old), Some(live)) if old.pair.value == live.value && (has_expired || lease == live.lease) => {
+            return None;
+        }
+        (Some(_), Some(_)) => (Action::ChangeBack, Bytes::new()),
+        (Some(_), None) => (Action::BringBack, Bytes::new()),
+        (None, Some(live)) => (Action::Delete, live.key.clone()),
+    };
+    let outcome = match live {
+        _ if include_leased => Outcome::Pending,
+        Some(live) if live.lease != 0 && live.lease != lease => Outcome::Leased,
+        _ if has_expired => Outcome::LeaseExpired,
+        _ => Outcome::Pending,
+    };
+    let (shown, row) =
+        (live.map_or(0, |live| live.mod_revision), old.map_or(Revision::new(0, 0), |old| old.row));
+    Some(Entry { action, outcome, shown, row, lease, key, at: 0 })
+}
+
+/// Asks the cluster which leases it has.
+struct Leases<'a> {
+    client: &'a Client,
+    known: BTreeMap<i64, bool>,
+}
+
+impl Leases<'_> {
+    async fn has_expired(&mut self, id: i64) -> Result<bool> {
+        if id == 0 {
+            return Ok(false);
+        }
+        if let Some(known) = self.known.get(&id) {
+            return Ok(*known);
+        }
+        if self.known.len() == LEASES_MAX {
+            self.known.clear();
+        }
+        let reply = self.client.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: false }).await?;
+        Ok(*self.known.entry(id).or_insert(reply.ttl < 0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Action::*, Outcome::*, *};
+
+    /// Leases below 0 have expired.
+    #[test]
+    fn leases_decide_what_is_left_out() {
+        let pair = |(value, lease): (&'static str, i64)| KeyValue {
+            value: value.into(),
+            lease,
+            ..KeyValue::default()
+        };
+        for (old, live, expected) in [
+            (Some(("a", 0)), Some(("a", 0)), None),
+            (Some(("a", 1)), Some(("a", 1)), None),
+            (Some(("a", -1)), Some(("a", 0)), None),
+            (Some(("a", -1)), Some(("a", 2)), None),
+            (Some(("a", 0)), Some(("b", 0)), Some((ChangeBack, Pending, 0))),
+            (Some(("a", 1)), Some(("b", 1)), Some((ChangeBack, Pending, 1))),
+            (Some(("a", 1)), Some(("a", 0)), Some((ChangeBack, Pending, 1))),
+            (Some(("a", 0)), Some(("a", 2)), Some((ChangeBack, Leased, 0))),
+            (Some(("a", -1)), Some(("b", 2)), Some((ChangeBack, Leased, 0))),
+            (Some(("a", -1)), Some(("b", 0)), Some((ChangeBack, LeaseExpired, 0))),
+            (Some(("a", 0)), None, Some((BringBack, Pending, 0))),
+            (Some(("a", 1)), None, Some((BringBack, Pending, 1))),
+            (Some(("a", -1)), None, Some((BringBack, LeaseExpired, 0))),
+            (None, Some(("a", 0)), Some((Delete, Pending, 0))),
+            (None, Some(("a", 2)), Some((Delete, Leased, 0))),
+        ] {
+            let was =
+                old.map(|old| Old { row: Revision::new(2, 0), pair: pair(old), has_expired: old.1 < 0 });
+            let found = |include_leased| {
+                let entry = difference(was.as_ref(), live.map(pair).as_ref(), include_leased);
+                entry.map(|entry| (entry.action, entry.outcome, entry.lease))
+            };
+            assert_eq!(found(false), expected, "{old:?} {live:?}");
+            assert_eq!(
+                found(true),
+                expected.map(|(action, _, lease)| (action, Pending, lease)),
+                "{old:?} {live:?}"
+            );
+        }
+    }
+}

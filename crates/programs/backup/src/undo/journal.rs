@@ -1,0 +1,288 @@
+//! The file with the differences of an undo, and the outcome of each.
+//!
+//! It begins with [`Header`] as JSON, padded with spaces. Each entry then has one byte for its outcome and one for its
+//! action, five big-endian 64-bit numbers (`shown`, the two parts of `row`, `lease`, the length of `key`), and the key.
+//! Keys and values of the backup are not in it, because the backup may be encrypted.
+//!
+//! Outcomes are not synced. If one is lost, its write is repeated, and finds that the key is already as it was.
+
+use std::{
+    fs::{self, File, TryLockError},
+    io::{self, BufReader, BufWriter, ErrorKind, Read, Write},
+    os::unix::fs::{FileExt, MetadataExt},
+    path::{Path, PathBuf},
+};
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use types::Revision;
+
+use super::{
+    Action, Outcome,
+    private::{Private, create},
+};
+use crate::error::{Error, Result, file};
+
+/// By their numbers in the file.
+pub(super) const ACTIONS: [Action; 3] = [Action::BringBack, Action::ChangeBack, Action::Delete];
+pub(super) const OUTCOMES: [Outcome; 7] = [
+    Outcome::Pending,
+    Outcome::Written,
+    Outcome::LeaseExpired,
+    Outcome::Leased,
+    Outcome::Conflict,
+    Outcome::LeaseLost,
+    Outcome::TooLarge,
+];
+const HEADER_BYTES: usize = 256;
+/// Length of an entry without its key.
+const ENTRY_BYTES: usize = 2 + 5 * 8;
+
+/// What was compared.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Header {
+    /// The state in the backup.
+    pub(super) lineage: String,
+    pub(super) revision: i64,
+    /// The cluster's revision at the beginning of the comparison.
+    pub(super) live_revision: i64,
+}
+
+/// A key that differs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Entry {
+    pub(super) action: Action,
+    pub(super) outcome: Outcome,
+    /// The key's `mod_revision` in the cluster at the comparison; 0 if it did not exist.
+    pub(super) shown: i64,
+    /// The row in the backup with the key and the value to write. Unused for deletes.
+    pub(super) row: Revision,
+    /// The lease to write it with; 0 for none.
+    pub(super) lease: i64,
+    /// The key to delete. Empty for other actions.
+    pub(super) key: Bytes,
+    /// The position in the file; 0 until the entry was read from there.
+    pub(super) at: u64,
+}
+
+/// A journal to which entries are added.
+pub(super) struct Draft {
+    file: BufWriter<File>,
+    path: PathBuf,
+    header: Header,
+}
+
+/// A complete journal. Until [`Journal::keep`] its file has no name. From then on it is locked.
+pub(super) struct Journal {
+    pub(super) header: Header,
+    file: File,
+    path: PathBuf,
+    is_kept: bool,
+}
+
+impl Draft {
+    pub(super) fn add(&mut self, entry: &Entry) -> Result<()> {
+        let mut bytes = vec![entry.outcome as u8, entry.action as u8];
+        for number in [entry.shown, entry.row.main, entry.row.sub, entry.lease, entry.key.len() as i64] {
+            bytes.extend(number.to_be_bytes());
+        }
+        bytes.extend_from_slice(&entry.key);
+        self.file.write_all(&bytes).map_err(file(&self.path))
+    }
+
+    pub(super) fn finish(self) -> Result<Journal> {
+        let Draft { file: buffered, path, header } = self;
+        let written = buffered.into_inner().map_err(|error| file(&path)(error.into_error()))?;
+        Ok(Journal { header, file: written, path, is_kept: false })
+    }
+}
+
+fn running() -> Error {
+    Error::Misused("another undo of this prefix is running; wait until it has ended".to_owned())
+}
+
+fn lock(opened: &File, path: &Path) -> Result<()> {
+    opened.try_lock().map_err(|error| match error {
+        TryLockError::WouldBlock => running(),
+        TryLockError::Error(error) => file(path)(error),
+    })
+}
+
+fn damaged(path: &Path) -> Error {
+    Error::Misused(format!("the journal {} is damaged; remove it, and compare the keys anew", path.display()))
+}
+
+impl Journal {
+    /// Begins a journal that will be kept at `path`.
+    pub(super) fn draft(private: &Private, path: PathBuf, header: Header) -> Result<Draft> {
+        let mut buffered = BufWriter::new(private.unnamed()?);
+        buffered.write_all(&[0; HEADER_BYTES]).map_err(file(&path))?;
+        Ok(Draft { file: buffered, path, header })
+    }
+
+    /// Opens a kept journal; `None` if there is none.
+    pub(super) fn open(path: PathBuf) -> Result<Option<Journal>> {
+        let opened = match File::options().read(true).write(true).open(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            opened => opened.map_err(file(&path))?,
+        };
+        lock(&opened, &path)?;
+        if opened.metadata().map_err(file(&path))?.nlink() == 0 {
+            // Its undo has just ended.
+            return Ok(None);
+        }
+        let mut bytes = Vec::new();
+        (&opened).take(HEADER_BYTES as u64).read_to_end(&mut bytes).map_err(file(&path))?;
+        if bytes.iter().all(|byte| *byte == 0) {
+            // The process ended in `keep`, before its first write to the cluster.
+            return fs::remove_file(&path).map(|()| None).map_err(file(&path));
+        }
+        let header = serde_json::from_slice(&bytes).map_err(|_| damaged(&path))?;
+        Ok(Some(Journal { header, file: opened, path, is_kept: true }))
+    }
+
+    /// Copies the file to its path. The header is written last, and makes it valid.
+    pub(super) fn keep(&mut self) -> Result<()> {
+        if self.is_kept {
+            return Ok(());
+        }
+        let mut kept = match create(&self.path) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(running()),
+            created => created.map_err(file(&self.path))?,
+        };
+        lock(&kept, &self.path)?;
+        let mut copy = || {
+            io::copy(&mut Positioned { file: &self.file, at: 0 }, &mut kept)?;
+            kept.sync_data()?;
+            let header = serde_json::to_string(&self.header)?;
+            kept.write_all_at(format!("{header:HEADER_BYTES$}").as_bytes(), 0)?;
+            kept.sync_data()
+        };
+        copy().map_err(file(&self.path))?;
+        (self.file, self.is_kept) = (kept, true);
+        Ok(())
+    }
+
+    pub(super) fn remove(self) -> Result<()> {
+        if self.is_kept { fs::remove_file(&self.path).map_err(file(&self.path)) } else { Ok(()) }
+    }
+
+    /// Records the outcome of the entry at a position.
+    pub(super) fn settle(&self, at: u64, outcome: Outcome) -> Result<()> {
+        self.file.write_all_at(&[outcome as u8], at).map_err(file(&self.path))
+    }
+
+    pub(super) fn entries(&self) -> impl Iterator<Item = Result<Entry>> {
+        let mut at = HEADER_BYTES as u64;
+        let mut reader = BufReader::new(Positioned { file: &self.file, at });
+        std::iter::from_fn(move || {
+            let entry = self.read(&mut reader, at).transpose()?;
+            at += entry.as_ref().map_or(0, |entry| (ENTRY_BYTES + entry.key.len()) as u64);
+            Some(entry)
+        })
+    }
+
+    fn read(&self, reader: &mut impl Read, at: u64) -> Result<Option<Entry>> {
+        let mut next = |length: u64| {
+            let mut bytes = Vec::new();
+            reader.take(length).read_to_end(&mut bytes).map(|_| bytes).map_err(file(&self.path))
+        };
+        let fixed = next(ENTRY_BYTES as u64)?;
+        let Some(([outcome, action], numbers)) = fixed.split_first_chunk() else {
+            return if fixed.is_empty() { Ok(None) } else { Err(damaged(&self.path)) };
+        };
+        let numbers: Vec<i64> =
+            numbers.as_chunks().0.iter().map(|bytes| i64::from_be_bytes(*bytes)).collect();
+        let (outcome, action) = (OUTCOMES.get(usize::from(*outcome)), ACTIONS.get(usize::from(*action)));
+        let (Some(&outcome), Some(&action), &[shown, main @ (0..), sub @ (0..), lease, length @ (0..)]) =
+            (outcome, action, &numbers[..])
+        else {
+            return Err(damaged(&self.path));
+        };
+        let key = next(length.unsigned_abs())?;
+        if key.len() as i64 != length {
+            return Err(damaged(&self.path));
+        }
+        Ok(Some(Entry { action, outcome, shown, row: Revision::new(main, sub), lease, key: key.into(), at }))
+    }
+}
+
+/// Reads a file without moving its position.
+struct Positioned<'a> {
+    file: &'a File,
+    at: u64,
+}
+
+impl Read for Positioned<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.file.read_at(buffer, self.at)?;
+        self.at += length as u64;
+        Ok(length)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entries() -> Vec<Entry> {
+        let entry = |(n, outcome): (usize, &Outcome)| Entry {
+            action: ACTIONS[n % ACTIONS.len()],
+            outcome: *outcome,
+            shown: n as i64,
+            row: Revision::new(7, n as i64),
+            lease: -5,
+            key: vec![0xff; n].into(),
+            at: 0,
+        };
+        OUTCOMES.iter().enumerate().map(entry).collect()
+    }
+
+    fn journal(private: &Private) -> Journal {
+        let header = Header { lineage: "one".into(), revision: i64::MAX, live_revision: i64::MAX };
+        let mut draft = Journal::draft(private, private.journal(1, b""), header).unwrap();
+        entries().iter().for_each(|entry| draft.add(entry).unwrap());
+        draft.finish().unwrap()
+    }
+
+    #[test]
+    fn only_a_kept_journal_is_found_again_with_its_outcomes() {
+        let dir = tempfile::tempdir().unwrap();
+        let private = Private::within(dir.path()).unwrap();
+        let open = || Journal::open(private.journal(1, b""));
+        let mut first = journal(&private);
+        assert!(open().unwrap().is_none());
+        first.keep().unwrap();
+        assert!(open().err().unwrap().to_string().contains("is running"));
+        assert!(journal(&private).keep().unwrap_err().to_string().contains("is running"));
+        first.settle(first.entries().nth(3).unwrap().unwrap().at, Outcome::Conflict).unwrap();
+        drop(first);
+
+        let again = open().unwrap().unwrap();
+        let mut expected = entries();
+        expected[3].outcome = Outcome::Conflict;
+        assert_eq!(
+            again.entries().map(|entry| Entry { at: 0, ..entry.unwrap() }).collect::<Vec<_>>(),
+            expected
+        );
+        again.remove().unwrap();
+        assert!(open().unwrap().is_none());
+    }
+
+    #[test]
+    fn a_journal_that_was_cut_is_damaged_unless_it_was_never_valid() {
+        let dir = tempfile::tempdir().unwrap();
+        let private = Private::within(dir.path()).unwrap();
+        let path = private.journal(1, b"");
+        journal(&private).keep().unwrap();
+        let mut bytes = fs::read(&path).unwrap();
+        fs::write(&path, &bytes[..bytes.len() - 1]).unwrap();
+        let read = Journal::open(path.clone()).unwrap().unwrap().entries().collect::<Result<Vec<_>>>();
+        assert!(read.unwrap_err().to_string().contains("is damaged"));
+
+        bytes[..HEADER_BYTES].fill(0);
+        fs::write(&path, bytes).unwrap();
+        assert!(Journal::open(path.clone()).unwrap().is_none() && !path.exists());
+    }
+}

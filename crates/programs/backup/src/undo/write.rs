@@ -1,0 +1,194 @@
+//! Writes the differences in a journal, in transactions that compare each key with its revision in the journal.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use client::Client;
+use proto::{
+    etcdserverpb::{self as pb, compare, request_op::Request, response_op::Response},
+    mvccpb::KeyValue,
+};
+
+use super::{
+    Action, Outcome,
+    earlier::Earlier,
+    journal::{Entry, Journal},
+};
+use crate::error::{Error, Result};
+
+/// Limits of a transaction that servers accept by default. Servers do not tell their limits, so these are halved when
+/// one refuses a transaction.
+const BATCH_KEYS: usize = 128;
+const BATCH_BYTES: usize = 1 << 20;
+
+/// A write that is not settled yet.
+struct Write {
+    entry: Entry,
+    key: Bytes,
+    /// `None` for a delete.
+    value: Option<Bytes>,
+}
+
+/// Why a server has refused a transaction, if a smaller one may succeed.
+enum Refusal {
+    TooMany,
+    TooLarge,
+    LeaseLost,
+}
+
+pub(super) async fn write(
+    journal: &Journal,
+    earlier: &Earlier,
+    client: &Client,
+    report: &mut dyn FnMut(usize),
+) -> Result<()> {
+    let mut pending = journal
+        .entries()
+        .filter(|entry| !entry.as_ref().is_ok_and(|entry| entry.outcome != Outcome::Pending));
+    let (mut keys_max, mut bytes_max) = (BATCH_KEYS, BATCH_BYTES);
+    // Batches that must be tried again, the next one first.
+    let mut again: VecDeque<Vec<Write>> = VecDeque::new();
+    let mut carried: Option<Write> = None;
+    loop {
+        let mut batch = again.pop_front().unwrap_or_default();
+        if batch.is_empty() {
+            batch.extend(carried.take());
+            let mut bytes = size(&batch);
+            while batch.len() < keys_max
+                && let Some(entry) = pending.next()
+            {
+                let write = Write::new(entry?, earlier)?;
+                bytes += write.size();
+                if bytes > bytes_max && !batch.is_empty() {
+                    carried = Some(write);
+                    break;
+                }
+                batch.push(write);
+            }
+        }
+        if batch.is_empty() {
+            return Ok(());
+        }
+        let outcomes = match attempt(client, &batch).await {
+            Ok(outcomes) => outcomes,
+            Err(error) => match (refusal(&error), batch.len()) {
+                (None, _) | (Some(Refusal::TooMany), 1) => return Err(error),
+                (Some(Refusal::TooLarge), 1) => vec![Outcome::TooLarge],
+                (Some(Refusal::LeaseLost), 1) => vec![Outcome::LeaseLost],
+                (Some(refusal), keys) => {
+                    match refusal {
+                        Refusal::TooMany => keys_max = keys_max.min(keys / 2),
+                        Refusal::TooLarge => bytes_max = bytes_max.min(size(&batch) / 2),
+                        Refusal::LeaseLost => {}
+                    }
+                    again.push_front(batch.split_off(keys / 2));
+                    again.push_front(batch);
+                    continue;
+                }
+            },
+        };
+        let (keys, mut rest) = (batch.len(), Vec::new());
+        for (write, outcome) in batch.into_iter().zip(outcomes) {
+            match outcome {
+                Outcome::Pending => rest.push(write),
+                settled => journal.settle(write.entry.at, settled)?,
+            }
+        }
+        report(keys - rest.len());
+        if !rest.is_empty() {
+            again.push_front(rest);
+        }
+    }
+}
+
+fn size(batch: &[Write]) -> usize {
+    batch.iter().map(Write::size).sum()
+}
+
+fn refusal(error: &Error) -> Option<Refusal> {
+    let Error::Cluster(error) = error else { return None };
+    match error.status()?.message() {
+        "etcdserver: too many operations in txn request" => Some(Refusal::TooMany),
+        "etcdserver: request is too large" => Some(Refusal::TooLarge),
+        "etcdserver: requested lease not found" => Some(Refusal::LeaseLost),
+        text if text.contains("received message larger than max") => Some(Refusal::TooLarge),
+        _ => None,
+    }
+}
+
+/// Writes all keys of a batch, or none. If one has changed, the others stay pending.
+async fn attempt(client: &Client, batch: &[Write]) -> Result<Vec<Outcome>> {
+    let operations = |of: fn(&Write) -> Request| {
+        batch.iter().map(|write| pb::RequestOp { request: Some(of(write)) }).collect()
+    };
+    let compare = batch.iter().map(Write::condition).collect();
+    let request = pb::TxnRequest { compare, success: operations(Write::operation), failure: Vec::new() };
+    if client.txn_repeatable(request).await?.succeeded {
+        return Ok(vec![Outcome::Written; batch.len()]);
+    }
+    let reply = client
+        .txn_repeatable(pb::TxnRequest { success: operations(Write::read), ..Default::default() })
+        .await?;
+    let outcome =
+        |(at, write): (usize, &Write)| match reply.responses.get(at).and_then(|one| one.response.as_ref()) {
+            Some(Response::ResponseRange(range)) => Ok(write.judge(range.kvs.first())),
+            _ => Err(Error::Damaged("the cluster has not answered all reads of a transaction".to_owned())),
+        };
+    batch.iter().enumerate().map(outcome).collect()
+}
+
+impl Write {
+    fn new(entry: Entry, earlier: &Earlier) -> Result<Write> {
+        Ok(match entry.action {
+            Action::Delete => Write { key: entry.key.clone(), value: None, entry },
+            Action::BringBack | Action::ChangeBack => {
+                let KeyValue { key, value, .. } = earlier.pair(entry.row)?;
+                Write { key, value: Some(value), entry }
+            }
+        })
+    }
+
+    /// The key is in the condition, too.
+    fn size(&self) -> usize {
+        2 * self.key.len() + self.value.as_ref().map_or(0, Bytes::len)
+    }
+
+    fn condition(&self) -> pb::Compare {
+        pb::Compare {
+            result: compare::CompareResult::Equal.into(),
+            target: compare::CompareTarget::Mod.into(),
+            key: self.key.clone(),
+            target_union: Some(compare::TargetUnion::ModRevision(self.entry.shown)),
+            ..Default::default()
+        }
+    }
+
+    fn operation(&self) -> Request {
+        let key = self.key.clone();
+        match self.value.clone() {
+            Some(value) => Request::RequestPut(pb::PutRequest {
+                key,
+                value,
+                lease: self.entry.lease,
+                ..Default::default()
+            }),
+            None => Request::RequestDeleteRange(pb::DeleteRangeRequest { key, ..Default::default() }),
+        }
+    }
+
+    fn read(&self) -> Request {
+        Request::RequestRange(pb::RangeRequest { key: self.key.clone(), ..Default::default() })
+    }
+
+    /// The outcome, given the key as it is now. If it is as it was, an earlier attempt has lost only its reply.
+    fn judge(&self, live: Option<&KeyValue>) -> Outcome {
+        let wanted = self.value.as_ref().map(|value| (value, self.entry.lease));
+        if live.map_or(0, |live| live.mod_revision) == self.entry.shown {
+            Outcome::Pending
+        } else if live.map(|live| (&live.value, live.lease)) == wanted {
+            Outcome::Written
+        } else {
+            Outcome::Conflict
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! `undo`: writes an earlier state of some keys from a backup into the running cluster.
+
+mod listing;
+
+use backup::{
+    Until,
+    undo::{Action, Changes, Outcome, Progress as Step, Undo},
+};
+use client::{Client, Interrupt};
+use cmdline::words;
+
+use super::{target, told::Told, until};
+use crate::{
+    context::Context,
+    fail::{Done, Failed, INCOMPLETE},
+    output,
+    progress::Progress,
+};
+
+const RESUME: &str = "the same command with --resume writes the rest";
+
+pub(crate) async fn run(context: Context) -> Done {
+    let undo = settings(&context)?;
+    // A signal must not leave the database of the backup in the temporary directory.
+    let mut interrupt =
+        Interrupt::new().map_err(|error| Failed::new(format!("signals cannot be caught: {error}")))?;
+    let (client, mut changes) = tokio::select! {
+        prepared = prepare(&context, &undo) => prepared?,
+        () = interrupt.wait() => return Err(Failed::new("interrupted; this run has written nothing")),
+    };
+    let is_dry = context.flags.bool("dry-run");
+    let pending = changes.totals()?.with(Outcome::Pending);
+    if !is_dry && pending > 0 {
+        changes.confirm()?;
+        let mut progress = Progress::new(usize::try_from(pending).unwrap_or(usize::MAX));
+        let mut report = |keys| progress.add(keys);
+        let written = tokio::select! {
+            written = changes.write(&client, &mut report) => written.map_err(Failed::from),
+            () = interrupt.wait() => Err(Failed::new("interrupted")),
+        };
+        drop(progress);
+        // The remedy of the error itself comes after this line.
+        written.inspect_err(|_| output::tell(&format!("The undo is unfinished: {RESUME}.\n")))?;
+    }
+    let totals = changes.totals()?;
+    listing::result(context.format, &changes, &totals, is_dry)?;
+    if is_dry {
+        return Ok(());
+    }
+    let revision = changes.revision;
+    changes.finish()?;
+    match listing::skipped(&totals) {
+        0 => Ok(()),
+        skipped => {
+            let mut failed = Failed::new(format!("{} not written", listing::keys(skipped))).next(format!(
+                "the same command with --revision {revision} in place of --at compares them anew"
+            ));
+            failed.code = INCOMPLETE;
+            Err(failed)
+        }
+    }
+}
+
+fn settings(context: &Context) -> Done<Undo> {
+    let flags = &context.flags;
+    if !flags.changed("prefix") {
+        return Err(Failed::misused("--prefix is missing").next("--prefix app/, or --prefix '' for all keys"));
+    }
+    if flags.bool("resume") && flags.bool("restart") {
+        return Err(Failed::misused("--resume and --restart cannot be given together"));
+    }
+    let until = until(context)?;
+    if until == Until::Newest && !flags.bool("resume") {
+        let next = "--at \"10m ago\", or --revision N; `mainstay backup show` tells what the backup has";
+        return Err(Failed::misused("the state to go back to is missing").next(next));
+    }
+    let action = |word: &String| match word.trim() {
+        "deleted" => Ok(Action::BringBack),
+        "changed" => Ok(Action::ChangeBack),
+        "created" => Ok(Action::Delete),
+        other => Err(Failed::misused(format!("--only has no {other:?}"))
+            .next("deleted, changed or created, with commas between them")),
+    };
+    let actions = flags.list("only").iter().map(action).collect::<Done<Vec<_>>>()?;
+    if actions.is_empty() {
+        return Err(
+            Failed::misused("--only is empty").next("deleted, changed or created, with commas between them")
+        );
+    }
+    Ok(Undo {
+        target: target(context, "from")?,
+        until,
+        lineage: Some(flags.text("lineage").to_owned()).filter(|lineage| !lineage.is_empty()),
+        prefix: words::to_bytes(flags.text("prefix")),
+        actions,
+        include_leased: flags.bool("include-leased"),
+        other_cluster: flags.bool("other-cluster"),
+    })
+}
+
+/// Finds the differences, and has them confirmed unless this is a dry run.
+async fn prepare(context: &Context, undo: &Undo) -> Done<(Client, Changes)> {
+    let flags = &context.flags;
+    let (client, is_dry) = (context.connect().await?, flags.bool("dry-run"));
+    // "10m ago" may be after the mistake by now, so the same command must not silently begin anew.
+    if !is_dry && !flags.bool("resume") && undo.is_unfinished(&client).await? && !flags.bool("restart") {
+        return Err(Failed::misused("an earlier undo of this prefix is unfinished")
+            .next("--resume finishes it as it was confirmed; --restart compares the keys anew"));
+    }
+    let told = Told::new();
+    let report = |step| match step {
+        Step::Reading => told.draw("reading the backup"),
+        Step::Compared(keys) => told.draw(&format!("{} compared", listing::keys(keys))),
+    };
+    let changes = match flags.bool("resume") {
+        true => undo.resume(&client, &report).await,
+        false => undo.compare(&client, &report).await,
+    };
+    told.wipe();
+    let changes = changes?;
+    if is_dry {
+        return Ok((client, changes));
+    }
+    let totals = changes.totals()?;
+    if flags.bool("resume") {
+        output::tell(&format!("resuming: {}\n", listing::summary(&changes, &totals)));
+        return Ok((client, changes));
+    }
+    listing::preview(&changes, &totals)?;
+    if totals.with(Outcome::Pending) > 0 {
+        let (yes, summary) = (flags.bool("yes"), listing::summary(&changes, &totals));
+        if yes {
+            output::tell(&format!("{summary}\n"));
+        }
+        // On another thread, so that a signal ends the question.
+        let asked = tokio::task::spawn_blocking(move || output::confirm(yes, &summary)).await;
+        asked.map_err(|error| Failed::new(format!("not done: {error}")))??;
+    }
+    if flags.bool("restart") {
+        undo.abandon(&client).await?;
+    }
+    Ok((client, changes))
+}
