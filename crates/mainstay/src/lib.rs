@@ -12,6 +12,7 @@ mod directory;
 mod discover;
 mod donor;
 mod join;
+mod maintenance;
 mod memory;
 pub mod names;
 mod network;

@@ -30,6 +30,8 @@ const PUBLISH_PATIENCE: Duration = Duration::from_secs(30);
 /// A running server.
 pub struct Running {
     pub(crate) member: node::RunningMember,
+    /// Sends requests to other members; `None` if there are none.
+    pub(crate) questions: Option<peer::Questions>,
     /// The server for other members.
     peers: rpc::Server,
     clients: rpc::Server,
@@ -145,7 +147,8 @@ impl Running {
             Some(questions) => corruption::start(checks, &handle, questions, patience)?,
             None => None,
         };
-        let to_leader = questions.map(|questions| Arc::new(ToLeader(questions)) as Arc<dyn rpc::AskLeader>);
+        let to_leader =
+            questions.clone().map(|questions| Arc::new(ToLeader(questions)) as Arc<dyn rpc::AskLeader>);
         let doors = move || match to_leader.clone() {
             Some(to_leader) => rpc::MemberClient::forwarding(&handle, to_leader, patience),
             None => rpc::MemberClient::new(&handle),
@@ -160,7 +163,18 @@ impl Running {
         let servers = [&peers, &clients].into_iter().chain(&metrics);
         let addresses = servers.flat_map(rpc::Server::addresses).cloned().collect();
         let grace = GRACE + 2 * election_timeout;
-        Ok(Some(Running { member, peers, clients, metrics, addresses, grace, checks, audit, traces }))
+        Ok(Some(Running {
+            member,
+            questions,
+            peers,
+            clients,
+            metrics,
+            addresses,
+            grace,
+            checks,
+            audit,
+            traces,
+        }))
     }
 
     /// Whether the member or one of its servers has ended by itself.

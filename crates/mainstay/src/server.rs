@@ -13,7 +13,9 @@ use crate::{
     backups::{self, Backup},
     causes,
     corruption::Checks,
-    demo, directory, discover, join, memory,
+    demo, directory, discover, join,
+    maintenance::Maintenance,
+    memory,
     peers::PeerPlan,
     plan,
     replace::{self, Promotion, Replaced},
@@ -68,6 +70,7 @@ pub fn run_server(mut settings: Settings) -> Result<ExitCode> {
             None
         };
         let backup = backup.clone().map(Backup::start).transpose()?;
+        let maintenance = Maintenance::start(&running, &settings)?;
         let signal = stop.wait(|| running.has_ended());
         // The backup is a client, so it must end before the server does.
         backup.into_iter().for_each(Backup::stop);
@@ -75,6 +78,7 @@ pub fn run_server(mut settings: Settings) -> Result<ExitCode> {
         starting::closes(&settings, "closing etcd server");
         let stopped = running.stop();
         starting::closes(&settings, "closed etcd server");
+        maintenance.into_iter().for_each(Maintenance::join);
         promotion.into_iter().for_each(Promotion::stop);
         if signal.is_some() || !damaged || repairs == REPAIRS_MAX {
             break (signal, stopped);

@@ -32,11 +32,12 @@ fn rows(command: &str) -> Vec<Row> {
 }
 
 /// Flags that etcd does not have.
-const OWN: [&str; 11] = [
+const OWN: [&str; 13] = [
     "emulate-version",
     "join",
     "replace-lost-member",
     "auth-end-revoked-watches",
+    "auto-maintenance",
     "backup-to",
     "backup-schedule",
     "backup-keep",

@@ -13,6 +13,8 @@ const HOUR: i64 = 3_600_000_000_000;
 pub struct Compaction {
     /// Automatic compaction.
     pub auto: AutoCompaction,
+    /// Whether the member defragments itself, and clears NOSPACE alarms.
+    pub auto_maintenance: bool,
     /// Number of revisions per step, never 0.
     pub batch_limit: u64,
     /// Pause between two steps.
@@ -38,6 +40,7 @@ pub(super) fn build(values: &Values) -> Result<Compaction, Problem> {
         limit => u64::try_from(limit).unwrap_or(1),
     };
     Ok(Compaction {
+        auto_maintenance: values.bool("auto-maintenance"),
         auto: auto(&values.text("auto-compaction-mode"), &values.text("auto-compaction-retention"))?,
         batch_limit,
         sleep: values.wait_or("compaction-sleep-interval", Duration::from_millis(10)),

@@ -127,6 +127,12 @@ pub(super) const CLUSTERING: &[Flag] = &[
         "The meaning of the retention: periodic or revision.",
     ),
     Flag::new(
+        "auto-maintenance",
+        Kind::Bool,
+        "false",
+        "Defragment this member when much of its database is free, and clear NOSPACE alarms when all members have room again. It never compacts. Not available in etcd.",
+    ),
+    Flag::new(
         "v2-deprecation",
         Kind::Choices(&["write-only", "write-only-skip-check", "write-only-drop-data", "gone"]),
         "write-only",

@@ -1,0 +1,210 @@
+//! `--auto-maintenance`: gives the free space of the database back, and clears NOSPACE alarms when there is room again.
+//!
+//! A thread makes the calls that an operator would make: `Defragment` for this member only, because it blocks members
+//! of etcd, and `Alarm`, which goes through the log. It never compacts. [`rules`] decides when to make them, and
+//! [`sizes`] asks the other members for their room.
+
+mod rules;
+mod sizes;
+
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    thread::{self, JoinHandle},
+    time::{Duration, Instant},
+};
+
+use anyhow::Result;
+use config::{AutoCompaction, Settings};
+use node::{Caller, Port, Summary};
+use proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
+use telemetry::log;
+use tokio::runtime;
+use types::MemberId;
+
+use self::{
+    rules::{Defragmenter, Room, Size},
+    sizes::Others,
+};
+use crate::{peers, running::Running};
+
+/// Time between two looks at the database and the alarms.
+const INTERVAL: Duration = Duration::from_millis(500);
+/// Time after which the reason for an alarm that stays is logged again.
+const LOG_AGAIN: Duration = Duration::from_secs(60);
+
+/// The thread.
+pub(crate) struct Maintenance(JoinHandle<()>);
+
+struct Maintainer {
+    port: Port,
+    summary: Arc<Summary>,
+    others: Option<Others>,
+    /// `--max-request-bytes`.
+    request_bytes_max: u64,
+    compaction: AutoCompaction,
+}
+
+/// What the thread remembers while alarms are active.
+#[derive(Default)]
+struct Waiting {
+    /// Since when members have not answered.
+    silent: BTreeMap<MemberId, Instant>,
+    /// The last remedy in the log, and its time.
+    logged: Option<(&'static str, Instant)>,
+}
+
+impl Maintenance {
+    /// Starts the thread if the flag is set. It ends when the member has stopped.
+    ///
+    /// # Errors
+    /// Fails if the thread cannot be started.
+    pub(crate) fn start(running: &Running, settings: &Settings) -> Result<Option<Maintenance>> {
+        if !settings.compaction.auto_maintenance {
+            return Ok(None);
+        }
+        let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
+        let handle = running.member.handle();
+        let others =
+            running.questions.clone().map(|questions| Others::new(questions, peers::client_tls(settings)));
+        let (request_bytes_max, compaction) = (settings.limits.request_bytes_max, settings.compaction.auto);
+        log!(Info, "enabled automatic maintenance");
+        let work = move || {
+            let maintainer = Maintainer {
+                port: handle.port(),
+                summary: handle.summary(),
+                others,
+                request_bytes_max,
+                compaction,
+            };
+            runtime.block_on(async {
+                tokio::select! {
+                    () = maintainer.run() => {}
+                    () = maintainer.port.drive() => {}
+                }
+            });
+            // A name may still be being resolved.
+            runtime.shutdown_background();
+        };
+        Ok(Some(Maintenance(thread::Builder::new().name("maintenance".into()).spawn(work)?)))
+    }
+
+    /// Waits for the thread, after the member has stopped.
+    pub(crate) fn join(self) {
+        // A panic was already logged.
+        let _ = self.0.join();
+    }
+}
+
+impl Maintainer {
+    async fn run(&self) {
+        let (mut defragmenter, mut waiting) = (Defragmenter::default(), Waiting::default());
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            if let Err(error) = self.look(&mut defragmenter, &mut waiting).await
+                && waiting.is_news("")
+            {
+                log!(Warn, "automatic maintenance has failed; trying again", "error" => error.to_string());
+            }
+        }
+    }
+
+    async fn look(&self, defragmenter: &mut Defragmenter, waiting: &mut Waiting) -> Result<(), node::Error> {
+        let alarms = self.summary.alarms().into_iter().filter(|alarm| alarm.alarm() == AlarmType::Nospace);
+        let alarmed: Vec<MemberId> = alarms.map(|alarm| MemberId(alarm.member_id)).collect();
+        let mut size = self.size().await?;
+        let begun = Instant::now();
+        if defragmenter.is_due(size, !alarmed.is_empty(), begun) {
+            self.port.defragment(Caller::internal(), pb::DefragmentRequest {}).await?;
+            let before = std::mem::replace(&mut size, self.size().await?);
+            defragmenter.finished(before, size, begun, Instant::now());
+        }
+        if alarmed.is_empty() {
+            *waiting = Waiting::default();
+            return Ok(());
+        }
+        self.clear(&alarmed, size, waiting).await
+    }
+
+    async fn size(&self) -> Result<Size, node::Error> {
+        let status = self.port.status(Caller::internal(), pb::StatusRequest {}).await?;
+        Ok(Size::new(status.db_size, status.db_size_in_use, status.db_size_quota))
+    }
+
+    /// Clears the alarms of members if all have room. Otherwise logs what to do.
+    async fn clear(&self, alarmed: &[MemberId], own: Size, waiting: &mut Waiting) -> Result<(), node::Error> {
+        if !own.has_room(self.request_bytes_max) {
+            waiting.explain(self.summary.member_id, &own.to_string(), self.remedy());
+            return Ok(());
+        }
+        let list = pb::MemberListRequest { linearizable: false };
+        let members = self.port.member_list(Caller::internal(), list).await?.members;
+        for member in members.iter().filter(|member| member.id != self.summary.member_id.0) {
+            let (id, Some(others)) = (MemberId(member.id), &self.others) else { continue };
+            let answer = others.ask(member).await;
+            let room = waiting.room(id, &answer);
+            if let Some(remedy) = rules::obstacle(room, alarmed.contains(&id), self.request_bytes_max) {
+                waiting.explain(id, &answer.to_string(), remedy);
+                return Ok(());
+            }
+        }
+        // Alarms of ids that are not members do not depend on any size.
+        for id in alarmed.iter().filter(|id| members.iter().any(|member| member.id == id.0)) {
+            let (action, alarm) = (AlarmAction::Deactivate.into(), AlarmType::Nospace.into());
+            let reply = self
+                .port
+                .alarm(Caller::internal(), pb::AlarmRequest { action, member_id: id.0, alarm })
+                .await?;
+            // Another member may have been first.
+            if !reply.alarms.is_empty() {
+                log!(Info, "cleared the alarm NOSPACE: there is room again", "member-id" => id.to_string());
+            }
+        }
+        *waiting = Waiting::default();
+        Ok(())
+    }
+
+    /// What helps when this member's own database is full.
+    fn remedy(&self) -> &'static str {
+        match self.compaction {
+            AutoCompaction::Off => {
+                "no automatic compaction is set: `mainstay compact` removes the history now, and \
+                 --auto-compaction-retention does so regularly; if that frees too little, delete keys or raise \
+                 --quota-backend-bytes"
+            }
+            AutoCompaction::Periodic(_) | AutoCompaction::Revision(_) => {
+                "wait for the next automatic compaction, which keeps the history of --auto-compaction-retention; \
+                 `mainstay compact` removes that now; if that frees too little, delete keys or raise --quota-backend-bytes"
+            }
+        }
+    }
+}
+
+impl Waiting {
+    fn room(&mut self, id: MemberId, answer: &sizes::Answer) -> Room {
+        let since = self.silent.remove(&id).unwrap_or_else(Instant::now);
+        match answer {
+            sizes::Answer::Size(size) => Room::Known(*size),
+            sizes::Answer::Unknown(_) => Room::Unknown,
+            sizes::Answer::Silent(_) => {
+                self.silent.insert(id, since);
+                Room::Silent(since.elapsed())
+            }
+        }
+    }
+
+    fn is_news(&mut self, remedy: &'static str) -> bool {
+        let is_known = self.logged.is_some_and(|(last, at)| last == remedy && at.elapsed() < LOG_AGAIN);
+        if !is_known {
+            self.logged = Some((remedy, Instant::now()));
+        }
+        !is_known
+    }
+
+    fn explain(&mut self, member: MemberId, state: &str, remedy: &'static str) {
+        if self.is_news(remedy) {
+            log!(Warn, "the alarm NOSPACE stays until there is room",
+                "member-id" => member.to_string(), "state" => state, "do" => remedy);
+        }
+    }
+}

@@ -1,0 +1,218 @@
+//! Decides when to defragment, and whether a member has room.
+
+use std::{
+    fmt,
+    time::{Duration, Instant},
+};
+
+use telemetry::log;
+
+/// Less free space is not worth a defragmentation, unless the quota is small: the next writes would use it again.
+const FREE_BYTES_MIN: u64 = 16 << 20;
+/// Pauses after defragmentations that gave too little back, for example because a snapshot was being sent.
+const RETRY_FIRST: Duration = Duration::from_secs(1);
+const RETRY_MAX: Duration = Duration::from_secs(600);
+/// Without an alarm, a defragmentation is followed by a pause of this many times its duration.
+const REST_FACTOR: u32 = 10;
+/// Time after which a member that does not answer counts as down.
+const DOWN_AFTER: Duration = Duration::from_secs(10);
+
+/// The database of a member, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Size {
+    /// The file, which is what the quota limits.
+    total: u64,
+    in_use: u64,
+    /// `u64::MAX` without a limit.
+    quota: u64,
+}
+
+impl Size {
+    /// A quota that is not positive is no limit.
+    pub(super) fn new(total: i64, in_use: i64, quota: i64) -> Size {
+        let quota = if quota > 0 { quota.unsigned_abs() } else { u64::MAX };
+        Size { total: total.unsigned_abs(), in_use: in_use.unsigned_abs(), quota }
+    }
+
+    fn free(self) -> u64 {
+        self.total.saturating_sub(self.in_use)
+    }
+
+    /// Whether a tenth of the quota is left, and the largest request fits. With less, the alarm would return at once.
+    pub(super) fn has_room(self, request_bytes_max: u64) -> bool {
+        let needed = (self.quota / 10).max(request_bytes_max.min(self.quota / 2));
+        self.quota.saturating_sub(self.total) > needed
+    }
+
+    /// The free space that is worth a defragmentation. It is less near the quota.
+    fn worthwhile(self, is_alarmed: bool) -> u64 {
+        let near_quota = self.quota / 20;
+        let usual = (self.total / 3).max(FREE_BYTES_MIN.min(near_quota));
+        match (is_alarmed, self.total >= self.quota / 5 * 4) {
+            (true, _) => usual.min(self.quota / 100),
+            (false, true) => usual.min(near_quota),
+            (false, false) => usual,
+        }
+        .max(1)
+    }
+}
+
+impl fmt::Display for Size {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [total, in_use, quota] = [self.total, self.in_use, self.quota].map(log::size);
+        write!(f, "the database has {total}, {in_use} of them in use; the quota is {quota}")
+    }
+}
+
+/// Spaces defragmentations out.
+#[derive(Debug, Default)]
+pub(super) struct Defragmenter {
+    last: Option<Last>,
+}
+
+#[derive(Debug)]
+struct Last {
+    ended: Instant,
+    took: Duration,
+    /// The free space that it could not give back, or less if that was used since.
+    left: u64,
+    /// The pause before another attempt at that space.
+    retry: Duration,
+}
+
+impl Defragmenter {
+    pub(super) fn is_due(&mut self, size: Size, is_alarmed: bool, now: Instant) -> bool {
+        let worthwhile = size.worthwhile(is_alarmed);
+        let Some(last) = &mut self.last else { return size.free() >= worthwhile };
+        last.left = last.left.min(size.free());
+        let pause = now.saturating_duration_since(last.ended);
+        let stuck = if pause < last.retry { last.left } else { 0 };
+        size.free() - stuck >= worthwhile && (is_alarmed || pause >= last.took * REST_FACTOR)
+    }
+
+    pub(super) fn finished(&mut self, before: Size, after: Size, begun: Instant, ended: Instant) {
+        let retry = match &self.last {
+            Some(last) if after.free() > before.free() / 2 => (2 * last.retry).min(RETRY_MAX),
+            _ => RETRY_FIRST,
+        };
+        self.last =
+            Some(Last { ended, took: ended.saturating_duration_since(begun), left: after.free(), retry });
+    }
+}
+
+/// What is known about the room of another member.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Room {
+    Known(Size),
+    /// It runs, but does not tell its size.
+    Unknown,
+    /// It has not answered for this time.
+    Silent(Duration),
+}
+
+/// If another member keeps the alarms from being cleared, what to do about it.
+///
+/// A member that is down does not: it takes no writes, and raises its alarm again if it returns without room.
+pub(super) fn obstacle(room: Room, is_alarmed: bool, request_bytes_max: u64) -> Option<&'static str> {
+    match room {
+        Room::Known(size) if !size.has_room(request_bytes_max) => Some(
+            "that member has too little room: unless it has --auto-maintenance, run `etcdctl defrag` with its endpoint; \
+             if that frees too little, run `mainstay compact` or raise its --quota-backend-bytes",
+        ),
+        Room::Unknown if is_alarmed => Some(
+            "the size of that member cannot be read from /metrics at its client URLs: when it has room, run \
+             `etcdctl alarm disarm`",
+        ),
+        Room::Silent(time) if is_alarmed && time < DOWN_AFTER => {
+            Some("wait: that member does not answer, and its alarm is cleared if it stays down")
+        }
+        Room::Known(_) | Room::Unknown | Room::Silent(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const REQUEST: u64 = 3 << 19;
+
+    fn mib(total: i64, in_use: i64, quota: i64) -> Size {
+        Size::new(total << 20, in_use << 20, quota << 20)
+    }
+
+    #[test]
+    fn room_is_a_tenth_of_the_quota_and_the_largest_request() {
+        for (total, quota, expected) in [
+            (899, 1000, true),
+            (900, 1000, false),
+            (1200, 1000, false),
+            (2, 4, true),
+            (3, 4, false),
+            (0, 1, true),
+            (9000, -1, true),
+        ] {
+            assert_eq!(mib(total, 0, quota).has_room(REQUEST), expected, "{total} of {quota}");
+        }
+    }
+
+    #[test]
+    fn less_free_space_is_given_back_near_the_quota() {
+        for (size, is_alarmed, expected) in [
+            (mib(300, 200, 1000), false, true),
+            (mib(300, 201, 1000), false, false),
+            (mib(16, 1, 1000), false, false),
+            (mib(20, 1, -1), false, true),
+            (mib(799, 740, 1000), false, false),
+            (mib(800, 750, 1000), false, true),
+            (mib(1000, 990, 1000), false, false),
+            (mib(1000, 990, 1000), true, true),
+            (mib(1000, 991, 1000), true, false),
+        ] {
+            assert_eq!(
+                Defragmenter::default().is_due(size, is_alarmed, Instant::now()),
+                expected,
+                "{size} {is_alarmed}"
+            );
+        }
+    }
+
+    #[test]
+    fn futile_defragmentations_get_rarer_until_more_is_free() {
+        let (start, stuck) = (Instant::now(), mib(1000, 900, 1000));
+        let (mut defragmenter, mut times) = (Defragmenter::default(), Vec::new());
+        for second in 0..40 {
+            let now = start + Duration::from_secs(second);
+            if defragmenter.is_due(stuck, true, now) {
+                defragmenter.finished(stuck, stuck, now, now);
+                times.push(second);
+            }
+        }
+        assert_eq!(times, [0, 1, 3, 7, 15, 31]);
+        assert!(defragmenter.is_due(mib(1000, 800, 1000), true, start + Duration::from_secs(40)));
+    }
+
+    #[test]
+    fn only_an_alarm_ends_the_pause_after_a_defragmentation() {
+        let at = |second, start: Instant| start + Duration::from_secs(second);
+        let (start, size, mut defragmenter) = (Instant::now(), mib(600, 100, 1000), Defragmenter::default());
+        defragmenter.finished(size, mib(100, 100, 1000), start, at(3, start));
+        assert!(!defragmenter.is_due(size, false, at(32, start)));
+        assert!(
+            defragmenter.is_due(size, true, at(4, start)) && defragmenter.is_due(size, false, at(33, start))
+        );
+    }
+
+    #[test]
+    fn an_alarm_stays_until_its_member_has_room_or_is_down() {
+        for (room, blocks_if_alarmed, blocks_otherwise) in [
+            (Room::Known(mib(10, 10, 1000)), false, false),
+            (Room::Known(mib(950, 10, 1000)), true, true),
+            (Room::Unknown, true, false),
+            (Room::Silent(DOWN_AFTER / 2), true, false),
+            (Room::Silent(DOWN_AFTER), false, false),
+        ] {
+            let blocks = |is_alarmed| obstacle(room, is_alarmed, REQUEST).is_some();
+            assert_eq!((blocks(true), blocks(false)), (blocks_if_alarmed, blocks_otherwise), "{room:?}");
+        }
+    }
+}

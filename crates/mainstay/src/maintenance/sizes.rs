@@ -1,0 +1,98 @@
+//! Asks other members for the size of their databases: Mainstay at its peer URL, and etcd at the page of metrics, which
+//! needs no login.
+
+use std::{fmt, time::Duration};
+
+use client::Endpoint;
+use proto::etcdserverpb::Member;
+use types::MemberId;
+
+use super::rules::Size;
+
+/// Timeout for each request.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The connections to other members.
+pub(super) struct Others {
+    questions: peer::Questions,
+    client: client::Settings,
+}
+
+/// What a member tells. The texts are errors.
+pub(super) enum Answer {
+    Size(Size),
+    /// It answers at its peer URL, but its size cannot be read.
+    Unknown(String),
+    Silent(String),
+}
+
+impl fmt::Display for Answer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Answer::Size(size) => size.fmt(f),
+            Answer::Unknown(error) | Answer::Silent(error) => f.write_str(error),
+        }
+    }
+}
+
+impl Others {
+    pub(super) fn new(questions: peer::Questions, tls: client::Tls) -> Others {
+        let client = client::Settings {
+            tls,
+            dial_timeout: PATIENCE,
+            request_timeout: Some(PATIENCE),
+            ..client::Settings::default()
+        };
+        Others { questions, client }
+    }
+
+    pub(super) async fn ask(&self, member: &Member) -> Answer {
+        let page = match self.questions.page(MemberId(member.id), ui::FACTS, PATIENCE).await {
+            Ok(page) => page,
+            Err(error) => return Answer::Silent(error.to_string()),
+        };
+        let facts = page.and_then(|page| serde_json::from_slice::<ui::Facts>(&page).ok());
+        if let Some(facts) = facts.filter(|facts| facts.db_bytes > 0) {
+            return Answer::Size(Size::new(facts.db_bytes, facts.db_bytes_in_use, facts.quota_bytes));
+        }
+        let mut last = "it has no client URL".to_owned();
+        for url in &member.client_ur_ls {
+            let page = async { client::fetch(&Endpoint::parse(url, false)?, &self.client, "/metrics").await };
+            match page.await.map(|page| size_in_metrics(&page, member.id)) {
+                Ok(Some(size)) => return Answer::Size(size),
+                Ok(None) => last = format!("{url}/metrics does not have the size of this member"),
+                Err(error) => last = format!("{url}/metrics: {error}"),
+            }
+        }
+        Answer::Unknown(last)
+    }
+}
+
+/// The page must be that of the member: an advertised `localhost` leads to another one.
+fn size_in_metrics(page: &str, id: u64) -> Option<Size> {
+    let value = |series: &str| {
+        let number = page.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '))?;
+        number.trim().parse::<f64>().ok().map(|number| number as i64)
+    };
+    value(&format!("etcd_server_id{{server_id=\"{id:x}\"}}"))?;
+    Some(Size::new(
+        value("etcd_mvcc_db_total_size_in_bytes")?,
+        value("etcd_mvcc_db_total_size_in_use_in_bytes")?,
+        value("etcd_server_quota_backend_bytes")?,
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_complete_page_of_the_member_counts() {
+        let page = "# HELP etcd_mvcc_db_total_size_in_bytes Size.\netcd_mvcc_db_total_size_in_bytes 4.194304e+06\n\
+            etcd_mvcc_db_total_size_in_use_in_bytes 20480\netcd_server_id{server_id=\"a1\"} 1\n\
+            etcd_server_quota_backend_bytes 2.147483648e+09\n";
+        assert_eq!(size_in_metrics(page, 0xa1), Some(Size::new(4 << 20, 20480, 2 << 30)));
+        assert_eq!(size_in_metrics(page, 0xa2), None);
+        assert_eq!(size_in_metrics(&page.replace("quota", "other"), 0xa1), None);
+    }
+}
