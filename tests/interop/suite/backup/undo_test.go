@@ -375,6 +375,41 @@ func TestUndoResumes(t *testing.T) {
 	equal(t, len(files(t, u.temp)), 0)
 }
 
+// TestUndoLeavesNoCopy sends signals while the database of an encrypted backup is being built.
+func TestUndoLeavesNoCopy(t *testing.T) {
+	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
+	key := filepath.Join(t.TempDir(), "key")
+	mainstay(t, "backup", "new-key", key)
+	u.fill(40, 10, strings.Repeat("a secret", 10_000))
+	revision := u.backUp("--encrypt-to", key)
+	hasCopy := func() bool {
+		found, _ := filepath.Glob(filepath.Join(u.temp, "*", "*", "db*"))
+		return len(found) > 0
+	}
+	limit := time.Now().Add(time.Minute)
+	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGHUP, syscall.SIGKILL} {
+		// A run can end before its copy is seen.
+		for seen := false; !seen; {
+			d := u.command(revision, "--key-file", key, "--dry-run")
+			u.must(nil, d.cmd.Start())
+			ended := make(chan error, 1)
+			go func() { ended <- d.cmd.Wait() }()
+			for ; !seen && len(ended) == 0; time.Sleep(time.Millisecond) {
+				seen = hasCopy()
+			}
+			_ = d.cmd.Process.Signal(signal)
+			if <-ended; time.Now().After(limit) {
+				t.Fatalf("no copy is seen: %s", &d.stderr)
+			}
+		}
+		for ; hasCopy(); time.Sleep(10 * time.Millisecond) {
+			if time.Now().After(limit) {
+				t.Fatalf("the copy stays after %v", signal)
+			}
+		}
+	}
+}
+
 // TestUndoWithLogin needs only the permission for the prefix.
 func TestUndoWithLogin(t *testing.T) {
 	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {

@@ -166,7 +166,7 @@ func TestMaintenanceKeepsHistory(t *testing.T) {
 func TestMaintenanceForOthers(t *testing.T) {
 	t.Parallel()
 	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
-		c := harness.StartCluster(t, []string{smallQuota}, withFlags(t, "--auto-maintenance"), bin)
+		c := harness.StartSecureCluster(t, []string{smallQuota}, withFlags(t, "--auto-maintenance"), bin)
 		d, other := databaseOf(t, c.Members[0]), databaseOf(t, c.Members[1])
 		other.fill(1, 500_000)
 		other.hasAlarm()

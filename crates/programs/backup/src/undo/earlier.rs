@@ -44,7 +44,7 @@ impl Earlier {
         until: Until,
         lineage: Option<String>,
     ) -> Result<Earlier> {
-        let scratch = private.scratch()?;
+        let scratch = private.scratch()?.guarded();
         let (target, workshop) = (target.clone(), scratch.path.clone());
         let built = blocking(move || restore::database(target, until, lineage, &workshop)).await?;
         let db = database::open(&built.path, false)?;

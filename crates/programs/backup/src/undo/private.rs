@@ -5,8 +5,12 @@ use std::{
     fs::{self, DirBuilder, File},
     hash::{BuildHasher, RandomState},
     io::ErrorKind,
-    os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt},
+    os::unix::{
+        fs::{DirBuilderExt, MetadataExt, OpenOptionsExt},
+        process::CommandExt,
+    },
     path::{Path, PathBuf},
+    process::{Child, Command, Stdio},
 };
 
 use ring::digest;
@@ -22,11 +26,12 @@ const SCRATCH: &str = "scratch-";
 /// A directory that only this user can enter.
 pub(super) struct Private(PathBuf);
 
-/// A directory that is removed when this is dropped. If the process is killed, the next undo removes it.
+/// A directory that is removed when this is dropped. If the process is killed, its guard or the next undo removes it.
 pub(super) struct Scratch {
     pub(super) path: PathBuf,
     /// Its lock shows that the process still runs.
     _locked: File,
+    guard: Option<Child>,
 }
 
 impl Private {
@@ -79,7 +84,7 @@ impl Private {
         let path = self.0.join(format!("{SCRATCH}{:016x}", RandomState::new().hash_one(0_u8)));
         let made = DirBuilder::new().mode(0o700).create(&path).and_then(|()| File::open(&path));
         let locked = made.and_then(|dir| dir.lock().map(|()| dir)).map_err(file(&path))?;
-        Ok(Scratch { path, _locked: locked })
+        Ok(Scratch { path, _locked: locked, guard: None })
     }
 
     /// A file without a name, which disappears with the process.
@@ -108,10 +113,23 @@ fn remove(path: &Path) -> Result<()> {
     }
 }
 
+impl Scratch {
+    /// Starts a process that removes the directory when this one ends in any way, because that closes its input. It has
+    /// its own process group, so that signals from the terminal spare it. Without a shell there is no guard.
+    pub(super) fn guarded(mut self) -> Scratch {
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", r#"read -r line; exec rm -rf -- "$0""#]).arg(&self.path).process_group(0);
+        self.guard = shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().ok();
+        self
+    }
+}
+
 impl Drop for Scratch {
     fn drop(&mut self) {
         // The next undo tries again, and reports the error.
         let _ = remove(&self.path);
+        // Waiting closes its input first.
+        let _ = self.guard.as_mut().map(Child::wait);
     }
 }
 
