@@ -1,8 +1,8 @@
 //! The places that can store backups.
 
+mod bucket;
 mod directory;
 pub(crate) mod packing;
-mod s3;
 mod scratch;
 
 use std::{
@@ -15,6 +15,7 @@ use std::{
     time::Duration,
 };
 
+use bucket::{Bucket, Provider};
 use directory::Directory;
 pub(crate) use directory::make_file;
 pub use packing::Packing;
@@ -115,10 +116,10 @@ impl Drop for Call<'_> {
 }
 
 impl Target {
-    /// Opens a target from a path, `file://FOLDER`, or `s3://BUCKET/FOLDER`.
+    /// Opens a target from a path, `file://FOLDER`, `s3://BUCKET/FOLDER`, `az://CONTAINER/FOLDER`, or `gs://BUCKET/FOLDER`.
     ///
     /// # Errors
-    /// `Misused` for other texts, and for invalid settings of S3.
+    /// `Misused` for other texts, and for invalid settings of an object store.
     pub fn open(url: &str) -> Result<Target> {
         Target::open_with(url, Access::default())
     }
@@ -127,11 +128,16 @@ impl Target {
     ///
     /// # Errors
     /// As [`Target::open`].
-    pub fn open_with(url: &str, _access: Access) -> Result<Target> {
+    pub fn open_with(url: &str, access: Access) -> Result<Target> {
         // Some tools accept an access key before the name. It must not appear in logs.
         let shown = match (url.split_once("://"), url.rsplit_once('@')) {
             (Some((scheme, _)), Some((_, place))) => format!("{scheme}://...@{place}"),
             _ => url.to_owned(),
+        };
+        // Azure's URLs may end with a token.
+        let shown = match shown.split_once('?') {
+            Some((place, _)) if place.contains("://") => format!("{place}?..."),
+            _ => shown,
         };
         let misused = |reason: &str| {
             Err(Error::Misused(format!("{shown:?} is not a valid place for backups: {reason}")))
@@ -143,16 +149,17 @@ impl Target {
             Some(("file", _)) => {
                 return misused("a path behind file:// begins with a slash: file:///var/backups/etcd");
             }
-            Some(("s3", name)) => {
-                return match s3::S3::open(name) {
+            Some((scheme, name)) => {
+                let Some(provider) = Provider::of(scheme) else {
+                    return misused(&format!(
+                        "{scheme}:// is not known; it is a folder, such as /var/backups/etcd, s3://BUCKET/FOLDER, \
+                         az://CONTAINER/FOLDER or gs://BUCKET/FOLDER"
+                    ));
+                };
+                return match Bucket::open(provider, name, access) {
                     Ok((url, store)) => Ok(Target::new(url, Arc::new(store))),
                     Err(reason) => misused(&reason),
                 };
-            }
-            Some((scheme, _)) => {
-                return misused(&format!(
-                    "{scheme}:// is not known; it is a folder, such as /var/backups/etcd, or s3://BUCKET/FOLDER"
-                ));
             }
         };
         let path = std::path::absolute(path).map_err(crate::error::file(Path::new(path)))?;
@@ -275,6 +282,9 @@ mod tests {
             assert_eq!(Target::open(text).unwrap().url(), "file:///a/b", "{text}");
         }
         assert!(Target::open("ftp://a/b").unwrap_err().to_string().contains("not known"));
+        for text in ["az://c/a?sig=secret", "https://a.example/c?sig=secret"] {
+            assert!(!Target::open(text).unwrap_err().to_string().contains("secret"));
+        }
         assert!(Target::open("s3://").unwrap_err().to_string().contains("s3://BUCKET/FOLDER"));
         for text in ["s3://me:secret@b/a", "s3://me:secret/x@b/a", "https://me:secret@b/a"] {
             let error = Target::open(text).unwrap_err().to_string();

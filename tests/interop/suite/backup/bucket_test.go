@@ -99,8 +99,8 @@ func startBucket(t *testing.T, faulty bool) *bucket {
 	}
 	proxy := httptest.NewServer(b)
 	t.Cleanup(proxy.Close)
+	isolate(t)
 	for name, value := range map[string]string{
-		"HOME":                  t.TempDir(),
 		"AWS_ACCESS_KEY_ID":     key,
 		"AWS_SECRET_ACCESS_KEY": secret,
 		"AWS_ENDPOINT_URL":      proxy.URL,

@@ -1,0 +1,317 @@
+//! Errors of requests, and what a user is told about them.
+
+use std::{error::Error, io};
+
+use bytes::Bytes;
+use http::{Response, StatusCode};
+use serde::Deserialize;
+
+use super::Provider;
+
+/// Maximum number of characters that are shown of a server's message.
+const SHOWN_MAX: usize = 600;
+
+/// Why a request failed.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(super) enum Failure {
+    /// The connection broke or timed out. The server may or may not have carried out the request.
+    #[error("{1}")]
+    Broken(io::ErrorKind, String),
+    /// The server returned an error.
+    #[error("{}", .0.reason())]
+    Refused(Refusal),
+    /// There are no credentials for the request, so it was not sent.
+    #[error("{0}")]
+    Unauthorized(String),
+    /// A setting or the response is invalid. A retry would have the same result.
+    #[error("{0}")]
+    Invalid(String),
+    /// The server reported success, and `object_store` does not accept its response.
+    #[error("{0}")]
+    Unexpected(String),
+}
+
+/// An error that a server returned.
+#[derive(Clone, Debug)]
+pub(super) struct Refusal {
+    pub(super) status: StatusCode,
+    /// The protocol's code for the error; empty if the response has none.
+    pub(super) code: String,
+    message: String,
+    /// The region of the bucket, if the request went to another one.
+    region: String,
+}
+
+/// What a request was to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Action {
+    List,
+    Read,
+    Write,
+    Delete,
+}
+
+/// The body of an error, in all three protocols.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Document {
+    code: String,
+    message: String,
+    region: String,
+    /// Google's explanation, in addition to the general message.
+    details: String,
+    /// AWS's token service has all of these in an inner element.
+    error: Option<Box<Document>>,
+}
+
+impl Refusal {
+    pub(super) fn new(response: &Response<Bytes>) -> Refusal {
+        let body = String::from_utf8_lossy(response.body());
+        let body = super::variables::trim(&body);
+        // Bounds the recursion of the parser.
+        let is_flat = body.matches("<Error").count() <= 2;
+        let parsed = is_flat.then(|| quick_xml::de::from_str::<Document>(body).ok()).flatten();
+        let mut document = parsed.unwrap_or_default();
+        let Document { code, message, region, details, .. } =
+            document.error.take().map_or(document, |inner| *inner);
+        let or_header = |text: String, name: &str| match response.headers().get(name) {
+            Some(value) if text.is_empty() => first_line(&String::from_utf8_lossy(value.as_bytes())),
+            _ => first_line(&text),
+        };
+        let message = match (code.is_empty(), details.is_empty()) {
+            (true, _) if message.is_empty() => body,
+            (_, true) => &message,
+            (_, false) => &details,
+        };
+        Refusal {
+            status: response.status(),
+            code: or_header(code, "x-ms-error-code"),
+            message: first_line(message),
+            region: or_header(region, "x-amz-bucket-region"),
+        }
+    }
+
+    /// What the server said.
+    fn reason(&self) -> String {
+        let Refusal { status, code, message, .. } = self;
+        let first = if code.is_empty() { format!("the server answers {status}") } else { code.clone() };
+        if message.is_empty() || message == code { first } else { format!("{first}: {message}") }
+    }
+
+    fn is_missing_bucket(&self) -> bool {
+        ["NoSuchBucket", "ContainerNotFound"].contains(&self.code.as_str())
+    }
+
+    fn kind(&self, action: Action) -> io::ErrorKind {
+        let is_for_object = [Action::Read, Action::Delete].contains(&action);
+        match self.status {
+            StatusCode::NOT_FOUND if is_for_object && !self.is_missing_bucket() => io::ErrorKind::NotFound,
+            StatusCode::FORBIDDEN | StatusCode::UNAUTHORIZED => io::ErrorKind::PermissionDenied,
+            _ if self.is_expired() => io::ErrorKind::PermissionDenied,
+            _ => io::ErrorKind::Other,
+        }
+    }
+
+    fn is_expired(&self) -> bool {
+        ["ExpiredToken", "InvalidToken", "TokenRefreshRequired"].contains(&self.code.as_str())
+    }
+
+    fn explained(&self, provider: Provider, action: Action) -> String {
+        let Refusal { status, code, region, .. } = self;
+        let is_elsewhere = status.is_redirection() || code == "AuthorizationHeaderMalformed";
+        let advice = match code.as_str() {
+            _ if self.is_missing_bucket() => {
+                return format!("there is no such {}; create it first", provider.noun());
+            }
+            "InvalidAccessKeyId" => {
+                "the server does not know the key in AWS_ACCESS_KEY_ID or the file".to_owned()
+            }
+            "SignatureDoesNotMatch" => "the secret does not belong to the key".to_owned(),
+            _ if self.is_expired() => {
+                "the key has expired; a new one in ~/.aws/credentials is used at once".to_owned()
+            }
+            "AccessDenied" | "AuthorizationPermissionMismatch" | "AuthorizationFailure" | ""
+                if *status == StatusCode::FORBIDDEN =>
+            {
+                format!("access denied: this needs {}", right(provider, action))
+            }
+            _ if !region.is_empty() && (is_elsewhere || code == "IllegalLocationConstraintException") => {
+                format!("the bucket is in the region {region}: set AWS_REGION={region}")
+            }
+            _ => return self.reason(),
+        };
+        format!("{advice} ({})", self.reason())
+    }
+}
+
+/// The first line of a server's text. Azure's further lines differ for each request.
+fn first_line(text: &str) -> String {
+    let line = text.trim().lines().next().unwrap_or_default();
+    line.chars().filter(|character| !character.is_control()).take(SHOWN_MAX).collect()
+}
+
+/// The provider's name for the permission that an action needs.
+fn right(provider: Provider, action: Action) -> &'static str {
+    match (provider, action) {
+        (Provider::S3, Action::List) => "s3:ListBucket",
+        (Provider::S3, Action::Read) => "s3:GetObject",
+        (Provider::S3, Action::Write) => "s3:PutObject",
+        (Provider::S3, Action::Delete) => "s3:DeleteObject",
+        (Provider::Azure, Action::List) => "the data action blobs/read, or the permission l of a SAS token",
+        (Provider::Azure, Action::Read) => "the data action blobs/read, or the permission r of a SAS token",
+        (Provider::Azure, Action::Write) => "the data action blobs/write, or the permission w of a SAS token",
+        (Provider::Azure, Action::Delete) => {
+            "the data action blobs/delete, or the permission d of a SAS token"
+        }
+        (Provider::Gcs, Action::List) => "storage.objects.list",
+        (Provider::Gcs, Action::Read) => "storage.objects.get",
+        (Provider::Gcs, Action::Write) => {
+            "storage.objects.create, and storage.objects.delete to replace an object"
+        }
+        (Provider::Gcs, Action::Delete) => "storage.objects.delete",
+    }
+}
+
+impl Failure {
+    /// Whether the error may be temporary.
+    pub(super) fn may_pass(&self) -> bool {
+        match self {
+            Failure::Broken(..) => true,
+            Failure::Unauthorized(_) | Failure::Invalid(_) | Failure::Unexpected(_) => false,
+            Failure::Refused(Refusal { status, code, .. }) => {
+                let is_busy = [StatusCode::TOO_MANY_REQUESTS, StatusCode::REQUEST_TIMEOUT].contains(status);
+                let passing = [
+                    "RequestTimeout",
+                    "RequestTimeTooSkewed",
+                    "SlowDown",
+                    "InternalError",
+                    "ConditionalRequestConflict",
+                    "BadDigest",
+                    "Md5Mismatch",
+                ];
+                // Servers return 501 for requests that they do not support.
+                is_busy
+                    || passing.contains(&code.as_str())
+                    || (status.is_server_error() && *status != StatusCode::NOT_IMPLEMENTED)
+            }
+        }
+    }
+
+    pub(super) fn refusal(&self) -> Option<&Refusal> {
+        match self {
+            Failure::Refused(refusal) => Some(refusal),
+            Failure::Broken(..) | Failure::Unauthorized(_) | Failure::Invalid(_) | Failure::Unexpected(_) => {
+                None
+            }
+        }
+    }
+
+    /// The failure of a request for credentials, as a failure of the request that needed them.
+    pub(super) fn of_credentials(source: &str, error: object_store::Error) -> Failure {
+        let failure = Failure::from(error);
+        let text = format!("no credentials from {source}: {failure}");
+        // The request has been retried already.
+        if failure.may_pass() { Failure::Invalid(text) } else { Failure::Unauthorized(text) }
+    }
+
+    /// The error for callers of the store. Its kind is `NotFound` only for a missing object.
+    pub(super) fn explain(self, provider: Provider, action: Action) -> io::Error {
+        match self {
+            Failure::Broken(kind, text) => io::Error::new(kind, text),
+            Failure::Refused(refusal) => {
+                io::Error::new(refusal.kind(action), refusal.explained(provider, action))
+            }
+            Failure::Unauthorized(text) => io::Error::new(io::ErrorKind::PermissionDenied, text),
+            Failure::Invalid(text) | Failure::Unexpected(text) => io::Error::other(text),
+        }
+    }
+}
+
+impl From<object_store::Error> for Failure {
+    /// Finds the transport's error in the library's. The text of the latter has the URL and timings, so it differs each time.
+    fn from(error: object_store::Error) -> Failure {
+        let causes =
+            || std::iter::successors(Some::<&(dyn Error + 'static)>(&error), |error| (*error).source());
+        causes().find_map(|cause| cause.downcast_ref::<Failure>()).cloned().unwrap_or_else(|| {
+            Failure::Unexpected(first_line(
+                &error.source().map_or_else(|| error.to_string(), ToString::to_string),
+            ))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::ErrorKind::{NotFound, Other, PermissionDenied};
+
+    use super::*;
+
+    #[test]
+    fn refusals_have_a_kind_and_say_what_to_do() {
+        let error = |code: &str, rest: &str| {
+            format!("\u{feff}<?xml version=\"1.0\"?><Error><Code>{code}</Code>{rest}</Error>")
+        };
+        let denied = error("AccessDenied", "<Message>an explicit deny &amp; more\nRequestId:1</Message>");
+        let nested = format!(
+            "<ErrorResponse>{}</ErrorResponse>",
+            "<Error><Code>Old</Code><Message>m</Message></Error>"
+        );
+        for (status, body, action, passes, kind, text) in [
+            (
+                503,
+                error("SlowDown", "<Message>later</Message>"),
+                Action::Read,
+                true,
+                Other,
+                "SlowDown: later",
+            ),
+            (400, error("RequestTimeout", ""), Action::Write, true, Other, "RequestTimeout"),
+            (404, error("NoSuchKey", ""), Action::Read, false, NotFound, "NoSuchKey"),
+            (404, error("NoSuchBucket", ""), Action::Read, false, Other, "create it first"),
+            (404, error("ContainerNotFound", ""), Action::Delete, false, Other, "create it first"),
+            (
+                404,
+                error("NoSuchUpload", "<Message>NoSuchUpload</Message>"),
+                Action::Write,
+                false,
+                Other,
+                "NoSuchUpload",
+            ),
+            (404, "Not here".to_owned(), Action::List, false, Other, "404 Not Found: Not here"),
+            (400, error("ExpiredToken", ""), Action::List, false, PermissionDenied, "at once (ExpiredToken)"),
+            (
+                403,
+                denied,
+                Action::Delete,
+                false,
+                PermissionDenied,
+                "s3:DeleteObject (AccessDenied: an explicit deny & more)",
+            ),
+            (
+                301,
+                error("Moved", "<Region>eu-1</Region>"),
+                Action::List,
+                false,
+                Other,
+                "AWS_REGION=eu-1 (Moved)",
+            ),
+            (
+                502,
+                "\n<html>\tproxy</html>".to_owned(),
+                Action::Read,
+                true,
+                Other,
+                "502 Bad Gateway: <html>proxy</html>",
+            ),
+            (501, error("NotImplemented", ""), Action::Write, false, Other, "NotImplemented"),
+            (400, nested, Action::Read, false, Other, "Old: m"),
+            (400, "<Error>".repeat(100_000), Action::Read, false, Other, "<Erro"),
+        ] {
+            let response = Response::builder().status(status).body(Bytes::from(body)).unwrap();
+            let failure = Failure::Refused(Refusal::new(&response));
+            assert_eq!(failure.may_pass(), passes, "{failure}");
+            let error = failure.explain(Provider::S3, action);
+            assert!(error.kind() == kind && error.to_string().ends_with(text), "{error:?}");
+        }
+    }
+}
