@@ -69,12 +69,29 @@ fn is_linked(dependency: &Value) -> bool {
 fn component(package: &Value) -> Value {
     let (name, version) = (&package["name"], &package["version"]);
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let url = format!("pkg:cargo/{}@{}", text(name), text(version));
-    let mut component =
-        json!({"type": "library", "bom-ref": url, "name": name, "version": version, "purl": url});
+    let id = format!("{}@{}", text(name), text(version));
+    let mut component = json!({"type": "library", "bom-ref": id, "name": name, "version": version});
+    // A package URL names a crate of the public registry. Ours are not there, and others' have the same names.
+    if package["source"].is_string() {
+        component["purl"] = json!(format!("pkg:cargo/{id}"));
+        component["bom-ref"] = component["purl"].clone();
+    }
     if let Some(license) = package["license"].as_str() {
         // Older crates use a slash for "or", which is invalid in SPDX expressions.
         component["licenses"] = json!([{"expression": license.replace('/', " OR ")}]);
     }
     component
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_crates_of_a_registry_have_a_package_url() {
+        let of = |source: Value| component(&json!({"name": "config", "version": "0.1.0", "source": source}));
+        let (theirs, ours) = (of(json!("registry+index")), of(Value::Null));
+        assert_eq!(theirs["purl"], "pkg:cargo/config@0.1.0");
+        assert!(!ours.to_string().contains("pkg:") && ours["bom-ref"] != theirs["bom-ref"], "{ours}");
+    }
 }
