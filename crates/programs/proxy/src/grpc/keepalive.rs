@@ -1,5 +1,5 @@
 //! Lease renewals. All clients with the same identity share a stream. Clients that renew the same lease at
-//! the same time share the reply.
+//! the same time share a request, but only one that is sent after theirs: they count the TTL from their own.
 
 use std::{
     collections::BTreeMap,
@@ -105,6 +105,44 @@ pub(crate) async fn serve(proxy: &Arc<Proxy>, caller: &Caller, call: Call) -> Re
 /// Waiting clients, by lease.
 type Pending = BTreeMap<i64, Vec<oneshot::Sender<Answer>>>;
 
+/// The waiting clients of an open stream. At most one request for each lease is under way.
+#[derive(Default)]
+struct Renewals {
+    sent: Pending,
+    /// Clients that asked while a request for their lease was under way.
+    unsent: Pending,
+}
+
+impl Renewals {
+    /// Adds a client. Returns whether a request must be sent.
+    fn add(&mut self, ask: Ask) -> bool {
+        let is_first = !self.sent.contains_key(&ask.lease);
+        let waiting = if is_first { &mut self.sent } else { &mut self.unsent };
+        waiting.entry(ask.lease).or_default().push(ask.answer);
+        is_first
+    }
+
+    /// Passes on a reply. Returns whether another request must be sent for the lease.
+    fn replied(&mut self, lease: i64, reply: Bytes) -> bool {
+        answer(self.sent.remove(&lease).unwrap_or_default(), &Ok(reply));
+        let mut next = self.unsent.remove(&lease).unwrap_or_default();
+        next.retain(|answer| !answer.is_closed());
+        let is_needed = !next.is_empty();
+        if is_needed {
+            self.sent.insert(lease, next);
+        }
+        is_needed
+    }
+
+    /// All waiting clients, for the next stream.
+    fn into_pending(mut self) -> Pending {
+        for (lease, waiting) in self.unsent {
+            self.sent.entry(lease).or_default().extend(waiting);
+        }
+        self.sent
+    }
+}
+
 async fn run(proxy: Arc<Proxy>, identity: Identity, mut asks: UnboundedReceiver<Ask>) {
     let caller = Caller::of_identity(&identity, proxy.store.upstream.background());
     let mut pending = Pending::new();
@@ -129,7 +167,12 @@ async fn run(proxy: Arc<Proxy>, identity: Identity, mut asks: UnboundedReceiver<
         }
         let leases = pending.keys().copied().collect();
         let ended = match timeout(SILENCE_MAX, open(&proxy, &caller, leases)).await {
-            Ok(Ok((requests, replies))) => renew(&mut pending, &mut asks, &requests, replies).await,
+            Ok(Ok((requests, replies))) => {
+                let mut renewals = Renewals { sent: std::mem::take(&mut pending), unsent: Pending::new() };
+                let ended = renew(&mut renewals, &mut asks, &requests, replies).await;
+                pending = renewals.into_pending();
+                ended
+            }
             Ok(Err(status)) => {
                 refuse(std::mem::take(&mut pending), &status);
                 continue;
@@ -200,7 +243,7 @@ fn request(id: i64) -> Bytes {
 /// Renews leases over one stream until it ends. Returns the error, or `None` if the stream is no longer
 /// needed, or the member has stopped replying.
 async fn renew(
-    pending: &mut Pending,
+    renewals: &mut Renewals,
     asks: &mut UnboundedReceiver<Ask>,
     requests: &UnboundedSender<Bytes>,
     mut replies: RelayedReplies,
@@ -213,27 +256,28 @@ async fn renew(
                 if ask.answer.is_closed() {
                     continue;
                 }
-                if pending.is_empty() {
+                if renewals.sent.is_empty() {
                     due = Instant::now() + SILENCE_MAX;
                 }
-                let waiting = pending.entry(ask.lease).or_default();
-                if waiting.is_empty() {
+                let lease = ask.lease;
+                if renewals.add(ask) {
                     // An error means that the stream has just ended; the next read reports that.
-                    let _ = requests.send(request(ask.lease));
+                    let _ = requests.send(request(lease));
                 }
-                waiting.push(ask.answer);
             }
             reply = replies.next() => match reply {
                 Ok(Some(reply)) => {
                     due = Instant::now() + SILENCE_MAX;
                     let renewed = LeaseKeepAliveResponse::decode(reply.clone()).map_or(0, |reply| reply.id);
-                    answer(pending.remove(&renewed).unwrap_or_default(), &Ok(reply));
+                    if renewals.replied(renewed, reply) {
+                        let _ = requests.send(request(renewed));
+                    }
                 }
                 Ok(None) => return None,
                 Err(status) => return Some(status),
             },
-            () = sleep(IDLE), if pending.is_empty() => return None,
-            () = sleep_until(due), if !pending.is_empty() => return None,
+            () = sleep(IDLE), if renewals.sent.is_empty() => return None,
+            () = sleep_until(due), if !renewals.sent.is_empty() => return None,
         }
     }
 }
@@ -253,6 +297,26 @@ async fn renew_alone(proxy: Arc<Proxy>, caller: Caller, lease: i64, waiting: Vec
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_renewal_never_gets_the_reply_to_an_earlier_one() {
+        let mut renewals = Renewals::default();
+        let mut ask = |lease| {
+            let (answer, answered) = oneshot::channel();
+            (renewals.add(Ask { lease, answer }), answered)
+        };
+        let (mut first, mut second, mut third, other, late) = (ask(1), ask(1), ask(1), ask(2), ask(2));
+        assert_eq!([first.0, second.0, third.0, other.0, late.0], [true, false, false, true, false]);
+        assert!(renewals.replied(1, "early".into()));
+        assert_eq!(first.1.try_recv().unwrap().unwrap(), "early");
+        assert!(second.1.try_recv().is_err());
+        assert!(!renewals.replied(1, "shared".into()));
+        for (_, answered) in [&mut second, &mut third] {
+            assert_eq!(answered.try_recv().unwrap().unwrap(), "shared");
+        }
+        let left = renewals.into_pending();
+        assert_eq!(left.iter().map(|(lease, all)| (*lease, all.len())).collect::<Vec<_>>(), [(2, 2)]);
+    }
 
     #[test]
     fn leases_of_disconnected_clients_are_not_renewed() {
