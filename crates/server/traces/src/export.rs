@@ -11,18 +11,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-use mainstay_client::{
-    Tls,
-    raw::{Client, Kind, Options, Refusal, Silence, frame},
-};
-use prost::Message;
 use telemetry::{
     log,
     span::{Span, Tracer},
 };
 use tokio::runtime::Runtime;
 
-use crate::otlp::{self, ExportTraceServiceRequest, ExportTraceServiceResponse};
+use crate::{
+    collector::Collector,
+    otlp::{self, ExportTraceServiceRequest},
+};
 
 // These limits are the same as in OpenTelemetry's library for Go, which etcd uses.
 
@@ -42,11 +40,6 @@ const RETRY_TIME: Duration = Duration::from_secs(60);
 const FAREWELL: Duration = Duration::from_secs(2);
 /// Interval at which the thread checks whether it must end.
 const TICK: Duration = Duration::from_millis(200);
-
-/// Maximum size of messages in both directions, far above that of a full batch.
-const MESSAGE_BYTES_MAX: usize = 64 << 20;
-
-const METHOD: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 
 /// The identity of the sender.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,7 +79,7 @@ impl Exporter {
         let invalid =
             || io::Error::new(io::ErrorKind::InvalidInput, AddressError { address: address.into() });
         let has_port = address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-        let collector = Client::new(options(address)).ok().filter(|_| has_port).ok_or_else(invalid)?;
+        let collector = Collector::new(address).filter(|_| has_port).ok_or_else(invalid)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let closing = Arc::new(AtomicBool::new(false));
         let closes = Arc::clone(&closing);
@@ -117,7 +110,7 @@ impl Drop for Exporter {
 
 struct Sender {
     runtime: Runtime,
-    collector: Client,
+    collector: Collector,
     identity: Identity,
     tracer: Arc<Tracer>,
     closing: Arc<AtomicBool>,
@@ -174,18 +167,28 @@ impl Sender {
         let mut pause = RETRY_PAUSE;
         loop {
             let time = if self.is_closing() { FAREWELL } else { REQUEST_TIMEOUT };
-            let sent = self.runtime.block_on(export(&self.collector, request, time));
-            let Err((code, reason)) = sent else {
-                if std::mem::take(&mut self.is_failing) {
-                    log!(Info, "the collector takes traces again");
+            let sent = self.runtime.block_on(self.collector.export(request, time));
+            let refusal = match sent {
+                Ok(reply) => {
+                    if let Some(refused) = reply.partial_success.filter(|refused| refused.rejected_spans > 0)
+                    {
+                        log!(Warn, "the collector refused spans of traces",
+                            "count" => refused.rejected_spans, "error" => refused.error_message);
+                    }
+                    if std::mem::take(&mut self.is_failing) {
+                        log!(Info, "the collector takes traces again");
+                    }
+                    return;
                 }
-                return;
+                Err(refusal) => refusal,
             };
+            let wait = refusal.wait(pause);
             if !std::mem::replace(&mut self.is_failing, true) {
                 log!(Warn, "traces cannot be sent; check --distributed-tracing-address",
-                    "error" => reason);
+                    "error" => refusal.message);
             }
-            if !may_help_again(code) || begun.elapsed() + pause > RETRY_TIME || !self.rest(pause) {
+            let Some(wait) = wait else { return };
+            if begun.elapsed().saturating_add(wait) > RETRY_TIME || !self.rest(wait) {
                 return;
             }
             pause = (2 * pause).min(RETRY_PAUSE_MAX);
@@ -200,53 +203,4 @@ impl Sender {
         }
         !self.is_closing()
     }
-}
-
-/// The client options for a collector. This module decides about retries and timeouts.
-fn options(address: &str) -> Options {
-    Options {
-        endpoints: vec![format!("http://{address}")],
-        secure: false,
-        tls: Tls::default(),
-        login: None,
-        token: None,
-        timeout: None,
-        wait: false,
-        silence: Silence { first: REQUEST_TIMEOUT, ..Silence::default() },
-        request_bytes_max: MESSAGE_BYTES_MAX,
-        reply_bytes_max: MESSAGE_BYTES_MAX,
-    }
-}
-
-/// The gRPC code for a response that was too late.
-const DEADLINE_EXCEEDED: u32 = 4;
-
-/// The codes from the OTLP specification: cancelled, deadline exceeded, resource exhausted, aborted, out of
-/// range, unavailable, data loss.
-fn may_help_again(code: u32) -> bool {
-    matches!(code, 1 | DEADLINE_EXCEEDED | 8 | 10 | 11 | 14 | 15)
-}
-
-/// # Errors
-/// Returns the gRPC code and the message of a refusal.
-async fn export(
-    collector: &Client,
-    request: &ExportTraceServiceRequest,
-    time: Duration,
-) -> Result<(), (u32, String)> {
-    let message = frame(request.encoded_len(), |buffer| _ = request.encode(buffer));
-    // Collectors recognize repeated spans by their ids.
-    let reply = tokio::time::timeout(time, collector.unary(METHOD, Kind::Read, message)).await;
-    let reply = match reply.unwrap_or(Err(Refusal::TimeUp(None))) {
-        Ok(reply) => ExportTraceServiceResponse::decode(reply).unwrap_or_default(),
-        Err(Refusal::Refused { code, message }) => return Err((code, message)),
-        Err(Refusal::TimeUp(last)) => {
-            return Err((DEADLINE_EXCEEDED, last.unwrap_or_else(|| "no answer in time".to_owned())));
-        }
-    };
-    if let Some(refused) = reply.partial_success.filter(|refused| refused.rejected_spans > 0) {
-        log!(Warn, "the collector refused spans of traces",
-            "count" => refused.rejected_spans, "error" => refused.error_message);
-    }
-    Ok(())
 }

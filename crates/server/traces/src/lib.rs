@@ -7,6 +7,7 @@
 //! The choice of traced calls (`telemetry::span`) and the contents of spans (`rpc`) are outside of this
 //! crate.
 
+mod collector;
 mod export;
 mod otlp;
 
