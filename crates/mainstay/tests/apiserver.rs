@@ -7,6 +7,8 @@ mod admission;
 mod controllers;
 #[path = "apiserver/expressions.rs"]
 mod expressions;
+#[path = "apiserver/limits.rs"]
+mod limits;
 #[path = "apiserver/webhook.rs"]
 mod webhook;
 
@@ -31,13 +33,22 @@ struct Api {
     child: Child,
     address: String,
     dir: tempfile::TempDir,
+    flags: Vec<String>,
 }
 
 impl Api {
     fn start() -> Api {
+        Api::with(&[], &[])
+    }
+
+    /// A server with more flags. It runs in a directory that has these files, given by name and content.
+    fn with(files: &[(&str, &str)], flags: &[&str]) -> Api {
         let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join("tokens"), "jane-token,jane,1,readers\n").unwrap();
-        Api { child: spawn(dir.path()), address: String::new(), dir }.ready()
+        for (name, content) in [("tokens", "jane-token,jane,1,readers\n")].iter().chain(files) {
+            fs::write(dir.path().join(name), content).unwrap();
+        }
+        let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).collect();
+        Api { child: spawn(dir.path(), &flags), address: String::new(), dir, flags }.ready()
     }
 
     /// Another server over the same store.
@@ -49,7 +60,7 @@ impl Api {
             .arg(format!("--cert-dir={}", dir.path().join("data/kubernetes").display()))
             .spawn()
             .unwrap();
-        Api { child, address: String::new(), dir }.ready()
+        Api { child, address: String::new(), dir, flags: Vec::new() }.ready()
     }
 
     fn ready(mut self) -> Api {
@@ -69,7 +80,7 @@ impl Api {
 
     fn restart(&mut self) {
         self.stop();
-        self.child = spawn(self.dir.path());
+        self.child = spawn(self.dir.path(), &self.flags);
         self.address = self.listens();
     }
 
@@ -142,6 +153,14 @@ impl Api {
         object
     }
 
+    fn post(&self, path: &str, body: &Value) -> (u16, Value) {
+        self.admin_asks("POST", path, "json", body)
+    }
+
+    fn merge(&self, path: &str, change: &Value) -> (u16, Value) {
+        self.admin_asks("PATCH", path, "merge-patch+json", change)
+    }
+
     fn get(&self, path: &str) -> (u16, Value) {
         self.admin_asks("GET", path, "json", &Value::Null)
     }
@@ -154,14 +173,15 @@ impl Drop for Api {
     }
 }
 
-fn spawn(dir: &Path) -> Child {
+fn spawn(dir: &Path, flags: &[String]) -> Child {
     let tokens = format!("--token-auth-file={}", dir.join("tokens").display());
-    program(dir).arg(format!("--data-dir={}", dir.join("data").display())).arg(tokens).spawn().unwrap()
+    let data = format!("--data-dir={}", dir.join("data").display());
+    program(dir).args([data, tokens]).args(flags).spawn().unwrap()
 }
 
 fn program(dir: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_mainstay"));
-    command.args(["apiserver", "--secure-port=0"]).stdout(Stdio::piped());
+    command.args(["apiserver", "--secure-port=0"]).stdout(Stdio::piped()).current_dir(dir);
     command.arg(format!("--write-kubeconfig={}", dir.join("config").display()));
     command
 }
@@ -188,6 +208,13 @@ fn until<T>(mut look: impl FnMut() -> Option<T>) -> T {
         assert!(begun.elapsed() < PATIENCE, "it did not come");
         std::thread::sleep(Duration::from_millis(20));
     }
+}
+
+/// Checks the code of a refusal, and a part of its message.
+#[track_caller]
+fn assert_refused((code, status): (u16, Value), expected: u16, part: &str) {
+    let message = status["message"].as_str().unwrap_or_default();
+    assert!(code == expected && message.contains(part), "{code} {:.2000}", status.to_string());
 }
 
 fn definition() -> Value {

@@ -54,7 +54,11 @@ pub(crate) fn read_body(media: Media, bytes: &[u8], kind: &str, version: &str) -
             let read = json::read(bytes).map_err(|error| unreadable(error.to_string()))?;
             Body { object: read.value, duplicates: read.duplicates }
         }
-        Media::Yaml => Body { object: yaml::read(bytes).map_err(unreadable)?, duplicates: Vec::new() },
+        Media::Yaml => {
+            let object = yaml::read(bytes)
+                .map_err(|why| Status::bad_request(format!("error decoding YAML: {why}")))?;
+            Body { object, duplicates: Vec::new() }
+        }
         Media::Protobuf => Body {
             object: open_envelope(bytes, kind, version, typed::STRUCTURES_MAX)?,
             duplicates: Vec::new(),
@@ -63,6 +67,10 @@ pub(crate) fn read_body(media: Media, bytes: &[u8], kind: &str, version: &str) -
     if !body.object.is_object() {
         return Err(unreadable("it is not an object".to_owned()));
     }
+    // Messages in protobuf contain JSON, and the decoder of each counts only its own levels.
+    object::check_depth(&body.object)
+        .and_then(|()| object::check_paths_at(0, &body.object))
+        .map_err(Status::bad_request)?;
     for (name, usual) in [("kind", kind), ("apiVersion", version)] {
         if text(&body.object, name).is_empty() {
             set(&mut body.object, name, usual);

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::{
     catalog::{Column, Encoding, Resource, ScalePaths, Schema, Storage, Subresource, by_age},
     converters::Converter,
-    object::{at, is_deleting, list, name, text, texts},
+    object::{DEPTH_MAX, at, is_deleting, list, name, text, texts},
     rules::Rules,
     schema,
 };
@@ -56,7 +56,7 @@ fn resource(definition: &Value, version: &Value) -> Result<Resource, String> {
     let group = text(definition, "spec.group").to_owned();
     let (plural, kind) = (names("plural"), names("kind"));
     let has_status = at(version, "subresources.status").is_some();
-    let scale = at(version, "subresources.scale").map(|scale| {
+    let scale = at(version, "subresources.scale").filter(|scale| can_be_scaled(scale)).map(|scale| {
         let path = |name: &str| text(scale, name).trim_start_matches('.').to_owned();
         ScalePaths {
             wanted: path("specReplicasPath"),
@@ -167,6 +167,11 @@ fn columns(version: &Value) -> Vec<Column> {
         });
     }
     columns
+}
+
+/// Whether an object can have the field that a write to the subresource `scale` creates.
+pub(crate) fn can_be_scaled(scale: &Value) -> bool {
+    text(scale, "specReplicasPath").matches('.').count() < DEPTH_MAX
 }
 
 #[cfg(test)]

@@ -70,14 +70,14 @@ pub(crate) fn namespace(object: &Value) -> &str {
 
 /// Maximum nesting depth of an object. `serde_json` can write objects that are nested a little deeper, but
 /// cannot parse them.
-const DEPTH_MAX: usize = 120;
+pub(crate) const DEPTH_MAX: usize = 120;
 
 /// Maximum total length of the field names that lead to a value, in bytes. The path is copied for each value
 /// that is reported or owned, so a long name could be copied a million times.
 pub(crate) const PATH_MAX: usize = 16 << 10;
 
 /// Whether the field names that lead to each value have at most `left` bytes in total.
-pub(crate) fn has_short_paths(value: &Value, left: usize) -> bool {
+fn has_short_paths(value: &Value, left: usize) -> bool {
     match value {
         Value::Object(map) => map.iter().all(|(name, value)| {
             left.checked_sub(name.len()).is_some_and(|left| has_short_paths(value, left))
@@ -90,6 +90,12 @@ pub(crate) fn has_short_paths(value: &Value, left: usize) -> bool {
 /// # Errors
 /// When the object is nested so deeply that it could not be parsed again.
 pub(crate) fn check_depth(object: &Value) -> Result<(), String> {
+    check_depth_at(0, object)
+}
+
+/// Like [`check_depth`], for a value that is about to be put `above` levels deep into an object. The check has to come
+/// first: a value that is too deep overflows the stack when it is copied, compared or dropped.
+pub(crate) fn check_depth_at(above: usize, value: &Value) -> Result<(), String> {
     fn fits(value: &Value, levels: usize) -> bool {
         match value {
             Value::Object(map) => levels > 0 && map.values().all(|value| fits(value, levels - 1)),
@@ -97,8 +103,34 @@ pub(crate) fn check_depth(object: &Value) -> Result<(), String> {
             _ => true,
         }
     }
-    let why = || format!("the object is nested too deeply: it may have {DEPTH_MAX} levels");
-    if fits(object, DEPTH_MAX) { Ok(()) } else { Err(why()) }
+    match DEPTH_MAX.checked_sub(above).is_some_and(|levels| fits(value, levels)) {
+        true => Ok(()),
+        false => Err(format!("the object is nested too deeply: it may have {DEPTH_MAX} levels")),
+    }
+}
+
+/// Like [`check_depth_at`], for the length of paths. `above` is in bytes.
+pub(crate) fn check_paths_at(above: usize, value: &Value) -> Result<(), String> {
+    match PATH_MAX.checked_sub(above).is_some_and(|left| has_short_paths(value, left)) {
+        true => Ok(()),
+        false => Err(format!("names of fields within each other have {PATH_MAX} bytes at most")),
+    }
+}
+
+/// Approximate memory of a map, which allocates space for several fields at once.
+pub(crate) const MAP_BYTES: usize = 600;
+
+/// The approximate size of a value in memory, in bytes.
+pub(crate) fn memory_of(value: &Value) -> usize {
+    let inner: usize = match value {
+        Value::String(text) => text.len(),
+        Value::Array(list) => list.iter().map(memory_of).sum(),
+        Value::Object(map) if !map.is_empty() => {
+            MAP_BYTES + map.iter().map(|(name, value)| name.len() + memory_of(value)).sum::<usize>()
+        }
+        _ => 0,
+    };
+    size_of::<(String, Value)>() + inner
 }
 
 /// Whether the object is being deleted.

@@ -32,6 +32,8 @@ const CERT_DIR: &str = "/var/run/kubernetes";
 const GRACE: Duration = Duration::from_secs(2);
 /// Maximum number of network threads. More do not help, since requests mostly wait for the store.
 const THREADS_MAX: usize = 4;
+/// The stack of threads that handle objects, with room for the deepest object, schema and expression.
+pub(crate) const STACK_BYTES: usize = 16 << 20;
 
 /// Why the server does not start.
 #[derive(Debug, thiserror::Error)]
@@ -144,7 +146,7 @@ pub fn start(settings: Settings, endpoints: mainstay_client::Settings) -> Result
     let secrets = Secrets { tokens, accounts, encryption, audit };
     let (shared, stop, background) = begin(settings, endpoints, secrets, address.clone())?;
     let mut server = ApiServer { address, network: None, stop: Some(stop), background: Some(background) };
-    let config = serve::Config { threads: threads(), ..serve::Config::default() };
+    let config = serve::Config { threads: threads(), stack_bytes: STACK_BYTES, ..serve::Config::default() };
     let routes = Routes::default()
         .page(&[Traffic::All], "/", move |peer, request| handler::answer(Arc::clone(&shared), peer, request));
     server.network = Some(routes.serve(config, sockets)?);
@@ -242,8 +244,10 @@ fn begin(
             }
         }
     };
-    let background =
-        thread::Builder::new().name("apiserver".into()).spawn(move || runtime.block_on(work()))?;
+    let background = thread::Builder::new()
+        .name("apiserver".into())
+        .stack_size(STACK_BYTES)
+        .spawn(move || runtime.block_on(work()))?;
     match wait.recv() {
         Ok(Ok(shared)) => Ok((shared, stop, background)),
         Ok(Err(error)) => Err(StartError::Store(error.to_string())),

@@ -46,9 +46,16 @@ impl Cause {
     }
 }
 
+/// Longest value in an error, in characters. Many errors can show the same value.
+const SHOWN_MAX: usize = 16 << 10;
+
 /// The value as JSON, for use in an error.
 fn shown(value: &Value) -> String {
-    value.to_string()
+    let text = value.to_string();
+    match text.char_indices().nth(SHOWN_MAX) {
+        Some((end, _)) => format!("{}...", &text[..end]),
+        None => text,
+    }
 }
 
 /// Why a request failed.
@@ -281,6 +288,10 @@ impl From<mainstay_client::Error> for Status {
                 Status::expired("The resourceVersion for the provided watch is too old.")
             }
             Error::TooLarge { .. } => Status::new(413, "RequestEntityTooLarge", error.to_string()),
+            // A request far above the limit of the store is already refused by its gRPC server.
+            Error::Refused { ref message, .. } if message.contains("message larger than max") => {
+                Status::new(413, "RequestEntityTooLarge", "too large: etcdserver: request is too large")
+            }
             Error::Unavailable { reason } => {
                 Status::unavailable(format!("the store does not answer: {reason}"))
             }

@@ -2,10 +2,13 @@
 
 use serde_json::Value;
 
-use crate::object::{PATH_MAX, has_short_paths};
+use crate::object::{DEPTH_MAX, check_paths_at};
 
 /// Limit for the expansion of aliases. Without it, a few bytes could expand to gigabytes.
 const ALIASED_MAX: usize = 100_000;
+/// Limits of a document with its aliases expanded: the bytes of all scalars, and the number of values.
+const SCALAR_BYTES_MAX: usize = 8 << 20;
+const NODES_MAX: usize = 1_000_000;
 
 /// Parses the first document.
 ///
@@ -16,13 +19,16 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Value, String> {
     let mut options = serde_saphyr::Options::default();
     options.with_snippet = false;
     options.alias_limits.max_total_replayed_events = ALIASED_MAX;
+    let budget = options.budget.get_or_insert_default();
+    (budget.max_depth, budget.max_total_scalar_bytes) = (DEPTH_MAX, SCALAR_BYTES_MAX);
+    // The limits here bound the expansion, however often an anchor is used.
+    budget.enforce_alias_anchor_ratio = false;
+    // A list or a map has an event for its start and one for its end.
+    (budget.max_nodes, budget.max_events) = (NODES_MAX, 2 * NODES_MAX);
     let documents: Vec<Value> =
         serde_saphyr::from_multiple_with_options(text, options).map_err(|error| error.to_string())?;
     let document = documents.into_iter().next().ok_or("the document is empty")?;
-    match has_short_paths(&document, PATH_MAX) {
-        true => Ok(document),
-        false => Err(format!("names of fields within each other have {PATH_MAX} bytes at most")),
-    }
+    check_paths_at(0, &document).map(|()| document)
 }
 
 /// Writes a value in block style.
@@ -117,5 +123,18 @@ mod tests {
         }
         assert!(read(text.as_bytes()).is_err());
         assert!(read(b"").is_err() && read(b"a: [").is_err() && read(b"\xff").is_err());
+    }
+
+    #[test]
+    fn aliases_cannot_make_a_value_huge_or_deep() {
+        let repeated =
+            |times: usize| format!("a: &a {}\nb: [{}]", "x".repeat(1 << 16), vec!["*a"; times].join(", "));
+        assert!(read(repeated(100).as_bytes()).is_ok() && read(repeated(200).as_bytes()).is_err());
+        let around = |inner: &str| format!("{}{inner}{}", "[".repeat(50), "]".repeat(50));
+        let two = format!("a: &a {}\nb: &b {}\n", around("1"), around("*a"));
+        let three = format!("{two}c: {}\n", around("*b"));
+        let read_both = move || (read(two.as_bytes()).is_ok(), read(three.as_bytes()).is_ok());
+        let thread = std::thread::Builder::new().stack_size(crate::server::STACK_BYTES).spawn(read_both);
+        assert_eq!(thread.unwrap().join().unwrap(), (true, false));
     }
 }

@@ -6,14 +6,24 @@ use super::{Asked, matching::Version};
 use crate::{
     catalog::{Resource, Schema},
     codec, converters, defaults,
+    object::{check_depth, check_paths_at, memory_of},
     status::{Result, Status},
 };
+
+/// Maximum memory of a mutated object, in bytes. Objects that fit into the store need less.
+const MEMORY_MAX: usize = 256 << 20;
 
 /// Converts a changed object to the schema of its kind, and sets defaults.
 ///
 /// # Errors
-/// When the object does not fit the schema.
+/// When the object does not fit the schema, or has grown beyond the limits.
 pub(super) fn complete(resource: &Resource, object: Value) -> std::result::Result<Value, String> {
+    // Each mutation starts from the result of the one before, so together they could grow an object without end.
+    check_depth(&object)?;
+    check_paths_at(0, &object)?;
+    if memory_of(&object) > MEMORY_MAX {
+        return Err(format!("the mutated object takes more than {} MiB of memory", MEMORY_MAX >> 20));
+    }
     if object["kind"] != *resource.kind {
         return Ok(object);
     }

@@ -45,7 +45,7 @@ struct Writer {
 impl Writer {
     /// `place` is the type that a message must have here. It follows from the path of the field.
     fn write(&mut self, value: &Val<'_>, place: Option<&str>) -> Result<Value, String> {
-        let bytes = if let Val::Text(text) = value { text.len() } else { 0 };
+        let bytes = if matches!(value, Val::Text(_) | Val::Bytes(_)) { value.size() } else { 0 };
         self.left = self
             .left
             .checked_sub(bytes + 8)

@@ -103,6 +103,10 @@ fn check(definition: &Value, old: Option<&Value>, causes: &mut Vec<Cause>) {
             Some(_) => {}
         }
         check_columns(version, &here, causes);
+        if at(version, "subresources.scale").is_some_and(|scale| !crate::definitions::can_be_scaled(scale)) {
+            let why = "has more levels than an object may have";
+            causes.push(Cause::forbidden(format!("{here}.subresources.scale.specReplicasPath"), why));
+        }
     }
     let is_gone = |stored: &&Value| !versions.iter().any(|version| version["name"] == **stored);
     // There can still be objects in this version. Without it, they could not be converted.

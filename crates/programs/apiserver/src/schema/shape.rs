@@ -3,7 +3,10 @@
 use serde_json::{Map, Value};
 
 use super::{flag, within, within_field};
-use crate::typed::UNKNOWN_MAX;
+use crate::{
+    object::{MAP_BYTES, memory_of},
+    typed::UNKNOWN_MAX,
+};
 
 /// Fields that every object has, independent of its schema.
 const OF_OBJECTS: [&str; 3] = ["apiVersion", "kind", "metadata"];
@@ -11,8 +14,6 @@ const OF_OBJECTS: [&str; 3] = ["apiVersion", "kind", "metadata"];
 /// Maximum memory for the default values of one object. Without it, a short text could contain a million
 /// empty objects that are filled with defaults.
 pub(crate) const DEFAULTS_MAX: usize = 64 << 20;
-/// Approximate memory of a map, which allocates space for several fields at once.
-const MAP_BYTES: usize = 600;
 
 /// Removes fields that are not in the schema, and adds their paths to `dropped`.
 pub(crate) fn prune(
@@ -102,24 +103,11 @@ fn fill_property(map: &mut Map<String, Value>, name: &str, schema: &Value, left:
         match schema.get("default") {
             Some(default) => {
                 let first = if map.is_empty() { MAP_BYTES } else { 0 };
-                *left = left.checked_sub(first + name.len() + bytes_of(default))?;
+                *left = left.checked_sub(first + name.len() + memory_of(default))?;
                 map.insert(name.to_owned(), default.clone());
             }
             None => drop(map.remove(name)),
         }
     }
     map.get_mut(name).map_or(Some(()), |value| fill(schema, value, false, left))
-}
-
-/// The approximate size of a value in memory.
-fn bytes_of(value: &Value) -> usize {
-    let inner: usize = match value {
-        Value::String(text) => text.len(),
-        Value::Array(list) => list.iter().map(bytes_of).sum(),
-        Value::Object(map) if !map.is_empty() => {
-            MAP_BYTES + map.iter().map(|(name, value)| name.len() + bytes_of(value)).sum::<usize>()
-        }
-        _ => 0,
-    };
-    size_of::<(String, Value)>() + inner
 }

@@ -54,7 +54,7 @@ impl Check<'_> {
                     .flatten()
                     .filter_map(Value::as_str)
                 {
-                    if !map.contains_key(name) {
+                    if self.causes.len() < CAUSES_MAX && !map.contains_key(name) {
                         let missing = within_field(path, name, |path| path.clone());
                         self.causes.push(Cause::required(missing, ""));
                     }
@@ -248,7 +248,8 @@ impl Check<'_> {
             check.value(schema, value, old, path, false);
             check.causes
         };
-        let all: Vec<Cause> = list("allOf").iter().flat_map(|schema| faults(schema, old)).collect();
+        let all: Vec<Cause> =
+            list("allOf").iter().flat_map(|schema| faults(schema, old)).take(CAUSES_MAX).collect();
         let any =
             list("anyOf").is_empty() || list("anyOf").iter().any(|schema| faults(schema, old).is_empty());
         // For these, one more schema that fits can be an error. So all parts of the value are checked.
