@@ -3,6 +3,8 @@
 
 #[path = "apiserver/admission.rs"]
 mod admission;
+#[path = "apiserver/audit.rs"]
+mod audit;
 #[path = "apiserver/controllers.rs"]
 mod controllers;
 #[path = "apiserver/expressions.rs"]
@@ -131,12 +133,17 @@ impl Api {
         stream
     }
 
-    fn ask(&self, admin: bool, method: &str, path: &str, headers: &str, body: &str) -> (u16, Value) {
+    /// The whole response, with its headers.
+    fn exchange(&self, admin: bool, method: &str, path: &str, headers: &str, body: &str) -> String {
         let mut stream = self.send(admin, method, path, headers, body);
         let mut answer = Vec::new();
         // A server can close the connection without a TLS alert.
         let _ = stream.read_to_end(&mut answer);
-        let text = String::from_utf8(answer).unwrap();
+        String::from_utf8(answer).unwrap()
+    }
+
+    fn ask(&self, admin: bool, method: &str, path: &str, headers: &str, body: &str) -> (u16, Value) {
+        let text = self.exchange(admin, method, path, headers, body);
         let (head, body) = text.split_once("\r\n\r\n").unwrap_or_else(|| panic!("{text:?}"));
         let code = head.split(' ').nth(1).unwrap().parse().unwrap();
         (code, serde_json::from_str(body).unwrap_or_else(|_| body.into()))

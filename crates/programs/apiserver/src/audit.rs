@@ -4,7 +4,8 @@ mod file;
 mod policy;
 
 use std::{
-    cell::{OnceCell, RefCell},
+    cell::{Cell, OnceCell, RefCell},
+    net::IpAddr,
     path::{Path, PathBuf},
 };
 
@@ -18,14 +19,16 @@ use crate::{
     engine::{new_uid, user_info},
     query::Query,
     request::Target,
-    status::Result,
+    status::{Result, Status},
 };
 use file::LogFile;
-use policy::{Level, Policy};
+use policy::{Level, Policy, Treatment};
 
 /// The status code that is logged for a request without a response. As after a timeout, its write may have
 /// been stored.
 const ABANDONED: u16 = 504;
+/// Longest name from a request body that is logged, in characters. The name has not been validated yet.
+const NAME_MAX: usize = 1024;
 
 /// The settings of the audit log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,6 +41,8 @@ pub struct AuditSettings {
     pub megabytes_max: u64,
     /// `--audit-log-maxbackup`: the number of old files that are kept; 0 for all.
     pub backups_max: usize,
+    /// `--audit-log-mode=blocking-strict`: a request is logged before it is served, and fails if it cannot be.
+    pub strict: bool,
 }
 
 /// The audit log.
@@ -45,6 +50,7 @@ pub struct AuditSettings {
 pub(crate) struct Audit {
     policy: Policy,
     log: LogFile,
+    strict: bool,
 }
 
 impl Audit {
@@ -57,7 +63,8 @@ impl Audit {
         let wrong = |path: &Path, why: String| format!("{}: {why}", path.display());
         let policy = Policy::read(policy).map_err(|why| wrong(policy, why))?;
         let opened = LogFile::open(log, settings.megabytes_max, settings.backups_max);
-        Ok(Some(Audit { policy, log: opened.map_err(|error| wrong(log, error.to_string()))? }))
+        let log = opened.map_err(|error| wrong(log, error.to_string()))?;
+        Ok(Some(Audit { policy, log, strict: settings.strict }))
     }
 
     /// Starts the record of a request. Its line is written when the record is dropped.
@@ -81,7 +88,7 @@ pub(crate) struct Record<'a> {
 
 impl Drop for Record<'_> {
     fn drop(&mut self) {
-        if let Some(event) = self.trail.event(&self.audit.policy, self.code) {
+        if let Some(event) = self.trail.event(&self.audit.policy, Some(self.code)) {
             self.audit.log.write(&format!("{event}\n"));
         }
     }
@@ -90,14 +97,17 @@ impl Drop for Record<'_> {
 /// The data of a running request that the log can contain.
 #[derive(Debug)]
 pub(crate) struct Trail {
-    id: String,
+    pub(crate) id: String,
     uri: String,
     target: Target,
     agent: String,
-    source: String,
+    sources: Vec<IpAddr>,
     begun: Moment,
     who: OnceCell<Who>,
-    level: OnceCell<Level>,
+    treatment: OnceCell<Treatment>,
+    authorized: Cell<bool>,
+    /// The name in the body of a creation.
+    created: OnceCell<String>,
     objects: RefCell<[Option<Value>; 2]>,
 }
 
@@ -114,26 +124,44 @@ impl Trail {
         Ok(Trail {
             id: new_uid()?,
             uri: parts.uri.to_string(),
-            target: Target::read(&parts.method, parts.uri.path(), query),
+            target: Target::read(&parts.method, parts.uri.path(), query).narrowed(query),
             agent: agent.unwrap_or_default().to_owned(),
-            source: peer
-                .remote
-                .rsplit_once(':')
-                .map_or("", |(host, _)| host)
-                .trim_matches(['[', ']'])
-                .to_owned(),
+            sources: sources(parts, peer),
             begun: Moment::now(),
             who: OnceCell::new(),
-            level: OnceCell::new(),
+            treatment: OnceCell::new(),
+            authorized: Cell::new(false),
+            created: OnceCell::new(),
             objects: RefCell::default(),
         })
     }
 
     /// Records the authenticated user, and the user that is impersonated.
-    pub(crate) fn identify(&self, audit: &Audit, user: &User, acting: &User) {
-        let _ = self.level.set(audit.policy.level(acting, &self.target));
+    ///
+    /// # Errors
+    /// `InternalError` in strict mode, if the request cannot be logged.
+    pub(crate) fn identify(&self, audit: &Audit, user: &User, acting: &User) -> Result<()> {
+        // The authenticated user decides. Otherwise users could hide by impersonating one who is not logged.
+        let treatment = *self.treatment.get_or_init(|| audit.policy.treatment(user, &self.target));
         let as_user = (user != acting).then(|| acting.clone());
         let _ = self.who.set(Who { user: user.clone(), as_user });
+        let is_due = audit.strict && !treatment.omits_receipt;
+        match is_due.then(|| self.event(&audit.policy, None)).flatten() {
+            Some(event) if !audit.log.write(&format!("{event}\n")) => {
+                Err(Status::internal("failed to store audit event"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Records that the user has the right to make the request.
+    pub(crate) fn allow(&self) {
+        self.authorized.set(true);
+    }
+
+    /// Records the name of a new object, which is not in the path.
+    pub(crate) fn name(&self, name: &str) {
+        let _ = self.created.set(name.chars().take(NAME_MAX).collect());
     }
 
     /// Records the request body, if the policy selects it.
@@ -148,42 +176,53 @@ impl Trail {
 
     /// Whether the policy selects the response body.
     pub(crate) fn wants_answer(&self) -> bool {
-        self.level.get().is_some_and(|level| *level >= Level::RequestResponse)
+        self.treatment.get().is_some_and(|treatment| treatment.level >= Level::RequestResponse)
     }
 
     fn keep(&self, place: usize, least: Level, object: impl FnOnce() -> Value) {
-        if self.level.get().is_some_and(|level| *level >= least) {
+        if self.treatment.get().is_some_and(|treatment| treatment.level >= least) {
             self.objects.borrow_mut()[place] = Some(object());
         }
     }
 
-    fn event(&self, policy: &Policy, code: u16) -> Option<Value> {
+    /// The event for a request that has ended with `code`. Without a code, the event for its receipt.
+    fn event(&self, policy: &Policy, code: Option<u16>) -> Option<Value> {
         // A request that was not authenticated has no user. The policy is applied to an empty one.
-        let level = self.level.get().copied();
-        let level = level.unwrap_or_else(|| policy.level(&User::default(), &self.target));
+        let treatment = self.treatment.get().copied();
+        let Treatment { level, omits_managed_fields, .. } =
+            treatment.unwrap_or_else(|| policy.treatment(&User::default(), &self.target));
         if level == Level::None {
             return None;
         }
         let mut event = json!({
             "kind": "Event", "apiVersion": "audit.k8s.io/v1", "level": level.name(), "auditID": self.id, "verb": self.target.verb,
-            "stage": "ResponseComplete", "requestURI": self.uri, "sourceIPs": [self.source], "userAgent": self.agent,
-            "responseStatus": {"metadata": {}, "code": code},
+            "stage": "RequestReceived", "requestURI": self.uri, "sourceIPs": self.sources, "userAgent": self.agent,
             "requestReceivedTimestamp": self.begun.micro_text(), "stageTimestamp": Moment::now().micro_text(),
         });
         if self.target.is_resource {
             event["objectRef"] = reference(&self.target);
+            if let Some(name) =
+                self.created.get().filter(|name| self.target.name.is_empty() && !name.is_empty())
+            {
+                event["objectRef"]["name"] = name.as_str().into();
+            }
         }
         if let Some(who) = self.who.get() {
             event["user"] = user_info(&who.user);
             if let Some(user) = &who.as_user {
                 event["impersonatedUser"] = user_info(user);
             }
-            let decision = if code == 403 { "forbid" } else { "allow" };
+        }
+        let Some(code) = code else { return Some(event) };
+        event["stage"] = "ResponseComplete".into();
+        event["responseStatus"] = json!({"metadata": {}, "code": code});
+        if self.authorized.get() || code == 403 {
+            let decision = if self.authorized.get() { "allow" } else { "forbid" };
             event["annotations"] = json!({"authorization.k8s.io/decision": decision});
         }
         for (name, object) in ["requestObject", "responseObject"].into_iter().zip(self.objects.take()) {
             if let Some(mut object) = object {
-                if policy.omits_managed_fields {
+                if omits_managed_fields {
                     crate::object::remove(&mut object, "metadata.managedFields");
                 }
                 event[name] = object;
@@ -191,6 +230,18 @@ impl Trail {
         }
         Some(event)
     }
+}
+
+/// The addresses that proxies have reported, followed by that of the connection. Only the last one is certain.
+fn sources(parts: &Parts, peer: &Peer) -> Vec<IpAddr> {
+    let reported = ["x-forwarded-for", "x-real-ip"]
+        .into_iter()
+        .filter_map(|name| parts.headers.get(name)?.to_str().ok());
+    let own = peer.remote.rsplit_once(':').map_or("", |(host, _)| host).trim_matches(['[', ']']);
+    let all = reported.flat_map(|list| list.split(',')).chain([own]);
+    let mut sources: Vec<IpAddr> = all.filter_map(|address| address.trim().parse().ok()).collect();
+    sources.dedup();
+    sources
 }
 
 fn reference(target: &Target) -> Value {

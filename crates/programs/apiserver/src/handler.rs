@@ -30,7 +30,6 @@ use crate::{
     openapi, openapi_v2,
     query::Query,
     request::Target,
-    selector,
     shared::Shared,
     status::{Result, Status},
     version, view,
@@ -58,7 +57,10 @@ pub(crate) async fn answer(shared: Arc<Shared>, peer: Rc<Peer>, request: Request
         Err(status) => return refusal(&status),
     };
     let served = serve(&shared, &peer, &parts, &query, body, Some((audit, &record.trail))).await;
-    let answer = served.unwrap_or_else(|status| refusal(&status));
+    let mut answer = served.unwrap_or_else(|status| refusal(&status));
+    if let Ok(id) = HeaderValue::from_str(&record.trail.id) {
+        answer.response.headers_mut().insert("audit-id", id);
+    }
     record.code = answer.response.status().as_u16();
     answer
 }
@@ -76,11 +78,15 @@ async fn serve(
     let acting = impersonate(shared, user, &parts.headers);
     if let (Some((audit, trail)), Some(asking)) = (audit, &asking) {
         // A refused impersonation is recorded with the authenticated user.
-        trail.identify(audit, asking, acting.as_ref().unwrap_or(asking));
+        trail.identify(audit, asking, acting.as_ref().unwrap_or(asking))?;
     }
     let user = acting?;
     let target = Target::read(&parts.method, parts.uri.path(), query);
-    authorize(shared, &user, &judged(&target, query))?;
+    authorize(shared, &user, &target.narrowed(query))?;
+    let trail = audit.map(|(_, trail)| trail);
+    if let Some(trail) = trail {
+        trail.allow();
+    }
     if health::is_about(&target.path) {
         return Ok(health::answer(shared, &target.path, query).await);
     }
@@ -105,7 +111,6 @@ async fn serve(
     let pretty = if query.has("pretty") { query.flag("pretty") } else { view::is_for_people(agent) };
     let protobuf = matches!(resource.schema, Schema::BuiltIn(_));
     let form = media::negotiate(&parts.headers, pretty, Offer::objects(protobuf))?;
-    let trail = audit.map(|(_, trail)| trail);
     let request = Incoming { shared, resource, parts, call: &call, form, trail };
     let mut answer = match target.verb.as_ref() {
         "watch" => request.run(body).await?,
@@ -142,15 +147,6 @@ fn warn(answer: &mut Answer, warnings: &[String]) {
 
 fn agent(headers: &HeaderMap) -> &str {
     headers.get(header::USER_AGENT).and_then(|value| value.to_str().ok()).unwrap_or("unknown")
-}
-
-/// The request that is authorized. To list or watch a single name, the right to that object is enough.
-fn judged(target: &Target, query: &Query) -> Target {
-    let mut judged = target.clone();
-    if judged.name.is_empty() && matches!(judged.verb.as_ref(), "list" | "watch") {
-        judged.name = query.get("fieldSelector").and_then(selector::only_name).unwrap_or_default();
-    }
-    judged
 }
 
 /// The error for an unknown resource. As in Kubernetes, it differs between built-in groups and groups of definitions.
@@ -261,6 +257,7 @@ impl Incoming<'_> {
         };
         let body = read_body(media, &bytes, kind, &version)?;
         if let Some(trail) = self.trail {
+            trail.name(crate::object::name(&body.object));
             trail.sent(|| body.object.clone());
         }
         match target.verb.as_ref() {
@@ -531,7 +528,7 @@ mod tests {
     fn one_object_may_be_listed() {
         let name = |query: &str| {
             let query = Query::parse(query);
-            judged(&Target::read(&Method::GET, "/api/v1/namespaces/a/pods", &query), &query).name
+            Target::read(&Method::GET, "/api/v1/namespaces/a/pods", &query).narrowed(&query).name
         };
         assert_eq!(name("fieldSelector=metadata.name%3Dx&watch=1"), "x");
         assert_eq!(name("fieldSelector=status.phase=Running,metadata.name==x"), "x");

@@ -4,7 +4,10 @@ use std::borrow::Cow;
 
 use http::Method;
 
-use crate::query::{Query, decode};
+use crate::{
+    query::{Query, decode},
+    selector,
+};
 
 /// The target of a request. If the path is not a resource, only `path` and `verb` are set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -66,6 +69,15 @@ impl Target {
         }
         .into();
         target
+    }
+
+    /// The target that is authorized and audited. A list or a watch that selects a single name is about that object.
+    pub(crate) fn narrowed(&self, query: &Query) -> Target {
+        let mut narrowed = self.clone();
+        if self.name.is_empty() && matches!(self.verb.as_ref(), "list" | "watch") {
+            narrowed.name = query.get("fieldSelector").and_then(selector::only_name).unwrap_or_default();
+        }
+        narrowed
     }
 }
 

@@ -215,6 +215,7 @@ impl Given {
                 log: self.path("audit-log-path"),
                 megabytes_max: self.parsed("audit-log-maxsize", "100", "a number of megabytes")?,
                 backups_max: self.parsed("audit-log-maxbackup", "0", "a number of files")?,
+                strict: self.text("audit-log-mode", "blocking") == "blocking-strict",
             },
             event_ttl: duration(&self.text("event-ttl", "1h"))
                 .ok_or("--event-ttl must be a time such as 1h0m0s")?,

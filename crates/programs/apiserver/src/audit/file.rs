@@ -39,8 +39,8 @@ impl LogFile {
         })
     }
 
-    /// Writes a line. An error goes to the server's own log, and does not fail the request.
-    pub(super) fn write(&self, text: &str) {
+    /// Writes a line. Returns whether it was written; an error goes to the server's own log.
+    pub(super) fn write(&self, text: &str) -> bool {
         let written = match &self.open {
             None => io::stdout().write_all(text.as_bytes()),
             Some(open) => {
@@ -48,9 +48,10 @@ impl LogFile {
                 self.append(&mut open, text)
             }
         };
-        if let Err(error) = written {
+        if let Err(error) = &written {
             log!(Error, "a request is missing in the audit log", "error" => error.to_string());
         }
+        written.is_ok()
     }
 
     fn append(&self, open: &mut (File, u64), text: &str) -> io::Result<()> {

@@ -2,12 +2,14 @@
 
 use std::path::Path;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::{
     auth::User,
+    names,
     object::{at, list, text, texts},
     request::Target,
+    rules::NameForm,
     yaml,
 };
 
@@ -35,16 +37,24 @@ impl Level {
     }
 }
 
+/// How a request is recorded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Treatment {
+    pub(super) level: Level,
+    pub(super) omits_managed_fields: bool,
+    /// Whether `omitStages` contains `RequestReceived`.
+    pub(super) omits_receipt: bool,
+}
+
 #[derive(Debug)]
 pub(super) struct Policy {
     rules: Vec<Rule>,
-    pub(super) omits_managed_fields: bool,
 }
 
 /// A rule of the policy. An empty list matches everything.
 #[derive(Debug)]
 struct Rule {
-    level: Level,
+    treatment: Treatment,
     users: Vec<String>,
     groups: Vec<String>,
     verbs: Vec<String>,
@@ -66,37 +76,90 @@ impl Policy {
         if text(&policy, "kind") != "Policy" || text(&policy, "apiVersion") != "audit.k8s.io/v1" {
             return Err("it is not a Policy of audit.k8s.io/v1".to_owned());
         }
-        let rules = list(&policy, "rules").iter().enumerate().map(|(index, rule)| {
-            let level = text(rule, "level");
-            let level = LEVELS.into_iter().find(|known| known.name() == level).ok_or_else(|| {
-                format!(
-                    "rules[{index}].level is {level:?}, and must be None, Metadata, Request or RequestResponse"
-                )
-            })?;
-            Ok(Rule {
-                level,
-                users: texts(rule, "users"),
-                groups: texts(rule, "userGroups"),
-                verbs: texts(rule, "verbs"),
-                namespaces: texts(rule, "namespaces"),
-                resources: list(rule, "resources").to_vec(),
-                paths: texts(rule, "nonResourceURLs"),
-            })
-        });
+        let rules = list(&policy, "rules").iter().enumerate();
+        let rules = rules
+            .map(|(index, rule)| Rule::read(rule, &policy).map_err(|why| format!("rules[{index}].{why}")));
         let rules = rules.collect::<Result<Vec<Rule>, String>>()?;
         if rules.is_empty() {
             return Err("it has no rules".to_owned());
         }
-        Ok(Policy { rules, omits_managed_fields: at(&policy, "omitManagedFields") == Some(&json!(true)) })
+        Ok(Policy { rules })
     }
 
-    /// The level of a request. A request without a matching rule is not recorded.
-    pub(super) fn level(&self, user: &User, target: &Target) -> Level {
-        self.rules.iter().find(|rule| rule.fits(user, target)).map_or(Level::None, |rule| rule.level)
+    /// A request without a matching rule is not recorded.
+    pub(super) fn treatment(&self, user: &User, target: &Target) -> Treatment {
+        let none = Treatment { level: Level::None, omits_managed_fields: false, omits_receipt: true };
+        self.rules.iter().find(|rule| rule.fits(user, target)).map_or(none, |rule| rule.treatment)
     }
 }
 
+/// The strings in a list. Anything else is refused: it would count as an empty list, which matches everything.
+fn strings(holder: &Value, name: &str) -> Result<Vec<String>, String> {
+    let is_valid = at(holder, name)
+        .is_none_or(|given| given.as_array().is_some_and(|all| all.iter().all(Value::is_string)));
+    if is_valid { Ok(texts(holder, name)) } else { Err(format!("{name} must be a list of strings")) }
+}
+
+/// Checks the `resources` of a rule. An entry that cannot match would leave its objects to a later rule, which may
+/// record their contents.
+fn check_resources(rule: &Value) -> Result<(), String> {
+    if at(rule, "resources")
+        .is_some_and(|given| !given.as_array().is_some_and(|all| all.iter().all(Value::is_object)))
+    {
+        return Err("resources must be a list such as [{group: \"\", resources: [secrets]}]".to_owned());
+    }
+    for entry in list(rule, "resources") {
+        let group = text(entry, "group");
+        if !matches!(group, "" | "*") && names::problem(NameForm::Subdomain, group).is_some() {
+            return Err(format!("resources: {group:?} is not the name of a group, such as \"apps\""));
+        }
+        let [resources, names] = ["resources", "resourceNames"]
+            .map(|name| strings(entry, name).map_err(|why| format!("resources: {why}")));
+        let (resources, names) = (resources?, names?);
+        if resources.is_empty() && !names.is_empty() {
+            return Err("resources: using resourceNames requires at least one resource".to_owned());
+        }
+    }
+    Ok(())
+}
+
 impl Rule {
+    fn read(rule: &Value, policy: &Value) -> Result<Rule, String> {
+        let level = text(rule, "level");
+        let level = LEVELS.into_iter().find(|known| known.name() == level).ok_or_else(|| {
+            format!("level is {level:?}, and must be None, Metadata, Request or RequestResponse")
+        })?;
+        check_resources(rule)?;
+        let omitted =
+            [rule, policy].into_iter().find_map(|holder| at(holder, "omitManagedFields")?.as_bool());
+        let mut stages = [rule, policy].into_iter().flat_map(|holder| list(holder, "omitStages"));
+        let treatment = Treatment {
+            level,
+            omits_managed_fields: omitted.unwrap_or_default(),
+            omits_receipt: stages.any(|stage| stage == "RequestReceived"),
+        };
+        let rule = Rule {
+            treatment,
+            users: strings(rule, "users")?,
+            groups: strings(rule, "userGroups")?,
+            verbs: strings(rule, "verbs")?,
+            namespaces: strings(rule, "namespaces")?,
+            resources: list(rule, "resources").to_vec(),
+            paths: strings(rule, "nonResourceURLs")?,
+        };
+        if rule.is_of_resources() && !rule.paths.is_empty() {
+            return Err(
+                "nonResourceURLs: rules cannot apply to both regular resources and non-resource URLs"
+                    .to_owned(),
+            );
+        }
+        Ok(rule)
+    }
+
+    fn is_of_resources(&self) -> bool {
+        !self.resources.is_empty() || !self.namespaces.is_empty()
+    }
+
     fn fits(&self, user: &User, target: &Target) -> bool {
         let has = |list: &[String], wanted: &str| list.is_empty() || list.iter().any(|text| text == wanted);
         let in_group = self.groups.is_empty() || self.groups.iter().any(|group| user.is_in(group));
@@ -108,8 +171,7 @@ impl Rule {
                 Some(prefix) => target.path.starts_with(prefix),
                 None => *path == target.path,
             };
-            let is_of_resources = !self.resources.is_empty() || !self.namespaces.is_empty();
-            return self.paths.iter().any(fits) || (self.paths.is_empty() && !is_of_resources);
+            return self.paths.iter().any(fits) || (self.paths.is_empty() && !self.is_of_resources());
         }
         has(&self.namespaces, &target.namespace)
             && match (&self.resources[..], &self.paths[..]) {
@@ -119,18 +181,18 @@ impl Rule {
     }
 }
 
-/// Whether an entry of `resources` matches. It can contain `pods`, `pods/log`, `pods/*`, `*/scale` or `*`.
+/// Whether an entry of `resources` matches. It can contain `pods`, `pods/log`, `*/scale`, `*`, or `pods/*`, which includes
+/// the pods themselves.
 fn is_of(wanted: &Value, target: &Target) -> bool {
-    if text(wanted, "group") != target.group {
+    if !["*", &target.group].contains(&text(wanted, "group")) {
         return false;
     }
     let (names, resources) = (texts(wanted, "resourceNames"), texts(wanted, "resources"));
     let fits = |known: &String| match known.split_once('/') {
         None => known == "*" || (target.subresource.is_empty() && *known == target.resource),
+        Some((resource, "*")) => resource == target.resource,
         Some((resource, part)) => {
-            !target.subresource.is_empty()
-                && (resource == "*" || resource == target.resource)
-                && (part == "*" || part == target.subresource)
+            !part.is_empty() && part == target.subresource && (resource == "*" || resource == target.resource)
         }
     };
     (names.is_empty() || names.contains(&target.name)) && (resources.is_empty() || resources.iter().any(fits))
@@ -154,10 +216,10 @@ mod tests {
             - {level: Request, userGroups: [writers], resources: [{group: apps}]}\n",
         )
         .unwrap();
-        assert!(policy.omits_managed_fields);
+        assert!(policy.rules.iter().all(|rule| rule.treatment.omits_managed_fields));
         let level = |name: &str, method: Method, path: &str| {
             let user = User { name: name.into(), groups: vec!["writers".into()], ..User::default() };
-            policy.level(&user, &Target::read(&method, path, &Query::default()))
+            policy.treatment(&user, &Target::read(&method, path, &Query::default())).level
         };
         assert_eq!(level("system:probe", Method::GET, "/api/v1/secrets"), Level::None);
         assert_eq!(level("a", Method::GET, "/api/v1/secrets"), Level::Metadata);
@@ -175,6 +237,51 @@ mod tests {
             ),
         ] {
             assert!(Policy::parse(text.as_bytes()).unwrap_err().contains(part), "{text}");
+        }
+    }
+
+    fn with_rule(rule: &str) -> Result<Policy, String> {
+        Policy::parse(
+            format!("{{kind: Policy, apiVersion: audit.k8s.io/v1, rules: [{{level: Metadata, {rule}}}]}}")
+                .as_bytes(),
+        )
+    }
+
+    #[test]
+    fn wildcards_match_as_in_kubernetes() {
+        for (entry, path, expected) in [
+            ("resources: ['secrets/*']", "secrets/s", true),
+            ("resources: ['pods/*']", "pods/p/log", true),
+            ("resources: ['pods/*']", "secrets/s", false),
+            ("resources: ['*/log']", "pods/p/log", true),
+            ("resources: ['*/log']", "pods/p", false),
+            ("resources: ['*/*']", "pods/p/log", false),
+            ("resources: [pods]", "pods/p/log", false),
+            ("group: '*', resources: [secrets]", "secrets/s", true),
+            ("group: apps, resources: [secrets]", "secrets/s", false),
+        ] {
+            let policy = with_rule(&format!("resources: [{{{entry}}}]")).unwrap();
+            let target =
+                Target::read(&Method::GET, &format!("/api/v1/namespaces/a/{path}"), &Query::default());
+            assert_eq!(
+                policy.treatment(&User::default(), &target).level == Level::Metadata,
+                expected,
+                "{entry} {path}"
+            );
+        }
+    }
+
+    #[test]
+    fn rules_that_would_match_other_requests_are_refused() {
+        for (rule, part) in [
+            ("users: admin", "rules[0].users must be a list"),
+            ("resources: [secrets]", "must be a list such as"),
+            ("resources: [{resources: secrets}]", "must be a list of strings"),
+            ("resources: [{group: apps/v1}]", "not the name of a group"),
+            ("resources: [{resourceNames: [a]}]", "at least one resource"),
+            ("namespaces: [a], nonResourceURLs: [/a]", "cannot apply to both"),
+        ] {
+            assert!(with_rule(rule).unwrap_err().contains(part), "{rule}");
         }
     }
 }
