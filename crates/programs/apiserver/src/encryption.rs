@@ -11,8 +11,8 @@ use ring::rand::{SecureRandom, SystemRandom};
 use serde_json::Value;
 
 use crate::{
-    catalog::Resource,
-    object::{list, text, texts},
+    catalog::{Catalog, Resource},
+    object::{list, text},
     yaml,
 };
 
@@ -21,9 +21,58 @@ const BLOCK: usize = 16;
 const MARK: &[u8] = b"k8s:enc:";
 const KIND: &str = "EncryptionConfiguration";
 
-/// The encrypted resources and their providers. The first rule that matches a resource applies.
+/// The encrypted resources and their providers, in the order of the file. No entry covers a later one.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Encryption(Vec<(Vec<String>, Arc<Cipher>)>);
+pub(crate) struct Encryption(Vec<(Pattern, Arc<Cipher>)>);
+
+/// A name in `resources`. Both parts can be `*`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Pattern {
+    plural: String,
+    group: String,
+}
+
+impl Pattern {
+    /// Refuses names that would match nothing: their objects would be stored unencrypted.
+    fn parse(name: &str) -> Result<Pattern, String> {
+        let (plural, group) = name.split_once('.').unwrap_or((name, ""));
+        let why = match (plural, group) {
+            _ if name.chars().any(char::is_uppercase) => "resource name should not contain capital letters",
+            _ if name == "*" => {
+                "use '*.' to encrypt all the resources from core API group or *.* to encrypt all resources"
+            }
+            (_, "events.k8s.io") => "events of events.k8s.io are stored in the core group: take events",
+            (_, "extensions") => "'extensions' group has been removed and cannot be used for encryption",
+            ("apiserveripinfo" | "serviceipallocations" | "servicenodeportallocations", "") => {
+                "resources which do not have REST API/s cannot be encrypted"
+            }
+            (plural, "*") if plural != "*" => {
+                "encrypting the same resource across groups is not supported: name its group"
+            }
+            _ => return Ok(Pattern { plural: plural.to_owned(), group: group.to_owned() }),
+        };
+        Err(format!("{name:?}: {why}"))
+    }
+
+    fn covers(&self, plural: &str, group: &str) -> bool {
+        (self.plural == "*" || self.plural == plural) && (self.group == "*" || self.group == group)
+    }
+}
+
+impl fmt::Display for Pattern {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let dot = if self.group.is_empty() && self.plural != "*" { "" } else { "." };
+        write!(f, "{}{dot}{}", self.plural, self.group)
+    }
+}
+
+/// Refuses fields other than `known`. A misspelled field would leave out the resources or keys in it.
+fn check_fields(holder: &Value, known: &[&str]) -> Result<(), String> {
+    let mut names = holder.as_object().into_iter().flat_map(|map| map.keys());
+    names
+        .find(|name| !known.contains(&name.as_str()))
+        .map_or(Ok(()), |name| Err(format!("unknown field {name:?}")))
+}
 
 /// The encryption providers of a resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,51 +112,79 @@ impl Encryption {
         if text(&config, "kind") != KIND || text(&config, "apiVersion") != "apiserver.config.k8s.io/v1" {
             return Err(format!("it is not an {KIND} of apiserver.config.k8s.io/v1"));
         }
-        let mut rules = Vec::new();
+        check_fields(&config, &["kind", "apiVersion", "resources"])?;
+        let mut encryption = Encryption::default();
         for (index, rule) in list(&config, "resources").iter().enumerate() {
-            let here = format!("resources[{index}]");
-            let names = texts(rule, "resources");
-            // Such a rule would match nothing, and events would be stored unencrypted.
-            if names
+            encryption.add(rule).map_err(|why| format!("resources[{index}]: {why}"))?;
+        }
+        if encryption.0.is_empty() { Err("it names no resources".to_owned()) } else { Ok(encryption) }
+    }
+
+    /// Adds a rule. For a resource that an earlier rule names, its providers come after those of that rule.
+    fn add(&mut self, rule: &Value) -> Result<(), String> {
+        check_fields(rule, &["resources", "providers"])?;
+        let names = list(rule, "resources")
+            .iter()
+            .map(|name| name.as_str().ok_or_else(|| format!("{name} is not a name")));
+        let patterns = names.map(|name| Pattern::parse(name?)).collect::<Result<Vec<_>, String>>()?;
+        let mut ways = Vec::new();
+        for (index, provider) in list(rule, "providers").iter().enumerate() {
+            ways.extend(Way::read(provider).map_err(|why| format!("providers[{index}]: {why}"))?);
+        }
+        if patterns.is_empty() || ways.is_empty() {
+            return Err("a rule needs resources and providers".to_owned());
+        }
+        for (index, pattern) in patterns.iter().enumerate() {
+            let Pattern { plural, group } = pattern;
+            if let Some(other) = patterns[index + 1..]
                 .iter()
-                .any(|name| name.split_once('.').is_some_and(|(_, group)| group == "events.k8s.io"))
+                .find(|other| other.covers(plural, group) || pattern.covers(&other.plural, &other.group))
+            {
+                return Err(format!("\"{pattern}\" and \"{other}\" overlap: leave out one of them"));
+            }
+            if let Some((wildcard, _)) =
+                self.0.iter().find(|(known, _)| known.plural == "*" && known.covers(plural, group))
             {
                 return Err(format!(
-                    "{here}: events of events.k8s.io are stored in the core group: take events"
+                    "resource \"{pattern}\" is masked by earlier rule \"{wildcard}\": put its rule first"
                 ));
             }
-            let mut ways = Vec::new();
-            for (index, provider) in list(rule, "providers").iter().enumerate() {
-                let provider =
-                    Way::read(provider).map_err(|why| format!("{here}.providers[{index}]: {why}"))?;
-                ways.extend(provider);
+            match self.0.iter_mut().find(|(known, _)| known == pattern) {
+                Some((_, cipher)) => Arc::make_mut(cipher).ways.extend_from_slice(&ways),
+                None => self.0.push((pattern.clone(), Arc::new(Cipher { ways: ways.clone() }))),
             }
-            if names.is_empty() || ways.is_empty() {
-                return Err(format!("{here} needs resources and providers"));
-            }
-            rules.push((names, Arc::new(Cipher { ways })));
         }
-        if rules.is_empty() { Err("it names no resources".to_owned()) } else { Ok(Encryption(rules)) }
+        Ok(())
     }
 
     /// Sets the encryption of a resource.
     pub(crate) fn apply(&self, resource: &mut Resource) {
         // Compares the group of the storage: events are served in two groups, but stored in one.
-        let (group, plural) = (&resource.storage.group, &resource.plural);
-        let fits = |name: &String| {
-            let (resources, of) = name.split_once('.').unwrap_or((name, ""));
-            (resources == "*" || resources == plural) && (of == "*" || of == group)
-        };
-        let rule = self.0.iter().find(|(names, _)| names.iter().any(fits));
+        let rule =
+            self.0.iter().find(|(pattern, _)| pattern.covers(&resource.plural, &resource.storage.group));
         resource.storage.cipher = rule.map(|(_, cipher)| Arc::clone(cipher));
+    }
+
+    /// The names that are in a built-in group, and match none of its resources, such as `secret`.
+    pub(crate) fn unmatched(&self, built_in: &Catalog) -> Vec<String> {
+        let is_unmatched = |pattern: &&Pattern| {
+            built_in.group(&pattern.group).is_some()
+                && !built_in
+                    .preferred()
+                    .any(|resource| pattern.covers(&resource.plural, &resource.storage.group))
+        };
+        self.0.iter().map(|(pattern, _)| pattern).filter(is_unmatched).map(Pattern::to_string).collect()
     }
 }
 
 impl Way {
     /// Reads a provider, with one entry for each of its keys.
     fn read(provider: &Value) -> Result<Vec<Way>, String> {
-        let kind = provider.as_object().and_then(|map| map.iter().next());
-        let (kind, settings) = kind.ok_or("it is empty")?;
+        let mut kinds = provider.as_object().into_iter().flatten();
+        let (kind, settings) = kinds.next().ok_or("it is empty")?;
+        if kinds.next().is_some() {
+            return Err("more than one provider specified in a single element, should split into different list elements".to_owned());
+        }
         match kind.as_str() {
             "identity" => Ok(vec![Way::Plain]),
             "aescbc" => {
@@ -129,13 +206,6 @@ impl Way {
                 if keys.is_empty() { Err("aescbc needs keys".to_owned()) } else { Ok(keys) }
             }
             other => Err(format!("{other} is not supported here: take aescbc")),
-        }
-    }
-
-    fn mark(&self) -> &[u8] {
-        match self {
-            Way::Plain => b"",
-            Way::Aes { mark, .. } => mark,
         }
     }
 }
@@ -172,15 +242,24 @@ impl Cipher {
     /// # Errors
     /// When no provider can decrypt it.
     pub(crate) fn open(&self, stored: &[u8]) -> Result<Vec<u8>, &'static str> {
-        const UNKNOWN: &str = "no provider of the encryption configuration can read it";
-        let marked = stored.starts_with(MARK);
-        let fits = |way: &&Way| match way {
-            Way::Plain => !marked,
-            Way::Aes { mark, .. } => stored.starts_with(mark),
-        };
-        let way = self.ways.iter().find(fits).ok_or(UNKNOWN)?;
-        let sealed = &stored[way.mark().len()..];
-        let Way::Aes { key, .. } = way else { return Ok(sealed.to_vec()) };
+        let mut opened = Err("no provider of the encryption configuration can read it");
+        // Several keys can have the same name.
+        for way in &self.ways {
+            opened = match way {
+                Way::Plain if !is_sealed(stored) => Ok(stored.to_vec()),
+                Way::Aes { mark, key } if stored.starts_with(mark) => {
+                    Cipher::decrypt(key, &stored[mark.len()..])
+                }
+                _ => continue,
+            };
+            if opened.is_ok() {
+                break;
+            }
+        }
+        opened
+    }
+
+    fn decrypt(key: &[u8], sealed: &[u8]) -> Result<Vec<u8>, &'static str> {
         let aes = Aes::new(key);
         let (first, rest) = sealed.split_first_chunk::<BLOCK>().ok_or("it is too short")?;
         let (mut last, mut out) = (*first, Vec::with_capacity(rest.len()));
@@ -247,7 +326,6 @@ impl Aes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::Catalog;
 
     fn config(providers: &str) -> Result<Encryption, String> {
         let text = format!(
@@ -316,5 +394,69 @@ mod tests {
         let events = "{kind: EncryptionConfiguration, apiVersion: apiserver.config.k8s.io/v1, resources: [{resources: [events.events.k8s.io]}]}";
         assert!(Encryption::parse(events.as_bytes()).unwrap_err().contains("take events"));
         assert!(Encryption::parse(b"kind: Other").unwrap_err().contains("not an EncryptionConfiguration"));
+    }
+
+    fn rules(rules: &[(&str, &str)]) -> Result<Encryption, String> {
+        let rules: Vec<String> = rules
+            .iter()
+            .map(|(names, providers)| format!("{{resources: [{names}], providers: [{providers}]}}"))
+            .collect();
+        let text = format!(
+            "{{kind: {KIND}, apiVersion: apiserver.config.k8s.io/v1, resources: [{}]}}",
+            rules.join(", ")
+        );
+        Encryption::parse(text.as_bytes())
+    }
+
+    fn of_secrets(encryption: &Encryption) -> Arc<Cipher> {
+        let mut secrets = (**Catalog::built_in().resource("", "v1", "secrets").unwrap()).clone();
+        encryption.apply(&mut secrets);
+        secrets.storage.cipher.unwrap()
+    }
+
+    #[test]
+    fn files_that_would_leave_secrets_in_clear_are_refused() {
+        let (aes, plain) = (&*key("k", 16), "{identity: {}}");
+        for (given, part) in [
+            (&[("Secrets", aes)][..], "capital letters"),
+            (&[("'*'", aes)], "use '*.'"),
+            (&[("'secrets.*'", aes)], "across groups"),
+            (&[("ingresses.extensions", aes)], "has been removed"),
+            (&[("secrets, '*.'", aes)], "overlap"),
+            (&[("secrets, secrets", aes)], "overlap"),
+            (
+                &[("'*.*'", plain), ("secrets", aes)],
+                "resources[1]: resource \"secrets\" is masked by earlier rule \"*.*\"",
+            ),
+            (&[("'*.'", plain), ("secrets", aes)], "masked by earlier rule \"*.\""),
+            (&[("secrets", "{identity: {}, aescbc: {}}")], "more than one provider"),
+            (&[("pods], resource: [secrets", aes)], "unknown field \"resource\""),
+        ] {
+            assert!(rules(given).unwrap_err().contains(part), "{given:?}");
+        }
+        for given in [
+            &[("secrets", aes), ("'*.*'", plain)],
+            &[("'*.apps'", plain), ("'*.'", aes)],
+            &[("events", plain), ("'*.*'", aes)],
+        ] {
+            let encryption = rules(given).unwrap();
+            assert!(is_sealed(&of_secrets(&encryption).seal(Vec::new()).unwrap()), "{given:?}");
+            assert!(encryption.unmatched(&Catalog::built_in()).is_empty());
+        }
+        assert_eq!(
+            rules(&[("secret, tabs.example.com", aes)]).unwrap().unmatched(&Catalog::built_in()),
+            ["secret"]
+        );
+    }
+
+    #[test]
+    fn rules_for_one_resource_are_joined() {
+        let (old, new) = (key("old", 16), key("new", 32));
+        let stored = of_secrets(&rules(&[("secrets", &old)]).unwrap()).seal(b"text".to_vec()).unwrap();
+        let joined = of_secrets(&rules(&[("secrets", &new), ("pods, secrets", &old)]).unwrap());
+        assert_eq!(joined.open(&stored).unwrap(), b"text");
+        assert!(joined.seal(Vec::new()).unwrap().starts_with(b"k8s:enc:aescbc:v1:new:"));
+        // As in Kubernetes, a wildcard adds no providers to a resource that has a rule.
+        assert!(of_secrets(&rules(&[("secrets", &new), ("'*.*'", &old)]).unwrap()).open(&stored).is_err());
     }
 }

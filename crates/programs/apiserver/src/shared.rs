@@ -10,6 +10,7 @@ use std::{
 
 use mainstay_client::{Lease, Revision};
 use serde_json::{Value, json};
+use telemetry::log;
 use tokio::{sync::watch, time::timeout};
 
 use crate::{
@@ -85,6 +86,9 @@ impl Shared {
         address: String,
     ) -> Shared {
         let mut built_in = Catalog::built_in();
+        for name in encryption.unmatched(&built_in) {
+            log!(Warn, "the encryption configuration names a resource that does not exist", "resource" => name);
+        }
         built_in.change(|resource| encryption.apply(resource));
         Shared {
             settings,
