@@ -11,6 +11,8 @@ mod controllers;
 mod expressions;
 #[path = "apiserver/limits.rs"]
 mod limits;
+#[path = "apiserver/policies.rs"]
+mod policies;
 #[path = "apiserver/webhook.rs"]
 mod webhook;
 
@@ -166,6 +168,31 @@ impl Api {
 
     fn merge(&self, path: &str, change: &Value) -> (u16, Value) {
         self.admin_asks("PATCH", path, "merge-patch+json", change)
+    }
+
+    /// Creates a validating policy for all writes of a resource, and a binding. `spec` and `bound` are merged into their
+    /// specs.
+    fn enforce(&self, name: &str, resource: &str, spec: &Value, bound: &Value) {
+        const GROUP: &str = "/apis/admissionregistration.k8s.io/v1";
+        let rule =
+            json!({"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": [resource]});
+        for (plural, mut whole, more) in [
+            ("validatingadmissionpolicies", json!({"matchConstraints": {"resourceRules": [rule]}}), spec),
+            (
+                "validatingadmissionpolicybindings",
+                json!({"policyName": name, "validationActions": ["Deny"]}),
+                bound,
+            ),
+        ] {
+            whole.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+            self.create(&format!("{GROUP}/{plural}"), &json!({"metadata": {"name": name}, "spec": whole}));
+        }
+        self.settle();
+    }
+
+    /// Waits until the cache of the server has all earlier writes, as a list does.
+    fn settle(&self) {
+        assert_eq!(self.get("/api/v1/nodes").0, 200);
     }
 
     fn get(&self, path: &str) -> (u16, Value) {

@@ -54,8 +54,7 @@ fn refuses_mutations_that_grow_without_end(api: &Api) {
         let spec = json!({"reinvocationPolicy": "Never", "matchConstraints": {"resourceRules": [rule]}, "mutations": mutations});
         api.admin_asks("DELETE", &format!("{policies}/grow"), "json", &Value::Null);
         api.create(&policies, &json!({"metadata": {"name": "grow"}, "spec": spec}));
-        // A list waits until the server has seen the policy.
-        api.get(&policies);
+        api.settle();
         api.post(&format!("{BOOKS}?dryRun=All"), &book(&json!({"x": {}, "text": "t".repeat(text_bytes)})))
     };
     let (code, twice) = under(vec![apply.clone(); 2], 0);

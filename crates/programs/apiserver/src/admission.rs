@@ -103,9 +103,14 @@ impl<'a> Asked<'a> {
         self.call.resource
     }
 
-    /// Policies and webhooks do not apply to their own API group. Otherwise, one that refuses everything could not be deleted.
-    fn is_exempt(&self) -> bool {
+    /// Webhooks do not apply to webhooks and policies. Otherwise, one that refuses everything could not be deleted.
+    fn is_exempt_from_webhooks(&self) -> bool {
         self.resource().group == GROUP
+    }
+
+    /// For the same reason, policies do not apply to policies and their bindings. They can protect webhooks.
+    fn is_exempt_from_policies(&self) -> bool {
+        self.resource().group == GROUP && !self.resource().plural.ends_with("webhookconfigurations")
     }
 
     fn subresource(&self) -> &'a str {
@@ -132,11 +137,10 @@ async fn judge(asked: &Asked<'_>, object: Option<&Value>, old: Option<&Value>) -
     if let Some(object) = object {
         plugins::validate(asked, object, old).await?;
     }
-    if asked.is_exempt() {
-        return Ok(());
+    if !asked.is_exempt_from_policies() {
+        validations::validate(asked, object, old).await?;
     }
-    validations::validate(asked, object, old).await?;
-    webhooks::validate(asked, object, old).await
+    if asked.is_exempt_from_webhooks() { Ok(()) } else { webhooks::validate(asked, object, old).await }
 }
 
 /// Runs the mutating plugins, policies and webhooks, in this order. `object` is null for a deletion. After a policy or a
@@ -147,11 +151,10 @@ async fn change(asked: &Asked<'_>, object: &mut Value, old: Option<&Value>) -> R
         if !object.is_null() {
             plugins::mutate(asked, object, old)?;
         }
-        if asked.is_exempt() {
-            break;
-        }
-        let by_policy = mutations::mutate(asked, object, old, &mut policies).await?;
-        let by_hook = webhooks::mutate(asked, object, old, &mut hooks).await?;
+        let by_policy =
+            !asked.is_exempt_from_policies() && mutations::mutate(asked, object, old, &mut policies).await?;
+        let by_hook =
+            !asked.is_exempt_from_webhooks() && webhooks::mutate(asked, object, old, &mut hooks).await?;
         if !by_policy && !by_hook {
             break;
         }

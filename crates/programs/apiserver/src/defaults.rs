@@ -2,13 +2,31 @@
 
 use serde_json::{Map, Value};
 
-use crate::types::{Field, Kind, TYPES, Type, TypeId};
+use crate::{
+    object,
+    types::{Field, Kind, TYPES, Type, TypeId},
+};
 
 /// Sets default values in all parts of an object that exist.
 pub(crate) fn fill_in(id: TypeId, object: &mut Value) {
     if let Value::Object(map) = object {
         let ty = TYPES.get(id);
         structure(ty, map, ty.name);
+        if ty.name == "core.v1.Namespace" {
+            label_namespace(object);
+        }
+    }
+}
+
+/// Puts the name of a namespace into its labels. Selectors of policies and webhooks rely on this label, so no write may
+/// set another value.
+pub(crate) fn label_namespace(namespace: &mut Value) {
+    let name = object::name(namespace).to_owned();
+    if !name.is_empty() {
+        let mut labels =
+            object::at(namespace, "metadata.labels").and_then(Value::as_object).cloned().unwrap_or_default();
+        labels.insert("kubernetes.io/metadata.name".to_owned(), name.into());
+        object::set(namespace, "metadata.labels", labels);
     }
 }
 

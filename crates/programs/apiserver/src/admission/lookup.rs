@@ -5,7 +5,7 @@ use telemetry::log;
 
 use super::Asked;
 use crate::{
-    codec,
+    codec, defaults,
     shared::Shared,
     status::{Named, Result, Status},
 };
@@ -45,5 +45,8 @@ async fn read(shared: &Shared, name: &str) -> Result<Value> {
         None => shared.store.client.get(key).await?,
     };
     let entry = entry.ok_or_else(|| Status::not_found(Named { group: "", kind: "namespaces" }, name))?;
-    codec::glance(resource, &entry.value, entry.mod_revision.0, &[])
+    let mut namespace = codec::glance(resource, &entry.value, entry.mod_revision.0, &[])?;
+    // An earlier release could store another name in the label.
+    defaults::label_namespace(&mut namespace);
+    Ok(namespace)
 }

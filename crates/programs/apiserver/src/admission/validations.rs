@@ -11,7 +11,7 @@ use super::{
     seen::Seen,
 };
 use crate::{
-    cel::{COST_MAX, Program, Trouble, Val},
+    cel::{COST_MAX, Program, Val},
     object::{list, text},
     shared::Shared,
     status::{Result, Status},
@@ -25,6 +25,7 @@ pub(super) struct Policy {
 
 #[derive(Debug)]
 struct Validation {
+    source: String,
     program: Compiled,
     message: Option<Program>,
     /// The message if `messageExpression` is missing or fails.
@@ -39,6 +40,7 @@ impl Policy {
             let source = text(validation, "expression").trim();
             let message = text(validation, "message").trim();
             Validation {
+                source: source.to_owned(),
                 program: program(source, "bool"),
                 message: program(text(validation, "messageExpression"), "string").ok(),
                 text: if message.is_empty() {
@@ -53,30 +55,42 @@ impl Policy {
         Policy { frame: Frame::read(policy), validations }
     }
 
-    /// Returns the message and the reason of each failed validation.
-    ///
-    /// # Errors
-    /// When an expression cannot be evaluated.
-    fn judge(&self, facts: &Facts<'_>, params: &Value) -> std::result::Result<Vec<(String, String)>, String> {
-        if !self.frame.holds(facts, params)? {
-            return Ok(Vec::new());
+    /// Returns the message and the reason of each failed validation. An expression that cannot be evaluated fails by
+    /// the `failurePolicy`, and does not change the verdicts of the others.
+    fn judge(&self, facts: &Facts<'_>, params: &Value) -> Vec<(String, String)> {
+        let error = |why: String| (!self.frame.fails_open).then(|| (why, String::new()));
+        match self.frame.holds(facts, params) {
+            Ok(true) => {}
+            Ok(false) => return Vec::new(),
+            Err(why) => return error(why).into_iter().collect(),
         }
         self.frame.with(facts, params, &mut COST_MAX.clone(), |names, budget| {
             let mut faults = Vec::new();
             for validation in &self.validations {
-                let program = validation.program.as_ref().map_err(Clone::clone)?;
-                match program.run(names, budget) {
-                    Ok(Val::Bool(true)) => continue,
-                    Ok(_) => {}
-                    Err(trouble @ Trouble::Cost) => {
-                        return Err(format!("{trouble}, no further validation rules will be run"));
+                let program = validation.program.as_ref().map_err(Clone::clone);
+                match program
+                    .and_then(|program| program.run(names, budget).map_err(|trouble| trouble.to_string()))
+                {
+                    Ok(Val::Bool(true)) => {}
+                    Ok(_) => {
+                        let made =
+                            validation.message.as_ref().and_then(|message| message.message(names, budget));
+                        faults.push((
+                            made.unwrap_or_else(|| validation.text.clone()),
+                            validation.reason.clone(),
+                        ));
                     }
-                    Err(trouble) => return Err(format!("expression resulted in error: {trouble}")),
+                    Err(why) if *budget == 0 => {
+                        faults.extend(error(format!("{why}, no further validation rules will be run")));
+                        break;
+                    }
+                    Err(why) => faults.extend(error(format!(
+                        "expression '{}' resulted in error: {why}",
+                        validation.source
+                    ))),
                 }
-                let made = validation.message.as_ref().and_then(|message| message.message(names, budget));
-                faults.push((made.unwrap_or_else(|| validation.text.clone()), validation.reason.clone()));
             }
-            Ok(faults)
+            faults
         })
     }
 }
@@ -100,14 +114,24 @@ pub(super) async fn validate(asked: &Asked<'_>, object: Option<&Value>, old: Opt
             if !binding.has(asked, object, old).await? {
                 continue;
             }
-            let judged = binding.params(shared, frame, asked.namespace).and_then(|params| {
-                let faults = params.iter().map(|params| policy.judge(&facts, params));
-                faults.collect::<std::result::Result<Vec<_>, _>>()
-            });
-            match judged {
-                Ok(faults) => tell(asked, frame, binding, faults.into_iter().flatten())?,
+            match binding.params(shared, frame, asked.namespace) {
+                Ok(params) => tell(
+                    asked,
+                    frame,
+                    binding,
+                    params.iter().flat_map(|params| policy.judge(&facts, params)),
+                )?,
                 Err(_) if frame.fails_open => {}
-                Err(why) => tell(asked, frame, binding, std::iter::once((why, String::new())))?,
+                // As in Kubernetes, this refuses the write whatever the actions of the binding are.
+                Err(why) => {
+                    return Err(denial(
+                        asked,
+                        frame,
+                        binding,
+                        &format!("failed to configure binding: {why}"),
+                        "",
+                    ));
+                }
             }
         }
     }
@@ -130,22 +154,22 @@ fn tell(
             ));
         }
         if does("Deny") {
-            let message = format!(
-                "ValidatingAdmissionPolicy '{}' with binding '{}' denied request: {why}",
-                policy.name, binding.name
-            );
-            return Err(denial(asked, &message, &reason));
+            return Err(denial(asked, policy, binding, &why, &reason));
         }
     }
     Ok(())
 }
 
-fn denial(asked: &Asked<'_>, message: &str, reason: &str) -> Status {
+fn denial(asked: &Asked<'_>, policy: &Frame, binding: &Binding, why: &str, reason: &str) -> Status {
+    let message = format!(
+        "ValidatingAdmissionPolicy '{}' with binding '{}' denied request: {why}",
+        policy.name, binding.name
+    );
     let (code, reason) = match reason {
         "Forbidden" => (403, "Forbidden"),
         "Unauthorized" => (401, "Unauthorized"),
         "RequestEntityTooLarge" => (413, "RequestEntityTooLarge"),
         _ => (422, "Invalid"),
     };
-    Status { code, reason, ..refusal(asked, message) }
+    Status { code, reason, ..refusal(asked, &message) }
 }

@@ -50,6 +50,15 @@ pub(crate) async fn get_below(call: &Call<'_>) -> Result<Value> {
 
 /// Creates through a subresource.
 pub(crate) async fn create_below(call: &Call<'_>, mut body: Body) -> Result<Written> {
+    // Admission sees the body, so it must be about the object that the request changes.
+    for (part, wanted) in [("name", call.target.name.as_str()), ("namespace", call.namespace())] {
+        let path = format!("metadata.{part}");
+        if !["", wanted].contains(&text(&body.object, &path)) {
+            let kind = text(&body.object, "kind");
+            return Err(Status::bad_request(format!("{part} in URL does not match {part} in {kind} object")));
+        }
+        set(&mut body.object, &path, wanted);
+    }
     admission::part(call, &mut body.object).await?;
     let object = match (call.resource.plural.as_str(), call.target.subresource.as_str()) {
         ("pods", "binding") => bind(call, &body.object).await?,

@@ -76,24 +76,18 @@ fn check_data(object: &Value, old: Option<&Value>, parts: &[&str], causes: &mut 
 pub(crate) const FINALIZER: &str = "kubernetes";
 
 pub(super) const NAMESPACES: Kind = Kind {
-    prepare: |namespace, old| {
-        let name = text(namespace, "metadata.name").to_owned();
-        let mut labels = at(namespace, "metadata.labels").cloned().unwrap_or_else(|| json!({}));
-        labels["kubernetes.io/metadata.name"] = name.into();
-        set(namespace, "metadata.labels", labels);
-        match old {
-            Some(old) => {
-                crate::object::copy(old, namespace, "spec.finalizers");
-                crate::object::copy(old, namespace, "status");
+    prepare: |namespace, old| match old {
+        Some(old) => {
+            crate::object::copy(old, namespace, "spec.finalizers");
+            crate::object::copy(old, namespace, "status");
+        }
+        None => {
+            let mut finalizers = list(namespace, "spec.finalizers").to_vec();
+            if !finalizers.contains(&json!(FINALIZER)) {
+                finalizers.push(FINALIZER.into());
             }
-            None => {
-                let mut finalizers = list(namespace, "spec.finalizers").to_vec();
-                if !finalizers.contains(&json!(FINALIZER)) {
-                    finalizers.push(FINALIZER.into());
-                }
-                set(namespace, "spec.finalizers", finalizers);
-                set(namespace, "status", json!({"phase": "Active"}));
-            }
+            set(namespace, "spec.finalizers", finalizers);
+            set(namespace, "status", json!({"phase": "Active"}));
         }
     },
     ..Kind::PLAIN
@@ -183,6 +177,5 @@ mod tests {
         let mut namespace = json!({"metadata": {"name": "n"}});
         (NAMESPACES.prepare)(&mut namespace, None);
         assert_eq!(namespace["spec"]["finalizers"], json!(["kubernetes"]));
-        assert_eq!(namespace["metadata"]["labels"]["kubernetes.io/metadata.name"], "n");
     }
 }
