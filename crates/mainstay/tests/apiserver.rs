@@ -11,6 +11,8 @@ mod controllers;
 mod expressions;
 #[path = "apiserver/limits.rs"]
 mod limits;
+#[path = "apiserver/pods.rs"]
+mod pods;
 #[path = "apiserver/policies.rs"]
 mod policies;
 #[path = "apiserver/webhook.rs"]

@@ -23,7 +23,7 @@ use serde_json::Value;
 use crate::{auth::User, catalog::Resource, status::Cause};
 
 pub(crate) use definitions::FINALIZER as DEFINITION_FINALIZER;
-pub(crate) use pods::{check_ephemeral, quality};
+pub(crate) use pods::{APP_ARMOR, all_containers, quality, volume_sources};
 pub(crate) use small::FINALIZER as NAMESPACE_FINALIZER;
 
 /// The rules of a kind. `old` is the object that is replaced; `None` for a new one.
@@ -33,10 +33,13 @@ pub(crate) struct Kind {
     pub(crate) check: fn(object: &Value, old: Option<&Value>, causes: &mut Vec<Cause>),
     /// Records the user who creates the object, for kinds that need it.
     pub(crate) sign: fn(object: &mut Value, user: &User),
+    /// Validates every update, also one of the metadata alone or through a subresource.
+    pub(crate) guard: fn(object: &Value, old: &Value, subresource: &str, causes: &mut Vec<Cause>),
 }
 
 impl Kind {
-    const PLAIN: Kind = Kind { prepare: |_, _| {}, check: |_, _, _| {}, sign: |_, _| {} };
+    const PLAIN: Kind =
+        Kind { prepare: |_, _| {}, check: |_, _, _| {}, sign: |_, _| {}, guard: |_, _, _, _| {} };
 }
 
 /// The rules of a resource.
@@ -79,6 +82,18 @@ pub(crate) fn of(resource: &Resource) -> Kind {
         ("admissionregistration.k8s.io", "mutatingadmissionpolicies") => mutations::POLICIES,
         ("admissionregistration.k8s.io", "mutatingadmissionpolicybindings") => mutations::BINDINGS,
         _ => Kind::PLAIN,
+    }
+}
+
+/// The path of the pod template in the objects of a resource, if they have one.
+pub(crate) fn template_path(resource: &Resource) -> Option<&'static str> {
+    match (resource.group.as_str(), resource.plural.as_str()) {
+        ("", "podtemplates") => Some("template"),
+        ("", "replicationcontrollers")
+        | ("batch", "jobs")
+        | ("apps", "deployments" | "replicasets" | "daemonsets" | "statefulsets") => Some("spec.template"),
+        ("batch", "cronjobs") => Some("spec.jobTemplate.spec.template"),
+        _ => None,
     }
 }
 

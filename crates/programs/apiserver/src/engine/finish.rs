@@ -1,6 +1,8 @@
 //! Completes a write: sets the fields that the server manages, restores fields that clients cannot change,
 //! and validates the object.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use super::{Call, scale, with_node};
@@ -11,7 +13,7 @@ use crate::{
     defaults, fields, kinds, names,
     object::{at, check_depth, copy, list, number, remove, set, text},
     rules::Generation,
-    status::{Result, Status},
+    status::{Cause, Result, Status},
     types::TYPES,
 };
 
@@ -151,16 +153,12 @@ fn complete(call: &Call<'_>, object: &mut Value, old: Option<&Value>) -> Result<
         causes.extend(names::check_update(object, old));
     }
     match &call.resource.schema {
-        Schema::BuiltIn(_) if is_whole => {
-            // Objects from earlier releases may violate newer rules. Changes of their metadata are still allowed: otherwise
-            // their finalizers could not be removed.
-            if old.is_none_or(|old| has_new_content(object, old)) {
-                (kind.check)(object, old, &mut causes);
-            }
-        }
         Schema::BuiltIn(_) => {
-            if let Some(old) = old.filter(|_| call.target.subresource == "ephemeralcontainers") {
-                kinds::check_ephemeral(object, old, &mut causes);
+            if is_whole {
+                causes.extend(new_faults(kind, object, old));
+            }
+            if let Some(old) = old {
+                (kind.guard)(object, old, &call.target.subresource, &mut causes);
             }
         }
         Schema::Custom(schema) => {
@@ -173,6 +171,22 @@ fn complete(call: &Call<'_>, object: &mut Value, old: Option<&Value>) -> Result<
         return may_grant(call.shared, call.user, call.target, object, old);
     }
     Err(Status::invalid(call.resource.named_kind(), text(object, "metadata.name"), causes))
+}
+
+/// The faults that a write brings into an object. Objects from earlier releases may violate newer rules, and can still be
+/// changed in their other fields: otherwise, for example, their finalizers could not be removed.
+fn new_faults(kind: kinds::Kind, object: &Value, old: Option<&Value>) -> Vec<Cause> {
+    let mut causes = Vec::new();
+    if old.is_none_or(|old| has_new_content(object, old)) {
+        (kind.check)(object, old, &mut causes);
+    }
+    if let Some(old) = old.filter(|_| !causes.is_empty()) {
+        let mut before = Vec::new();
+        (kind.check)(old, Some(old), &mut before);
+        let before: BTreeSet<_> = before.iter().map(|cause| (&cause.field, &cause.message)).collect();
+        causes.retain(|cause| !before.contains(&(&cause.field, &cause.message)));
+    }
+    causes
 }
 
 /// Whether more than metadata and status differs.
@@ -265,5 +279,20 @@ mod tests {
             pod["spec"],
             json!({"containers": [{"name": "c", "image": "i"}], "ephemeralContainers": [{"name": "e"}]})
         );
+    }
+
+    #[test]
+    fn a_stored_fault_does_not_prevent_other_changes() {
+        let kind = kinds::of(crate::catalog::Catalog::built_in().resource("", "v1", "pods").unwrap());
+        let pod = |image: &str| {
+            json!({"spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": image}],
+                "volumes": [{"name": "v", "emptyDir": {}, "nfs": {}}]}})
+        };
+        let fields = |image: &str, old: Option<&Value>| {
+            new_faults(kind, &pod(image), old).into_iter().map(|cause| cause.field).collect::<Vec<_>>()
+        };
+        assert_eq!(fields("a", None), ["spec.volumes[0].nfs"]);
+        assert!(fields("b", Some(&pod("a"))).is_empty());
+        assert_eq!(fields("", Some(&pod("a"))), ["spec.containers[0].image"]);
     }
 }

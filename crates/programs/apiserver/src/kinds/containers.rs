@@ -26,8 +26,8 @@ const HANDLERS: [&str; 4] = ["exec", "httpGet", "tcpSocket", "grpc"];
 /// Resources for which a limit can be higher than the request.
 const SHARED: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
 
-/// Validates a container. `spec` is the spec of the pod.
-pub(super) fn check(spec: &Value, container: &Value, path: &str, causes: &mut Vec<Cause>) {
+/// Validates a container. `volumes` are the names of the pod's volumes.
+pub(super) fn check(volumes: &BTreeSet<&str>, container: &Value, path: &str, causes: &mut Vec<Cause>) {
     let mut names = BTreeSet::new();
     for (index, port) in list(container, "ports").iter().enumerate() {
         check_port(port, &format!("{path}.ports[{index}]"), &mut names, causes);
@@ -35,7 +35,7 @@ pub(super) fn check(spec: &Value, container: &Value, path: &str, causes: &mut Ve
     for (index, variable) in list(container, "env").iter().enumerate() {
         check_variable(variable, &format!("{path}.env[{index}]"), causes);
     }
-    check_mounts(spec, container, path, causes);
+    check_mounts(volumes, container, path, causes);
     one_of(container, "imagePullPolicy", path, &["Always", "IfNotPresent", "Never"], causes);
     check_resources(container, &format!("{path}.resources"), causes);
     for part in ["livenessProbe", "readinessProbe", "startupProbe"] {
@@ -188,7 +188,7 @@ mod tests {
 
     fn faults(container: &Value) -> Vec<String> {
         let mut causes = Vec::new();
-        check(&json!({}), container, "c", &mut causes);
+        check(&BTreeSet::new(), container, "c", &mut causes);
         causes.into_iter().map(|cause| format!("{}: {}", cause.field, cause.message)).collect()
     }
 

@@ -13,7 +13,12 @@ use crate::{
     status::Cause,
 };
 
-pub(super) const KIND: Kind = Kind { prepare, check, ..Kind::PLAIN };
+pub(super) const KIND: Kind = Kind { prepare, check, guard, ..Kind::PLAIN };
+
+/// The prefix of the annotations that set the AppArmor profiles of containers.
+pub(crate) const APP_ARMOR: &str = "container.apparmor.security.beta.kubernetes.io/";
+/// The annotation of a pod that only shows what a kubelet runs on its own.
+pub(crate) const MIRROR: &str = "kubernetes.io/config.mirror";
 
 /// Fields of the spec that an update can change.
 const CHANGEABLE: [&str; 4] =
@@ -122,16 +127,59 @@ fn check(pod: &Value, old: Option<&Value>, causes: &mut Vec<Cause>) {
     }
 }
 
+fn guard(pod: &Value, old: &Value, subresource: &str, causes: &mut Vec<Cause>) {
+    // Admission checks these annotations only when a pod is created.
+    let (now, before) = (&pod["metadata"]["annotations"], &old["metadata"]["annotations"]);
+    let keys: BTreeSet<&String> =
+        [now, before].into_iter().filter_map(Value::as_object).flat_map(|map| map.keys()).collect();
+    for key in keys.into_iter().filter(|key| now.get(key) != before.get(key)) {
+        let what = match key.as_str() {
+            MIRROR => "mirror pod annotation",
+            key if key.starts_with(APP_ARMOR) => "AppArmor annotations",
+            _ => continue,
+        };
+        let verb = if before.get(key).is_none() { "add" } else { "remove or update" };
+        causes.push(Cause::forbidden(
+            format!("metadata.annotations[{key}]"),
+            &format!("may not {verb} {what}"),
+        ));
+    }
+    if subresource == "ephemeralcontainers" {
+        check_ephemeral(pod, old, causes);
+    }
+}
+
+/// The containers of all three kinds in the spec of a pod.
+pub(crate) fn all_containers(spec: &Value) -> impl Iterator<Item = &Value> {
+    ["initContainers", "containers", "ephemeralContainers"].into_iter().flat_map(|kind| list(spec, kind))
+}
+
+/// The types of a volume, such as `emptyDir`. A valid volume has at most one.
+pub(crate) fn volume_sources(volume: &Value) -> impl Iterator<Item = &str> {
+    let fields = volume.as_object().into_iter().flatten();
+    fields.filter(|(name, source)| *name != "name" && !source.is_null()).map(|(name, _)| name.as_str())
+}
+
+fn volume_names(spec: &Value) -> BTreeSet<&str> {
+    list(spec, "volumes").iter().map(|volume| text(volume, "name")).collect()
+}
+
 /// Validates the spec of a pod or a pod template.
 pub(super) fn check_spec(spec: &Value, path: &str, causes: &mut Vec<Cause>) {
     if list(spec, "containers").is_empty() {
         causes.push(Cause::required(format!("{path}.containers"), ""));
     }
-    let mut names = BTreeSet::new();
+    for (index, volume) in list(spec, "volumes").iter().enumerate() {
+        for source in volume_sources(volume).skip(1) {
+            let why = "may not specify more than 1 volume type";
+            causes.push(Cause::forbidden(format!("{path}.volumes[{index}].{source}"), why));
+        }
+    }
+    let (volumes, mut names) = (volume_names(spec), BTreeSet::new());
     for kind in ["containers", "initContainers"] {
         for (index, container) in list(spec, kind).iter().enumerate() {
             let here = format!("{path}.{kind}[{index}]");
-            check_container(spec, container, &here, &mut names, causes);
+            check_container(&volumes, container, &here, &mut names, causes);
         }
     }
     let policy = text(spec, "restartPolicy");
@@ -143,7 +191,7 @@ pub(super) fn check_spec(spec: &Value, path: &str, causes: &mut Vec<Cause>) {
 
 /// Checks a container. `names` are those of the containers before it.
 fn check_container<'c>(
-    spec: &Value,
+    volumes: &BTreeSet<&str>,
     container: &'c Value,
     path: &str,
     names: &mut BTreeSet<&'c str>,
@@ -162,11 +210,11 @@ fn check_container<'c>(
     if text(container, "image").is_empty() {
         causes.push(Cause::required(format!("{path}.image"), ""));
     }
-    containers::check(spec, container, path, causes);
+    containers::check(volumes, container, path, causes);
 }
 
 /// Validates a change of the ephemeral containers: they can be added, but not changed or removed.
-pub(crate) fn check_ephemeral(pod: &Value, old: &Value, causes: &mut Vec<Cause>) {
+fn check_ephemeral(pod: &Value, old: &Value, causes: &mut Vec<Cause>) {
     const PATH: &str = "spec.ephemeralContainers";
     let (now, before) = (list(pod, PATH), list(old, PATH));
     for container in before {
@@ -180,9 +228,10 @@ pub(crate) fn check_ephemeral(pod: &Value, old: &Value, causes: &mut Vec<Cause>)
     }
     let others = list(pod, "spec.containers").iter().chain(list(pod, "spec.initContainers"));
     let mut names: BTreeSet<&str> = others.map(|container| text(container, "name")).collect();
+    let volumes = volume_names(&pod["spec"]);
     for (index, container) in now.iter().enumerate() {
         let here = format!("{PATH}[{index}]");
-        check_container(&pod["spec"], container, &here, &mut names, causes);
+        check_container(&volumes, container, &here, &mut names, causes);
         let is_set = |part: &&str| match at(container, part) {
             Some(Value::Object(map)) => !map.is_empty(),
             Some(Value::Array(list)) => !list.is_empty(),
@@ -197,10 +246,10 @@ pub(crate) fn check_ephemeral(pod: &Value, old: &Value, causes: &mut Vec<Cause>)
     }
 }
 
-pub(super) fn check_mounts(spec: &Value, container: &Value, path: &str, causes: &mut Vec<Cause>) {
+pub(super) fn check_mounts(volumes: &BTreeSet<&str>, container: &Value, path: &str, causes: &mut Vec<Cause>) {
     for (index, mount) in list(container, "volumeMounts").iter().enumerate() {
         let name = &mount["name"];
-        if !list(spec, "volumes").iter().any(|volume| volume["name"] == *name) {
+        if !volumes.contains(text(mount, "name")) {
             let message = format!("Not found: {name}");
             causes.push(Cause {
                 reason: "FieldValueNotFound",

@@ -1,0 +1,75 @@
+//! Tests the restrictions of pods.
+
+use serde_json::{Value, json};
+
+use crate::{Api, assert_refused};
+
+const NAMESPACE: &str = "/api/v1/namespaces/default";
+const PODS: &str = "/api/v1/namespaces/default/pods";
+
+/// A pod with one container. The fields of `spec` are added to its spec.
+fn pod(name: &str, spec: &Value) -> Value {
+    let mut pod = json!({"metadata": {"name": name}, "spec": {"containers": [{"name": "c", "image": "i"}]}});
+    pod["spec"].as_object_mut().unwrap().extend(spec.as_object().unwrap().clone());
+    pod
+}
+
+fn deployment(template: &Value) -> Value {
+    let labels = json!({"app": "d"});
+    json!({"metadata": {"name": "d"},
+        "spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": template["spec"]}}})
+}
+
+#[test]
+fn pod_security_standards_are_enforced() {
+    const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/default/deployments";
+    let mut api = Api::start();
+    let on_host = |name: &str| pod(name, &json!({"hostPID": true}));
+    api.create(PODS, &on_host("old"));
+    api.settle();
+    let label = |name: &str, value: &str| json!({"metadata": {"labels": {format!("pod-security.kubernetes.io/{name}"): value}}});
+    let raw = |method: &str, path: &str, kind: &str, body: &Value| {
+        api.exchange(true, method, path, &format!("Content-Type: application/{kind}\r\n"), &body.to_string())
+    };
+    assert_refused(
+        api.merge(NAMESPACE, &label("enforce-version", "1.30")),
+        422,
+        "must be \"latest\" or \"v1.x\"",
+    );
+    let response = raw("PATCH", NAMESPACE, "merge-patch+json", &label("enforce", "baseline"));
+    assert!(response.contains("299 - \"old: host namespaces\""), "{response}");
+    api.settle();
+
+    assert_refused(
+        api.post(PODS, &on_host("new")),
+        403,
+        "violates PodSecurity \"baseline:latest\": host namespaces",
+    );
+    let response = raw("POST", DEPLOYMENTS, "json", &deployment(&on_host("")));
+    assert!(
+        response.starts_with("HTTP/1.1 201") && response.contains("would violate PodSecurity"),
+        "{response}"
+    );
+    let old = format!("{PODS}/old");
+    assert_eq!(api.merge(&old, &json!({"spec": {"activeDeadlineSeconds": 50}})).0, 200);
+    let image = json!([{"op": "replace", "path": "/spec/containers/0/image", "value": "j"}]);
+    assert_refused(api.admin_asks("PATCH", &old, "json-patch+json", &image), 403, "host namespaces");
+
+    api.create(PODS, &pod("plain", &json!({})));
+    let unconfined = json!({"metadata": {"annotations": {"container.apparmor.security.beta.kubernetes.io/c": "unconfined"}}});
+    for part in ["", "/status"] {
+        assert_refused(
+            api.merge(&format!("{PODS}/plain{part}"), &unconfined),
+            422,
+            "may not add AppArmor annotations",
+        );
+    }
+    let debugger = json!({"spec": {"ephemeralContainers": [{"name": "e", "image": "i", "securityContext": {"privileged": true}}]}});
+    assert_refused(api.merge(&format!("{PODS}/plain/ephemeralcontainers"), &debugger), 403, "privileged");
+
+    // An invalid level, which only a subresource lets through, counts as the strictest.
+    assert_eq!(api.merge(&format!("{NAMESPACE}/status"), &label("enforce", "none")).0, 200);
+    api.settle();
+    assert_refused(api.post(PODS, &pod("other", &json!({}))), 403, "restricted:latest");
+    api.stop();
+}
