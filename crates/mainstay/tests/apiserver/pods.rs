@@ -73,3 +73,43 @@ fn pod_security_standards_are_enforced() {
     assert_refused(api.post(PODS, &pod("other", &json!({}))), 403, "restricted:latest");
     api.stop();
 }
+
+#[test]
+fn quotas_cannot_be_exceeded() {
+    const QUOTAS: &str = "/api/v1/namespaces/default/resourcequotas";
+    let mut api = Api::start();
+    api.create(QUOTAS, &json!({"metadata": {"name": "cpu"}, "spec": {"hard": {"requests.cpu": "1"}}}));
+    api.create(
+        QUOTAS,
+        &json!({"metadata": {"name": "ending"}, "spec": {"hard": {"pods": "1"}, "scopes": ["Terminating"]}}),
+    );
+    api.settle();
+    let containers = |requests: Value| json!({"containers": [{"name": "c", "image": "i", "resources": {"requests": requests}}]});
+    api.create(PODS, &pod("a", &containers(json!({"cpu": "100m", "memory": "1Mi"}))));
+    let resize =
+        |requests: Value| api.merge(&format!("{PODS}/a/resize"), &json!({"spec": containers(requests)}));
+    assert_refused(resize(json!({"cpu": "-9", "memory": "1Mi"})), 422, "must be greater than or equal to 0");
+    assert_refused(resize(json!({"memory": "1Mi"})), 422, "resource requests cannot be removed");
+    assert_refused(
+        resize(json!({"cpu": "1", "memory": "1Mi", "ephemeral-storage": "1"})),
+        422,
+        "only cpu and memory",
+    );
+    assert_refused(resize(json!({"cpu": "2", "memory": "1Mi"})), 403, "exceeded quota: cpu");
+    assert_eq!(resize(json!({"cpu": "500m", "memory": "1Mi"})).0, 200);
+
+    let whole = |cpu: &str| {
+        let mut spec = containers(json!({"cpu": "100m"}));
+        spec["resources"] = json!({"requests": {"cpu": cpu}});
+        api.post(PODS, &pod("b", &spec))
+    };
+    assert_refused(whole("50"), 403, "exceeded quota: cpu");
+    assert_refused(whole("1m"), 422, "aggregate container requests");
+    assert_eq!(whole("500m").0, 201);
+
+    let end =
+        |name: &str| api.merge(&format!("{PODS}/{name}"), &json!({"spec": {"activeDeadlineSeconds": 50}}));
+    assert_eq!(end("a").0, 200);
+    assert_refused(end("b"), 403, "exceeded quota: ending");
+    api.stop();
+}

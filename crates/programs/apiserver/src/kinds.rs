@@ -10,6 +10,7 @@ mod mutations;
 mod network;
 mod pods;
 mod policies;
+mod resources;
 mod rights;
 mod schedule;
 mod services;
@@ -23,7 +24,8 @@ use serde_json::Value;
 use crate::{auth::User, catalog::Resource, status::Cause};
 
 pub(crate) use definitions::FINALIZER as DEFINITION_FINALIZER;
-pub(crate) use pods::{APP_ARMOR, all_containers, quality, volume_sources};
+pub(crate) use pods::{APP_ARMOR, all_containers, quality, request_limits, volume_sources};
+pub(crate) use resources::{has_own_resources, pod_totals};
 pub(crate) use small::FINALIZER as NAMESPACE_FINALIZER;
 
 /// The rules of a kind. `old` is the object that is replaced; `None` for a new one.

@@ -115,6 +115,7 @@ fn part_of_pod(subresource: &str, old: &Value, pod: &mut Value) {
         let pairs = own.into_iter().flatten().zip(wanted);
         pairs.for_each(|(container, wanted)| copy(wanted, container, "resources"));
     }
+    kinds::request_limits(&mut pod["spec"]);
 }
 
 /// Restores a field from the stored object. For `metadata` as a whole, the fields that every write changes
@@ -271,7 +272,7 @@ mod tests {
         assert_eq!(
             pod,
             json!({"metadata": {"name": "a", "resourceVersion": "4"},
-                "spec": {"containers": [{"name": "c", "image": "i", "resources": {"limits": {"cpu": "1"}}}]}})
+                "spec": {"containers": [{"name": "c", "image": "i", "resources": {"limits": {"cpu": "1"}, "requests": {"cpu": "1"}}}]}})
         );
         let mut pod = given;
         part_of_pod("ephemeralcontainers", &old, &mut pod);

@@ -117,7 +117,8 @@ fn check_variable(variable: &Value, path: &str, causes: &mut Vec<Cause>) {
     causes.push(Cause::invalid(format!("{path}.valueFrom"), &"".into(), why));
 }
 
-fn check_resources(container: &Value, path: &str, causes: &mut Vec<Cause>) {
+/// Validates the `resources` of a container, or of a pod as a whole.
+pub(super) fn check_resources(container: &Value, path: &str, causes: &mut Vec<Cause>) {
     let amounts = |part: &str| at(container, &format!("resources.{part}")).and_then(Value::as_object);
     let limits = amounts("limits");
     for part in ["limits", "requests"] {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::{Kind, containers};
+use super::{Kind, containers, resources};
 use crate::{
     defaults::is_latest,
     names,
@@ -48,7 +48,7 @@ fn prepare(pod: &mut Value, old: Option<&Value>) {
 }
 
 /// A container with a limit requests as much, unless it says otherwise.
-fn request_limits(spec: &mut Value) {
+pub(crate) fn request_limits(spec: &mut Value) {
     for name in ["initContainers", "containers"] {
         for container in spec.get_mut(name).and_then(Value::as_array_mut).into_iter().flatten() {
             let amounts = |part: &str| at(container, part).and_then(Value::as_object).cloned();
@@ -81,6 +81,12 @@ pub(super) fn finish_spec(spec: &mut Value) {
 
 /// The quality-of-service class of a pod.
 pub(crate) fn quality(pod: &Value) -> &'static str {
+    if resources::has_own_resources(&pod["spec"]) {
+        let (own, [requests, limits]) =
+            (&pod["spec"]["resources"]["limits"], resources::pod_totals(&pod["spec"]));
+        let is_fixed = |name: &str| own.get(name).is_some() && requests.get(name) == limits.get(name);
+        return if is_fixed("cpu") && is_fixed("memory") { "Guaranteed" } else { "Burstable" };
+    }
     let (mut any, mut all) = (false, true);
     for container in list(pod, "spec.containers").iter().chain(list(pod, "spec.initContainers")) {
         for resource in ["cpu", "memory"] {
@@ -144,8 +150,10 @@ fn guard(pod: &Value, old: &Value, subresource: &str, causes: &mut Vec<Cause>) {
             &format!("may not {verb} {what}"),
         ));
     }
-    if subresource == "ephemeralcontainers" {
-        check_ephemeral(pod, old, causes);
+    match subresource {
+        "ephemeralcontainers" => check_ephemeral(pod, old, causes),
+        "resize" => resources::check_resize(pod, old, causes),
+        _ => {}
     }
 }
 
@@ -182,6 +190,7 @@ pub(super) fn check_spec(spec: &Value, path: &str, causes: &mut Vec<Cause>) {
             check_container(&volumes, container, &here, &mut names, causes);
         }
     }
+    resources::check_own(spec, path, causes);
     let policy = text(spec, "restartPolicy");
     if !matches!(policy, "Always" | "OnFailure" | "Never") {
         let known = ["Always", "OnFailure", "Never"];

@@ -15,7 +15,7 @@ use crate::{
     catalog::Resource,
     clock::Moment,
     codec,
-    kinds::quality,
+    kinds::{has_own_resources, pod_totals, quality},
     object::{at, list, name, number, text},
     quantity::{billionths, written},
     shared::Shared,
@@ -38,6 +38,11 @@ const PLAIN: [&str; 7] = [
 /// Container resources whose requests can be limited without the prefix `requests.`.
 const SHORT: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
 
+/// The name by which a quota limits devices, after the name of their class.
+const DEVICES: &str = ".deviceclass.resource.k8s.io/devices";
+/// What a request for all devices counts as: the most that a claim can get.
+const ALL_DEVICES: i64 = 32;
+
 /// Quantities in billionths, by their names in quotas.
 pub(crate) type Usage = BTreeMap<String, i128>;
 
@@ -59,6 +64,9 @@ pub(crate) fn usage(resource: &Resource, object: &Value) -> Usage {
     let (group, plural) = (resource.group.as_str(), resource.plural.as_str());
     let full = if group.is_empty() { format!("count/{plural}") } else { format!("count/{plural}.{group}") };
     add(&mut usage, full, ONE);
+    if (group, plural) == ("resource.k8s.io", "resourceclaims") {
+        of_devices(object, &mut usage);
+    }
     if !group.is_empty() {
         return usage;
     }
@@ -102,55 +110,65 @@ fn is_overdue(pod: &Value) -> bool {
 }
 
 fn of_pod(pod: &Value, usage: &mut Usage) {
-    for part in ["requests", "limits"] {
-        let of = |container: &Value| {
-            let own =
-                at(container, &format!("resources.{part}")).and_then(Value::as_object).into_iter().flatten();
-            own.filter_map(|(name, amount)| Some((name.clone(), billionths(amount.as_str()?)?)))
-                .collect::<Usage>()
-        };
-        let mut total = Usage::new();
-        let is_beside = |container: &&Value| text(container, "restartPolicy") == "Always";
-        let beside = list(pod, "spec.initContainers").iter().filter(is_beside);
-        for (name, amount) in list(pod, "spec.containers").iter().chain(beside).flat_map(of) {
-            add(&mut total, name, amount);
+    let [requests, limits] = pod_totals(&pod["spec"]);
+    for (name, amount) in requests {
+        if SHORT.contains(&name.as_str()) || name.starts_with("hugepages-") {
+            add(usage, name.clone(), amount);
         }
-        // Init containers run one at a time before the other containers. Sidecars that have already started
-        // run at the same time.
-        let mut started = Usage::new();
-        for container in list(pod, "spec.initContainers") {
-            for (name, amount) in of(container) {
-                if is_beside(&container) {
-                    add(&mut started, name, amount);
-                } else {
-                    let together = amount + started.get(&name).copied().unwrap_or_default();
-                    let most = total.entry(name).or_default();
-                    *most = together.max(*most);
-                }
-            }
+        add(usage, format!("requests.{name}"), amount);
+    }
+    limits.into_iter().for_each(|(name, amount)| add(usage, format!("limits.{name}"), amount));
+}
+
+/// The devices that a `ResourceClaim` can get, by their class. Of alternatives, the largest counts.
+fn of_devices(claim: &Value, usage: &mut Usage) {
+    for request in list(claim, "spec.devices.requests") {
+        let mut most = Usage::new();
+        for choice in list(request, "firstAvailable").iter().chain(at(request, "exactly")) {
+            let count = if text(choice, "allocationMode") == "All" {
+                ALL_DEVICES
+            } else {
+                number(choice, "count").unwrap_or(1)
+            };
+            let known = most.entry(format!("{}{DEVICES}", text(choice, "deviceClassName"))).or_default();
+            *known = (i128::from(count) * ONE).max(*known);
         }
-        for (name, amount) in at(pod, "spec.overhead").and_then(Value::as_object).into_iter().flatten() {
-            if let Some(own) = total.get_mut(name) {
-                *own += amount.as_str().and_then(billionths).unwrap_or_default();
-            }
-        }
-        for (name, amount) in total {
-            if part == "requests" && SHORT.contains(&name.as_str()) {
-                add(usage, name.clone(), amount);
-            }
-            add(usage, format!("{part}.{name}"), amount);
-        }
+        most.into_iter().for_each(|(name, amount)| add(usage, name, amount));
     }
 }
 
-/// Whether a quota applies to an object. Quotas with scopes apply to some pods only.
+/// Whether a quota applies to an object. Quotas with scopes apply to some pods or volume claims only.
 pub(crate) fn covers(quota: &Value, resource: &Resource, object: &Value) -> bool {
-    let is_pod = resource.group.is_empty() && resource.plural == "pods";
+    let plural = if resource.group.is_empty() { resource.plural.as_str() } else { "" };
     let plain =
         list(quota, "spec.scopes").iter().filter_map(Value::as_str).map(|scope| (scope, "Exists", &[][..]));
     let terms = list(quota, "spec.scopeSelector.matchExpressions").iter();
     let terms = terms.map(|term| (text(term, "scopeName"), text(term, "operator"), list(term, "values")));
-    plain.chain(terms).all(|(scope, operator, values)| is_pod && fits(object, scope, operator, values))
+    plain.chain(terms).all(|(scope, operator, values)| match (plural, scope) {
+        ("pods", _) => fits(object, scope, operator, values),
+        ("persistentvolumeclaims", "VolumeAttributesClass") => {
+            let paths = [
+                "spec.volumeAttributesClassName",
+                "status.currentVolumeAttributesClassName",
+                "status.modifyVolumeStatus.targetVolumeAttributesClassName",
+            ];
+            let classes = paths.map(|path| text(object, path));
+            let has_none = classes.iter().all(|class| class.is_empty());
+            classes.iter().any(|class| (has_none || !class.is_empty()) && selects(class, operator, values))
+        }
+        _ => false,
+    })
+}
+
+/// Whether a term of a scope selector matches the name of a class, which is empty if there is none.
+fn selects(class: &str, operator: &str, values: &[Value]) -> bool {
+    let is_in = values.iter().any(|value| value == class);
+    match operator {
+        "In" => is_in,
+        "NotIn" => !is_in,
+        "DoesNotExist" => class.is_empty(),
+        _ => !class.is_empty(),
+    }
 }
 
 fn fits(pod: &Value, scope: &str, operator: &str, values: &[Value]) -> bool {
@@ -160,16 +178,7 @@ fn fits(pod: &Value, scope: &str, operator: &str, values: &[Value]) -> bool {
         "NotTerminating" => !ends,
         "BestEffort" => quality(pod) == "BestEffort",
         "NotBestEffort" => quality(pod) != "BestEffort",
-        "PriorityClass" => {
-            let class = text(pod, "spec.priorityClassName");
-            let is_in = values.iter().any(|value| value == class);
-            match operator {
-                "In" => is_in,
-                "NotIn" => !is_in,
-                "DoesNotExist" => class.is_empty(),
-                _ => !class.is_empty(),
-            }
-        }
+        "PriorityClass" => selects(text(pod, "spec.priorityClassName"), operator, values),
         "CrossNamespacePodAffinity" => {
             let text = pod["spec"]["affinity"].to_string();
             text.contains("\"namespaces\":[\"") || text.contains("\"namespaceSelector\":{")
@@ -190,17 +199,19 @@ pub(super) async fn charge<'s>(
         return Ok(None);
     }
     let quotas = asked.all("", "resourcequotas", asked.namespace);
-    let before = old.map(|old| usage(asked.resource(), old)).unwrap_or_default();
-    let mut added = usage(asked.resource(), object);
-    added.iter_mut().for_each(|(name, amount)| *amount -= before.get(name).copied().unwrap_or_default());
-    added.retain(|_, amount| *amount > 0);
     let mut concerned = Vec::new();
     for quota in quotas.iter().filter(|quota| covers(quota, asked.resource(), object)) {
         if let Some(missing) = missing(quota, asked, object) {
             return Err(asked.refusal(&format!("failed quota: {}: must specify {missing}", name(quota))));
         }
+        // An update can move an object into the scope of a quota. All of its usage is then new there.
+        let counted = old.filter(|old| covers(quota, asked.resource(), old));
+        let before = counted.map(|old| usage(asked.resource(), old)).unwrap_or_default();
+        let mut added = usage(asked.resource(), object);
+        added.iter_mut().for_each(|(name, amount)| *amount -= before.get(name).copied().unwrap_or_default());
+        added.retain(|_, amount| *amount > 0);
         if hard(quota).any(|(name, _)| added.contains_key(name)) {
-            concerned.push(quota);
+            concerned.push((quota, added));
         }
     }
     // The lock is only taken if a quota limits what the write adds. Otherwise other writes would wait unnecessarily, perhaps
@@ -221,7 +232,7 @@ pub(super) async fn charge<'s>(
     let catalog = shared.catalog();
     let resource = catalog.resource("", "v1", "resourcequotas").ok_or_else(Status::unknown_path)?;
     let mut charged = Vec::new();
-    for known in concerned {
+    for (known, added) in concerned {
         let key = shared.store.key(&resource.storage, asked.namespace, name(known));
         // Reads the current value. The quota may have been deleted.
         let Some(entry) = state.get(&key) else { continue };
@@ -286,10 +297,10 @@ pub(crate) fn total(quota: &Value, resource: &Resource, objects: &[Value]) -> Us
     total
 }
 
-/// If a quota limits a container resource, each container must specify it. Returns a description of what is
+/// If a quota limits a container resource, each container must specify it, unless the pod has resources as a whole. Returns a description of what is
 /// missing.
 fn missing(quota: &Value, asked: &Asked<'_>, pod: &Value) -> Option<String> {
-    if !asked.creates("", "pods") {
+    if !asked.creates("", "pods") || has_own_resources(&pod["spec"]) {
         return None;
     }
     let mut faults = Vec::new();
@@ -329,6 +340,7 @@ pub(crate) fn used(shared: &Shared, quota: &Value, namespace: &str) -> Vec<(Stri
                 .is_some_and(|(plural, group)| plural == resource.plural && group == resource.group);
             let is_core = resource.group.is_empty();
             of_group
+                || (name.ends_with(DEVICES) && resource.plural == "resourceclaims")
                 || (is_core
                     && (plain.starts_with(&resource.plural)
                         || matches!(resource.plural.as_str(), "pods" | "persistentvolumeclaims")))
@@ -416,5 +428,22 @@ mod tests {
         assert!(!covers(&quota("BestEffort"), maps, &json!({})) && covers(&json!({}), maps, &json!({})));
         let low = json!({"spec": {"scopeSelector": {"matchExpressions": [{"scopeName": "PriorityClass", "operator": "In", "values": ["low"]}]}}});
         assert!(!covers(&low, pods, &pod));
+    }
+
+    #[test]
+    fn devices_and_classes_of_volumes_are_counted() {
+        let catalog = Catalog::built_in();
+        let gold = |count: i64| json!({"deviceClassName": "gold", "count": count});
+        let requests = json!([{"exactly": gold(2)}, {"firstAvailable": [gold(1), gold(3), {"deviceClassName": "tin", "allocationMode": "All"}]}]);
+        let claims = catalog.resource("resource.k8s.io", "v1", "resourceclaims").unwrap();
+        let used = usage(claims, &json!({"spec": {"devices": {"requests": requests}}}));
+        assert_eq!(["gold", "tin"].map(|class| used[&format!("{class}{DEVICES}")] / ONE), [5, 32]);
+
+        let claims = catalog.resource("", "v1", "persistentvolumeclaims").unwrap();
+        let term = json!({"scopeName": "VolumeAttributesClass", "operator": "In", "values": ["fast"]});
+        let quota = json!({"spec": {"scopeSelector": {"matchExpressions": [term]}}});
+        let covered = ["fast", "slow", ""]
+            .map(|class| covers(&quota, claims, &json!({"spec": {"volumeAttributesClassName": class}})));
+        assert_eq!(covered, [true, false, false]);
     }
 }
