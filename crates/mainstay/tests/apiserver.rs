@@ -1,6 +1,8 @@
 //! Tests the Kubernetes API as a client, starting with an empty data directory.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
+#[path = "apiserver/access.rs"]
+mod access;
 #[path = "apiserver/admission.rs"]
 mod admission;
 #[path = "apiserver/audit.rs"]
@@ -96,8 +98,12 @@ impl Api {
     }
 
     fn open(&self, admin: bool) -> StreamOwned<ClientConnection, TcpStream> {
+        self.open_as(admin.then(|| self.admin()))
+    }
+
+    /// Connects with the files of a certificate and its key.
+    fn open_as(&self, identity: Option<(PathBuf, PathBuf)>) -> StreamOwned<ClientConnection, TcpStream> {
         let files = self.dir.path().join("data/kubernetes");
-        let identity = admin.then(|| self.admin());
         let tls = ClientTls { ca: Some(files.join("ca.crt")), identity, ..ClientTls::default() };
         let mut config = tls.config().unwrap();
         config.alpn_protocols = vec![b"http/1.1".to_vec()];

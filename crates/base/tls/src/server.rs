@@ -3,7 +3,7 @@
 use std::{path::PathBuf, sync::Arc};
 
 use rustls::{
-    Error, ServerConfig, SupportedCipherSuite, SupportedProtocolVersion,
+    ConfigBuilder, Error, ServerConfig, SupportedCipherSuite, SupportedProtocolVersion, WantsVerifier,
     crypto::CryptoProvider,
     server::{NoServerSessionStorage, danger::ClientCertVerifier},
     sign::SingleCertAndKey,
@@ -15,7 +15,7 @@ use crate::{
     names::{BadName, CertNames},
     pem::{self, FileError},
     provider::provider,
-    verifier::{Verifier, VerifierError},
+    verifier::{Deferred, Verifier, VerifierError},
 };
 
 /// The TLS settings of a listener. Files are read again when they change. The comments contain the flags for
@@ -187,10 +187,38 @@ impl ServerTls {
     /// # Errors
     /// Fails if a file is invalid, or if a restriction would have no effect.
     pub fn config(&self, side: TlsSide) -> Result<Arc<ServerConfig>, TlsError> {
-        let builder = ServerConfig::builder_with_provider(Arc::new(provider_with(&self.cipher_suites)?))
+        let builder = self.builder()?;
+        self.finish(builder, side, self.verifier()?.map(|verifier| Arc::new(verifier) as _))
+    }
+
+    /// Like [`ServerTls::config`], for a server that verifies certificates for each request. The handshake only proves that
+    /// the client has the key of its certificate. The caller must check the certificate with the returned verifier before it
+    /// trusts any name in it. Without trusted authorities, there is no verifier, and no certificate is requested.
+    ///
+    /// # Errors
+    /// As for [`ServerTls::config`].
+    pub fn deferred_config(
+        &self,
+        side: TlsSide,
+    ) -> Result<(Arc<ServerConfig>, Option<Arc<Verifier>>), TlsError> {
+        let builder = self.builder()?;
+        let verifier = self.verifier()?.map(Arc::new);
+        let deferred = verifier.clone().map(|verifier| Arc::new(Deferred(verifier)) as _);
+        Ok((self.finish(builder, side, deferred)?, verifier))
+    }
+
+    fn builder(&self) -> Result<ConfigBuilder<ServerConfig, WantsVerifier>, TlsError> {
+        ServerConfig::builder_with_provider(Arc::new(provider_with(&self.cipher_suites)?))
             .with_protocol_versions(&versions(self)?)
-            .map_err(TlsError::Unusable)?;
-        let verifier = self.verifier()?;
+            .map_err(TlsError::Unusable)
+    }
+
+    fn finish(
+        &self,
+        builder: ConfigBuilder<ServerConfig, WantsVerifier>,
+        side: TlsSide,
+        verifier: Option<Arc<dyn ClientCertVerifier>>,
+    ) -> Result<Arc<ServerConfig>, TlsError> {
         let demands_certificates = verifier.is_some();
         let builder = match verifier {
             Some(verifier) => builder.with_client_cert_verifier(verifier),
@@ -207,7 +235,7 @@ impl ServerTls {
         Ok(Arc::new(config))
     }
 
-    fn verifier(&self) -> Result<Option<Arc<dyn ClientCertVerifier>>, TlsError> {
+    fn verifier(&self) -> Result<Option<Verifier>, TlsError> {
         let names = CertNames::new(self.allowed_common_names.clone(), &self.allowed_hostnames)?;
         let Some(ca) = &self.trusted_ca else {
             return refuse_without_ca(self).map(|()| None);
@@ -225,7 +253,7 @@ impl ServerTls {
             };
             TlsError::Verifier(file.clone(), error)
         })?;
-        Ok(Some(Arc::new(verifier.optional(self.cert_optional))))
+        Ok(Some(verifier.optional(self.cert_optional)))
     }
 }
 

@@ -274,6 +274,7 @@ mod tests {
         let peer = Peer {
             common_name: None,
             certificate: None,
+            credential: None,
             secure: true,
             traffic: serve::Traffic::All,
             remote: "127.0.0.1:5".into(),

@@ -4,20 +4,22 @@
 use std::{
     fs, io,
     os::unix::fs::MetadataExt,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
 use rustls::ServerConfig;
-use tls::{ServerTls, TlsError, TlsSide, der};
+use tls::{ServerTls, TlsError, TlsSide, Verifier, der};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     time::timeout,
 };
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
+mod credential;
 mod origin;
 
+pub use credential::Credential;
 use origin::OriginError;
 
 /// Timeout of a handshake.
@@ -47,12 +49,14 @@ impl From<io::Error> for HandshakeError {
 }
 
 /// The client's identity according to the handshake.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub(crate) struct Identity {
     /// The common name in the verified certificate, if the server takes users from certificates.
     pub(crate) common_name: Option<String>,
     /// The names in the verified certificate.
     pub(crate) certificate: Option<der::Names>,
+    /// A certificate that has not been verified yet.
+    pub(crate) credential: Option<Credential>,
 }
 
 /// Accepts TLS connections with the current certificate files.
@@ -64,6 +68,10 @@ pub(crate) struct Acceptor {
 
 struct Current {
     config: Arc<ServerConfig>,
+    /// Only if certificates are verified after the handshake.
+    verifier: Option<Arc<Verifier>>,
+    /// Why changed files could not be loaded, until it is reported.
+    error: Option<TlsError>,
     seen: Vec<Option<Stamp>>,
     /// When to load the files again, after they could not be loaded.
     retry: Option<Instant>,
@@ -74,35 +82,46 @@ impl Acceptor {
     /// Fails if a file or a setting is invalid.
     pub(crate) fn new(tls: ServerTls, side: TlsSide) -> Result<Acceptor, TlsError> {
         let seen = stamps(&tls);
-        let config = tls.config(side)?;
-        Ok(Acceptor { side, tls, current: Mutex::new(Current { config, seen, retry: None }) })
+        let (config, verifier) = load(&tls, side)?;
+        Ok(Acceptor {
+            side,
+            tls,
+            current: Mutex::new(Current { config, verifier, error: None, seen, retry: None }),
+        })
     }
 
     /// The configuration for the next handshake, and the error if changed files are invalid.
     fn current(&self) -> (Arc<ServerConfig>, Option<TlsError>) {
+        let mut current = self.refreshed();
+        (Arc::clone(&current.config), current.error.take())
+    }
+
+    /// Loads the files again if they have changed.
+    fn refreshed(&self) -> MutexGuard<'_, Current> {
         let seen = stamps(&self.tls);
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut error = None;
         let has_changed = current.seen != seen;
         if has_changed || current.retry.is_some_and(|time| time <= Instant::now()) {
             current.seen = seen;
             current.retry = None;
-            match self.tls.config(self.side) {
-                Ok(config) => current.config = config,
-                Err(e) => {
+            match load(&self.tls, self.side) {
+                Ok(loaded) => (current.config, current.verifier) = loaded,
+                Err(error) => {
                     current.retry = Some(Instant::now() + RELOAD_PAUSE);
                     // Broken files are reported only once.
-                    error = has_changed.then_some(e);
+                    if has_changed {
+                        current.error = Some(error);
+                    }
                 }
             }
         }
-        (Arc::clone(&current.config), error)
+        current
     }
 
     /// Runs the handshake with `remote` within a timeout. The second value is an error from reloading changed
     /// files, for the log.
     pub(crate) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
-        &self,
+        self: &Arc<Self>,
         stream: S,
         remote: &str,
     ) -> (Result<(TlsStream<S>, Identity), HandshakeError>, Option<TlsError>) {
@@ -116,22 +135,30 @@ impl Acceptor {
     }
 
     async fn identify<S>(
-        &self,
+        self: &Arc<Self>,
         stream: TlsStream<S>,
         remote: &str,
     ) -> Result<(TlsStream<S>, Identity), HandshakeError> {
         let mut identity = Identity::default();
-        if let Some([leaf, ..]) = stream.get_ref().1.peer_certificates() {
+        if let Some(chain @ [leaf, ..]) = stream.get_ref().1.peer_certificates() {
             if self.tls.check_origin {
                 origin::check(leaf, remote).await?;
             }
-            if self.tls.client_cert_auth {
-                identity.common_name = der::common_name(leaf);
+            if self.tls.cert_optional {
+                identity.credential = Some(Credential::new(chain.to_vec(), Arc::clone(self)));
+            } else {
+                identity.common_name = self.tls.client_cert_auth.then(|| der::common_name(leaf)).flatten();
+                identity.certificate = der::names(leaf);
             }
-            identity.certificate = der::names(leaf);
         }
         Ok((stream, identity))
     }
+}
+
+/// Where a certificate is one of several ways to authenticate, a bad one must not fail the handshake. It becomes a
+/// [`Credential`].
+fn load(tls: &ServerTls, side: TlsSide) -> Result<(Arc<ServerConfig>, Option<Arc<Verifier>>), TlsError> {
+    if tls.cert_optional { tls.deferred_config(side) } else { Ok((tls.config(side)?, None)) }
 }
 
 /// Identifies a version of a file. The modification time and the length are not enough: keys of the same type

@@ -67,6 +67,7 @@ mod thread;
 mod timeout;
 mod wire;
 
+pub use acceptor::Credential;
 pub use app::{Answer, App, Gone, RequestBody, Streamed, Upgrade, whole};
 pub use config::{Address, Config, Keepalive, Limits, Listen, Listener, Notice, Traffic, UrlError};
 pub use deadline::Deadline;

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::config::Traffic;
+use crate::{acceptor::Credential, config::Traffic};
 
 /// The client of a connection.
 #[derive(Debug)]
@@ -12,6 +12,9 @@ pub struct Peer {
     pub common_name: Option<String>,
     /// The names in the client's verified certificate; `None` without one.
     pub certificate: Option<tls::der::Names>,
+    /// The client's certificate if certificates are optional ([`crate::Tls::cert_optional`]). The handshake has not
+    /// verified it, and the two fields above are `None`.
+    pub credential: Option<Credential>,
     /// Whether the connection uses TLS.
     pub secure: bool,
     /// The purpose of the listener.

@@ -3,7 +3,8 @@
 use std::{collections::BTreeMap, fs, path::Path};
 
 use http::{HeaderMap, header};
-use serve::Peer;
+use serve::{Credential, Peer};
+use tls::der::Names;
 
 use crate::{
     shared::Shared,
@@ -89,9 +90,12 @@ impl Tokens {
 /// The user of a request.
 ///
 /// # Errors
-/// `Unauthorized` for an invalid token, and without credentials if anonymous requests are disabled.
+/// `Unauthorized` if all credentials are invalid, and without credentials if anonymous requests are disabled.
 pub(crate) async fn authenticate(shared: &Shared, peer: &Peer, headers: &HeaderMap) -> Result<User> {
-    match claimed(peer, headers, &shared.tokens, shared.settings.anonymous) {
+    let certificate = peer.credential.as_ref().map(Credential::verify);
+    // A client with an invalid certificate can still have a valid token, but it is not anonymous.
+    let anonymous = shared.settings.anonymous && certificate != Some(None);
+    match claimed(certificate.flatten(), headers, &shared.tokens, anonymous) {
         Err(refusal) => match bearer(headers) {
             Some(token) => {
                 let accounts = &shared.accounts;
@@ -105,8 +109,13 @@ pub(crate) async fn authenticate(shared: &Shared, peer: &Peer, headers: &HeaderM
 }
 
 /// Authenticates by client certificate, or else by a token of `--token-auth-file`.
-fn claimed(peer: &Peer, headers: &HeaderMap, tokens: &Tokens, anonymous: bool) -> Result<User> {
-    let named = peer.certificate.as_ref().and_then(|names| Some((names.common_name.clone()?, names)));
+fn claimed(
+    certificate: Option<&Names>,
+    headers: &HeaderMap,
+    tokens: &Tokens,
+    anonymous: bool,
+) -> Result<User> {
+    let named = certificate.and_then(|names| Some((names.common_name.clone()?, names)));
     let mut user = match (named.filter(|(name, _)| !name.is_empty()), bearer(headers)) {
         (Some((name, names)), _) => {
             let hash: String = names.hash.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -132,18 +141,6 @@ fn bearer(headers: &HeaderMap) -> Option<&str> {
 mod tests {
     use super::*;
 
-    fn peer(certificate: Option<tls::der::Names>) -> Peer {
-        let traffic = serve::Traffic::All;
-        Peer {
-            common_name: None,
-            certificate,
-            secure: true,
-            traffic,
-            remote: "".into(),
-            local: String::new(),
-        }
-    }
-
     #[test]
     fn users() {
         let dir = tempfile::tempdir().unwrap();
@@ -156,19 +153,19 @@ mod tests {
             headers
         };
         assert_eq!(tokens.user("other").unwrap().groups, ["system:authenticated"]);
-        let jane = claimed(&peer(None), &with("s3cret"), &tokens, true).unwrap();
+        let jane = claimed(None, &with("s3cret"), &tokens, true).unwrap();
         assert_eq!((jane.name.as_str(), jane.uid.as_str()), ("jane", "7"));
         assert_eq!(jane.groups, ["dev", "ops", "system:authenticated"]);
-        assert_eq!(claimed(&peer(None), &with("wrong"), &tokens, true).unwrap_err().code, 401);
-        assert_eq!(claimed(&peer(None), &HeaderMap::new(), &tokens, true).unwrap(), User::anonymous());
-        assert_eq!(claimed(&peer(None), &HeaderMap::new(), &tokens, false).unwrap_err().code, 401);
+        assert_eq!(claimed(None, &with("wrong"), &tokens, true).unwrap_err().code, 401);
+        assert_eq!(claimed(None, &HeaderMap::new(), &tokens, true).unwrap(), User::anonymous());
+        assert_eq!(claimed(None, &HeaderMap::new(), &tokens, false).unwrap_err().code, 401);
 
-        let names = tls::der::Names {
+        let names = Names {
             common_name: Some("admin".into()),
             organizations: vec![MASTERS.into()],
             ..Default::default()
         };
-        let admin = claimed(&peer(Some(names)), &with("wrong"), &tokens, true).unwrap();
+        let admin = claimed(Some(&names), &with("wrong"), &tokens, true).unwrap();
         assert!(admin.is_in(MASTERS) && admin.is_in(AUTHENTICATED));
 
         fs::write(&file, "token-alone\n").unwrap();

@@ -1,0 +1,49 @@
+//! Client certificates that are verified for each request, since a connection can outlast its certificate or authority.
+
+use std::{cell::Cell, fmt, sync::Arc};
+
+use rustls::{
+    pki_types::{CertificateDer, UnixTime},
+    server::danger::ClientCertVerifier,
+};
+use tls::der;
+
+use super::Acceptor;
+
+/// A certificate whose key the client has.
+pub struct Credential {
+    /// The client's own certificate comes first.
+    chain: Vec<CertificateDer<'static>>,
+    names: Option<der::Names>,
+    acceptor: Arc<Acceptor>,
+    /// The last verdict. It holds for its second, which is the unit of validity in certificates.
+    verdict: Cell<Option<(UnixTime, bool)>>,
+}
+
+impl Credential {
+    pub(super) fn new(chain: Vec<CertificateDer<'static>>, acceptor: Arc<Acceptor>) -> Credential {
+        let names = chain.first().and_then(|leaf| der::names(leaf));
+        Credential { chain, names, acceptor, verdict: Cell::new(None) }
+    }
+
+    /// The names in the certificate, if it is valid now and leads to one of the current authorities.
+    pub fn verify(&self) -> Option<&der::Names> {
+        let now = UnixTime::now();
+        let is_valid = match self.verdict.get() {
+            Some((time, is_valid)) if time == now => is_valid,
+            _ => {
+                let verifier = self.acceptor.refreshed().verifier.clone()?;
+                let (leaf, others) = self.chain.split_first()?;
+                verifier.verify_client_cert(leaf, others, now).is_ok()
+            }
+        };
+        self.verdict.set(Some((now, is_valid)));
+        self.names.as_ref().filter(|_| is_valid)
+    }
+}
+
+impl fmt::Debug for Credential {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Credential").field("names", &self.names).finish_non_exhaustive()
+    }
+}
