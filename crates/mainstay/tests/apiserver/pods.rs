@@ -1,8 +1,10 @@
 //! Tests the restrictions of pods.
 
+use std::io::Write;
+
 use serde_json::{Value, json};
 
-use crate::{Api, assert_refused};
+use crate::{Api, assert_refused, until};
 
 const NAMESPACE: &str = "/api/v1/namespaces/default";
 const PODS: &str = "/api/v1/namespaces/default/pods";
@@ -111,5 +113,60 @@ fn quotas_cannot_be_exceeded() {
         |name: &str| api.merge(&format!("{PODS}/{name}"), &json!({"spec": {"activeDeadlineSeconds": 50}}));
     assert_eq!(end("a").0, 200);
     assert_refused(end("b"), 403, "exceeded quota: ending");
+    api.stop();
+}
+
+#[test]
+fn flags_restrict_pods_apis_and_requests() {
+    let mut api = Api::start();
+    let container = |name: &str, privileged: bool| json!({"name": name, "image": "i", "securityContext": {"privileged": privileged}});
+    let with = |name: &str, privileged: bool| pod(name, &json!({"containers": [container("c", privileged)]}));
+    api.create(PODS, &with("old", true));
+    assert_eq!(api.get("/apis/batch/v1/jobs").0, 200);
+    let editor = json!({"metadata": {"name": "jane"}, "roleRef": {"kind": "ClusterRole", "name": "edit"}, "subjects": [{"kind": "User", "name": "jane"}]});
+    api.create("/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", &editor);
+
+    let flags = [
+        "--allow-privileged=false",
+        "--runtime-config=batch/v1=false,rbac.authorization.k8s.io/v1=false",
+        "--max-mutating-requests-inflight=1",
+    ];
+    api.flags = flags.map(str::to_owned).into();
+    api.restart();
+    until(|| (api.get("/readyz").0 == 200).then_some(()));
+    assert_refused(
+        api.post(PODS, &with("new", true)),
+        422,
+        "containers[0].securityContext.privileged: Forbidden: disallowed by cluster policy",
+    );
+    let deployments = "/apis/apps/v1/namespaces/default/deployments";
+    assert_refused(api.post(deployments, &deployment(&with("", true))), 422, "disallowed by cluster policy");
+    api.create(PODS, &with("new", false));
+    let debugger = json!({"spec": {"ephemeralContainers": [container("e", true)]}});
+    assert_refused(
+        api.merge(&format!("{PODS}/new/ephemeralcontainers"), &debugger),
+        422,
+        "disallowed by cluster policy",
+    );
+    assert_eq!(api.merge(&format!("{PODS}/old"), &json!({"spec": {"activeDeadlineSeconds": 5}})).0, 200);
+    assert_eq!(api.admin_asks("DELETE", &format!("{PODS}/old"), "json", &Value::Null).0, 200);
+
+    assert_eq!(
+        (api.get("/apis/batch/v1/jobs").0, api.get("/apis/batch").0, api.get("/apis/apps").0),
+        (404, 404, 200)
+    );
+
+    // A write whose body does not arrive holds the only slot.
+    const JANE: &str = "Authorization: Bearer jane-token\r\nContent-Type: application/merge-patch+json\r\n";
+    let write = || api.ask(false, "PATCH", &format!("{PODS}/new?timeout=400ms"), JANE, "{}").0;
+    let mut slow = api.open(false);
+    write!(slow, "PATCH {PODS}/new HTTP/1.1\r\nHost: localhost\r\n{JANE}Content-Length: 2\r\n\r\n").unwrap();
+    until(|| (write() == 429).then_some(()));
+    assert_eq!(
+        (api.ask(false, "GET", PODS, JANE, "").0, api.merge(&format!("{PODS}/new"), &json!({})).0),
+        (200, 200)
+    );
+    drop(slow);
+    until(|| (write() == 200).then_some(()));
     api.stop();
 }

@@ -37,8 +37,6 @@ use crate::{
 
 /// Largest request body in bytes, as in Kubernetes.
 const BODY_MAX: usize = 3 << 20;
-/// Maximum duration of a request, except for watches, as in Kubernetes. Clients can specify a shorter one.
-const TIME_MAX: Duration = Duration::from_secs(60);
 /// Limits of `Warning` headers: the length of one in characters, and their number.
 const WARNING_MAX: usize = 256;
 const WARNINGS_MAX: usize = 16;
@@ -93,7 +91,7 @@ async fn serve(
     if !target.is_resource {
         return page(shared, parts, query, &target.path);
     }
-    let catalog = shared.catalog();
+    let catalog = shared.served();
     let resource = catalog
         .resource(&target.group, &target.version, &target.resource)
         .ok_or_else(|| unknown_resource(&catalog, &target))?;
@@ -115,7 +113,9 @@ async fn serve(
     let mut answer = match target.verb.as_ref() {
         "watch" => request.run(body).await?,
         _ => {
-            let answer = timeout(time_of(query)?, request.run(body)).await;
+            let time = time_of(query, shared.settings.request_timeout)?;
+            let _slot = shared.in_flight.enter(&user, &target.verb, time).await?;
+            let answer = timeout(time, request.run(body)).await;
             answer.unwrap_or_else(|_| Err(Status::timeout()))?
         }
     };
@@ -123,15 +123,16 @@ async fn serve(
     Ok(answer)
 }
 
-/// The time that a request may take.
-fn time_of(query: &Query) -> Result<Duration> {
-    let Some(text) = query.get("timeout") else { return Ok(TIME_MAX) };
+/// The time that a request may take. Clients can specify less than `most`, which is zero for no limit.
+fn time_of(query: &Query, most: Duration) -> Result<Duration> {
+    let most = if most.is_zero() { Duration::MAX } else { most };
+    let Some(text) = query.get("timeout") else { return Ok(most) };
     let nanos = span(text).ok_or_else(|| {
         let why = format!("invalid timeout specified in the request URL - time: invalid duration {text:?}");
         Status::bad_request(why)
     })?;
     let wanted = u64::try_from(nanos).ok().filter(|nanos| *nanos > 0);
-    Ok(wanted.map_or(TIME_MAX, |nanos| Duration::from_nanos(nanos).min(TIME_MAX)))
+    Ok(wanted.map_or(most, |nanos| Duration::from_nanos(nanos).min(most)))
 }
 
 /// Adds `Warning` headers to a response.
@@ -327,7 +328,7 @@ fn page(shared: &Shared, parts: &Parts, query: &Query, path: &str) -> Result<Ans
     if !matches!(parts.method, Method::GET | Method::HEAD) {
         return Err(Status::method_not_allowed());
     }
-    let catalog = shared.catalog();
+    let catalog = shared.served();
     let words: Vec<&str> = path.split('/').filter(|word| !word.is_empty()).collect();
     if words == ["openapi", "v2"] {
         return Ok(old_schemas(&catalog, &parts.headers));
@@ -511,7 +512,7 @@ mod tests {
 
     #[test]
     fn clients_may_give_a_request_less_time() {
-        let time = |query: &str| time_of(&Query::parse(query));
+        let time = |query: &str| time_of(&Query::parse(query), Duration::from_secs(60));
         for (query, expected) in [
             ("", 60_000),
             ("timeout=0s", 60_000),

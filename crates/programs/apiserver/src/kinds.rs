@@ -99,6 +99,26 @@ pub(crate) fn template_path(resource: &Resource) -> Option<&'static str> {
     }
 }
 
+/// Refuses privileged containers in a pod or its template. One that is already stored can be scaled and deleted.
+pub(crate) fn check_unprivileged(
+    resource: &Resource,
+    object: &Value,
+    old: Option<&Value>,
+    causes: &mut Vec<Cause>,
+) {
+    let path = match template_path(resource) {
+        Some(template) => format!("{template}.spec"),
+        None if resource.group.is_empty() && resource.plural == "pods" => "spec".to_owned(),
+        None => return,
+    };
+    if let Some(spec) = crate::object::at(object, &path)
+        && old
+            .is_none_or(|old| crate::object::at(old, &path).is_none_or(|old| !pods::runs_the_same(old, spec)))
+    {
+        pods::check_unprivileged(spec, &path, causes);
+    }
+}
+
 /// Checks that a field, if it is set, has one of the known values.
 fn one_of(holder: &Value, part: &str, path: &str, known: &[&str], causes: &mut Vec<Cause>) {
     let wrong = crate::object::at(holder, part).filter(|value| !known.iter().any(|known| *value == known));

@@ -8,6 +8,7 @@ use crate::{
     audit::AuditSettings,
     cel::span,
     ranges::{AddressRange, PortRange},
+    runtime_config::RuntimeConfig,
     tables::rows,
 };
 
@@ -90,6 +91,16 @@ pub struct Settings {
     pub compaction: Duration,
     /// `--disable-admission-plugins`.
     pub plugins_off: Vec<String>,
+    /// `--allow-privileged`.
+    pub allow_privileged: bool,
+    /// `--runtime-config`.
+    pub runtime_config: RuntimeConfig,
+    /// `--max-requests-inflight`; zero for no limit.
+    pub reads_in_flight_max: u32,
+    /// `--max-mutating-requests-inflight`; zero for no limit.
+    pub writes_in_flight_max: u32,
+    /// `--request-timeout`.
+    pub request_timeout: Duration,
     /// Flags that were specified but have no effect.
     pub ignored: Vec<String>,
 }
@@ -151,6 +162,12 @@ impl Settings {
             };
             match row.get(2) {
                 "works" => given.entry(name.to_owned()).or_default().push(value),
+                // The usual override only takes load off the store. Other objects would be missed, and written to the wrong store.
+                _ if name == "etcd-servers-overrides" && !is_of_events(&value) => {
+                    return Err(format!(
+                        "--{name} is not supported: all objects are in the store of --etcd-servers"
+                    ));
+                }
                 "refused" if !value.is_empty() => {
                     return Err(format!(
                         "--{name} is not supported yet, and would restrict or protect: leave it out"
@@ -164,11 +181,27 @@ impl Settings {
     }
 }
 
+/// Whether `--etcd-servers-overrides` names no resource other than events.
+fn is_of_events(overrides: &str) -> bool {
+    overrides
+        .split(',')
+        .all(|one| one.is_empty() || one.starts_with("/events#") || one.starts_with("events.k8s.io/events#"))
+}
+
+/// Parses a boolean as Go does.
+pub(crate) fn boolean(text: &str) -> Option<bool> {
+    match text {
+        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
+        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
+        _ => None,
+    }
+}
+
 /// The specified flags with all their values.
 struct Given(BTreeMap<String, Vec<String>>);
 
 impl Given {
-    fn settings(mut self, program: Program, ignored: Vec<String>) -> Result<Settings, String> {
+    fn settings(mut self, program: Program, mut ignored: Vec<String>) -> Result<Settings, String> {
         let is_ours = program == Program::Mainstay;
         let address = if is_ours { "127.0.0.1" } else { "0.0.0.0" };
         let issuers = match self.list("service-account-issuer") {
@@ -193,7 +226,7 @@ impl Given {
             client_ca: self.path("client-ca-file"),
             token_file: self.path("token-auth-file"),
             anonymous: self.parsed("anonymous-auth", "true", "true or false")?,
-            authorization: self.authorization(program)?,
+            authorization: self.authorization(program, &mut ignored)?,
             write_kubeconfig: self.path("write-kubeconfig"),
             signing_key: self.path("service-account-signing-key-file"),
             account_keys: self.list("service-account-key-file").into_iter().map(PathBuf::from).collect(),
@@ -222,6 +255,15 @@ impl Given {
             compaction: duration(&self.text("etcd-compaction-interval", "5m"))
                 .ok_or("--etcd-compaction-interval must be a time such as 5m0s")?,
             plugins_off: self.list("disable-admission-plugins"),
+            allow_privileged: self
+                .last("allow-privileged")
+                .map_or(Some(is_ours), |text| boolean(&text))
+                .ok_or("--allow-privileged must be true or false")?,
+            runtime_config: RuntimeConfig::parse(&self.list("runtime-config"), &mut ignored)?,
+            reads_in_flight_max: self.parsed("max-requests-inflight", "0", "a number")?,
+            writes_in_flight_max: self.parsed("max-mutating-requests-inflight", "0", "a number")?,
+            request_timeout: duration(&self.text("request-timeout", "1m"))
+                .ok_or("--request-timeout must be a time such as 1m0s")?,
             ignored,
         };
         // As in Kubernetes: with `AlwaysAllow`, anonymous requests would have all rights.
@@ -270,7 +312,11 @@ impl Given {
         text.parse().map_err(|_| format!("--{name} must be {what}, not {text:?}"))
     }
 
-    fn authorization(&mut self, program: Program) -> Result<Authorization, String> {
+    fn authorization(
+        &mut self,
+        program: Program,
+        ignored: &mut Vec<String>,
+    ) -> Result<Authorization, String> {
         // The default of Kubernetes is `AlwaysAllow`.
         let default = if program == Program::Mainstay { "RBAC" } else { "AlwaysAllow" };
         let modes = self.text("authorization-mode", default);
@@ -278,7 +324,13 @@ impl Given {
         match modes.iter().find(|mode| !matches!(**mode, "RBAC" | "Node" | "AlwaysAllow")) {
             Some(other) => Err(format!("--authorization-mode {other:?} is not supported: take RBAC")),
             None if modes.contains(&"AlwaysAllow") => Ok(Authorization::AlwaysAllow),
-            None => Ok(Authorization::Rbac),
+            None if !modes.contains(&"RBAC") => {
+                Err("--authorization-mode Node is not supported without RBAC: take Node,RBAC".to_owned())
+            }
+            None => {
+                ignored.extend(modes.contains(&"Node").then(|| "authorization-mode=Node".to_owned()));
+                Ok(Authorization::Rbac)
+            }
         }
     }
 
@@ -292,10 +344,14 @@ impl Given {
 
     /// Refuses unsupported plugins, since users would rely on their restrictions.
     fn check_plugins(&mut self) -> Result<(), String> {
-        match self.list("enable-admission-plugins").iter().find(|name| !admission::is_known(name)) {
-            Some(name) => Err(format!("--enable-admission-plugins: {name} is not supported")),
-            None => Ok(()),
+        for flag in ["enable-admission-plugins", "admission-control"] {
+            if let Some(name) =
+                self.list(flag).iter().find(|name| *name != "AlwaysAdmit" && !admission::is_known(name))
+            {
+                return Err(format!("--{flag}: {name} is not supported"));
+            }
         }
+        Ok(())
     }
 }
 
@@ -345,7 +401,7 @@ mod tests {
         assert_eq!((settings.port, settings.authorization), (7000, Authorization::Rbac));
         assert!(settings.anonymous);
         assert_eq!(settings.etcd_servers, ["http://127.0.0.1:2379"]);
-        assert!(settings.ignored.contains(&"allow-privileged".to_owned()));
+        assert!(settings.allow_privileged && settings.ignored.is_empty());
         assert_eq!((&settings.issuers, settings.issuers.len()), (&settings.audiences, 1));
         assert_eq!(
             (settings.signing_key, settings.account_keys),
@@ -363,6 +419,13 @@ mod tests {
             ("--data-dir d --audit-webhook-config-file=f", "would restrict or protect"),
             ("--data-dir d --authorization-mode Webhook", "take RBAC"),
             ("--data-dir d --enable-admission-plugins=AlwaysPullImages", "AlwaysPullImages is not supported"),
+            ("--data-dir d --admission-control=AlwaysDeny", "AlwaysDeny is not supported"),
+            ("--data-dir d --authorization-mode Node", "take Node,RBAC"),
+            (
+                "--data-dir d --etcd-servers-overrides=/events#e:1,/secrets#e:2",
+                "all objects are in the store",
+            ),
+            ("--data-dir d --runtime-config=batch/v1=off", "true or false"),
             ("--data-dir d --no-such-flag", "unknown flag: --no-such-flag"),
             ("--data-dir d --etcd-servers e:1", "exclude each other"),
             ("", "where is the store?"),
@@ -389,5 +452,17 @@ mod tests {
         assert_eq!(duration("0"), Some(Duration::ZERO));
         assert_eq!(duration("250ms"), Some(Duration::from_millis(250)));
         assert!(["", "5", "h", "1x", "99999999999h"].into_iter().all(|text| duration(text).is_none()));
+    }
+
+    #[test]
+    fn values_that_restrict_nothing_are_accepted() {
+        let words = "--data-dir d --admission-control=AlwaysAdmit,PodSecurity --etcd-servers-overrides=/events#e:1 \
+                     --authorization-mode=Node,RBAC --runtime-config=api/all=true,batch/v2alpha1";
+        let settings = parse(Program::Mainstay, words).unwrap();
+        assert_eq!(
+            settings.ignored,
+            ["etcd-servers-overrides", "authorization-mode=Node", "runtime-config=batch/v2alpha1"]
+        );
+        assert!(settings.allow_privileged && !parse(Program::Kubernetes, words).unwrap().allow_privileged);
     }
 }

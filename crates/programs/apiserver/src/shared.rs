@@ -20,6 +20,7 @@ use crate::{
     catalog::{Catalog, Resource},
     encryption::Encryption,
     engine::{Addresses, Told},
+    in_flight::InFlight,
     object::{list, name, text},
     outbound::Outbound,
     settings::Settings,
@@ -69,8 +70,10 @@ pub(crate) struct Shared {
     pub(crate) hooks: Hooks,
     pub(crate) policies: Policies,
     pub(crate) quotas: Turns,
+    pub(crate) in_flight: InFlight,
     built_in: Catalog,
     catalog: RwLock<Arc<Catalog>>,
+    served: RwLock<Arc<Catalog>>,
     rights: RwLock<Arc<Rights>>,
     event_lease: Mutex<Option<(Lease, Instant, usize)>>,
     begun: AtomicBool,
@@ -91,6 +94,8 @@ impl Shared {
         }
         built_in.change(|resource| encryption.apply(resource));
         Shared {
+            in_flight: InFlight::new(&settings),
+            served: RwLock::new(Arc::new(settings.runtime_config.filter(&built_in))),
             settings,
             store,
             tokens,
@@ -113,7 +118,12 @@ impl Shared {
         }
     }
 
-    /// The resources that are served now.
+    /// The resources that clients may use now.
+    pub(crate) fn served(&self) -> Arc<Catalog> {
+        Arc::clone(&self.served.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// All resources, with those that `--runtime-config` turns off. Stored roles and policies apply even then.
     pub(crate) fn catalog(&self) -> Arc<Catalog> {
         Arc::clone(&self.catalog.read().unwrap_or_else(PoisonError::into_inner))
     }
@@ -121,7 +131,12 @@ impl Shared {
     /// Replaces the custom resources that are served.
     pub(crate) fn serve(&self, mut custom: Vec<Resource>) {
         self.encrypt(&mut custom);
+        let config = &self.settings.runtime_config;
+        let fewer =
+            (!config.is_empty()).then(|| Catalog::with(&config.filter(&self.built_in), custom.clone()));
         let catalog = Arc::new(Catalog::with(&self.built_in, custom));
+        *self.served.write().unwrap_or_else(PoisonError::into_inner) =
+            fewer.map_or_else(|| Arc::clone(&catalog), Arc::new);
         *self.catalog.write().unwrap_or_else(PoisonError::into_inner) = catalog;
     }
 

@@ -207,6 +207,10 @@ impl Status {
         Status::new(413, "RequestEntityTooLarge", message)
     }
 
+    pub(crate) fn too_many_requests() -> Status {
+        Status::new(429, "TooManyRequests", "Too many requests, please try again later.")
+    }
+
     /// The requested revision does not exist yet.
     pub(crate) fn too_large_version(wanted: i64, current: i64) -> Status {
         let cause = Cause {

@@ -158,6 +158,9 @@ fn complete(call: &Call<'_>, object: &mut Value, old: Option<&Value>) -> Result<
             if is_whole {
                 causes.extend(new_faults(kind, object, old));
             }
+            if !call.shared.settings.allow_privileged {
+                kinds::check_unprivileged(call.resource, object, old, &mut causes);
+            }
             if let Some(old) = old {
                 (kind.guard)(object, old, &call.target.subresource, &mut causes);
             }

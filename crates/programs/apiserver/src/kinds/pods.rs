@@ -162,6 +162,28 @@ pub(crate) fn all_containers(spec: &Value) -> impl Iterator<Item = &Value> {
     ["initContainers", "containers", "ephemeralContainers"].into_iter().flat_map(|kind| list(spec, kind))
 }
 
+/// Whether two specs have the same containers with the same privileges.
+pub(super) fn runs_the_same(a: &Value, b: &Value) -> bool {
+    all_containers(a).eq(all_containers(b)) && a["securityContext"] == b["securityContext"]
+}
+
+pub(super) fn check_unprivileged(spec: &Value, path: &str, causes: &mut Vec<Cause>) {
+    for kind in ["containers", "initContainers", "ephemeralContainers"] {
+        for (index, container) in list(spec, kind).iter().enumerate() {
+            if container["securityContext"]["privileged"] == true {
+                let field = format!("{path}.{kind}[{index}].securityContext.privileged");
+                causes.push(Cause::forbidden(field, "disallowed by cluster policy"));
+            }
+        }
+    }
+    if all_containers(spec)
+        .chain([spec])
+        .any(|holder| holder["securityContext"]["windowsOptions"]["hostProcess"] == true)
+    {
+        causes.push(Cause::forbidden(path, "hostProcess containers are disallowed by cluster policy"));
+    }
+}
+
 /// The types of a volume, such as `emptyDir`. A valid volume has at most one.
 pub(crate) fn volume_sources(volume: &Value) -> impl Iterator<Item = &str> {
     let fields = volume.as_object().into_iter().flatten();

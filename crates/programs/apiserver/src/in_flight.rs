@@ -1,0 +1,46 @@
+//! Limits the number of requests that are served at one time.
+
+use std::time::Duration;
+
+use tokio::{
+    sync::{Semaphore, SemaphorePermit},
+    time::timeout,
+};
+
+use crate::{
+    auth::{MASTERS, User},
+    settings::Settings,
+    status::{Result, Status},
+};
+
+/// `None` stands for no limit.
+#[derive(Debug)]
+pub(crate) struct InFlight {
+    reads: Option<Semaphore>,
+    writes: Option<Semaphore>,
+}
+
+impl InFlight {
+    pub(crate) fn new(settings: &Settings) -> InFlight {
+        let slots =
+            |most: u32| (most > 0).then(|| Semaphore::new((most as usize).min(Semaphore::MAX_PERMITS)));
+        InFlight { reads: slots(settings.reads_in_flight_max), writes: slots(settings.writes_in_flight_max) }
+    }
+
+    /// Waits for a slot, for a quarter of the request's time as in Kubernetes. Administrators need none, so that they can
+    /// end an overload.
+    ///
+    /// # Errors
+    /// `TooManyRequests` if no slot becomes free.
+    pub(crate) async fn enter(
+        &self,
+        user: &User,
+        verb: &str,
+        time: Duration,
+    ) -> Result<Option<SemaphorePermit<'_>>> {
+        let slots = if matches!(verb, "get" | "list") { &self.reads } else { &self.writes };
+        let Some(slots) = slots.as_ref().filter(|_| !user.is_in(MASTERS)) else { return Ok(None) };
+        let slot = timeout(time / 4, slots.acquire()).await.ok().and_then(std::result::Result::ok);
+        slot.map(Some).ok_or_else(Status::too_many_requests)
+    }
+}
