@@ -17,6 +17,8 @@ mod limits;
 mod pods;
 #[path = "apiserver/policies.rs"]
 mod policies;
+#[path = "apiserver/store.rs"]
+mod store;
 #[path = "apiserver/webhook.rs"]
 mod webhook;
 
@@ -61,14 +63,23 @@ impl Api {
 
     /// Another server over the same store.
     fn beside(&self) -> Api {
+        Api::over(&self.store()).ready()
+    }
+
+    /// The socket of the store.
+    fn store(&self) -> PathBuf {
+        self.dir.path().join("data/kubernetes/store.sock")
+    }
+
+    /// Starts a server over the store at a socket, and does not wait for it.
+    fn over(store: &Path) -> Api {
         let dir = tempfile::tempdir().unwrap();
-        let store = self.dir.path().join("data/kubernetes/store.sock");
         let child = program(dir.path())
             .arg(format!("--etcd-servers=unix://{}", store.display()))
             .arg(format!("--cert-dir={}", dir.path().join("data/kubernetes").display()))
             .spawn()
             .unwrap();
-        Api { child, address: String::new(), dir, flags: Vec::new() }.ready()
+        Api { child, address: String::new(), dir, flags: Vec::new() }
     }
 
     fn ready(mut self) -> Api {

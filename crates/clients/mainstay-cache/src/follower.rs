@@ -8,7 +8,7 @@ use std::sync::{
 use mainstay_client::{Changes, Error, Revision};
 use tokio::sync::watch;
 
-use crate::Cache;
+use crate::{Cache, history::History};
 
 /// Reads the changes of a [`Cache`] at its own speed. Created by [`Cache::follow`]. Followers do not cause
 /// load on the store.
@@ -19,6 +19,8 @@ pub struct Follower {
     reader: Arc<Reader>,
     /// The last revision that was reported without changes; `None` if the reader does not want such reports.
     progress: Option<Revision>,
+    /// Whether the differences to a new list are an error.
+    without_gaps: bool,
 }
 
 /// The part of a follower that [`Cache::followers`] reads.
@@ -71,7 +73,7 @@ impl Readers {
 impl Follower {
     pub(crate) fn new(cache: Cache, position: Revision) -> Follower {
         let reader = cache.shared().readers.add(position);
-        Follower { seen: cache.shared().subscribe(), cache, reader, progress: None }
+        Follower { seen: cache.shared().subscribe(), cache, reader, progress: None, without_gaps: false }
     }
 
     /// Sets the name shown by [`Cache::followers`]. Only the first call has an effect.
@@ -89,6 +91,14 @@ impl Follower {
         self
     }
 
+    /// Makes [`Follower::next`] fail with `Compacted` where it would return the differences across revisions that the
+    /// cache has missed. Those are not in the order of their revisions, so a reader that passes revisions on needs this.
+    #[must_use]
+    pub fn without_gaps(mut self) -> Follower {
+        self.without_gaps = true;
+        self
+    }
+
     /// Returns the changes of the next revision. Each event contains the previous entry. If the store
     /// compacted revisions that the cache had not received yet, a single `Changes` contains all differences.
     /// May be dropped and called again.
@@ -101,7 +111,8 @@ impl Follower {
             self.seen.borrow_and_update();
             let shared = self.cache.shared();
             let position = Revision(self.reader.position.load(Ordering::Relaxed));
-            let (next, seen) = shared.read(|history| (history.after(position), history.seen()));
+            let after = if self.without_gaps { History::right_after } else { History::after };
+            let (next, seen) = shared.read(|history| (after(history, position), history.seen()));
             if let Some(changes) = next? {
                 self.reader.position.store(changes.revision.0, Ordering::Relaxed);
                 return Ok(changes);

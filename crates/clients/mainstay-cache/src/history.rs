@@ -98,6 +98,18 @@ impl History {
         Ok(self.steps.get(next).map(|step| Arc::clone(&step.changes)))
     }
 
+    /// Like [`History::after`], for a reader that needs each revision by itself.
+    ///
+    /// # Errors
+    /// `Compacted` also if the changes are the differences to a new list.
+    pub(crate) fn right_after(&self, revision: Revision) -> Result<Option<Arc<Changes>>, Error> {
+        let next = self.steps.partition_point(|step| step.changes.revision <= revision);
+        match self.steps.get(next).filter(|step| step.gap_since.is_some()) {
+            Some(step) => Err(Error::Compacted { oldest: step.changes.revision }),
+            None => self.after(revision),
+        }
+    }
+
     /// The number of known steps after a revision.
     pub(crate) fn waiting(&self, revision: Revision) -> usize {
         self.steps.len() - self.steps.partition_point(|step| step.changes.revision <= revision)

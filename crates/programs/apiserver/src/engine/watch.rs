@@ -96,7 +96,8 @@ pub(crate) async fn watch(
     let ends = Instant::now() + time.map_or(TIME, Duration::from_secs).min(TIME * 10);
     let bookmarks = call.query.flag("allowWatchBookmarks");
     Ok(Watching {
-        changes: shared.store.cache.follow(position),
+        // A client resumes after the last revision that it has seen, so events must come in the order of their revisions.
+        changes: shared.store.cache.follow(position).without_gaps(),
         shared,
         api_version: resource.api_version().into(),
         resource,

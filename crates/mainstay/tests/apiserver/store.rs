@@ -1,0 +1,94 @@
+//! Tests a server whose store is not there, or does not have what the server needs.
+
+use std::{
+    io::{self, BufRead, BufReader},
+    net::Shutdown,
+    os::unix::net::{UnixListener, UnixStream},
+    path::{Path, PathBuf},
+    process::Command,
+    sync::{Arc, Mutex},
+    thread,
+};
+
+use serde_json::{Value, json};
+
+use crate::{Api, until};
+
+const MAPS: &str = "/api/v1/namespaces/default/configmaps";
+
+/// Passes connections on to a store. It has the open connections, or `None` while it drops all of them.
+#[derive(Clone)]
+struct Relay(Arc<Mutex<Option<Vec<UnixStream>>>>);
+
+impl Relay {
+    fn start(path: &Path, store: PathBuf) -> Relay {
+        let (relay, listener) =
+            (Relay(Arc::new(Mutex::new(Some(Vec::new())))), UnixListener::bind(path).unwrap());
+        let shared = relay.clone();
+        thread::spawn(move || {
+            for client in listener.incoming().map_while(Result::ok) {
+                if let (Some(open), Ok(server)) =
+                    (&mut *shared.0.lock().unwrap(), UnixStream::connect(&store))
+                {
+                    for (from, to) in [(&client, &server), (&server, &client)] {
+                        let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
+                        thread::spawn(move || io::copy(&mut from, &mut to));
+                    }
+                    open.extend([client, server]);
+                }
+            }
+        });
+        relay
+    }
+
+    fn cut(&self) {
+        for stream in self.0.lock().unwrap().take().unwrap() {
+            let _ = stream.shutdown(Shutdown::Both);
+        }
+    }
+
+    fn mend(&self) {
+        *self.0.lock().unwrap() = Some(Vec::new());
+    }
+}
+
+fn revision(object: &Value) -> &str {
+    object["metadata"]["resourceVersion"].as_str().unwrap()
+}
+
+fn watch(api: &Api, after: &str) -> impl Iterator<Item = Value> + use<> {
+    let stream = api.send(true, "GET", &format!("{MAPS}?watch=true&resourceVersion={after}"), "", "");
+    let lines = BufReader::new(stream).lines().map_while(Result::ok);
+    lines.filter_map(|line| serde_json::from_str::<Value>(&line).ok()).filter(Value::is_object)
+}
+
+#[test]
+fn watches_end_when_the_server_has_missed_revisions() {
+    let first = Api::start();
+    let socket = first.dir.path().join("relay");
+    let relay = Relay::start(&socket, first.store());
+    let second = Api::over(&socket).ready();
+    let map = |name: &str| first.create(MAPS, &json!({"metadata": {"name": name}}));
+    let (begin, _) = (map("a"), map("b"));
+    let mut events = watch(&second, revision(&begin));
+    assert_eq!(events.next().unwrap()["object"]["metadata"]["name"], "b");
+
+    relay.cut();
+    map("c");
+    assert_eq!(first.admin_asks("DELETE", &format!("{MAPS}/a"), "json", &Value::Null).0, 200);
+    let last = map("d");
+    let store = format!("--endpoints=unix://{}", first.store().display());
+    let compact = Command::new(env!("CARGO_BIN_EXE_mainstay"))
+        .args(["etcdctl", &store, "compact", revision(&last)])
+        .output()
+        .unwrap();
+    assert!(compact.status.success(), "{compact:?}");
+    relay.mend();
+    let end = events.next().unwrap();
+    assert_eq!((&end["type"], &end["object"]["code"]), (&json!("ERROR"), &json!(410)), "{end}");
+
+    let (_, list) = until(|| Some(second.get(MAPS)).filter(|(code, _)| *code == 200));
+    let mut events = watch(&second, revision(&list));
+    map("e");
+    assert_eq!(events.next().unwrap()["object"]["metadata"]["name"], "e");
+}
