@@ -92,3 +92,24 @@ fn watches_end_when_the_server_has_missed_revisions() {
     map("e");
     assert_eq!(events.next().unwrap()["object"]["metadata"]["name"], "e");
 }
+
+#[test]
+fn a_server_is_not_ready_until_the_system_objects_exist() {
+    const CLASS: &str = "/apis/scheduling.k8s.io/v1/priorityclasses/system-node-critical";
+    let mut api = Api::start();
+    let store = format!("--endpoints=unix://{}", api.store().display());
+    let delete = Command::new(env!("CARGO_BIN_EXE_mainstay"))
+        .args(["etcdctl", &store, "del", "/registry/priorityclasses/system-node-critical"])
+        .output();
+    assert_eq!(delete.unwrap().stdout, b"1\n");
+    api.enforce("none", "priorityclasses", &json!({"validations": [{"expression": "false"}]}), &json!({}));
+    api.restart();
+    let reason = || api.get("/readyz/poststarthook/start-system-objects").1;
+    until(|| reason().as_str().unwrap().contains("ValidatingAdmissionPolicy 'none'").then_some(()));
+    assert_eq!((api.get("/readyz").0, api.get(CLASS).0), (500, 404));
+    let binding = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings/none";
+    assert_eq!(api.admin_asks("DELETE", binding, "json", &Value::Null).0, 200);
+    until(|| (api.get("/readyz").0 == 200).then_some(()));
+    assert_eq!(api.get(CLASS).0, 200);
+    api.stop();
+}

@@ -25,33 +25,50 @@ use crate::{
     shared::Shared,
 };
 
-/// Attempts to create the system objects, and the pause between them.
-const TRIES: usize = 10;
+/// The pause between attempts to create the system objects.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Creates the system objects. Then follows the store until it is lost.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut position = shared.store.cache.any().revision();
     refresh(&shared, true, true);
-    for _ in 0..TRIES {
-        let Err(status) = system::make(&shared).await else { break };
-        log!(Error, "cannot create the system objects", "error" => status.message);
-        tokio::time::sleep(PAUSE).await;
-    }
-    // The roles that were just written must apply to the first request.
-    if let Ok(state) = shared.store.cache.latest().await
-        && state.revision() > position
-    {
-        position = state.revision();
-        refresh(&shared, true, true);
-    }
-    shared.begin();
+    let is_ready = begin(&shared, &mut position).await;
+    // The cause can be a policy or a webhook. Roles must take effect meanwhile, so that somebody can remove it.
+    let retry = async {
+        let (mut is_ready, mut position) = (is_ready, position);
+        while !is_ready {
+            tokio::time::sleep(PAUSE).await;
+            is_ready = begin(&shared, &mut position).await;
+        }
+        std::future::pending().await
+    };
     tokio::select! {
+        () = retry => {}
         () = follow(&shared, position) => {}
         () = controllers::run(&shared) => {}
         () = compaction::run(&shared) => {}
         () = endpoints::run(&shared) => {}
     }
+}
+
+/// Tries to create the system objects, and returns whether they exist. Definitions and roles up to `position` are in effect.
+async fn begin(shared: &Arc<Shared>, position: &mut Revision) -> bool {
+    if let Err(status) = system::make(shared).await {
+        if shared.start_failure().as_ref() != Some(&status.message) {
+            log!(Error, "cannot create the system objects", "error" => status.message.as_str());
+        }
+        shared.fail_start(status.message);
+        return false;
+    }
+    // The roles that were just written must apply to the first request.
+    if let Ok(state) = shared.store.cache.latest().await
+        && state.revision() > *position
+    {
+        *position = state.revision();
+        refresh(shared, true, true);
+    }
+    shared.begin();
+    true
 }
 
 /// Applies changes of definitions and roles until the connection to the store is lost.

@@ -92,6 +92,6 @@ async fn run(shared: &Shared, check: Check) -> Result<(), String> {
             answered.map_err(|error| error.to_string())
         }
         Check::SystemObjects if shared.has_begun() => Ok(()),
-        Check::SystemObjects => Err("not finished".to_owned()),
+        Check::SystemObjects => Err(shared.start_failure().unwrap_or_else(|| "not finished".to_owned())),
     }
 }

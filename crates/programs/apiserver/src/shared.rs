@@ -77,6 +77,7 @@ pub(crate) struct Shared {
     rights: RwLock<Arc<Rights>>,
     event_lease: Mutex<Option<(Lease, Instant, usize)>>,
     begun: AtomicBool,
+    start_failure: Mutex<Option<String>>,
     /// Definitions and roles up to this revision are in effect.
     in_force: watch::Sender<Revision>,
 }
@@ -114,6 +115,7 @@ impl Shared {
             rights: RwLock::default(),
             event_lease: Mutex::default(),
             begun: AtomicBool::new(false),
+            start_failure: Mutex::default(),
             in_force: watch::channel(Revision(0)).0,
         }
     }
@@ -156,6 +158,15 @@ impl Shared {
     /// Whether the system objects have been created.
     pub(crate) fn has_begun(&self) -> bool {
         self.begun.load(Ordering::Relaxed)
+    }
+
+    /// Why the last attempt to create the system objects has failed.
+    pub(crate) fn start_failure(&self) -> Option<String> {
+        self.start_failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn fail_start(&self, why: String) {
+        *self.start_failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(why);
     }
 
     pub(crate) fn begin(&self) {
