@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
-use apiserver::Settings;
+use apiserver::{Settings, StartError};
 
 use crate::{
     corruption::Checks,
@@ -41,7 +41,10 @@ pub fn run(settings: Settings) -> Result<()> {
         }
         None => (None, endpoints(&settings)),
     };
-    let server = apiserver::start(settings, endpoints).context("the API server does not start")?;
+    let server = match apiserver::start(settings, endpoints, &|| stop.came().is_some()) {
+        Err(StartError::Interrupted) => return store.map_or(Ok(()), |(store, _socket)| store.stop()),
+        started => started.context("the API server does not start")?,
+    };
     writeln!(io::stdout(), "the Kubernetes API is served at {}", server.url())?;
     systemd::notify_ready();
     stop.wait(|| server.has_ended() || store.as_ref().is_some_and(|(store, _)| store.has_ended()));

@@ -77,6 +77,7 @@ impl Api {
         let child = program(dir.path())
             .arg(format!("--etcd-servers=unix://{}", store.display()))
             .arg(format!("--cert-dir={}", dir.path().join("data/kubernetes").display()))
+            .stderr(fs::File::create(dir.path().join("log")).unwrap())
             .spawn()
             .unwrap();
         Api { child, address: String::new(), dir, flags: Vec::new() }

@@ -1,6 +1,7 @@
 //! Tests a server whose store is not there, or does not have what the server needs.
 
 use std::{
+    fs,
     io::{self, BufRead, BufReader},
     net::Shutdown,
     os::unix::net::{UnixListener, UnixStream},
@@ -112,4 +113,22 @@ fn a_server_is_not_ready_until_the_system_objects_exist() {
     until(|| (api.get("/readyz").0 == 200).then_some(()));
     assert_eq!(api.get(CLASS).0, 200);
     api.stop();
+}
+
+#[test]
+fn a_server_waits_for_its_store() {
+    let first = Api::start();
+    let socket = first.dir.path().join("relay");
+    let [mut stopped, patient] = [Api::over(&socket), Api::over(&socket)];
+    for api in [&stopped, &patient] {
+        until(|| {
+            fs::read_to_string(api.dir.path().join("log"))
+                .unwrap()
+                .contains("waiting for the store")
+                .then_some(())
+        });
+    }
+    stopped.stop();
+    Relay::start(&socket, first.store());
+    patient.ready().stop();
 }

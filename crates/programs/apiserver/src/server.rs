@@ -6,10 +6,10 @@ use std::{
     path::PathBuf,
     sync::{Arc, mpsc},
     thread::{self, JoinHandle},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
-use mainstay_client::Client;
+use mainstay_client::{Client, Error};
 use serve::{Address, Listen, Listener, Routes, Traffic};
 use telemetry::log;
 use tokio::sync::oneshot;
@@ -30,6 +30,9 @@ use crate::{
 const CERT_DIR: &str = "/var/run/kubernetes";
 /// Time for running requests to finish when the server stops.
 const GRACE: Duration = Duration::from_secs(2);
+/// How long the start waits for a store that cannot be reached, as in Kubernetes, and the pause between attempts.
+const STORE_WAIT: Duration = Duration::from_secs(20);
+const STORE_PAUSE: Duration = Duration::from_millis(100);
 /// Maximum number of network threads. More do not help, since requests mostly wait for the store.
 const THREADS_MAX: usize = 4;
 /// The stack of threads that handle objects, with room for the deepest object, schema and expression.
@@ -59,6 +62,9 @@ pub enum StartError {
     /// The store cannot be read.
     #[error("the store cannot be read: {0}")]
     Store(String),
+    /// The caller has interrupted the wait for the store.
+    #[error("interrupted")]
+    Interrupted,
     /// Threads cannot be started.
     #[error("cannot start: {0}")]
     Thread(#[from] io::Error),
@@ -115,12 +121,17 @@ impl Drop for ApiServer {
     }
 }
 
-/// Starts the server. `endpoints` are those of the store, which can be in this process.
+/// Starts the server. `endpoints` are those of the store, which can be in this process. The wait for the store ends
+/// early when `is_interrupted` returns true.
 ///
 /// # Errors
 /// When the certificates, the address or the store cannot be used. The server has then been stopped
 /// completely.
-pub fn start(settings: Settings, endpoints: mainstay_client::Settings) -> Result<ApiServer, StartError> {
+pub fn start(
+    settings: Settings,
+    endpoints: mainstay_client::Settings,
+    is_interrupted: &dyn Fn() -> bool,
+) -> Result<ApiServer, StartError> {
     for flag in &settings.ignored {
         log!(Warn, "a flag has no effect here", "flag" => format!("--{flag}"));
     }
@@ -144,7 +155,7 @@ pub fn start(settings: Settings, endpoints: mainstay_client::Settings) -> Result
     };
     let kubeconfig = settings.write_kubeconfig.clone();
     let secrets = Secrets { tokens, accounts, encryption, audit };
-    let (shared, stop, background) = begin(settings, endpoints, secrets, address.clone())?;
+    let (shared, stop, background) = begin(settings, endpoints, secrets, address.clone(), is_interrupted)?;
     let mut server = ApiServer { address, network: None, stop: Some(stop), background: Some(background) };
     let config = serve::Config { threads: threads(), stack_bytes: STACK_BYTES, ..serve::Config::default() };
     let routes = Routes::default()
@@ -220,17 +231,18 @@ fn begin(
     endpoints: mainstay_client::Settings,
     secrets: Secrets,
     address: String,
+    is_interrupted: &dyn Fn() -> bool,
 ) -> Result<Begun, StartError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let (opened, wait) = mpsc::channel();
-    let (stop, stopped) = oneshot::channel::<()>();
+    let (stop, mut stopped) = oneshot::channel::<()>();
     // The future is created on the thread that runs it, and does not have to be `Send`.
     let work = move || async move {
-        let store = async {
-            let client = Client::connect(endpoints).await?;
-            Store::open(client, &settings.etcd_prefix).await
+        let store = tokio::select! {
+            _ = &mut stopped => return,
+            store = open_store(&endpoints, &settings.etcd_prefix) => store,
         };
-        let store = match store.await {
+        let store = match store {
             Ok(store) => store,
             // The starting thread waits for the result.
             Err(error) => return drop(opened.send(Err(error))),
@@ -248,10 +260,33 @@ fn begin(
         .name("apiserver".into())
         .stack_size(STACK_BYTES)
         .spawn(move || runtime.block_on(work()))?;
-    match wait.recv() {
-        Ok(Ok(shared)) => Ok((shared, stop, background)),
-        Ok(Err(error)) => Err(StartError::Store(error.to_string())),
-        Err(_) => Err(io::Error::other("the store's thread has ended").into()),
+    loop {
+        match wait.recv_timeout(STORE_PAUSE) {
+            Ok(Ok(shared)) => return Ok((shared, stop, background)),
+            Ok(Err(error)) => return Err(StartError::Store(error.to_string())),
+            Err(mpsc::RecvTimeoutError::Timeout) if is_interrupted() => return Err(StartError::Interrupted),
+            Err(mpsc::RecvTimeoutError::Timeout) => {}
+            Err(mpsc::RecvTimeoutError::Disconnected) => {
+                return Err(io::Error::other("the store's thread has ended").into());
+            }
+        }
+    }
+}
+
+/// Opens the store, which may have been started at the same time as this server.
+async fn open_store(endpoints: &mainstay_client::Settings, prefix: &str) -> Result<Store, Error> {
+    let (begun, mut is_logged) = (Instant::now(), false);
+    loop {
+        let opened = async { Store::open(Client::connect(endpoints.clone()).await?, prefix).await };
+        match opened.await {
+            Err(Error::Unavailable { reason }) if begun.elapsed() < STORE_WAIT => {
+                if !std::mem::replace(&mut is_logged, true) {
+                    log!(Warn, "waiting for the store", "error" => reason);
+                }
+                tokio::time::sleep(STORE_PAUSE).await;
+            }
+            opened => return opened,
+        }
     }
 }
 
