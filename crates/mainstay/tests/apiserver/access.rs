@@ -7,8 +7,11 @@ use std::{
 };
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use serde_json::{Value, json};
 
-use crate::{Api, until};
+use crate::{Api, assert_refused, until};
+
+const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1";
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
 
@@ -69,5 +72,74 @@ fn certificates_are_verified_for_each_request() {
     until(|| (lasting("") == 401).then_some(()));
     assert_eq!(api.get("/api/v1/namespaces").0, 200);
     drop((brief, stranger, lasting));
+    api.stop();
+}
+
+/// Gives the user `jane` a right in the whole cluster. The role has the name of the verb.
+fn grant(api: &Api, verb: &str, group: &str, resource: &str) {
+    let rule = json!({"verbs": [verb], "apiGroups": [group], "resources": [resource]});
+    api.create(&format!("{RBAC}/clusterroles"), &json!({"metadata": {"name": verb}, "rules": [rule]}));
+    let binding = json!({"metadata": {"name": verb}, "roleRef": {"kind": "ClusterRole", "name": verb}, "subjects": [{"kind": "User", "name": "jane"}]});
+    api.create(&format!("{RBAC}/clusterrolebindings"), &binding);
+    let review = json!({"spec": {"user": "jane", "resourceAttributes": {"verb": verb, "group": group, "resource": resource}}});
+    until(|| {
+        (api.create("/apis/authorization.k8s.io/v1/subjectaccessreviews", &review)["status"]["allowed"]
+            == true)
+            .then_some(())
+    });
+}
+
+fn as_jane(api: &Api, method: &str, path: &str, body: &Value) -> (u16, Value) {
+    let kind = if method == "PATCH" { "merge-patch+json" } else { "json" };
+    let headers = format!("Authorization: Bearer jane-token\r\nContent-Type: application/{kind}\r\n");
+    api.ask(false, method, path, &headers, &body.to_string())
+}
+
+#[test]
+fn roles_and_impersonation_grant_no_more_than_in_kubernetes() {
+    let mut api = Api::start();
+    grant(&api, "patch", "rbac.authorization.k8s.io", "clusterroles");
+    let empty = |role: &str| {
+        as_jane(
+            &api,
+            "PATCH",
+            &format!("{RBAC}/clusterroles/{role}"),
+            &json!({"aggregationRule": null, "rules": null}),
+        )
+    };
+    assert_eq!((empty("view").0, empty("system:heapster").0), (403, 200));
+
+    let paths =
+        json!({"metadata": {"name": "paths"}, "rules": [{"verbs": ["get"], "nonResourceURLs": ["/a"]}]});
+    assert_refused(
+        api.post(&format!("{RBAC}/namespaces/default/roles"), &paths),
+        422,
+        "namespaced rules cannot apply",
+    );
+    api.create(&format!("{RBAC}/clusterroles"), &paths);
+    let binding = json!({"metadata": {"name": "a"}, "roleRef": {"kind": "ClusterRole", "name": "paths"}, "subjects": [{"kind": "ServiceAccount", "name": "a"}]});
+    assert_refused(
+        api.post(&format!("{RBAC}/clusterrolebindings"), &binding),
+        422,
+        "subjects[0].namespace: Required",
+    );
+    api.create(&format!("{RBAC}/namespaces/default/rolebindings"), &binding);
+
+    grant(&api, "impersonate", "", "serviceaccounts");
+    let acting = |name: &str| {
+        api.ask(
+            false,
+            "GET",
+            "/api",
+            &format!("Authorization: Bearer jane-token\r\nImpersonate-User: {name}\r\n"),
+            "",
+        )
+        .0
+    };
+    assert_eq!((acting("system:serviceaccount:p:x"), acting("system:serviceaccount:p:x:y")), (200, 403));
+    let in_group = |name: &str| {
+        api.ask(true, "GET", "/api", &format!("Impersonate-User: u\r\nImpersonate-Group: {name}\r\n"), "").0
+    };
+    assert_eq!((in_group("others"), in_group("system:unauthenticated")), (200, 403));
     api.stop();
 }

@@ -11,6 +11,6 @@ mod rights;
 pub(crate) use accounts::Accounts;
 pub(crate) use aggregation::aggregate;
 pub(crate) use authentication::{MASTERS, Tokens, User, authenticate};
-pub(crate) use authorization::{authorize, may_grant, rules_of};
+pub(crate) use authorization::{authorize, is_cleanup, may_grant, rules_of};
 pub(crate) use impersonation::impersonate;
 pub(crate) use rights::Rights;

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, fs, path::Path};
 
 use http::{HeaderMap, header};
 use serve::{Credential, Peer};
+use telemetry::log;
 use tls::der::Names;
 
 use crate::{
@@ -59,16 +60,17 @@ impl Tokens {
             if line.is_empty() {
                 continue;
             }
-            let mut parts = line.splitn(4, ',').map(|part| part.trim().trim_matches('"'));
-            let mut next = || parts.next().unwrap_or_default().to_owned();
+            // The line is not shown, since it contains a secret.
+            let place = format!("{}:{}", path.display(), number + 1);
+            let wrong = || format!("{place}: a line is TOKEN,USER,UID,\"GROUPS\"");
+            let mut parts = columns(line).ok_or_else(wrong)?.into_iter();
+            let mut next = || parts.next().unwrap_or_default();
             let (token, name, uid, groups) = (next(), next(), next(), next());
             if token.is_empty() || name.is_empty() {
-                // The line is not shown, since it contains a secret.
-                return Err(format!(
-                    "{}:{}: a line is TOKEN,USER,UID,\"GROUPS\"",
-                    path.display(),
-                    number + 1
-                ));
+                return Err(wrong());
+            }
+            if parts.any(|part| !part.is_empty()) {
+                log!(Warn, "columns after the fourth are ignored: put several groups into one pair of quotes", "line" => place);
             }
             // Users with a token belong to this group, also in a `TokenReview`.
             let groups = groups.split(',').chain([AUTHENTICATED]).map(str::trim);
@@ -85,6 +87,23 @@ impl Tokens {
         let wanted = hash(token);
         self.0.iter().find(|(known, _)| hash(known).as_ref() == wanted.as_ref()).map(|(_, user)| user)
     }
+}
+
+/// Splits a line of CSV (RFC 4180), and ignores spaces around its columns. `None` if a quote is out of place.
+fn columns(line: &str) -> Option<Vec<String>> {
+    let mut is_quoted = false;
+    let columns = line.split(|letter| {
+        is_quoted ^= letter == '"';
+        letter == ',' && !is_quoted
+    });
+    let unquoted = |column: &str| match column.strip_prefix('"') {
+        Some(rest) => {
+            let inner = rest.strip_suffix('"')?;
+            (!inner.replace("\"\"", "").contains('"')).then(|| inner.replace("\"\"", "\""))
+        }
+        None => (!column.contains('"')).then(|| column.to_owned()),
+    };
+    columns.map(str::trim).map(unquoted).collect()
 }
 
 /// The user of a request.
@@ -171,5 +190,26 @@ mod tests {
         fs::write(&file, "token-alone\n").unwrap();
         let error = Tokens::read(&file).unwrap_err();
         assert!(error.contains("tokens:1") && !error.contains("alone"), "{error}");
+    }
+
+    #[test]
+    fn groups_are_in_the_fourth_column() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("tokens");
+        let groups = |line: &str| {
+            fs::write(&file, line).unwrap();
+            Tokens::read(&file)
+                .ok()
+                .map(|tokens| tokens.user("t").unwrap().groups.join(" ").replace(AUTHENTICATED, "+"))
+        };
+        for (line, expected) in [
+            ("t,u,4,dev,system:masters", Some("dev +")),
+            ("t,u,4,\"readers,devs\",", Some("readers devs +")),
+            ("\"t\", \"Doe, \"\"J\"\"\", 4, \"a, b\" ", Some("a b +")),
+            ("t,u,4,\"a,b", None),
+            ("t,u,4,a\"b\"", None),
+        ] {
+            assert_eq!(groups(line).as_deref(), expected, "{line}");
+        }
     }
 }

@@ -60,7 +60,7 @@ pub(crate) fn may_grant(
     if !is_ours || shared.settings.authorization == Authorization::AlwaysAllow || user.is_in(MASTERS) {
         return Ok(());
     }
-    if old.is_some_and(|old| content(old) == content(object)) {
+    if old.is_some_and(|old| is_cleanup(object, old)) {
         return Ok(());
     }
     let rights = shared.rights();
@@ -71,8 +71,8 @@ pub(crate) fn may_grant(
         (rules, "bind", if cluster { "clusterroles" } else { "roles" }, role)
     } else {
         let mut rules = list(object, "rules").to_vec();
-        if at(object, "aggregationRule").is_some() {
-            // An aggregated role can get the rules of any role, including future ones.
+        if [object].into_iter().chain(old).any(|role| at(role, "aggregationRule").is_some()) {
+            // An aggregated role can get the rules of any role, including future ones. Ending that takes them from its users.
             rules.extend(everything());
         }
         (Some(rules), "escalate", target.resource.as_str(), target.name.as_str())
@@ -104,7 +104,12 @@ pub(crate) fn may_grant(
     ))
 }
 
-/// An object without the metadata that controllers change to have it deleted. Such a change grants nothing.
+/// Whether an update changes only the metadata that controllers change to have an object deleted. It grants nothing.
+pub(crate) fn is_cleanup(object: &Value, old: &Value) -> bool {
+    content(old) == content(object)
+}
+
+/// An object without that metadata.
 fn content(object: &Value) -> Value {
     let mut object = object.clone();
     for part in ["finalizers", "managedFields", "ownerReferences", "resourceVersion"] {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use http::{HeaderMap, HeaderValue};
 
 use super::{User, authorize};
-use crate::{query::decode, request::Target, shared::Shared, status::Result};
+use crate::{names, query::decode, request::Target, rules::NameForm, shared::Shared, status::Result};
 
 const USER: &str = "impersonate-user";
 const GROUP: &str = "impersonate-group";
@@ -49,7 +49,13 @@ pub(crate) fn impersonate(shared: &Shared, user: User, headers: &HeaderMap) -> R
         };
         authorize(shared, &user, &target).map(drop)
     };
+    // A name that no service account can have is that of a user, and needs the right to impersonate users.
     let account = name.strip_prefix("system:serviceaccount:").and_then(|rest| rest.split_once(':'));
+    let account = account.filter(|(namespace, account)| {
+        names::problem(NameForm::Label, namespace)
+            .or_else(|| names::problem(NameForm::Subdomain, account))
+            .is_none()
+    });
     match account {
         Some((namespace, account)) => may("", "serviceaccounts", account, "", namespace)?,
         None => may("", "users", &name, "", "")?,
@@ -66,7 +72,7 @@ pub(crate) fn impersonate(shared: &Shared, user: User, headers: &HeaderMap) -> R
         groups = vec!["system:serviceaccounts".to_owned(), format!("system:serviceaccounts:{namespace}")];
     }
     let usual = if name == "system:anonymous" { "system:unauthenticated" } else { "system:authenticated" };
-    if !groups.iter().any(|group| group == usual) {
+    if !groups.iter().any(|group| group == usual || group == "system:unauthenticated") {
         groups.push(usual.to_owned());
     }
     Ok(User { name, uid, groups, extra })

@@ -19,6 +19,14 @@ pub(super) const ROLES: Kind = Kind {
                 causes.push(Cause::required(format!("{path}.verbs"), ""));
             }
             if !none("nonResourceURLs") {
+                if role["kind"] == "Role" {
+                    let why = "namespaced rules cannot apply to non-resource URLs";
+                    causes.push(Cause::invalid(
+                        format!("{path}.nonResourceURLs"),
+                        &rule["nonResourceURLs"],
+                        why,
+                    ));
+                }
                 if !none("apiGroups") || !none("resources") || !none("resourceNames") {
                     let why = "rules cannot apply to both regular resources and non-resource URLs";
                     causes.push(Cause::invalid(
@@ -74,6 +82,12 @@ pub(super) const BINDINGS: Kind = Kind {
                 causes.push(Cause::required(format!("{path}.name"), ""));
             }
             let kind = text(subject, "kind");
+            if kind == "ServiceAccount"
+                && binding["kind"] == "ClusterRoleBinding"
+                && text(subject, "namespace").is_empty()
+            {
+                causes.push(Cause::required(format!("{path}.namespace"), ""));
+            }
             if !matches!(kind, "User" | "Group" | "ServiceAccount") {
                 causes.push(Cause::unsupported(
                     format!("{path}.kind"),
