@@ -143,3 +143,40 @@ fn roles_and_impersonation_grant_no_more_than_in_kubernetes() {
     assert_eq!((in_group("others"), in_group("system:unauthenticated")), (200, 403));
     api.stop();
 }
+
+#[test]
+fn signers_keep_their_bundles_and_decisions() {
+    const BUNDLES: &str = "/apis/certificates.k8s.io/v1/clustertrustbundles";
+    const REQUESTS: &str = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
+    let mut api = Api::start();
+    grant(&api, "create", "certificates.k8s.io", "clustertrustbundles");
+    let pem = authority("signer").pem();
+    let publish = |name: &str, signer: &str| {
+        as_jane(
+            &api,
+            "POST",
+            BUNDLES,
+            &json!({"metadata": {"name": name}, "spec": {"signerName": signer, "trustBundle": pem}}),
+        )
+    };
+    assert_eq!((publish("plain", "").0, publish("example.com:s:x", "").0), (201, 422));
+    assert_refused(
+        publish("example.com:s:x", "example.com/s"),
+        403,
+        "user not permitted to attest for signerName",
+    );
+    grant(&api, "attest", "certificates.k8s.io", "signers");
+    assert_refused(publish("x", "example.com/s"), 422, "must be named with prefix example.com:s:");
+    assert_eq!(publish("example.com:s:x", "example.com/s").0, 201);
+
+    api.create(REQUESTS, &json!({"metadata": {"name": "r"}, "spec": {"signerName": "example.com/s"}}));
+    let decide = |kinds: &[&str]| {
+        let conditions: Vec<Value> =
+            kinds.iter().map(|kind| json!({"type": kind, "status": "True"})).collect();
+        api.merge(&format!("{REQUESTS}/r/approval"), &json!({"status": {"conditions": conditions}}))
+    };
+    assert_eq!(decide(&["Denied"]).0, 200);
+    assert_refused(decide(&["Approved"]), 422, "may not remove a condition of type \"Denied\"");
+    assert_refused(decide(&["Denied", "Approved"]), 422, "mutually exclusive");
+    api.stop();
+}

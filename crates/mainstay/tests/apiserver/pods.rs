@@ -170,3 +170,49 @@ fn flags_restrict_pods_apis_and_requests() {
     until(|| (write() == 200).then_some(()));
     api.stop();
 }
+
+#[test]
+fn pods_get_only_the_secrets_and_devices_that_they_may() {
+    let mut api = Api::start();
+    let dry = format!("{PODS}?dryRun=All");
+    let volume = |secret: &str| json!({"volumes": [{"name": "v", "secret": {"secretName": secret}}]});
+    let variables = |secret: &str| json!({"containers": [{"name": "c", "image": "i", "envFrom": [{"secretRef": {"name": secret}}]}]});
+    let pulled = |secret: &str| json!({"imagePullSecrets": [{"name": secret}]});
+    let mirror = |spec: &Value| {
+        let mut pod = pod("p", spec);
+        pod["metadata"]["annotations"] = json!({"kubernetes.io/config.mirror": "m"});
+        pod["spec"]["nodeName"] = "n".into();
+        api.post(&dry, &pod)
+    };
+    assert_eq!(mirror(&json!({})).0, 201);
+    assert_refused(mirror(&json!({"serviceAccountName": "none"})), 403, "may not reference service accounts");
+
+    let listed = json!([{"name": "listed"}]);
+    let account = json!({"metadata": {"name": "narrow", "annotations": {"kubernetes.io/enforce-mountable-secrets": "true"}}, "secrets": listed, "imagePullSecrets": listed});
+    api.create(&format!("{NAMESPACE}/serviceaccounts"), &account);
+    api.settle();
+    let narrow = |mut spec: Value| {
+        spec["serviceAccountName"] = "narrow".into();
+        api.post(&dry, &pod("p", &spec))
+    };
+    for spec in [&volume as &dyn Fn(&str) -> Value, &variables, &pulled] {
+        assert_refused(mirror(&spec("listed")), 403, "a mirror pod may not reference secrets");
+        assert_refused(narrow(spec("other")), 403, "service account narrow does not reference");
+        assert_eq!((narrow(spec("listed")).0, api.post(&dry, &pod("p", &spec("other"))).0), (201, 201));
+    }
+
+    let claim = json!({"metadata": {"name": "c"}, "spec": {"devices": {"requests": [{"name": "r", "exactly": {"deviceClassName": "d", "adminAccess": true}}]}}});
+    let claims = "/apis/resource.k8s.io/v1/namespaces/default/resourceclaims";
+    assert_refused(api.post(claims, &claim), 422, "admin access to devices requires");
+    assert_eq!(
+        api.merge(
+            NAMESPACE,
+            &json!({"metadata": {"labels": {"resource.kubernetes.io/admin-access": "true"}}})
+        )
+        .0,
+        200
+    );
+    api.settle();
+    api.create(claims, &claim);
+    api.stop();
+}

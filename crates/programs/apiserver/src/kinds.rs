@@ -1,6 +1,7 @@
 //! Rules of built-in kinds that the tables cannot describe. Each kind has a function that prepares an object
 //! for a write, and one that validates it.
 
+mod certificates;
 mod containers;
 mod definitions;
 mod disks;
@@ -24,7 +25,7 @@ use serde_json::Value;
 use crate::{auth::User, catalog::Resource, status::Cause};
 
 pub(crate) use definitions::FINALIZER as DEFINITION_FINALIZER;
-pub(crate) use pods::{APP_ARMOR, all_containers, quality, request_limits, volume_sources};
+pub(crate) use pods::{APP_ARMOR, MIRROR, all_containers, quality, request_limits, volume_sources};
 pub(crate) use resources::{has_own_resources, pod_totals};
 pub(crate) use small::FINALIZER as NAMESPACE_FINALIZER;
 
@@ -63,7 +64,8 @@ pub(crate) fn of(resource: &Resource) -> Kind {
         ("scheduling.k8s.io", "priorityclasses") => limits::PRIORITY_CLASSES,
         ("storage.k8s.io", "storageclasses") => small::STORAGE_CLASSES,
         ("coordination.k8s.io", "leases") => small::LEASES,
-        ("certificates.k8s.io", "certificatesigningrequests") => small::SIGNING_REQUESTS,
+        ("certificates.k8s.io", "certificatesigningrequests") => certificates::SIGNING_REQUESTS,
+        ("certificates.k8s.io", "clustertrustbundles") => certificates::TRUST_BUNDLES,
         ("", "podtemplates") => workloads::POD_TEMPLATES,
         ("apps", "deployments") => workloads::DEPLOYMENTS,
         ("apps", "replicasets") => workloads::REPLICA_SETS,

@@ -2,6 +2,7 @@
 
 mod certificates;
 mod classes;
+mod devices;
 mod limits;
 mod nodes;
 mod pods;
@@ -42,9 +43,9 @@ impl Plugin {
     }
 }
 
-static PLUGINS: [Plugin; 15] = [
+static PLUGINS: [Plugin; 16] = [
     Plugin { name: "LimitRanger", mutate: limits::mutate, validate: limits::validate },
-    Plugin::mutates("ServiceAccount", service_accounts::mutate),
+    Plugin { name: "ServiceAccount", mutate: service_accounts::mutate, validate: service_accounts::validate },
     Plugin::mutates("TaintNodesByCondition", nodes::mutate),
     Plugin::validates(security::NAME, security::validate),
     Plugin { name: "Priority", mutate: pods::prioritize, validate: pods::check_classes },
@@ -55,6 +56,7 @@ static PLUGINS: [Plugin; 15] = [
     Plugin::mutates("RuntimeClass", pods::run_in_class),
     Plugin::validates("CertificateApproval", certificates::approve),
     Plugin::validates("CertificateSigning", certificates::sign),
+    Plugin::validates("ClusterTrustBundleAttest", certificates::attest),
     Plugin::validates("CertificateSubjectRestriction", certificates::restrict),
     Plugin::mutates("DefaultIngressClass", classes::of_ingresses),
     // Quotas are checked last, in `charge`: a charged write has to be stored before the next one is checked.
@@ -85,6 +87,7 @@ pub(super) fn mutate(asked: &Asked<'_>, object: &mut Value, old: Option<&Value>)
 }
 
 pub(super) async fn validate(asked: &Asked<'_>, object: &Value, old: Option<&Value>) -> Result<()> {
+    devices::check_admin_access(asked, object, old).await?;
     for plugin in &PLUGINS {
         if !is_on(asked, plugin.name) {
             continue;

@@ -136,24 +136,6 @@ pub(super) const LEASES: Kind = Kind {
     ..Kind::PLAIN
 };
 
-pub(super) const SIGNING_REQUESTS: Kind = Kind {
-    // Signers rely on the name of the requester, so a client cannot set it.
-    sign: |request, user| {
-        set(request, "spec.username", user.name.as_str());
-        set(request, "spec.groups", json!(user.groups));
-        for (path, value, is_there) in [
-            ("spec.uid", json!(user.uid), !user.uid.is_empty()),
-            ("spec.extra", json!(user.extra), !user.extra.is_empty()),
-        ] {
-            match is_there {
-                true => set(request, path, value),
-                false => drop(remove(request, path)),
-            }
-        }
-    },
-    ..Kind::PLAIN
-};
-
 #[cfg(test)]
 mod tests {
     use super::*;

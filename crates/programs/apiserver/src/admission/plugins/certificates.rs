@@ -1,12 +1,12 @@
-//! `CertificateApproval`, `CertificateSigning` and `CertificateSubjectRestriction`: to approve or sign a
-//! request, a user needs the right to do so for its signer.
+//! `CertificateApproval`, `CertificateSigning`, `ClusterTrustBundleAttest` and `CertificateSubjectRestriction`: to approve or
+//! sign a request, or to publish a trust bundle, a user needs the right to do so for its signer.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::Value;
 
 use super::{Asked, Operation};
 use crate::{
-    auth::{MASTERS, authorize},
+    auth::{MASTERS, authorize, is_cleanup},
     object::{at, text},
     request::Target,
     status::Result,
@@ -32,6 +32,13 @@ pub(super) fn sign(asked: &Asked<'_>, request: &Value, old: Option<&Value>) -> R
     if signs { may(asked, request, "sign") } else { Ok(()) }
 }
 
+pub(super) fn attest(asked: &Asked<'_>, bundle: &Value, old: Option<&Value>) -> Result<()> {
+    let attests = asked.is_for(GROUP, "clustertrustbundles")
+        && !text(bundle, "spec.signerName").is_empty()
+        && !old.is_some_and(|old| is_cleanup(bundle, old));
+    if attests { may(asked, bundle, "attest") } else { Ok(()) }
+}
+
 fn may(asked: &Asked<'_>, request: &Value, verb: &'static str) -> Result<()> {
     let signer = text(request, "spec.signerName");
     let domain = signer.split('/').next().unwrap_or_default();
@@ -47,11 +54,10 @@ fn may(asked: &Asked<'_>, request: &Value, verb: &'static str) -> Result<()> {
         };
         authorize(asked.call.shared, asked.call.user, &target).is_ok()
     });
+    let what = if verb == "attest" { "for" } else { "requests with" };
     match allowed {
         true => Ok(()),
-        false => {
-            Err(asked.refusal(&format!("user not permitted to {verb} requests with signerName {signer:?}")))
-        }
+        false => Err(asked.refusal(&format!("user not permitted to {verb} {what} signerName {signer:?}"))),
     }
 }
 
