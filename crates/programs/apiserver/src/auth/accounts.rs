@@ -2,7 +2,10 @@
 
 use std::path::Path;
 
-use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use base64::{
+    Engine,
+    engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
+};
 use mainstay_client::Entry;
 use rcgen::KeyPair;
 use rustls_pki_types::{PrivateKeyDer, pem::PemObject};
@@ -17,7 +20,7 @@ use crate::{
     clock::Moment,
     codec,
     engine::new_uid,
-    object::{list, number, text},
+    object::{is_deleting, list, number, text},
     settings::Settings,
     shared::Shared,
     status::{Cause, Named, Result, Status},
@@ -27,9 +30,12 @@ use crate::{
 const TIME: i64 = 3600;
 const TIME_MIN: i64 = 600;
 const TIME_MAX: i64 = 1 << 32;
-/// How long a token stays valid after the deletion time of its account or bound object, in seconds. The value
-/// is that of Kubernetes.
+/// How long a token is valid before and after its times, and after the deletion time of its account or bound object, in
+/// seconds. Clocks differ. The value is that of Kubernetes.
 const LEEWAY: i64 = 60;
+/// The issuer of tokens that a controller manager writes into secrets, and the prefix of their claims.
+const LEGACY: &str = "kubernetes/serviceaccount";
+const LEGACY_CLAIMS: &str = "kubernetes.io/serviceaccount/";
 /// Objects that a token can be bound to: kind and resource.
 const BOUND: [(&str, &str); 3] = [("Pod", "pods"), ("Secret", "secrets"), ("Node", "nodes")];
 
@@ -54,6 +60,8 @@ struct Bearer {
     /// The objects that the token is bound to.
     bound: Vec<(&'static str, Reference)>,
     id: String,
+    /// For a token without an expiry: the secret that must still contain it.
+    secret: Option<String>,
     /// Those of the requested audiences that the token is valid for.
     audiences: Vec<String>,
 }
@@ -174,13 +182,16 @@ impl Accounts {
             return None;
         }
         let claims = part(claims)?;
+        if claims["iss"] == LEGACY {
+            return self.legacy(&claims, audiences);
+        }
         let is_for = |audience: &&String| match &claims["aud"] {
             Value::Array(list) => list.iter().any(|meant| *meant == ***audience),
             one => *one == ***audience,
         };
         let audiences: Vec<String> = audiences.iter().filter(is_for).cloned().collect();
         let ours = self.issuers.iter().any(|issuer| claims["iss"] == **issuer) && !audiences.is_empty();
-        let time = claims["nbf"].as_i64()? <= now && now < claims["exp"].as_i64()?;
+        let time = claims["nbf"].as_i64()? <= now + LEEWAY && now - LEEWAY <= claims["exp"].as_i64()?;
         let about = &claims["kubernetes.io"];
         let bound = BOUND
             .iter()
@@ -190,6 +201,26 @@ impl Accounts {
             account: Reference::read(&about["serviceaccount"]),
             bound: bound.collect(),
             id: text(&claims, "jti").to_owned(),
+            secret: None,
+            audiences,
+        })
+    }
+
+    /// Reads the claims of a token from a secret. It has no audiences, and is valid for those of this server.
+    fn legacy(&self, claims: &Value, audiences: &[String]) -> Option<Bearer> {
+        let claim = |name: &str| claims[format!("{LEGACY_CLAIMS}{name}")].as_str().map(str::to_owned);
+        let (namespace, secret) = (claim("namespace")?, claim("secret.name")?);
+        let account = Reference { name: claim("service-account.name")?, uid: claim("service-account.uid")? };
+        let audiences: Vec<String> =
+            audiences.iter().filter(|audience| self.audiences.contains(audience)).cloned().collect();
+        let fits = claims["sub"] == format!("system:serviceaccount:{namespace}:{}", account.name)
+            && !audiences.is_empty();
+        fits.then_some(Bearer {
+            namespace,
+            account,
+            bound: Vec::new(),
+            id: String::new(),
+            secret: Some(secret),
             audiences,
         })
     }
@@ -203,7 +234,12 @@ impl Accounts {
         audiences: &[String],
     ) -> Result<Option<(User, Vec<String>)>> {
         let Some(bearer) = self.read(token, audiences, Moment::now().seconds) else { return Ok(None) };
-        let Bearer { namespace, account, bound, id, audiences } = bearer;
+        let Bearer { namespace, account, bound, id, secret, audiences } = bearer;
+        if let Some(name) = secret
+            && find(shared, "secrets", &namespace, &name, |secret| holds(secret, token)).await?.is_none()
+        {
+            return Ok(None);
+        }
         if !is_there(shared, "serviceaccounts", &namespace, &account).await? {
             return Ok(None);
         }
@@ -238,6 +274,18 @@ impl Accounts {
         }
         Ok(Some((user, audiences)))
     }
+}
+
+/// Whether a secret keeps a token valid.
+fn holds(secret: &Value, token: &str) -> bool {
+    let is_revoked = secret["metadata"]["labels"]["kubernetes.io/legacy-token-invalid-since"]
+        .as_str()
+        .is_some_and(|since| !since.is_empty());
+    // Compares hashes, so that the response time says nothing about the stored token.
+    let hash = |text: &str| ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
+    !is_revoked
+        && !is_deleting(secret)
+        && hash(text(secret, "data.token")).as_ref() == hash(&STANDARD.encode(token)).as_ref()
 }
 
 /// The resource of a kind in `BOUND`.
@@ -363,7 +411,6 @@ mod tests {
         assert_eq!((bearer.namespace.as_str(), bearer.account.name.as_str()), ("n", "a"));
         assert_eq!((bearer.bound[0].0, bearer.bound[0].1.uid.as_str()), ("Pod", "v"));
         assert_eq!((bearer.audiences, bearer.id.len()), (ours.clone(), 36));
-        assert_eq!(accounts.read(&token, &ours, now + TIME + 5), None);
         // The key is kept. Another server has another key.
         assert!(open(dir.path(), &[]).unwrap().read(&token, &ours, now).is_some());
         let other = tempfile::tempdir().unwrap();
@@ -411,5 +458,47 @@ mod tests {
         for flag in ["--service-account-key-file=/none.key", "--service-account-signing-key-file=/none.key"] {
             assert!(open(dir.path(), &[flag]).err().unwrap().contains("/none.key"));
         }
+    }
+
+    #[test]
+    fn clocks_may_differ_by_a_minute() {
+        let dir = tempfile::tempdir().unwrap();
+        let accounts = open(dir.path(), &[]).unwrap();
+        let token = accounts
+            .sign(&json!({"iss": "https://issuer", "aud": "https://issuer", "nbf": 1000, "exp": 2000}))
+            .unwrap();
+        let valid =
+            [939, 940, 2060, 2061].map(|now| accounts.read(&token, accounts.audiences(), now).is_some());
+        assert_eq!(valid, [false, true, true, false]);
+    }
+
+    #[test]
+    fn a_legacy_token_is_valid_while_its_secret_holds_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let accounts = open(dir.path(), &[]).unwrap();
+        let signed = |subject: &str| {
+            let mut claims = json!({"iss": LEGACY, "sub": format!("system:serviceaccount:{subject}")});
+            for (name, value) in [
+                ("namespace", "n"),
+                ("secret.name", "s"),
+                ("service-account.name", "a"),
+                ("service-account.uid", "u"),
+            ] {
+                claims[format!("{LEGACY_CLAIMS}{name}")] = value.into();
+            }
+            accounts.sign(&claims).unwrap()
+        };
+        let token = signed("n:a");
+        assert_eq!(accounts.read(&token, accounts.audiences(), 0).unwrap().secret.as_deref(), Some("s"));
+        assert_eq!(accounts.read(&token, &["others".to_owned()], 0), None);
+        assert_eq!(accounts.read(&signed("n:b"), accounts.audiences(), 0), None);
+        let secret =
+            |metadata: Value| json!({"metadata": metadata, "data": {"token": STANDARD.encode(&token)}});
+        assert!(holds(&secret(json!({})), &token) && !holds(&secret(json!({})), "other"));
+        assert!(!holds(&secret(json!({"deletionTimestamp": "2026-01-01T00:00:00Z"})), &token));
+        assert!(!holds(
+            &secret(json!({"labels": {"kubernetes.io/legacy-token-invalid-since": "2026-01-01"}})),
+            &token
+        ));
     }
 }
