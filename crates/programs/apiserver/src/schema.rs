@@ -56,7 +56,8 @@ impl Schema {
 
     /// Validates an object without the rules of the schema. Values that are the same in `old` are not checked.
     fn check(&self, object: &Value, old: Option<&Value>) -> Vec<Cause> {
-        let mut check = validate::Check { patterns: &self.patterns, causes: Vec::new() };
+        let enums = validate::Enums::default();
+        let mut check = validate::Check { enums: &enums, patterns: &self.patterns, causes: Vec::new() };
         check.value(&self.root, object, old, &mut String::new(), true);
         check.causes
     }

@@ -10,8 +10,10 @@ const PATCH: &str = "$patch";
 const RETAIN: &str = "$retainKeys";
 const ORDER: &str = "$setElementOrder/";
 const DELETE: &str = "$deleteFromPrimitiveList/";
-/// Maximum number of comparisons for one list. Each element of a patch is compared with the whole list.
+/// Maximum number of comparisons for one patch. Each element of a patch is compared with the whole list.
 const COMPARED_MAX: usize = 20_000_000;
+/// The comparisons that one element of a sorted list counts as.
+const SORTED: usize = 32;
 
 /// Applies a patch to an object.
 ///
@@ -19,7 +21,9 @@ const COMPARED_MAX: usize = 20_000_000;
 /// For invalid directives.
 pub(crate) fn patch(id: TypeId, object: &mut Value, patch: &Value) -> Result<(), String> {
     let found = match patch {
-        Value::Object(changes) => return merge(&Kind::Struct(id), object, changes),
+        Value::Object(changes) => {
+            return merge(&Kind::Struct(id), object, changes, &mut COMPARED_MAX.clone());
+        }
         Value::Array(_) => "array",
         Value::String(_) => "string",
         Value::Number(_) => "number",
@@ -28,7 +32,13 @@ pub(crate) fn patch(id: TypeId, object: &mut Value, patch: &Value) -> Result<(),
     Err(format!("json: cannot unmarshal {found} into Go value of type map[string]interface {{}}"))
 }
 
-fn merge(kind: &Kind, object: &mut Value, changes: &Map<String, Value>) -> Result<(), String> {
+/// `left` is the number of comparisons that the patch may still cause.
+fn merge(
+    kind: &Kind,
+    object: &mut Value,
+    changes: &Map<String, Value>,
+    left: &mut usize,
+) -> Result<(), String> {
     if !object.is_object() {
         *object = Value::Object(Map::new());
     }
@@ -55,18 +65,18 @@ fn merge(kind: &Kind, object: &mut Value, changes: &Map<String, Value>) -> Resul
     }
     for (name, gone) in changes.iter().filter_map(|(name, gone)| Some((name.strip_prefix(DELETE)?, gone))) {
         let (Some(Value::Array(list)), Value::Array(gone)) = (map.get_mut(name), gone) else { continue };
-        check_effort(list, gone)?;
+        charge(list, gone, left)?;
         list.retain(|value| !gone.contains(value));
     }
     for (name, change) in changes.iter().filter(|(name, _)| !name.starts_with('$')) {
         let (inner, merging) = field_of(kind, name);
         match change {
             Value::Null => drop(map.remove(name)),
-            Value::Object(changes) => merge(inner, map.entry(name).or_insert(Value::Null), changes)?,
+            Value::Object(changes) => merge(inner, map.entry(name).or_insert(Value::Null), changes, left)?,
             Value::Array(changes) if merging.is_some_and(|merging| merging.strategy.contains("merge")) => {
                 let key = merging.map_or("", |merging| merging.key);
                 let element = if let Kind::List(element) = inner { element } else { inner };
-                merge_list(element, key, map.entry(name).or_insert(Value::Null), changes)?;
+                merge_list(element, key, map.entry(name).or_insert(Value::Null), changes, left)?;
             }
             change => drop(map.insert(name.clone(), change.clone())),
         }
@@ -74,6 +84,7 @@ fn merge(kind: &Kind, object: &mut Value, changes: &Map<String, Value>) -> Resul
     for (name, order) in changes.iter().filter_map(|(name, order)| Some((name.strip_prefix(ORDER)?, order))) {
         let key = field_of(kind, name).1.map_or("", |merging| merging.key);
         if let (Some(Value::Array(list)), Value::Array(order)) = (map.get_mut(name), order) {
+            spend(list.len().saturating_mul(SORTED), left)?;
             sort(list, order, key);
         }
     }
@@ -93,21 +104,30 @@ fn field_of<'a>(kind: &'a Kind, name: &str) -> (&'a Kind, Option<&'a Merging>) {
 }
 
 /// # Errors
-/// When two lists are too long to be merged.
-fn check_effort(list: &[Value], others: &[Value]) -> Result<(), String> {
-    let compared = others.len().saturating_mul(list.len() + others.len());
-    match compared > COMPARED_MAX {
-        true => Err(format!("a list of {} elements is too long to be merged into another", others.len())),
-        false => Ok(()),
-    }
+/// When the lists of the patch are too long to be merged.
+fn charge(list: &[Value], others: &[Value], left: &mut usize) -> Result<(), String> {
+    spend(others.len().saturating_mul(list.len() + others.len()), left)
 }
 
-fn merge_list(element: &Kind, key: &str, list: &mut Value, changes: &[Value]) -> Result<(), String> {
+fn spend(comparisons: usize, left: &mut usize) -> Result<(), String> {
+    *left = left
+        .checked_sub(comparisons)
+        .ok_or("the lists of the patch are too long to be merged: replace them instead")?;
+    Ok(())
+}
+
+fn merge_list(
+    element: &Kind,
+    key: &str,
+    list: &mut Value,
+    changes: &[Value],
+    left: &mut usize,
+) -> Result<(), String> {
     if !list.is_array() {
         *list = Value::Array(Vec::new());
     }
     let Value::Array(list) = list else { return Ok(()) };
-    check_effort(list, changes)?;
+    charge(list, changes, left)?;
     // An element with the directive `replace` means that the other elements replace the whole list.
     if changes.iter().any(|change| change.get(PATCH).is_some_and(|word| word == "replace")) {
         *list = changes.iter().filter(|change| change.get(PATCH).is_none()).cloned().collect();
@@ -127,10 +147,10 @@ fn merge_list(element: &Kind, key: &str, list: &mut Value, changes: &[Value]) ->
         match (at, fields.get(PATCH).and_then(Value::as_str)) {
             (Some(at), Some("delete")) => drop(list.remove(at)),
             (None, Some("delete")) => {}
-            (Some(at), _) => merge(element, &mut list[at], fields)?,
+            (Some(at), _) => merge(element, &mut list[at], fields, left)?,
             (None, _) => {
                 let mut new = Value::Null;
-                merge(element, &mut new, fields)?;
+                merge(element, &mut new, fields, left)?;
                 list.push(new);
             }
         }
@@ -147,7 +167,7 @@ fn sort(list: &mut [Value], order: &[Value], key: &str) {
         order.iter().enumerate().rev().map(|(at, value)| (name(value), at)).collect();
     let rank = |value: &Value| ranks.get(&name(value)).copied();
     let places: Vec<usize> = (0..list.len()).filter(|at| rank(&list[*at]).is_some()).collect();
-    let mut sorted: Vec<Value> = places.iter().map(|at| list[*at].clone()).collect();
+    let mut sorted: Vec<Value> = places.iter().map(|at| list[*at].take()).collect();
     sorted.sort_by_cached_key(rank);
     for (at, value) in places.into_iter().zip(sorted) {
         list[at] = value;
@@ -194,5 +214,23 @@ mod tests {
                 .contains("merge key: name")
         );
         assert!(patch(id, &mut json!({}), &json!([])).is_err());
+    }
+
+    #[test]
+    fn all_lists_of_a_patch_share_one_budget() {
+        let variables: Vec<Value> = (0..10).map(|at| json!({"name": at.to_string()})).collect();
+        let within = |lists: usize| {
+            let containers: Vec<Value> =
+                (0..lists).map(|at| json!({"name": at.to_string(), "env": variables})).collect();
+            let pod = Kind::Struct(TYPES.of_kind("", "v1", "Pod").unwrap());
+            merge(
+                &pod,
+                &mut json!({}),
+                json!({"spec": {"containers": containers}}).as_object().unwrap(),
+                &mut 250,
+            )
+        };
+        assert_eq!(within(2), Ok(()));
+        assert!(within(3).unwrap_err().contains("too long to be merged"));
     }
 }

@@ -128,3 +128,11 @@ fn expressions_are_bounded() {
     assert!(Schema::new(json!({"pattern": "("})).unwrap_err().contains("not a supported regular expression"));
     assert!(Schema::new(json!({"items": {"pattern": "(a{1000}){1000}"}})).is_err());
 }
+
+#[test]
+fn long_enums_are_kept_apart() {
+    let of = |values: std::ops::Range<i64>| json!({"type": "array", "items": {"enum": values.collect::<Vec<_>>()}});
+    let schema = Schema::new(json!({"properties": {"a": of(0..100), "b": of(100..200)}})).unwrap();
+    let causes = schema.check(&json!({"a": [0, 99, 100, "1"], "b": [100, 99]}), None);
+    assert_eq!(causes.iter().map(|cause| cause.field.as_str()).collect::<Vec<_>>(), ["a[2]", "a[3]", "b[1]"]);
+}

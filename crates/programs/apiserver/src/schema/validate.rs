@@ -1,6 +1,10 @@
 //! Validates values against a schema, with the error messages of Kubernetes.
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+};
 
 use regex::Regex;
 use serde_json::{Number, Value};
@@ -18,7 +22,14 @@ fn is_network(text: &str) -> bool {
     most.is_ok_and(|most| length.parse::<u8>().is_ok_and(|length| length <= most))
 }
 
+/// An `enum` with more values than this is searched through a set.
+const SCANNED_MAX: usize = 16;
+
+/// The values of long enums as JSON, by the address of their list in the schema.
+pub(super) type Enums = RefCell<BTreeMap<*const Value, BTreeSet<String>>>;
+
 pub(super) struct Check<'a> {
+    pub(super) enums: &'a Enums,
     pub(super) patterns: &'a BTreeMap<String, Regex>,
     pub(super) causes: Vec<Cause>,
 }
@@ -136,7 +147,15 @@ impl Check<'_> {
 
     fn listed(&mut self, schema: &Value, value: &Value, path: &str) {
         let Some(known) = schema.get("enum").and_then(Value::as_array) else { return };
-        if !known.contains(value) {
+        let is_known = if known.len() <= SCANNED_MAX {
+            known.contains(value)
+        } else {
+            let mut enums = self.enums.borrow_mut();
+            let texts =
+                enums.entry(known.as_ptr()).or_insert_with(|| known.iter().map(Value::to_string).collect());
+            texts.contains(&value.to_string())
+        };
+        if !is_known {
             let texts: Vec<String> =
                 known.iter().map(|value| value.as_str().map_or(value.to_string(), str::to_owned)).collect();
             let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
@@ -164,7 +183,7 @@ impl Check<'_> {
             Some("set") => Some(value.to_string()),
             _ => None,
         };
-        let mut seen = std::collections::BTreeSet::new();
+        let mut seen = BTreeSet::new();
         for (at, value) in list.iter().enumerate() {
             if self.causes.len() < CAUSES_MAX && name(value).is_some_and(|name| !seen.insert(name)) {
                 self.causes.push(Cause::duplicate(format!("{path}[{at}]"), value));
@@ -244,7 +263,7 @@ impl Check<'_> {
     fn combined(&mut self, schema: &Value, value: &Value, old: Option<&Value>, path: &mut String) {
         let list = |word: &str| schema.get(word).and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
         let mut faults = |schema: &Value, old: Option<&Value>| {
-            let mut check = Check { patterns: self.patterns, causes: Vec::new() };
+            let mut check = Check { enums: self.enums, patterns: self.patterns, causes: Vec::new() };
             check.value(schema, value, old, path, false);
             check.causes
         };
