@@ -37,7 +37,8 @@ use crate::{
 
 /// Largest request body in bytes, as in Kubernetes.
 const BODY_MAX: usize = 3 << 20;
-/// Limits of `Warning` headers: the length of one in characters, and their number.
+/// Limits of `Warning` headers: the characters of all of them, those of one if all are too long, and their number.
+const WARNINGS_LENGTH_MAX: usize = 4 << 10;
 const WARNING_MAX: usize = 256;
 const WARNINGS_MAX: usize = 16;
 
@@ -137,8 +138,10 @@ fn time_of(query: &Query, most: Duration) -> Result<Duration> {
 
 /// Adds `Warning` headers to a response.
 fn warn(answer: &mut Answer, warnings: &[String]) {
+    let length: usize = warnings.iter().map(|warning| warning.chars().count()).sum();
+    let most = if length <= WARNINGS_LENGTH_MAX { length } else { WARNING_MAX };
     for warning in warnings.iter().take(WARNINGS_MAX) {
-        let text: String = warning.chars().filter(|letter| !letter.is_control()).take(WARNING_MAX).collect();
+        let text: String = warning.chars().filter(|letter| !letter.is_control()).take(most).collect();
         let text = text.replace('\\', "\\\\").replace('"', "\\\"");
         if let Ok(value) = HeaderValue::from_str(&format!("299 - \"{text}\"")) {
             answer.response.headers_mut().append(header::WARNING, value);
@@ -535,5 +538,15 @@ mod tests {
         assert_eq!(name("fieldSelector=status.phase=Running,metadata.name==x"), "x");
         assert_eq!(name("fieldSelector=metadata.name!%3Dx"), "");
         assert_eq!(name("labelSelector=metadata.name%3Dx"), "");
+    }
+
+    #[test]
+    fn warnings_are_cut_only_if_they_are_too_long_together() {
+        let sent = |count: usize| {
+            let mut answer = Answer::text("");
+            warn(&mut answer, &vec!["w".repeat(1000); count]);
+            answer.response.headers()[header::WARNING].len() - "299 - \"\"".len()
+        };
+        assert_eq!((sent(4), sent(5)), (1000, WARNING_MAX));
     }
 }
