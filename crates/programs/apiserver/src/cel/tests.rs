@@ -196,3 +196,13 @@ fn costs_are_estimated_as_upstream_does() {
     });
     assert_eq!(wrong.collect::<Vec<_>>(), Vec::<String>::new());
 }
+
+#[test]
+fn a_result_costs_as_much_as_its_memory() {
+    let doubled = |times: usize| {
+        let source = format!("[lists.range(20000)]{}", ".map(l, l + l)".repeat(times));
+        let program = Program::compile(&source, &[], "").unwrap();
+        program.run(&[], &mut 200_000).map(drop)
+    };
+    assert_eq!((doubled(2), doubled(4)), (Ok(()), Err(Trouble::Cost)));
+}

@@ -198,7 +198,8 @@ impl<'v> Val<'v> {
         let inner = |value: &Val<'_>| levels > 0 && value.fits(levels - 1);
         count(0)
             && match self {
-                Val::List(List::Made(items)) => items.iter().all(inner),
+                // A policy keeps the results of its variables, so their memory has a cost.
+                Val::List(List::Made(items)) => count(2 * size_of_val(&items[..])) && items.iter().all(inner),
                 Val::Map(Map::Made(_, entries)) => entries.iter().all(|(_, value)| inner(value)),
                 Val::Optional(Some(value)) => inner(value),
                 _ => true,
