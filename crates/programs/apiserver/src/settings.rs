@@ -372,7 +372,7 @@ fn help(program: Program) -> String {
     for row in rows(FLAGS).filter(|row| row.get(2) == "works") {
         text.push_str(&format!("      --{:<28} {}\n", row.get(0), row.get(3)));
     }
-    text.push_str("\nOther flags of kube-apiserver have no effect here, and are accepted with a warning; those that would restrict or\nprotect are refused.\n");
+    text.push_str("\nOther flags of kube-apiserver have no effect here, and are accepted with a warning; those for authentication,\nauthorization, admission, TLS and audit webhooks are refused.\n");
     text
 }
 
