@@ -4,6 +4,8 @@
 //! that page, such as those of etcd, only provide counts. Their load is the difference between two reads of
 //! their metrics.
 
+mod keyboard;
+
 use std::{
     collections::{BTreeMap, HashMap},
     io::{self, IsTerminal},
@@ -16,6 +18,7 @@ use proto::etcdserverpb as pb;
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::Instant};
 
+use self::keyboard::Keyboard;
 use super::status::{self, Seen};
 use crate::{
     context::Context,
@@ -103,6 +106,7 @@ pub(crate) async fn run(context: Context) -> Done {
     let mut text = frame(&context, &mut before, true).await?;
     let mut interrupt =
         Interrupt::new().map_err(|error| Failed::new(format!("signals cannot be caught: {error}")))?;
+    let mut keyboard = Keyboard::new();
     output::say(ENTER)?;
     loop {
         let lines = text.replace('\n', "\x1b[K\n");
@@ -117,6 +121,7 @@ pub(crate) async fn run(context: Context) -> Done {
         // An interrupt must also work during a look, which takes long if members are down.
         text = tokio::select! {
             () = interrupt.wait() => return output::say(LEAVE),
+            () = keyboard.quit() => return output::say(LEAVE),
             next = next => match next {
                 Ok(text) => text,
                 // The cluster may recover.
