@@ -131,6 +131,15 @@ fn etcd(args: &[String], run_server: RunServer) -> ExitCode {
     as_text(args, |args| etcd_of_text(args, run_server))
 }
 
+/// The usage of the server, under the name by which it was called.
+fn usage(args: &[String]) -> String {
+    let mut text = config::usage().replace("are\n    ignored", "are ignored");
+    if args.first().is_some_and(|path| Path::new(path).file_name().is_none_or(|name| name != "etcd")) {
+        text = text.replace("  etcd g", "  mainstay g").replace("  etcd ", "  mainstay server ");
+    }
+    cli::wrap_help(&text)
+}
+
 fn etcd_of_text(args: &[String], run_server: RunServer) -> ExitCode {
     let arch = go_arch(std::env::consts::ARCH);
     let asked = std::env::var("ETCD_UNSUPPORTED_ARCH").ok();
@@ -156,8 +165,8 @@ fn etcd_of_text(args: &[String], run_server: RunServer) -> ExitCode {
     match config::load(&sources) {
         Ok(Command::Start(settings)) => start(*settings, run_server),
         Ok(Command::Help) => {
-            complain(&format!("{}\n", config::usage()));
-            print(&format!("{}\n", config::flags_help()));
+            complain(&format!("{}\n", usage(args)));
+            print(&format!("{}\n", cli::wrap_help(&config::flags_help())));
             ExitCode::SUCCESS
         }
         Ok(Command::Version) => {
@@ -165,7 +174,7 @@ fn etcd_of_text(args: &[String], run_server: RunServer) -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(LoadError::Usage(text)) => {
-            complain(&format!("{text}\n{}\n", config::usage()));
+            complain(&format!("{text}\n{}\n", usage(args)));
             ExitCode::from(MISUSED)
         }
         Err(LoadError::Plain(text)) => {

@@ -58,9 +58,12 @@ fn version() {
 
 #[test]
 fn help() {
-    for output in [etcd(&["--help"]), etcd(&["-h"]), run("mainstay", &["server", "--help"], &[])] {
+    let own = run("mainstay", &["server", "--help"], &[]);
+    for (name, output) in [("etcd", etcd(&["--help"])), ("etcd", etcd(&["-h"])), ("mainstay server", own)] {
         assert_eq!(output.status.code(), Some(0));
-        assert!(stderr(&output).starts_with("Usage:\n\n  etcd [flags]\n"));
+        assert!(stderr(&output).starts_with(&format!("Usage:\n\n  {name} [flags]\n")));
+        let lines = stdout(&output).lines().chain(stderr(&output).lines());
+        assert_eq!(lines.filter(|line| line.chars().count() > 80).collect::<Vec<_>>(), [""; 0]);
         assert!(stdout(&output).contains("\nMember:\n  --name 'default'\n"));
     }
     for args in [&["help"][..], &[], &["--help"]] {

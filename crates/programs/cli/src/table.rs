@@ -51,6 +51,16 @@ impl Screen {
     }
 }
 
+/// Wraps the lines of a help page at 80 columns. Each keeps its indentation.
+#[must_use]
+pub fn wrap_help(page: &str) -> String {
+    let wrap = |line: &str| {
+        let (indent, text) = line.split_at(line.len() - line.trim_start().len());
+        Screen { width: Some(80), ..Screen::NONE }.hang(indent, text) + "\n"
+    };
+    page.lines().map(wrap).collect()
+}
+
 impl Screen {
     /// Wraps a text that follows a head. All lines after the first are indented to the start of the text.
     pub(crate) fn hang(self, head: &str, text: &str) -> String {

@@ -11,7 +11,7 @@ const CHECK: Command<Run> = Command {
     name: "check",
     usage: "<data-dir|snapshot>",
     short: "Shows what a data directory or snapshot contains, and what to know before a move",
-    long: "Reads the data directory of a member that is stopped, or a snapshot, of etcd's or ours, and says what it holds\nand what would surprise when another server takes it over. Never writes.",
+    long: "Reads the data directory of a member that is stopped, or a snapshot, of etcd's or ours, and says what it holds and what would surprise when another server takes it over. Never writes.",
     flags: &[
         Flag::new("output", Kind::Text, "table", "table or json").short('o').values(&["table", "json"]),
         Flag::text("wal-dir", "where the log is, if not in the data directory"),

@@ -11,7 +11,7 @@ static PROGRAM: Program<Run> = Program {
         name: "mainstay repair",
         usage: "--show-loss <data-dir>",
         short: "Shows what a damaged data directory has lost",
-        long: "Reads the data directory of a member that is stopped and says which rows of the database and which entries of the\nlog cannot be read any more. Never writes.\n\nA member of a cluster needs none of this: when it starts, it takes what it lost from the others. One that is alone\nrefuses to start; what is lost comes back from a snapshot (etcdutl snapshot restore).",
+        long: "Reads the data directory of a member that is stopped and says which rows of the database and which entries of the log cannot be read any more. Never writes.\n\nA member of a cluster needs none of this: when it starts, it takes what it lost from the others. One that is alone refuses to start; what is lost comes back from a snapshot (etcdutl snapshot restore).",
         flags: &[
             Flag::new("show-loss", Kind::Bool, "false", "say what is lost"),
             Flag::text("wal-dir", "where the log is, if not in the data directory"),
