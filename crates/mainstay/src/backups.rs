@@ -13,12 +13,13 @@ use std::{
 };
 
 use anyhow::{Context, Result, anyhow};
-use backup::{Access, Event, Packing, Retention, Schedule, Target};
+use backup::{Access, Coverage, Event, Inspection, Packing, Retention, Schedule, Target};
 use config::Settings;
 use telemetry::{log, metrics};
 use tokio::{runtime, sync::oneshot};
 
 pub(crate) use self::known::Known;
+use self::known::seconds;
 use crate::peers;
 
 /// Timeout for a call.
@@ -39,11 +40,18 @@ pub(crate) struct Backup {
     ended: Receiver<()>,
 }
 
+/// The settings of the backup, and where its state is kept.
+#[derive(Clone)]
+pub(crate) struct Plan {
+    settings: backup::Settings,
+    pub(crate) known: Arc<Known>,
+}
+
 /// Converts the settings. Returns `None` if backups are disabled.
 ///
 /// # Errors
 /// Fails if the settings are invalid.
-pub(crate) fn plan(settings: &Settings) -> Result<Option<backup::Settings>> {
+pub(crate) fn plan(settings: &Settings) -> Result<Option<Plan>> {
     let Some(wanted) = &settings.backup else { return Ok(None) };
     let login = wanted.login_file.as_deref().map(read_login).transpose().context("--backup-login-file")?;
     let client = client::Settings {
@@ -55,20 +63,16 @@ pub(crate) fn plan(settings: &Settings) -> Result<Option<backup::Settings>> {
     };
     let packing = Packing::new(wanted.compress, &wanted.encrypt_to)
         .map_err(|error| anyhow!("--backup-encrypt-to: {error}"))?;
+    let access = Access { instance_credentials: wanted.instance_credentials };
     let planned = backup::Settings {
         client,
-        target: Target::open_with(&wanted.to, access(wanted)).context("--backup-to")?.packed(packing),
+        target: Target::open_with(&wanted.to, access).context("--backup-to")?.packed(packing),
         schedule: Schedule::parse(&wanted.schedule).map_err(|error| anyhow!("--backup-schedule: {error}"))?,
         retention: Retention::parse(&wanted.keep).map_err(|error| anyhow!("--backup-keep: {error}"))?,
         check_every: CHECK_EVERY,
     };
     planned.check()?;
-    Ok(Some(planned))
-}
-
-/// The sources of credentials that the settings allow.
-pub(crate) fn access(wanted: &config::Backup) -> Access {
-    Access { instance_credentials: wanted.instance_credentials }
+    Ok(Some(Plan { known: Known::new(planned.target.url(), wanted), settings: planned }))
 }
 
 fn read_login(path: &Path) -> Result<(String, String)> {
@@ -90,7 +94,7 @@ impl Backup {
     ///
     /// # Errors
     /// Fails if the thread cannot be started.
-    pub(crate) fn start(settings: backup::Settings) -> Result<Backup> {
+    pub(crate) fn start(Plan { settings, known }: Plan) -> Result<Backup> {
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let (stop, stopped) = oneshot::channel::<()>();
         let (ends, ended) = channel::<()>();
@@ -98,19 +102,21 @@ impl Backup {
             let _ends = ends;
             let url = settings.target.url().to_owned();
             log!(Info, "keeping backups", "target" => url);
-            // This is correct until another member turns out to write the backups.
-            metrics().backup_writes.set(1);
             let stopped = async {
                 // An error means that the sender was dropped, which also requests a stop.
                 let _ = stopped.await;
             };
-            if let Err(error) =
-                runtime.block_on(backup::run(settings, Arc::new(|event| hear(&event)), stopped))
-            {
-                log!(Error, "no backups are kept", "error" => error.to_string());
+            let hears = Arc::clone(&known);
+            let ended =
+                runtime.block_on(backup::run(settings, Arc::new(move |event| hear(&hears, event)), stopped));
+            let error = ended.err().map(|error| error.to_string());
+            if let Some(error) = &error {
+                log!(Error, "no backups are kept", "error" => error.as_str());
             }
-            metrics().backup_writes.set(0);
-            metrics().backup_safe_timestamp_seconds.set(0);
+            // Nothing looks at the target any more, so the last answer must not stay.
+            let coverage =
+                Coverage::unknown(error.unwrap_or_else(|| "the member stops".to_owned()), backup::clock());
+            known.set_inspection(Arc::new(Inspection { coverage, archive: None }));
             // A full backup that is still being written is abandoned. Incomplete backups are never listed.
             runtime.shutdown_background();
         };
@@ -127,10 +133,6 @@ impl Backup {
     }
 }
 
-fn seconds(time: backup::Time) -> i64 {
-    i64::try_from(time.0 / 1000).unwrap_or(i64::MAX)
-}
-
 /// Whether an error should be logged: it differs from the last one, or the last one was logged long enough
 /// ago. Without this limit, a full disk would be logged every second.
 fn is_news(error: &str) -> bool {
@@ -143,29 +145,30 @@ fn is_news(error: &str) -> bool {
     !is_known
 }
 
-fn hear(event: &Event) {
+fn hear(known: &Known, event: Event) {
     let metrics = metrics();
     match event {
-        Event::Waits => {
-            metrics.backup_writes.set(0);
-            metrics.backup_safe_timestamp_seconds.set(0);
-            log!(Info, "another member writes the backup");
+        Event::Waits => log!(Info, "another member writes the backup"),
+        Event::Ends => known.set_writes(false),
+        Event::Inspected(inspection) => known.set_inspection(inspection),
+        Event::CaughtUp { revision } => {
+            log!(Info, "stored the last changes without a quorum", "revision" => revision)
         }
         Event::Begins { lineage, revision, anew } => {
-            metrics.backup_writes.set(1);
-            log!(Info, "this member writes the backup", "lineage" => lineage.to_string(), "revision" => *revision,
-                "new-because" => anew.clone().unwrap_or_default());
+            known.set_writes(true);
+            log!(Info, "this member writes the backup", "lineage" => lineage.to_string(), "revision" => revision,
+                "new-because" => anew.unwrap_or_default());
         }
         Event::Full { revision, bytes, took } => {
             metrics.backup_full_timestamp_seconds.set(seconds(backup::clock()));
-            log!(Info, "stored a full backup", "revision" => *revision, "bytes" => *bytes, "took" => format!("{took:?}"));
+            log!(Info, "stored a full backup", "revision" => revision, "bytes" => bytes, "took" => format!("{took:?}"));
         }
-        Event::Safe { time, .. } => metrics.backup_safe_timestamp_seconds.set(seconds(*time)),
-        Event::Pruned(objects) => log!(Info, "removed old backups", "objects" => *objects),
+        Event::Safe { time, .. } => known.set_stored(time),
+        Event::Pruned(objects) => log!(Info, "removed old backups", "objects" => objects),
         Event::Trouble(error) => {
             metrics.backup_failures_total.inc();
-            known::note(error, backup::clock());
-            if is_news(error) {
+            known.note(&error, backup::clock());
+            if is_news(&error) {
                 log!(Warn, "the backup has failed; trying again", "error" => error.as_str());
             }
         }

@@ -43,7 +43,7 @@ pub struct Network {
     pub slow: rpc::Slow,
     /// `--ui`.
     pub ui: bool,
-    /// `--backup-to`, if there is a page that shows it.
+    /// The state of the backup, with `--backup-to`.
     pub(crate) backups: Option<Arc<Known>>,
 }
 

@@ -2,13 +2,12 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Result, anyhow};
 use config::{ClusterState, Emulate, Gate, Settings, TlsVersion, Url};
 use node::Release;
 use rustix::process::{Resource, getrlimit};
 
 use crate::{
-    backups::Known,
     cgroup,
     corruption::Checks,
     peers,
@@ -33,16 +32,11 @@ const OWN_FILES: usize = 150;
 pub(crate) fn plan(settings: &Settings) -> Result<Plan> {
     check_own_certificate(settings)?;
     let (tokens, kind) = tokens::tokens(&settings.auth)?;
-    // Only the web page shows the backups. Reading them can block a thread.
-    let shown = settings.backup.as_ref().filter(|_| settings.monitoring.ui);
-    let known = shown
-        .map(|backup| Known::new(&backup.to, crate::backups::access(backup), &backup.schedule, &backup.keep));
-    let backups = known.transpose().context("--backup-to")?;
     Ok(Plan {
         node: node::Config { tokens: kind, ..node(settings) },
         peers: Some(peers::plan(settings)),
         checks: checks(settings),
-        network: Network { tokens, backups, ..network(settings) },
+        network: Network { tokens, ..network(settings) },
     })
 }
 

@@ -139,6 +139,7 @@ impl Running {
         // For `mainstay top`. The metrics page contains these times only if they are enabled.
         config.handling_histogram = true;
         config.insight = Some(site::insight(site.clone()));
+        config.routes = site.mount_backup_answer(config.routes, backup::MemberAnswer::PATH);
         if network.ui {
             config.routes = site.mount(config.routes);
             config.page_calls = Some(site::calls(site));

@@ -7,6 +7,7 @@ use std::{
 };
 
 use proto::etcdserverpb::{ResponseHeader, StatusResponse};
+use serde_json::json;
 use types::MemberId;
 use ui::{Asked, Backups, MethodTotals, Names, Seen, Site, Sources};
 
@@ -50,13 +51,21 @@ pub(crate) fn start(
     let summary = handle.summary();
     let doctor = Box::new(move |seen: &[Seen]| examine(seen, &summary));
     let methods = Box::new(move || counters.get().map_or_else(Vec::new, |counters| totals(counters)));
-    let backups = backups.map(|known| -> Backups {
-        Box::new(move || {
-            let known = Arc::clone(&known);
-            Box::pin(async move { known.tell().await })
-        })
-    });
+    let backups = Backups {
+        own_answer: {
+            let known = backups.clone();
+            Box::new(move || Some(json!(known.as_ref()?.answer()?)))
+        },
+        answer: |seen| backup_answer(seen).map(|summary| json!(summary)),
+        page: backups.map(|known| Box::new(move || known.tell()) as Box<_>),
+    };
     Site::start(handle.summary(), names, Sources { others, doctor, methods, backups })
+}
+
+/// Whether the backup of the cluster can be restored, by the answers of its members.
+fn backup_answer(seen: &[Seen]) -> Option<backup::Summary> {
+    let answers = seen.iter().filter_map(|one| one.facts.as_ref()?.backup.clone());
+    backup::MemberAnswer::of_cluster(answers.filter_map(|answer| serde_json::from_value(answer).ok()))
 }
 
 /// The call counts and durations of all methods.
@@ -123,7 +132,13 @@ fn examine(seen: &[Seen], summary: &node::Summary) -> serde_json::Value {
         let learner = one.facts.as_ref().is_some_and(|facts| facts.learner);
         Some(cli::Known { id: id(&one.id), learner, status })
     });
-    cli::findings(known.collect(), &summary.alarms(), summary.member_id.0, &telemetry::page())
+    cli::findings(
+        known.collect(),
+        &summary.alarms(),
+        summary.member_id.0,
+        &telemetry::page(),
+        backup_answer(seen).as_ref(),
+    )
 }
 
 /// The calls that the page makes itself.

@@ -1,13 +1,15 @@
 //! A process that keeps a backup of the cluster, using the product's own code for all decisions. Its watch
 //! breaks, its target fails, members that are behind send it their databases, and the process is killed and
-//! replaced by another one. Every revision that the backup offers must be restored exactly as in the model.
+//! replaced by another one, and stored objects are damaged. Every revision that the backup offers must be restored exactly as
+//! in the model, and the process must repair the damage.
 
+mod answer;
 mod bucket;
 mod keeper;
 
 use std::{path::Path, sync::Arc};
 
-use backup::{Archive, Target, Time, simulated};
+use backup::{Target, Time, simulated};
 use bolt::{Db, Options as DbOptions};
 use bytes::Bytes;
 use proto::etcdserverpb::RangeRequest;
@@ -16,7 +18,7 @@ use vfs::{Disk, OpenMode, SimDisk};
 use self::{bucket::Bucket, keeper::Keeper};
 use crate::{
     call::{Ask, Outcome},
-    check::{Checked, violation},
+    check::Checked,
     options::{MILLIS, SECOND},
     random::Random,
     world::{Event, World},
@@ -41,7 +43,14 @@ pub(crate) struct Backups {
     starting: bool,
     /// Whether the last lineage cannot be continued.
     ended: bool,
+    /// Whether the next keeper must take a full backup, because objects were lost.
+    repairs: bool,
     restored: u64,
+    /// Whether objects are damaged in this run, and whether one was.
+    is_harmful: bool,
+    is_harmed: bool,
+    /// The newest revision at the times of the checks.
+    revisions: Vec<(u64, i64)>,
 }
 
 /// Opens a database from the contents of its file.
@@ -65,13 +74,17 @@ impl World {
         }
         let bucket = Arc::new(Bucket::new(self.seed));
         self.backups = Some(Backups {
-            target: Target::new("simulated".to_owned(), bucket.clone()),
+            target: simulated::owned(Target::new("simulated".to_owned(), bucket.clone()), "this cluster"),
             bucket,
             chance: Random::stream(self.seed, "backups"),
             keeper: None,
             starting: false,
             ended: false,
+            repairs: false,
             restored: 0,
+            is_harmful: Random::stream(self.seed, "harm to backups").one_in(2),
+            is_harmed: false,
+            revisions: Vec::new(),
         });
         self.heap.plan(3 * SECOND, Event::Backup);
     }
@@ -92,6 +105,10 @@ impl World {
         } else if backups.chance.one_in(300) {
             backups.keeper = None;
             self.count("backup killed");
+        } else if backups.is_harmful && backups.chance.one_in(100) {
+            backups.is_harmed = true;
+            backups.bucket.harm();
+            self.count("backup harmed");
         }
         let Some(backups) = &mut self.backups else { return };
         if backups.keeper.is_some() {
@@ -105,6 +122,7 @@ impl World {
         let Some(backups) = &mut self.backups else { return };
         if now >= backups.restored + RESTORE && !settling {
             backups.restored = now;
+            backups.revisions.push((now, self.history.model.revision));
             let checked = self.check_backup();
             self.judge(checked);
         }
@@ -135,9 +153,11 @@ impl World {
             if let (Ask::Range(_), Ok(answer)) = (ask, outcome) {
                 let revision = answer.revision();
                 // This fails if the target fails. The next step tries again.
-                let begun = Keeper::begin(&backups.target, revision, backups.ended, (time, now));
+                let begun =
+                    Keeper::begin(&backups.target, revision, (backups.ended, backups.repairs), (time, now));
                 backups.keeper = begun.ok();
                 backups.ended = false;
+                backups.repairs &= backups.keeper.is_none();
             }
             return;
         };
@@ -146,44 +166,19 @@ impl World {
         }
     }
 
-    /// Restores a random revision from the backup and compares it with the model.
-    fn check_backup(&mut self) -> Checked {
-        let Some(backups) = &mut self.backups else { return Ok(()) };
-        backups.bucket.calm(true);
-        let read = Archive::read(&backups.target);
-        let restored = read.and_then(|archive| {
-            let spans: Vec<(i64, i64)> =
-                archive.catalogue.lineages.iter().flat_map(|history| history.spans()).collect();
-            if spans.is_empty() {
-                return Ok(None);
-            }
-            let (first, last) = *backups.chance.pick(&spans);
-            let revision = backups.chance.between(first.unsigned_abs(), last.unsigned_abs()).cast_signed();
-            let pairs = simulated::restore(&archive, revision, |file| open(&file))?;
-            Ok(Some((revision, pairs)))
-        });
-        backups.bucket.calm(self.settling);
-        let (revision, pairs) = match restored {
-            Ok(None) => return Ok(()),
-            Ok(Some(restored)) => restored,
-            Err(error) => return violation(format!("a backup cannot be restored: {error}")),
-        };
-        self.count("backup restored");
-        let all = Bytes::from_static(b"\0");
-        let right = self.history.model.pairs(&all, &all, revision);
-        match pairs == right {
-            true => Ok(()),
-            false => violation(format!("revision {revision} is restored as {pairs:?}, and was {right:?}")),
-        }
-    }
-
-    /// Whether the backup contains the newest revision. It must, once all faults have ended.
+    /// Whether the newest revision can be restored. It must, once all faults have ended.
     pub(crate) fn is_backed_up(&self) -> bool {
         let Some(backups) = &self.backups else { return true };
-        let newest = Archive::read(&backups.target)
+        // Reading everything takes long, so the listing is asked first.
+        let listed = backup::Archive::read(&backups.target)
             .ok()
             .and_then(|archive| archive.catalogue.lineages.last().and_then(|history| history.newest()));
-        newest.is_some_and(|newest| newest >= self.history.model.revision)
+        let newest = self.history.model.revision;
+        listed >= Some(newest)
+            && self.backup_answer().is_some_and(|answer| {
+                !answer.verdict.loses_writes()
+                    && answer.ranges.last().is_some_and(|range| range.last >= newest)
+            })
     }
 
     /// Checks the backup at the end of a run.

@@ -75,7 +75,7 @@ fn a_cache_that_reads_from_one_member_is_detected() {
 }
 
 /// A backup must continue while its watch breaks, its target fails and its process is killed. Restored states
-/// are compared with the model.
+/// are compared with the model, and with the answer to whether they can be restored.
 #[test]
 fn backups_restore_what_there_was() {
     let mut restored = 0;

@@ -235,6 +235,13 @@ metrics! {
     backup_writes: Gauge = "mainstay_backup_writes", "Whether this member writes the backup of its cluster.", [], &[];
     backup_safe_timestamp_seconds: Gauge = "mainstay_backup_safe_timestamp_seconds", "Unix time until which every write is in the backup; 0 where another member writes it.", [], &[];
     backup_full_timestamp_seconds: Gauge = "mainstay_backup_full_timestamp_seconds", "Unix time of the last full backup by this member; 0 for none.", [], &[];
+    backup_state: Family<Gauge> = "mainstay_backup_state", "1 for the state in which this member last found the backup; only current is good.", ["state"], &[];
+    backup_oldest_timestamp_seconds: Gauge = "mainstay_backup_oldest_timestamp_seconds", "Unix time of the oldest state that can be restored; 0 for none.", [], &[];
+    backup_newest_timestamp_seconds: Gauge = "mainstay_backup_newest_timestamp_seconds", "Unix time of the newest state that can be restored; 0 for none.", [], &[];
+    backup_newest_revision: Gauge = "mainstay_backup_newest_revision", "Newest revision that can be restored; 0 for none.", [], &[];
+    backup_lost_gaps: Gauge = "mainstay_backup_lost_gaps", "Periods that were stored in the backup and cannot be restored.", [], &[];
+    backup_damaged_objects: Gauge = "mainstay_backup_damaged_objects", "Objects in the backup that cannot be used.", [], &[];
+    backup_drill_timestamp_seconds: Gauge = "mainstay_backup_drill_timestamp_seconds", "Unix time of the last drill; 0 if there was none or it failed.", [], &[];
     backup_failures_total: Counter = "mainstay_backup_failures_total", "Failures while a backup was written, which are retried.", [], &[];
     promhttp_metric_handler_requests_in_flight: Gauge = "promhttp_metric_handler_requests_in_flight", "Scrapes in flight.", [], &[];
 }

@@ -1,32 +1,18 @@
-//! The state of the backups for the member's web page: the content of the target, and recent errors.
+//! What the member knows about its backup: the last look at the target, and recent errors. It provides the metrics, the answer
+//! for `status`, `doctor` and other members, and the data of the web page.
 
 use std::{
     collections::VecDeque,
-    sync::{Arc, Mutex, PoisonError},
-    thread,
-    time::Duration,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use anyhow::Result;
-use backup::{Archive, Catalogue, Full, History, Target, Time};
+use backup::{Coverage, Full, Inspection, MemberAnswer, Range, Time, Verdict};
 use serde_json::{Value, json};
 use telemetry::metrics;
-use tokio::{
-    sync::{Mutex as AsyncMutex, oneshot},
-    time::{Instant, timeout},
-};
 
-/// How long the result of reading the target is reused: this time, or `FRESH_TIMES` as long as reading took,
-/// whichever is longer. Buckets are slow.
-const FRESH: Duration = Duration::from_secs(5);
-const FRESH_TIMES: u32 = 20;
-/// Maximum age of a result.
-const OLD: Duration = Duration::from_secs(60);
-/// Maximum time that a request waits for the target.
-const PATIENCE: Duration = Duration::from_secs(2);
 /// Maximum number of full backups that are listed. The newest ones are listed.
 const FULLS_MAX: usize = 50;
-/// Maximum number of restorable ranges that are listed, likewise.
+/// Maximum number of restorable ranges, and of damaged objects, that are listed, likewise.
 const SPANS_MAX: usize = 20;
 /// Maximum number of errors that are kept.
 const TROUBLES_MAX: usize = 10;
@@ -40,12 +26,99 @@ struct Trouble {
     times: u64,
 }
 
-/// The last errors. Like the metrics, they are global, since a process writes at most one backup.
-static TROUBLES: Mutex<VecDeque<Trouble>> = Mutex::new(VecDeque::new());
+#[derive(Debug, Default)]
+struct State {
+    /// `None` until the first look has ended.
+    inspection: Option<Arc<Inspection>>,
+    /// The time until which this member has stored every write, while it is the writer.
+    stored: Option<Time>,
+    writes: bool,
+    troubles: VecDeque<Trouble>,
+}
 
-/// Records an error.
-pub(super) fn note(what: &str, now: Time) {
-    remember(&mut TROUBLES.lock().unwrap_or_else(PoisonError::into_inner), what, now);
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Known {
+    target: String,
+    schedule: String,
+    keep: String,
+    state: Mutex<State>,
+}
+
+pub(super) fn seconds(time: Time) -> i64 {
+    i64::try_from(time.0 / 1000).unwrap_or(i64::MAX)
+}
+
+impl State {
+    /// The time until which every write is in the backup. Between two looks the writer knows it better than the last one, unless
+    /// that found something wrong.
+    fn safe(&self) -> Option<Time> {
+        let coverage = &self.inspection.as_ref()?.coverage;
+        let is_trusted = !coverage.verdict.loses_writes() && coverage.repair.is_none();
+        coverage.until().max(self.stored.filter(|_| is_trusted))
+    }
+}
+
+impl Known {
+    pub(crate) fn new(target: &str, wanted: &config::Backup) -> Arc<Known> {
+        let (schedule, keep) = (wanted.schedule.clone(), wanted.keep.clone());
+        Arc::new(Known { target: target.to_owned(), schedule, keep, state: Mutex::default() })
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn change(&self, change: impl FnOnce(&mut State)) {
+        let mut state = self.state();
+        change(&mut state);
+        metrics().backup_writes.set(state.writes.into());
+        metrics().backup_safe_timestamp_seconds.set(state.safe().filter(|_| state.writes).map_or(0, seconds));
+    }
+
+    pub(super) fn set_writes(&self, writes: bool) {
+        self.change(|state| (state.writes, state.stored) = (writes, None));
+    }
+
+    pub(super) fn set_stored(&self, time: Time) {
+        self.change(|state| state.stored = Some(time));
+    }
+
+    pub(super) fn set_inspection(&self, inspection: Arc<Inspection>) {
+        export(&inspection.coverage);
+        self.change(|state| state.inspection = Some(inspection));
+    }
+
+    /// Records an error.
+    pub(super) fn note(&self, what: &str, now: Time) {
+        remember(&mut self.state().troubles, what, now);
+    }
+
+    /// Whether the backup can be restored; `None` until the first look has ended.
+    pub(crate) fn answer(&self) -> Option<MemberAnswer> {
+        let state = self.state();
+        let summary =
+            backup::Summary { until: state.safe(), ..state.inspection.as_ref()?.coverage.summary() };
+        Some(MemberAnswer { writes: state.writes, summary })
+    }
+
+    /// The data of the page, as JSON. Times are in milliseconds since 1970.
+    pub(crate) fn tell(&self) -> Value {
+        let answer = self.answer().map(|answer| answer.summary);
+        let state = self.state();
+        let trouble = |one: &Trouble| json!({ "what": one.what, "first": one.first.0, "last": one.last.0, "times": one.times });
+        json!({
+            "now": backup::clock().0,
+            "target": self.target,
+            "schedule": self.schedule,
+            "keep": self.keep,
+            "writes": state.writes,
+            "answer": answer,
+            "safe": state.safe().map_or(0, |time| time.0),
+            "stock": state.inspection.as_deref().map_or_else(|| json!({ "error": "it has not been read yet" }), stock),
+            "troubles": state.troubles.iter().rev().map(trouble).collect::<Value>(),
+        })
+    }
 }
 
 fn remember(troubles: &mut VecDeque<Trouble>, what: &str, now: Time) {
@@ -59,104 +132,28 @@ fn remember(troubles: &mut VecDeque<Trouble>, what: &str, now: Time) {
     troubles.push_back(Trouble { what: what.to_owned(), first: now, last: now, times: 1 });
 }
 
-/// The target of a member's backups, with the last result of reading it.
-pub(crate) struct Known {
-    target: Target,
-    schedule: String,
-    keep: String,
-    last: AsyncMutex<Last>,
-}
-
-#[derive(Default)]
-struct Last {
-    /// The time of the next read. `None` until the first one has ended.
-    due: Option<Instant>,
-    stock: Value,
-    /// The running read, and when it began. There is never more than one: with a target that hangs, each
-    /// would block a thread.
-    look: Option<(Instant, oneshot::Receiver<Value>)>,
-    /// When a request has last waited for the target in vain.
-    waited: Option<Instant>,
-}
-
-impl Known {
-    /// Does not read the target yet.
-    ///
-    /// # Errors
-    /// Fails if the target cannot contain backups.
-    pub(crate) fn new(to: &str, access: backup::Access, schedule: &str, keep: &str) -> Result<Arc<Known>> {
-        Ok(Arc::new(Known {
-            target: Target::open_with(to, access)?,
-            schedule: schedule.to_owned(),
-            keep: keep.to_owned(),
-            last: AsyncMutex::default(),
-        }))
+/// Sets the metrics that show the answer.
+fn export(coverage: &Coverage) {
+    let m = metrics();
+    for verdict in Verdict::ALL {
+        m.backup_state.with(&[verdict.name()]).set((verdict == coverage.verdict).into());
     }
-
-    /// The current state as JSON. Times are in milliseconds since 1970.
-    pub(crate) async fn tell(&self) -> Value {
-        let stock = self.stock().await;
-        let troubles = TROUBLES.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let trouble = |one: &Trouble| json!({ "what": one.what, "first": one.first.0, "last": one.last.0, "times": one.times });
-        let m = metrics();
-        // If this member writes the backups, it knows the time to the second. The target is only updated
-        // every ten seconds.
-        let written = u64::try_from(m.backup_safe_timestamp_seconds.value()).unwrap_or(0) * 1000;
-        json!({
-            "now": backup::clock().0,
-            "target": self.target.url(),
-            "schedule": self.schedule,
-            "keep": self.keep,
-            "writes": m.backup_writes.value() == 1,
-            "safe": written.max(stock["safe"].as_u64().unwrap_or(0)),
-            "stock": stock,
-            "troubles": troubles.iter().rev().map(trouble).collect::<Value>(),
-        })
-    }
-
-    async fn stock(&self) -> Value {
-        let mut last = self.last.lock().await;
-        let last = &mut *last;
-        // Requests wait one after the other. If the target hangs, only the first one does.
-        let has_waited = last.waited.is_some_and(|at| at.elapsed() < PATIENCE);
-        if has_waited || last.due.is_some_and(|due| Instant::now() < due) {
-            return last.stock.clone();
-        }
-        let (begun, look) = last.look.get_or_insert_with(|| (Instant::now(), look(self.target.clone())));
-        let begun = *begun;
-        let looked = timeout(PATIENCE, look).await;
-        last.waited = looked.is_err().then(Instant::now);
-        match looked {
-            Ok(found) => {
-                let fresh = (begun.elapsed() * FRESH_TIMES).clamp(FRESH, OLD);
-                (last.look, last.due) = (None, Some(Instant::now() + fresh));
-                last.stock =
-                    found.unwrap_or_else(|_| json!({ "error": "no thread could look at the target" }));
-            }
-            // The previous result is still useful.
-            Err(_) if last.due.is_some() && begun.elapsed() < OLD => {}
-            Err(_) => last.stock = json!({ "error": "the target does not answer" }),
-        }
-        last.stock.clone()
-    }
-}
-
-/// Reads the target on a separate thread. If the target hangs, the thread does not prevent the process from
-/// ending.
-fn look(target: Target) -> oneshot::Receiver<Value> {
-    let (sender, receiver) = oneshot::channel();
-    let read = move || {
-        let found = Archive::read(&target).map(|archive| stock(&archive.catalogue));
-        // The receiver may have been dropped.
-        let _ = sender.send(found.unwrap_or_else(|error| json!({ "error": error.to_string() })));
-    };
-    // If the thread cannot be started, the channel is closed, and the receiver reports an error.
-    let _ = thread::Builder::new().name("backups".into()).spawn(read);
-    receiver
+    let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
+    let oldest = coverage.ranges.first().and_then(|range| range.from);
+    m.backup_oldest_timestamp_seconds.set(oldest.map(Time::rounded_up).map_or(0, seconds));
+    m.backup_newest_timestamp_seconds.set(coverage.until().map_or(0, seconds));
+    m.backup_newest_revision.set(coverage.ranges.last().map_or(0, |range| range.last));
+    m.backup_lost_gaps.set(count(coverage.gaps.iter().filter(|gap| gap.is_lost).count()));
+    m.backup_damaged_objects.set(count(coverage.damaged.len()));
+    let passed = coverage.drill.as_ref().filter(|drill| drill.failed.is_none());
+    m.backup_drill_timestamp_seconds.set(passed.map_or(0, |drill| seconds(drill.time)));
 }
 
 /// Describes the content of a target.
-fn stock(catalogue: &Catalogue) -> Value {
+fn stock(Inspection { coverage, archive }: &Inspection) -> Value {
+    let Some(catalogue) = archive.as_ref().map(|archive| &archive.catalogue) else {
+        return json!({ "error": coverage.error });
+    };
     let full = |full: &Full| {
         json!({
             "time": full.time().0,
@@ -165,41 +162,34 @@ fn stock(catalogue: &Catalogue) -> Value {
             "compared": full.seal.hash.is_some(),
         })
     };
-    let newest = catalogue.restorable();
-    let drill = newest.and_then(|history| history.drill.as_ref()).map(|drill| {
+    let drill = coverage.drill.as_ref().map(|drill| {
         json!({
             "time": drill.time.0,
             "revision": drill.revision,
             "took": drill.took,
             "equal": drill.equal,
+            "compared": drill.compared,
             "failed": drill.failed,
         })
     });
+    let span = |range: &Range| json!({ "first": range.first, "last": range.last, "from": range.from.map(Time::rounded_up), "until": range.until });
+    let damaged = |(name, reason): &(String, String)| json!({ "name": name, "reason": reason });
     json!({
         "fulls": catalogue.fulls().rev().take(FULLS_MAX).map(full).collect::<Value>(),
         "count": catalogue.fulls().count(),
         "bytes": catalogue.fulls().map(|full| full.seal.bytes).sum::<u64>(),
         "broken": catalogue.broken,
+        "damaged": coverage.damaged.iter().rev().take(SPANS_MAX).map(damaged).collect::<Value>(),
         "drill": drill,
-        "safe": newest.and_then(|history| history.state).map(|state| state.time.0),
-        "spans": catalogue.lineages.iter().rev().flat_map(spans).take(SPANS_MAX).collect::<Value>(),
+        "safe": coverage.until(),
+        "spans": coverage.ranges.iter().rev().take(SPANS_MAX).map(span).collect::<Value>(),
     })
-}
-
-/// The ranges of a history that can be restored, newest first.
-fn spans(history: &History) -> Vec<Value> {
-    let span = |(first, last): (i64, i64)| {
-        let inside = |revision: i64| (first..=last).contains(&revision);
-        let fulls = history.fulls.iter().filter(|full| inside(full.revision())).map(|full| full.time().0);
-        let state = history.state.filter(|state| inside(state.revision)).map(|state| state.time.0);
-        let until = fulls.clone().chain(state).max();
-        json!({ "first": first, "last": last, "from": fulls.min(), "until": until })
-    };
-    history.spans().into_iter().rev().map(span).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use backup::{Depth, Inspector, Target};
+
     use super::*;
 
     #[test]
@@ -216,30 +206,18 @@ mod tests {
         assert_eq!((troubles.len(), &*troubles[0].what), (TROUBLES_MAX, "10"));
     }
 
-    #[tokio::test]
-    async fn an_empty_target_has_no_backups_and_an_unreadable_one_an_error() {
+    #[test]
+    fn what_the_writer_has_stored_is_not_safe_in_a_target_that_is_empty_or_unreadable() {
         let dir = tempfile::tempdir().unwrap();
-        let at = |to: &str| Known::new(to, backup::Access::default(), "every 12h", "last=5");
-        let folder = dir.path().join("backups");
-        let told = at(folder.to_str().unwrap()).unwrap().tell().await;
-        assert_eq!(told["stock"]["count"], 0, "{told}");
         std::fs::write(dir.path().join("file"), "x").unwrap();
-        let told = at(dir.path().join("file").to_str().unwrap()).unwrap().tell().await;
-        assert!(told["stock"]["error"].is_string(), "{told}");
-        assert!(at("ftp://host/folder").is_err());
-    }
-
-    #[tokio::test]
-    async fn a_target_that_hangs_does_not_delay_each_request() {
-        let dir = tempfile::tempdir().unwrap();
-        let known =
-            Known::new(dir.path().to_str().unwrap(), backup::Access::default(), "every 12h", "last=5")
-                .unwrap();
-        let (_hangs, look) = oneshot::channel();
-        known.last.lock().await.look = Some((Instant::now(), look));
-        let first = known.stock().await;
-        assert!(first["error"].is_string(), "{first}");
-        // The next one is answered at once.
-        assert_eq!(timeout(Duration::ZERO, known.stock()).await.unwrap(), first);
+        let look = |name: &str| {
+            let target = Target::open(dir.path().join(name).to_str().unwrap()).unwrap();
+            let inspection = Some(Arc::new(Inspector::new(&target).answer(Depth::Newest, None, Time(9))));
+            State { inspection, stored: Some(Time(9)), writes: true, ..State::default() }
+        };
+        let (empty, unreadable) = (look("backups"), look("file"));
+        assert_eq!((empty.safe(), unreadable.safe()), (None, None));
+        assert_eq!(stock(&empty.inspection.unwrap())["count"], 0);
+        assert!(stock(&unreadable.inspection.unwrap())["error"].is_string());
     }
 }

@@ -1,20 +1,22 @@
 //! Reads the contents of a target.
 
+mod listing;
 mod moments;
 mod origin;
+mod prune;
 mod thin;
 
-use std::path::Path;
+use std::{path::Path, sync::Arc};
 
-pub use moments::Found;
-use serde::de::DeserializeOwned;
-
+pub(crate) use self::listing::{Listing, document};
+pub use self::moments::Found;
 use crate::{
-    Full, Retention,
+    Full,
     decide::{
-        catalogue::{Catalogue, Choice, Documents, Drill, FORMAT, History},
+        catalogue::{Catalogue, Choice, Drill, History},
         delta::{
             self, Moments, Record,
+            check::{self, Contents},
             packed::{self, Packed},
         },
         feed::PROOF,
@@ -32,8 +34,7 @@ pub struct Archive {
     pub target: Target,
     /// Its contents.
     pub catalogue: Catalogue,
-    /// Why the seal of a full could not be read. The catalogue lacks this full, although it may be intact.
-    unread: Option<String>,
+    listing: Arc<Listing>,
 }
 
 impl Archive {
@@ -42,44 +43,46 @@ impl Archive {
     /// # Errors
     /// `Target`.
     pub fn read(target: &Target) -> Result<Archive> {
-        let mut objects = Vec::new();
-        let mut documents = Documents::default();
-        let mut unread = None;
-        for (text, bytes) in target.list()? {
-            let Some(name) = Name::parse(&text) else { continue };
-            match &name {
-                // A full whose seal cannot be read is reported as incomplete.
-                Name::Seal(full) => match document(target, &text) {
-                    Ok(seal) => {
-                        documents.seals.insert(*full, seal);
-                    }
-                    Err(Error::Target { action, reason, .. }) => unread = Some(format!("{action}: {reason}")),
-                    Err(_) => {}
-                },
-                // Errors are ignored: a missing state only makes the last known time less exact.
-                Name::State(lineage) => {
-                    if let Ok(state) = document(target, &text) {
-                        documents.states.insert(*lineage, state);
-                    }
-                }
-                Name::Drill(lineage) => {
-                    if let Ok(drill) = document(target, &text) {
-                        documents.drills.insert(*lineage, drill);
-                    }
-                }
-                // A damaged plan must not prevent other restores or new backups.
-                Name::Plan(id) => match document(target, &text) {
-                    Ok(plan) => {
-                        documents.plans.insert(id.clone(), plan);
-                    }
-                    Err(Error::Damaged(_) | Error::Gone { .. }) => {}
-                    Err(error) => return Err(error),
-                },
-                Name::Full(..) | Name::Delta(_) | Name::Owner => {}
-            }
-            objects.push((name, bytes));
+        Ok(Archive::new(target, Listing::new(target.list()?, &mut |object| target.read(&object.name))))
+    }
+
+    pub(crate) fn new(target: &Target, listing: Listing) -> Archive {
+        Archive { target: target.clone(), catalogue: listing.catalogue(), listing: Arc::new(listing) }
+    }
+
+    /// Whether the target has any object with a name that this program writes.
+    #[must_use]
+    pub fn has_objects(&self) -> bool {
+        !self.listing.objects.is_empty()
+    }
+
+    /// The same archive, with these objects set aside as damaged.
+    pub(crate) fn without(&self, damaged: Vec<(Name, String)>) -> Archive {
+        if damaged.is_empty() {
+            return self.clone();
         }
-        Ok(Archive { target: target.clone(), catalogue: Catalogue::new(&objects, documents), unread })
+        let mut listing = Listing::clone(&self.listing);
+        listing.documents.damaged.extend(damaged);
+        Archive::new(&self.target, listing)
+    }
+
+    /// The same archive, of which something could not be read for this reason. Nothing is removed from it.
+    pub(crate) fn with_unread(mut self, reason: Option<&String>) -> Archive {
+        if let Some(reason) = reason {
+            Arc::make_mut(&mut self.listing).unread = Some(reason.clone());
+        }
+        self
+    }
+
+    /// The objects that are noted as damaged in the target.
+    pub(crate) fn noted_damage(&self) -> Vec<(Name, String)> {
+        self.listing.noted_damage()
+    }
+
+    /// The same archive without the objects that are noted as damaged. A restore does not use this: it finds out for itself.
+    #[must_use]
+    pub fn without_noted_damage(&self) -> Archive {
+        self.without(self.noted_damage())
     }
 
     /// Reads a delta, and calls `work` with its records.
@@ -95,8 +98,8 @@ impl Archive {
         self.target.read(&Name::Delta(name).to_string())
     }
 
-    fn damaged(&self, name: DeltaName, reason: &str) -> Error {
-        Error::Damaged(format!("{} in {}: {reason}", Name::Delta(name), self.target.url()))
+    fn damaged(&self, name: DeltaName) -> impl Fn(String) -> Error {
+        move |reason| self.target.damaged(&Name::Delta(name), reason)
     }
 
     fn records<T>(
@@ -106,26 +109,63 @@ impl Archive {
         work: impl FnOnce(&[Record<'_>]) -> Result<T>,
     ) -> Result<T> {
         let bytes = self.target.unpack_delta(&Name::Delta(name), object)?;
-        let records = delta::read(&bytes).map_err(|reason| self.damaged(name, &reason))?;
+        let records = delta::read(&bytes).map_err(self.damaged(name))?;
+        check::revisions(name, &records).map_err(self.damaged(name))?;
+        self.contents(name, &records)?;
         work(&records)
     }
 
+    /// Checks that records were written for this delta of this backup.
+    fn contents(&self, name: DeltaName, records: &[Record<'_>]) -> Result<Contents> {
+        let contents = check::contents(name, records).map_err(self.damaged(name))?;
+        self.check_origin(name, &contents).map_err(self.damaged(name))?;
+        Ok(contents)
+    }
+
+    pub(crate) fn check_origin(
+        &self,
+        name: DeltaName,
+        contents: &Contents,
+    ) -> std::result::Result<(), String> {
+        let origin = self.catalogue.history(name.lineage).and_then(|history| history.origin);
+        contents.stamp.map_or(Ok(()), |stamp| stamp.check_origin(origin))
+    }
+
     /// The part of a packed delta that can be read without a private key; `None` if the delta is not packed.
-    fn outside<'a>(&self, name: DeltaName, object: &'a [u8]) -> Result<Option<Packed<'a>>> {
-        packed::open(object).map_err(|reason| self.damaged(name, &reason))
+    pub(crate) fn outside<'a>(&self, name: DeltaName, object: &'a [u8]) -> Result<Option<Packed<'a>>> {
+        let Some(packed) = packed::open(object).map_err(self.damaged(name))? else { return Ok(None) };
+        self.contents(name, &packed.records)?;
+        match packed.told.last() {
+            Some(told) if told.revision != name.last => Err(self.damaged(name)(format!(
+                "it ends with revision {}, which does not fit its name",
+                told.revision
+            ))),
+            _ => Ok(Some(packed)),
+        }
+    }
+
+    /// Reads a delta, and compares it with its checksums and its name. `is_deep` also unpacks it, unless that needs a private
+    /// key that is missing.
+    pub(crate) fn check_delta(&self, name: DeltaName, is_deep: bool) -> Result<Contents> {
+        let object = self.object(name)?;
+        let unpacks = |packed: &Packed<'_>| is_deep && self.target.reads(packed.form);
+        match self.outside(name, &object)?.filter(|packed| !unpacks(packed)) {
+            Some(packed) => self.contents(name, &packed.records),
+            None => self.records(name, object, |records| self.contents(name, records)),
+        }
     }
 
     /// The times recorded in a delta, with the newest revision at each of them. Empty if the delta was joined with others.
     fn moments(&self, name: DeltaName) -> Result<Vec<Moments>> {
         let read = || {
             let object = self.object(name)?;
-            if let Some(packed) = self.outside(name, &object)? {
-                return Ok(packed.moments);
-            }
             let moments = |record: &Record<'_>| match record {
                 Record::Moments(moments) => Some(*moments),
                 _ => None,
             };
+            if let Some(packed) = self.outside(name, &object)? {
+                return Ok(packed.records.iter().filter_map(moments).collect());
+            }
             self.records(name, object, |records| Ok(records.iter().filter_map(moments).collect()))
         };
         self.unless_joined(name, read()).map(Option::unwrap_or_default)
@@ -176,10 +216,15 @@ impl Archive {
         self.catalogue.newest().ok_or_else(|| self.nothing())
     }
 
-    fn nothing(&self) -> Error {
+    /// The error for a target without a full backup.
+    pub(crate) fn nothing(&self) -> Error {
+        if let Some(reason) = self.listing.unread.clone() {
+            let url = self.target.url().to_owned();
+            return Error::Target { url, action: "no full backup can be read".to_owned(), reason };
+        }
         let broken = match self.catalogue.broken.len() {
             0 => String::new(),
-            some => format!("; {some} are incomplete, see `mainstay backup list`"),
+            some => format!("; {some} are incomplete or damaged, see `mainstay backup list`"),
         };
         Error::Missing(format!("there is no full backup at {}{broken}", self.target.url()))
     }
@@ -214,47 +259,6 @@ impl Archive {
         })
     }
 
-    /// Names of all objects that can be verified.
-    #[must_use]
-    pub fn names(&self) -> Vec<String> {
-        let fulls = self.catalogue.fulls().map(|full| full.object().to_string());
-        let deltas =
-            self.catalogue.lineages.iter().flat_map(|history| history.deltas.iter().chain(&history.thinned));
-        fulls.chain(deltas.map(|delta| Name::Delta(*delta).to_string())).collect()
-    }
-
-    /// Reads a stored object, and compares it with its checksums.
-    ///
-    /// # Errors
-    /// `Damaged`, `Target`.
-    pub fn verify(&self, name: &str) -> Result<()> {
-        match self.read_again(name) {
-            // A writer has joined it with others, or removed it, since it was listed.
-            Err(Error::Gone { .. }) if !self.target.list()?.iter().any(|(known, _)| known == name) => Ok(()),
-            read => read,
-        }
-    }
-
-    fn read_again(&self, name: &str) -> Result<()> {
-        match Name::parse(name) {
-            Some(Name::Delta(delta)) => {
-                let object = match self.unless_joined(delta, self.object(delta))? {
-                    Some(object) => object,
-                    None => return Ok(()),
-                };
-                match self.outside(delta, &object)? {
-                    Some(packed) if !self.target.reads(packed.form) => Ok(()),
-                    _ => self.records(delta, object, |_| Ok(())),
-                }
-            }
-            Some(Name::Full(full, _)) => match self.catalogue.fulls().find(|known| known.name == full) {
-                Some(full) => crate::full::verify(&self.target, full),
-                None => Err(Error::Missing(format!("there is no full {name}"))),
-            },
-            _ => Err(Error::Misused(format!("{name} is neither a full nor a delta"))),
-        }
-    }
-
     /// Copies a full to a new file: the one of a given revision, or the newest.
     ///
     /// # Errors
@@ -273,8 +277,7 @@ impl Archive {
         }
         // The file gets its final name once it is complete.
         let draft = Draft(to.with_added_extension("part"));
-        crate::full::fetch(&self.target, &full, &draft.0)?
-            .map_err(|what| Error::Damaged(format!("{}: {what}", full.object())))?;
+        crate::full::fetch(&self.target, &full, &draft.0)?;
         std::fs::rename(&draft.0, to).map_err(file(to))?;
         Ok(full)
     }
@@ -287,42 +290,6 @@ impl Archive {
         let lineage = self.catalogue.restorable().ok_or_else(|| self.nothing())?.lineage;
         crate::full::write_document(&self.target, &Name::Drill(lineage), drill)
     }
-
-    /// Names of all objects that the retention does not keep, in the order in which they must be removed.
-    ///
-    /// # Errors
-    /// `Target` if a full could not be read: otherwise the changes after it would be removed.
-    pub fn prunable(&self, retention: Retention) -> Result<Vec<String>> {
-        self.prunable_at(retention, crate::clock())
-    }
-
-    pub(crate) fn prunable_at(&self, retention: Retention, now: crate::Time) -> Result<Vec<String>> {
-        if let Some(reason) = self.unread.clone() {
-            let url = self.target.url().to_owned();
-            return Err(Error::Target { url, action: "nothing is removed".to_owned(), reason });
-        }
-        Ok(self.catalogue.prunable(retention, now).iter().map(ToString::to_string).collect())
-    }
-
-    /// Removes an object.
-    ///
-    /// # Errors
-    /// `Target`.
-    pub fn remove(&self, name: &str) -> Result<()> {
-        self.target.remove(name)
-    }
-}
-
-/// Reads a small JSON document.
-pub(crate) fn document<T: DeserializeOwned>(target: &Target, name: &str) -> Result<T> {
-    let damaged = |reason: String| Error::Damaged(format!("{name} in {}: {reason}", target.url()));
-    let value: serde_json::Value =
-        serde_json::from_slice(&target.read(name)?).map_err(|error| damaged(error.to_string()))?;
-    let format = value.get("format").and_then(serde_json::Value::as_u64);
-    if format != Some(FORMAT.into()) {
-        return Err(damaged(format!("it has format {format:?}, and this program knows {FORMAT}")));
-    }
-    serde_json::from_value(value).map_err(|error| damaged(error.to_string()))
 }
 
 #[cfg(test)]
@@ -331,7 +298,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        Seal, State, Time,
+        FORMAT, Retention, Seal, State, Time,
         decide::names::{Form, FullName, Lineage},
         full::write_document,
     };
@@ -348,7 +315,7 @@ mod tests {
             compacted: -1,
             auth_revision: 1,
             hash: None,
-            told: Vec::new(),
+            ..Seal::default()
         };
         target.write(&Name::Full(full, Form::default()).to_string(), b"123").unwrap();
         write_document(target, &Name::Seal(full), &seal).unwrap();
@@ -373,10 +340,26 @@ mod tests {
         let target = Target::open(dir.path().to_str().unwrap()).unwrap();
         quiet(&target);
         let mut archive = Archive::read(&target).unwrap();
-        assert!(archive.prunable(Retention::default()).unwrap().is_empty());
-        archive.unread = Some("the disk is gone".to_owned());
-        let error = archive.prunable(Retention::default()).unwrap_err().to_string();
+        assert!(archive.pruning(Retention::default(), Time(0)).unwrap().names().is_empty());
+        archive = archive.with_unread(Some(&"the disk is gone".to_owned()));
+        archive.accepting_loss().unwrap_err();
+        let error = archive.pruning(Retention::default(), Time(0)).unwrap_err().to_string();
         assert!(error.ends_with("nothing is removed: the disk is gone"), "{error}");
+    }
+
+    #[test]
+    fn a_refused_read_is_not_taken_for_a_missing_full() {
+        let dir = tempfile::tempdir().unwrap();
+        let target = Target::open(dir.path().to_str().unwrap()).unwrap();
+        quiet(&target);
+        let refused = || Error::Target {
+            url: String::new(),
+            action: "a".to_owned(),
+            reason: "access denied".to_owned(),
+        };
+        let listing = Listing::new(target.list().unwrap(), &mut |_| Err(refused()));
+        let error = Archive::new(&target, listing).newest().unwrap_err().to_string();
+        assert!(error.ends_with("no full backup can be read: a: access denied"), "{error}");
     }
 
     #[test]

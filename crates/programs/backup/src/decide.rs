@@ -1,7 +1,8 @@
 //! All decisions of a backup, without files, sockets and clocks: the names and the list of stored objects, which of them a
-//! restore needs, which can be removed, and when a full is due.
+//! restore needs, what can be restored, which can be removed, and when a full is due.
 
 pub(crate) mod catalogue;
+pub(crate) mod coverage;
 pub(crate) mod delta;
 pub(crate) mod feed;
 pub(crate) mod follow;
@@ -10,6 +11,8 @@ pub(crate) mod jobs;
 pub(crate) mod names;
 pub(crate) mod retention;
 pub(crate) mod schedule;
+pub(crate) mod stamp;
 pub(crate) mod thin;
 pub(crate) mod time;
+pub(crate) mod users;
 pub(crate) mod writer;

@@ -27,7 +27,27 @@ pub enum Error {
     /// The cluster did not answer, or rejected the request.
     #[error("{0}")]
     Cluster(#[from] client::Error),
-    /// Stored data is damaged.
+    /// The target belongs to another cluster.
+    #[error("the backup at {url}: {action}: {reason}")]
+    Foreign {
+        /// The target.
+        url: String,
+        /// What is wrong.
+        action: String,
+        /// How it shows, and what to do.
+        reason: String,
+    },
+    /// An object is not as it was written. Others may do instead.
+    #[error("{name} in {url} is damaged: {reason}")]
+    Object {
+        /// The target.
+        url: String,
+        /// The object.
+        name: String,
+        /// How it differs.
+        reason: String,
+    },
+    /// Data is damaged.
     #[error("{0}")]
     Damaged(String),
     /// The backup does not contain the requested data.
@@ -44,6 +64,18 @@ pub enum Error {
         /// The reason.
         source: std::io::Error,
     },
+}
+
+impl Error {
+    /// The text without the target.
+    pub(crate) fn reason(&self) -> String {
+        match self {
+            Error::Target { action, reason, .. } | Error::Gone { action, reason, .. } => {
+                format!("{action}: {reason}")
+            }
+            other => other.to_string(),
+        }
+    }
 }
 
 /// Result type of most functions in this crate.

@@ -1,6 +1,10 @@
 //! Takes a full: receives a member's snapshot, checks it, and stores it.
 
-use std::path::Path;
+use std::{
+    fs::File,
+    io::{self, Read},
+    path::Path,
+};
 
 use types::{bucket, bucket::auth};
 
@@ -11,11 +15,28 @@ use crate::{
         catalogue::{FORMAT, Full, Seal},
         feed::PROOF,
         names::{Form, FullName, Lineage, Name},
+        stamp::Stamp,
+        users::UsersVersion,
     },
     error::{Error, Result, file},
     source::Source,
     target::{Draft, Target, packing},
 };
+
+/// Length of the SHA-256 that follows the database in a snapshot.
+pub(crate) const DIGEST_LEN: u64 = 32;
+/// Full backups up to this size are verified in memory, and larger ones as files.
+const IN_MEMORY_BYTES: u64 = 4 << 20;
+
+/// A full backup that is to be taken.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Order {
+    pub(crate) lineage: Lineage,
+    /// See [`Seal::follows`].
+    pub(crate) follows: Option<(i64, i64)>,
+    /// See [`Seal::without_quorum`].
+    pub(crate) without_quorum: bool,
+}
 
 /// Takes a full. Blocks until it is stored. It uses a separate connection, so other requests are not delayed.
 ///
@@ -24,7 +45,7 @@ use crate::{
 pub(crate) fn take(
     settings: &client::Settings,
     target: &Target,
-    lineage: Lineage,
+    Order { lineage, follows, without_quorum }: Order,
     report: &Report,
 ) -> Result<Full> {
     let begun = std::time::Instant::now();
@@ -34,6 +55,7 @@ pub(crate) fn take(
         .build()
         .map_err(file(Path::new("the event loop")))?;
     let source = runtime.block_on(Source::patient(settings))?;
+    let source = if without_quorum { source.without_quorum() } else { source };
     // The answer proves that this member is up to date. The next calls use the same connection: another member may be
     // partitioned and behind.
     let now = runtime.block_on(source.ask())?;
@@ -50,7 +72,7 @@ pub(crate) fn take(
         answer => answer,
     };
     let (revision, seal) = check(&draft.0, |revision| runtime.block_on(hash(revision)))?;
-    let (draft, seal) = pack(target, draft, seal)?;
+    let (draft, seal) = pack(target, draft, Seal { follows, without_quorum, ..seal })?;
     let full = Full { name: FullName { lineage, revision, time }, form: target.form(), seal };
     target.take(&full.object().to_string(), &draft.0)?;
     write_document(target, &Name::Seal(full.name), &full.seal)?;
@@ -95,10 +117,20 @@ fn check(path: &Path, ask: impl FnOnce(i64) -> Result<Option<HashRecord>>) -> Re
             None => hash = None,
         }
     }
-    let auth_revision = auth_revision(&db, path)?;
+    let UsersVersion { revision: auth_revision, is_enabled: auth_enabled } = users(&db, path)?;
     let bytes = std::fs::metadata(path).map_err(file(path))?.len();
     let told = database::last_revisions(&db, path, compacted, PROOF)?;
-    let seal = Seal { format: FORMAT, bytes, unpacked: None, sha256, compacted, auth_revision, hash, told };
+    let seal = Seal {
+        format: FORMAT,
+        bytes,
+        sha256,
+        compacted,
+        auth_revision,
+        auth_enabled,
+        hash,
+        told,
+        ..Seal::default()
+    };
     Ok((revision, seal))
 }
 
@@ -111,15 +143,25 @@ fn digest(path: &Path) -> std::result::Result<String, String> {
     Ok(packing::hexadecimal(&whole.sha256))
 }
 
-/// The auth revision of a database; 0 if users were never changed.
-pub(crate) fn auth_revision(db: &bolt::Db, path: &Path) -> Result<u64> {
-    let stored = db.snapshot().get(bucket::AUTH, auth::REVISION);
-    let stored = stored.map_err(|error| Error::Damaged(format!("{}: {error}", path.display())))?;
-    Ok(stored.and_then(|value| <[u8; 8]>::try_from(&value[..]).ok()).map_or(0, u64::from_be_bytes))
+/// The version of the users in a database.
+fn users(db: &bolt::Db, path: &Path) -> Result<UsersVersion> {
+    let read = |key| {
+        let stored = db.snapshot().get(bucket::AUTH, key);
+        stored.map_err(|error| Error::Damaged(format!("{}: {error}", path.display())))
+    };
+    let revision = read(auth::REVISION)?.and_then(|value| <[u8; 8]>::try_from(&value[..]).ok());
+    let is_enabled = read(auth::ENABLED)?.is_some_and(|value| value[..] == [1]);
+    Ok(UsersVersion { revision: revision.map_or(0, u64::from_be_bytes), is_enabled })
 }
 
-fn to_json(name: &Name, document: &impl serde::Serialize) -> Result<Vec<u8>> {
-    let mut text = serde_json::to_vec_pretty(document)
+fn to_json(target: &Target, name: &Name, document: &impl serde::Serialize) -> Result<Vec<u8>> {
+    #[derive(serde::Serialize)]
+    struct Stamped<'a, T> {
+        #[serde(flatten)]
+        document: &'a T,
+        stamp: Stamp,
+    }
+    let mut text = serde_json::to_vec_pretty(&Stamped { document, stamp: target.stamp(name) })
         .map_err(|error| Error::Misused(format!("{name} cannot be written as JSON: {error}")))?;
     text.push(b'\n');
     Ok(text)
@@ -127,7 +169,7 @@ fn to_json(name: &Name, document: &impl serde::Serialize) -> Result<Vec<u8>> {
 
 /// Writes a small document.
 pub(crate) fn write_document(target: &Target, name: &Name, document: &impl serde::Serialize) -> Result<()> {
-    target.write(&name.to_string(), &to_json(name, document)?)
+    target.write(&name.to_string(), &to_json(target, name, document)?)
 }
 
 /// Writes a small document unless another one has this name. Returns whether the target now has this document.
@@ -136,47 +178,83 @@ pub(crate) fn create_document(
     name: &Name,
     document: &impl serde::Serialize,
 ) -> Result<bool> {
-    target.create(&name.to_string(), &to_json(name, document)?)
+    target.create(&name.to_string(), &to_json(target, name, document)?)
 }
 
-/// Copies a full to a file, and compares it with its seal. The inner error describes damage.
-pub(crate) fn fetch(target: &Target, full: &Full, to: &Path) -> Result<std::result::Result<(), String>> {
-    if full.form == Form::default() {
-        target.fetch(&full.object().to_string(), to)?;
-        return Ok(digest(to).and_then(|found| compare(full, &found)));
-    }
-    let packed = Draft(to.with_added_extension("packed"));
-    if let Err(what) = fetch_packed(target, full, &packed.0)? {
-        return Ok(Err(what));
-    }
-    let unpacked = target.unpack_file(&full.object(), full.form, &packed.0, to)?;
-    Ok(unpacked.and_then(|()| digest(to).map(drop)))
-}
-
-/// Copies the object of a packed full to a file, and compares it with its seal.
-fn fetch_packed(target: &Target, full: &Full, to: &Path) -> Result<std::result::Result<(), String>> {
-    target.fetch(&full.object().to_string(), to)?;
-    Ok(compare(full, &packing::sha256(to)?))
-}
-
-fn compare(full: &Full, found: &str) -> std::result::Result<(), String> {
-    let known = &full.seal.sha256;
-    match found == known {
-        true => Ok(()),
-        false => Err(format!("its SHA-256 is {found}, and was {known}")),
-    }
-}
-
-/// Reads a stored full, and compares it with its seal. The contents of an encrypted full can only be checked with a private
-/// key.
+/// Copies a full backup to a file, unpacks it, and checks all of it.
 ///
 /// # Errors
-/// `Damaged` if it has changed since it was stored.
-pub(crate) fn verify(target: &Target, full: &Full) -> Result<()> {
-    let found = if target.reads(full.form) {
-        fetch(target, full, &target.plain_draft(full.form)?.0)?
+/// `Object` if it has changed since it was stored.
+pub(crate) fn fetch(target: &Target, full: &Full, to: &Path) -> Result<()> {
+    let name = full.object();
+    if full.form == Form::default() {
+        target.fetch(&name.to_string(), to)?;
+        compare(target, full, File::open(to).map_err(file(to))?)?;
     } else {
-        fetch_packed(target, full, &target.draft()?.0)?
+        let packed = Draft(to.with_added_extension("packed"));
+        target.fetch(&name.to_string(), &packed.0)?;
+        compare(target, full, File::open(&packed.0).map_err(file(&packed.0))?)?;
+        target.unpack_file(&name, full.form, &packed.0, to)?;
+    }
+    check_inside(target, full, to)
+}
+
+/// Checks every page and row of an unpacked full backup.
+fn check_inside(target: &Target, full: &Full, path: &Path) -> Result<()> {
+    let damaged = |reason| target.damaged(&full.object(), reason);
+    digest(path).map_err(damaged)?;
+    // Seals of the first release do not say which name they belong to.
+    match Extent::of(&database::open(path, false)?)?.revision {
+        revision if revision == full.revision() => Ok(()),
+        revision => Err(damaged(format!("it has revision {revision}, which does not fit its name"))),
+    }
+}
+
+/// Compares the stored bytes of a full backup with its seal.
+pub(crate) fn compare(target: &Target, full: &Full, mut stored: impl Read) -> Result<()> {
+    let name = full.object();
+    let mut found = || -> io::Result<(String, String)> {
+        if full.form != Form::default() {
+            return Ok((packing::sha256(&mut stored)?, full.seal.sha256.clone()));
+        }
+        let sha256 = packing::sha256(stored.by_ref().take(full.seal.bytes.saturating_sub(DIGEST_LEN)))?;
+        let mut end = Vec::new();
+        stored.by_ref().take(DIGEST_LEN + 1).read_to_end(&mut end)?;
+        Ok((sha256, packing::hexadecimal(&end)))
     };
-    found.map_err(|what| Error::Damaged(format!("{}: {what}", full.object())))
+    let (sha256, end) = found().map_err(|error| Error::Target {
+        url: target.url().to_owned(),
+        action: format!("{name} cannot be read"),
+        reason: error.to_string(),
+    })?;
+    let known = &full.seal.sha256;
+    match (sha256 == *known, end == *known) {
+        (true, true) => Ok(()),
+        (true, false) => Err(target.damaged(&name, "the checksum at its end has changed".to_owned())),
+        (false, _) => Err(target.damaged(&name, format!("its SHA-256 is {sha256}, and was {known}"))),
+    }
+}
+
+/// Reads a stored full backup, and compares it with its seal. `is_deep` also checks what is inside, unless that needs a private
+/// key that is missing. Nothing is written to the target.
+///
+/// # Errors
+/// `Object` if it has changed since it was stored.
+pub(crate) fn verify(target: &Target, full: &Full, is_deep: bool) -> Result<()> {
+    let name = full.object().to_string();
+    let local =
+        target.directory().filter(|_| full.form == Form::default()).map(|directory| directory.join(&name));
+    if let (true, Some(path)) = (is_deep, local) {
+        compare(target, full, target.open_object(&name)?)?;
+        // A writer may remove it meanwhile.
+        check_inside(target, full, &path).map_err(|error| target.open_object(&name).err().unwrap_or(error))
+    } else if is_deep && target.reads(full.form) {
+        // That this fails says nothing about the backup.
+        let copy = target.scratch().map_err(|error| Error::Misused(error.reason()))?;
+        fetch(target, full, &copy.0)
+    } else if full.seal.bytes <= IN_MEMORY_BYTES {
+        compare(target, full, &target.read(&name)?[..])
+    } else {
+        compare(target, full, target.open_object(&name)?)
+    }
 }

@@ -5,7 +5,7 @@
 //! Fulls and deltas together can restore any revision and any point in time in the period for which deltas are kept.
 //!
 //! [`run`] backs up continuously, [`now`] takes one full, [`restore`] creates a data directory, and [`Archive`] lists the
-//! contents of a backup. All decisions are made in `decide`, which uses no files, sockets or clocks.
+//! contents of a backup. [`Inspector`] answers whether it can be restored. All decisions are made in `decide`, which uses no files, sockets or clocks.
 
 mod age;
 mod archive;
@@ -13,6 +13,9 @@ mod database;
 mod decide;
 mod error;
 mod full;
+#[cfg(feature = "fuzzing")]
+pub mod fuzzing;
+mod inspect;
 mod restore;
 mod run;
 pub mod simulated;
@@ -23,7 +26,8 @@ pub mod undo;
 pub use age::{Identity, Recipient};
 pub use archive::{Archive, Found};
 pub use decide::{
-    catalogue::{Catalogue, Drill, FORMAT, Full, History, Plan, Seal, State},
+    catalogue::{Catalogue, Drill, FORMAT, Full, History, Plan, Pruning, Seal, State},
+    coverage::{Coverage, Expected, Gap, MemberAnswer, Range, Summary, Verdict},
     delta::{HashRecord, Moments, Record, Row, Rows, read as read_delta},
     names::Lineage,
     retention::Retention,
@@ -31,6 +35,7 @@ pub use decide::{
     time::Time,
 };
 pub use error::{Error, Result};
+pub use inspect::{Depth, Inspection, Inspector};
 pub use restore::{Restore, Restored, Until, restore};
 pub use run::{Event, Report, Settings, now, run};
 pub use source::now as clock;

@@ -3,6 +3,7 @@
 mod build;
 mod plan;
 pub(crate) mod rows;
+mod users;
 
 use std::path::{Path, PathBuf};
 
@@ -10,9 +11,9 @@ use etcdutl::NewMember;
 
 use self::{build::Built, plan::Chosen};
 use crate::{
-    HashRecord, Plan, Time,
+    Coverage, HashRecord, Plan, Time,
     archive::Archive,
-    decide::catalogue::Choice,
+    decide::{catalogue::Choice, names::Name},
     error::{Error, Result, file},
     target::Target,
 };
@@ -41,7 +42,7 @@ pub struct Restore {
     /// Continues with the old revisions, instead of raising them far above. Clients that have seen later revisions then do not
     /// notice the restore.
     pub keep_revisions: bool,
-    /// The name of the plan that the first restored member has stored, or `new` for a new plan.
+    /// The plan that the restore of the first member has printed, or `new` for a new plan.
     pub plan: Option<String>,
     /// The member to create. If its cluster token is empty, a unique one is generated.
     pub member: NewMember,
@@ -55,14 +56,16 @@ const TRIES: u32 = 3;
 pub struct Restored {
     /// The plan, for the other members.
     pub plan: Plan,
-    /// The name of the plan; `None` if the cluster has no other members.
+    /// The plan as one word; `None` if the cluster has no other members.
     pub plan_id: Option<String>,
     /// Number of restored keys.
     pub keys: u64,
     /// The revision of the new cluster when it starts.
     pub begins: i64,
-    /// The last time at which the restored revision was the newest, if it is known.
+    /// The last time up to the requested one at which the restored revision was the newest; `None` if none was requested.
     pub time: Option<Time>,
+    /// The time until which every write was restored, if it is known.
+    pub until: Option<Time>,
     /// A hash of the old cluster that the restored keys match, if there was one to compare with.
     pub compared: Option<HashRecord>,
 }
@@ -70,7 +73,7 @@ pub struct Restored {
 /// Name of the folder with the files of a running restore. If the restore is interrupted, the next one removes them.
 const WORKSHOP: &str = "backup.restore.tmp";
 
-/// Creates the data directory for a member of a new cluster. `tell` receives lines to print.
+/// Creates the data directory for a member of a new cluster. It only reads the backup. `tell` receives lines to print.
 ///
 /// # Errors
 /// `Misused`, `Missing`, `Target` and `Damaged`.
@@ -80,7 +83,8 @@ pub fn restore(restore: &Restore, tell: &dyn Fn(&str)) -> Result<Restored> {
         std::path::absolute(&restore.member.data_dir).map_err(file(Path::new(&restore.member.data_dir)))?;
     let workshop = Workshop::new(&data_dir)?;
     restore.member.check().map_err(misused)?;
-    let (chosen, built) = gather(restore, &workshop.0, tell)?;
+    let (mut chosen, built) = gather(restore, &workshop.0, tell)?;
+    let plan_id = chosen.finish(restore, built.users_time);
     let raised_by = match chosen.plan.raised_to {
         None => 0,
         Some(to) => {
@@ -93,8 +97,6 @@ pub fn restore(restore: &Restore, tell: &dyn Fn(&str)) -> Result<Restored> {
         }
     };
     let member = NewMember { initial_cluster_token: chosen.plan.token.clone(), ..restore.member.clone() };
-    // The plan is stored first. Otherwise a crash could leave a member with data that the others cannot restore.
-    let plan_id = plan::keep(restore, &chosen)?;
     member.start_from(&built.path, raised_by).map_err(misused)?;
     Ok(Restored {
         begins: chosen.plan.raised_to.unwrap_or(chosen.choice.revision),
@@ -102,6 +104,7 @@ pub fn restore(restore: &Restore, tell: &dyn Fn(&str)) -> Result<Restored> {
         plan_id,
         keys: built.keys,
         time: chosen.time,
+        until: chosen.time.or(built.time),
         compared: built.compared,
     })
 }
@@ -135,32 +138,81 @@ pub(crate) fn database(
     Ok(Database { path: built.path, lineage: plan.lineage, revision: plan.revision, time })
 }
 
-/// Chooses the state, and builds its database. Starts again if a writer joins or removes files meanwhile.
+/// Chooses the state, and builds its database. Starts again if a writer joins or removes files meanwhile, and if an object is
+/// damaged, as long as others restore the same state.
 fn gather(restore: &Restore, workshop: &Path, tell: &dyn Fn(&str)) -> Result<(Chosen, Built)> {
-    let attempt = || -> Result<(Chosen, Built)> {
-        let archive = Archive::read(&restore.target)?;
-        let chosen = plan::choose(restore, &archive)?;
-        let Choice { full, revision, .. } = &chosen.choice;
-        tell(&format!(
-            "restoring revision {revision}, from the full at {} and the changes after it",
-            full.time()
-        ));
-        if restore.until == Until::Newest
-            && let Some(later) = archive.catalogue.later(full, *revision)
-        {
-            tell(&format!("Warning: the backup has later changes, which cannot be restored: {later}"));
-        }
-        std::fs::create_dir_all(workshop).map_err(file(workshop))?;
-        let built = build::build(&archive, &chosen.choice, &workshop.join("db"), tell)?;
-        Ok((chosen, built))
-    };
-    let mut tries = 1;
+    let (mut tries, mut damaged) = (1, Vec::new());
+    // The revision that was chosen before the first damage was found, and that damage.
+    let (mut wanted, mut first_damage) = (None, None::<String>);
     loop {
-        match attempt() {
+        let attempt = Archive::read(&restore.target).and_then(|archive| {
+            let archive = archive.without(damaged.clone());
+            let chosen = plan::choose(restore, &archive);
+            let state =
+                chosen.as_ref().ok().map(|chosen| (chosen.choice.full.name.lineage, chosen.choice.revision));
+            match &first_damage {
+                Some(damage) if state.is_none() || state < wanted => return Err(instead(&archive, damage)),
+                Some(_) => {}
+                None => wanted = state,
+            }
+            build(restore, &archive, chosen?, workshop, tell)
+        });
+        match attempt {
             Err(Error::Target { .. } | Error::Gone { .. }) if tries < TRIES => tries += 1,
+            Err(Error::Object { url, name, reason }) => {
+                let text = format!("{name} in {url} is damaged: {reason}");
+                let known = Name::parse(&name).filter(|name| damaged.iter().all(|(other, _)| other != name));
+                damaged.push((known.ok_or_else(|| Error::Damaged(text.clone()))?, reason));
+                tell(&format!("Warning: {text}; trying without it"));
+                first_damage.get_or_insert(text);
+            }
             done => return done,
         }
     }
+}
+
+/// The error for a state that cannot be restored because of damage, with the newest one that may be.
+fn instead(archive: &Archive, damage: &str) -> Error {
+    Error::Damaged(match archive.catalogue.newest() {
+        Some(Choice { full, revision, .. }) => format!(
+            "{damage}; --lineage {} --revision {revision} restores the newest state that does not need it",
+            full.name.lineage
+        ),
+        None => format!("{damage}; nothing can be restored without it"),
+    })
+}
+
+fn build(
+    restore: &Restore,
+    archive: &Archive,
+    chosen: Chosen,
+    workshop: &Path,
+    tell: &dyn Fn(&str),
+) -> Result<(Chosen, Built)> {
+    let Choice { full, revision, .. } = &chosen.choice;
+    tell(&format!(
+        "restoring revision {revision}, from the full backup at {} and the changes after it",
+        full.time()
+    ));
+    if restore.until == Until::Newest && restore.lineage.is_none() {
+        for gap in Coverage::gaps_of(&archive.catalogue).iter().filter(|gap| gap.is_lost && gap.is_last) {
+            tell(&format!("Warning: the backup has later changes, which cannot be restored; {}", gap.text()));
+        }
+        let catalogue = &archive.catalogue;
+        if !catalogue.foreign.is_empty() || catalogue.damaged.contains_key(&Name::Owner) {
+            tell(&format!(
+                "Warning: it is not certain which cluster this backup belongs to; this is the lineage {}",
+                full.name.lineage
+            ));
+        }
+    }
+    std::fs::create_dir_all(workshop).map_err(file(workshop))?;
+    let mut built = build::build(archive, &chosen.choice, chosen.users, &workshop.join("db"), tell)?;
+    let state = archive.catalogue.history(full.name.lineage).and_then(|history| history.state);
+    let recorded = state.filter(|state| state.revision == *revision).map(|state| state.time);
+    let taken = (full.revision() == *revision && !full.seal.without_quorum).then(|| full.time());
+    built.time = built.time.max(recorded).max(taken);
+    Ok((chosen, built))
 }
 
 /// A temporary folder on the same file system as the data directory, so that the finished database can be moved.

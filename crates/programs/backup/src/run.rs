@@ -2,22 +2,25 @@
 
 mod feed;
 mod holder;
+mod monitor;
 mod owner;
 mod resume;
 mod store;
+mod unlocked;
 mod writer;
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{path::Path, pin::Pin, sync::Arc, time::Duration};
 
 use client::{Client, Mutex, Session};
 use tokio::sync::oneshot;
 
+use self::monitor::Monitor;
 use crate::{
-    Time,
+    Inspection, Time,
     decide::{catalogue::Full, names::Lineage, retention::Retention, schedule::Schedule},
     error::{Error, Result, file},
     full,
-    source::Source,
+    source::{Source, is_full, is_unanswered},
     target::Target,
 };
 
@@ -25,7 +28,7 @@ use crate::{
 const LOCK_SECS: i64 = 10;
 /// Minimum and maximum pause before a failed writer starts again. The pause doubles after each failure.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// Niceness of the threads that take fulls.
 const NICENESS: i32 = 10;
 
@@ -76,6 +79,15 @@ pub enum Event {
         /// Why a new lineage was begun; `None` if the last one continues.
         anew: Option<String>,
     },
+    /// The writer has ended.
+    Ends,
+    /// The target was looked at. This happens at intervals, also while another process writes.
+    Inspected(Arc<Inspection>),
+    /// The cluster has no quorum. The changes that a member still had are stored.
+    CaughtUp {
+        /// The last one of them.
+        revision: i64,
+    },
     /// A full has begun.
     FullBegins,
     /// A part of the full was received.
@@ -116,6 +128,29 @@ pub type Report = Arc<dyn Fn(Event) + Send + Sync>;
 /// `Misused`. All other errors are reported as events, and the operation is repeated.
 pub async fn run(settings: Settings, report: Report, stop: impl Future<Output = ()>) -> Result<()> {
     settings.check()?;
+    let monitor = Monitor::default();
+    tokio::select! {
+        ended = keep(&settings, &monitor, &report, stop) => ended,
+        never = monitor.run(&settings.target, &report) => match never {},
+    }
+}
+
+/// How an attempt to write the backup has ended.
+enum Held {
+    Stopped,
+    /// The lock was lost.
+    CutOff,
+    /// The lock can be had again.
+    Retry,
+}
+
+/// Tries to be the writer until `stop` completes.
+async fn keep(
+    settings: &Settings,
+    monitor: &Monitor,
+    report: &Report,
+    stop: impl Future<Output = ()>,
+) -> Result<()> {
     tokio::pin!(stop);
     let mut pause = PAUSE_MIN;
     loop {
@@ -127,9 +162,12 @@ pub async fn run(settings: Settings, report: Report, stop: impl Future<Output = 
             }
         }
         let begun = tokio::time::Instant::now();
-        match hold(&settings, &report, stop.as_mut()).await {
-            Ok(true) => return Ok(()),
-            Ok(false) => report(Event::Trouble("the lock was lost: this writer was cut off".to_owned())),
+        match attempt(settings, monitor, report, stop.as_mut()).await {
+            Ok(Held::Stopped) => return Ok(()),
+            Ok(Held::Retry) => pause = PAUSE_MIN,
+            Ok(Held::CutOff) => {
+                report(Event::Trouble("the lock was lost: this writer was cut off".to_owned()))
+            }
             Err(error @ Error::Misused(_)) => return Err(error),
             Err(error) => report(Event::Trouble(error.to_string())),
         }
@@ -148,32 +186,65 @@ fn lock_name(target: &Target) -> String {
     format!("mainstay/backup/{:08x}", crc32c::crc32c(target.url().as_bytes()))
 }
 
-/// Waits for the lock, and writes the backup while it holds it. Returns whether it was stopped.
+/// Writes the backup in the way that the state of the cluster allows.
+async fn attempt(
+    settings: &Settings,
+    monitor: &Monitor,
+    report: &Report,
+    mut stop: Pin<&mut impl Future<Output = ()>>,
+) -> Result<Held> {
+    let connect = async {
+        let source = Source::new(Client::open(&settings.client).await?);
+        monitor.set_cluster(source.without_quorum().ask().await?.cluster);
+        Ok::<_, Error>(source)
+    };
+    let source = tokio::select! {
+        () = stop.as_mut() => return Ok(Held::Stopped),
+        source = connect => source?,
+    };
+    match hold(settings, &source, monitor, report, stop.as_mut()).await {
+        Err(Error::Cluster(error)) if is_full(&error) => {
+            unlocked::write(settings, &source, monitor, report, stop).await
+        }
+        Err(Error::Cluster(error)) if is_unanswered(&error) => tokio::select! {
+            () = stop.as_mut() => Ok(Held::Stopped),
+            // If that fails, too, the first error says more.
+            _ = unlocked::catch_up(settings, &source, report) => Err(error.into()),
+        },
+        ended => ended,
+    }
+}
+
+/// Waits for the lock, and writes the backup while it holds it.
 async fn hold(
     settings: &Settings,
+    source: &Source,
+    monitor: &Monitor,
     report: &Report,
-    mut stop: std::pin::Pin<&mut impl Future<Output = ()>>,
-) -> Result<bool> {
+    mut stop: Pin<&mut impl Future<Output = ()>>,
+) -> Result<Held> {
     let name = lock_name(&settings.target);
-    let client = tokio::select! {
-        () = stop.as_mut() => return Ok(true),
-        client = Client::open(&settings.client) => client?,
+    let session = tokio::select! {
+        () = stop.as_mut() => return Ok(Held::Stopped),
+        session = Session::open(&source.client, LOCK_SECS) => session?,
     };
-    let session = Session::open(&client, LOCK_SECS).await?;
     let waits = async {
         tokio::time::sleep(PAUSE_MIN).await;
         report(Event::Waits);
+        // A process that is refused gives up the lock sooner.
+        tokio::time::sleep(PAUSE_MAX).await;
+        monitor.forget_refusal();
         std::future::pending::<()>().await;
     };
     let ended = tokio::select! {
-        () = stop.as_mut() => Ok(true),
-        () = session.expired() => Ok(false),
-        () = waits => Ok(false),
-        () = holder::look_after(&client, &settings.target, &name, session.lease(), report) => Ok(false),
+        () = stop.as_mut() => Ok(Held::Stopped),
+        () = session.expired() => Ok(Held::CutOff),
+        () = waits => Ok(Held::CutOff),
+        () = holder::look_after(&source.client, &settings.target, &name, session.lease(), report) => Ok(Held::CutOff),
         lock = Mutex::lock(&session, &name) => match lock {
             Ok(lock) => tokio::select! {
-                () = lock.lost() => Ok(false),
-                ended = writer::write(settings, Source(client), report, stop.as_mut()) => ended.map(|()| true),
+                () = lock.lost() => Ok(Held::CutOff),
+                ended = writer::write(settings, source, monitor, report, stop.as_mut()) => ended.map(|()| Held::Stopped),
             },
             Err(error) => Err(error.into()),
         },
@@ -183,37 +254,60 @@ async fn hold(
     ended
 }
 
-/// Takes one full now, even while another process writes the backup.
+/// Takes one full now, even while another process writes the backup, and also from a member that has no quorum.
 ///
 /// # Errors
 /// If no full could be taken.
 pub async fn now(settings: Settings, report: Report) -> Result<Full> {
-    let source = Source(Client::open(&settings.client).await?);
-    let start = resume::start(&source, &settings.target).await?;
-    let (lineage, target) = (start.lineage, start.target);
-    // A new lineage would hide the one that the other process continues: restores use the newest.
-    if start.anew.is_some() && lineage.number > 1 && source.has_keys(&lock_name(&settings.target)).await? {
-        return Err(Error::Missing(
-            "another process writes this backup, and has not stored yet what this full would follow: try again in a minute"
-                .to_owned(),
-        ));
+    let mut source = Source::new(Client::open(&settings.client).await?);
+    match source.ask().await {
+        Err(Error::Cluster(error)) if is_unanswered(&error) => {
+            source = source.without_quorum();
+            source.ask().await.map_err(|_| error)?;
+            let what = "the cluster has no quorum: this is the data of one member, and others may have newer changes";
+            report(Event::Trouble(what.to_owned()));
+        }
+        asked => drop(asked?),
     }
-    in_background(move || full::take(&settings.client, &target, lineage, &report)).await
+    let start = resume::start(&source, &settings.target).await?;
+    let (lineage, target, without_quorum) = (start.lineage, start.target, source.is_without_quorum);
+    // A new lineage would hide the last one: restores use the newest.
+    if let Some(reason) = start.anew.filter(|_| lineage.number > 1) {
+        if without_quorum {
+            return Err(Error::Missing(format!(
+                "the member may be behind this backup, and would hide it ({reason}): give --to another location"
+            )));
+        }
+        if source.has_keys(&lock_name(&settings.target)).await? {
+            return Err(Error::Missing(
+                "another process writes this backup, and has not stored yet what this full would follow: try again in a minute"
+                    .to_owned(),
+            ));
+        }
+    }
+    let follows = start.full.map(|full| (full.revision(), start.next - 1));
+    let order = full::Order { lineage, follows, without_quorum };
+    in_background("full-backup", move || full::take(&settings.client, &target, order, &report)).await
 }
 
-/// Runs long work on a thread that only gets the processor time that others leave, such as a member on the same machine.
-async fn in_background<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+/// Lets this thread only have the processor time that others leave, such as a member on the same machine.
+pub(crate) fn yield_processor() {
+    // A failure makes no difference.
+    let _ = rustix::process::setpriority_process(None, NICENESS);
+}
+
+/// Runs long work on a thread with this name and a low priority. If it hangs, the process can still end.
+async fn in_background<T: Send + 'static>(
+    name: &str,
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
     let (ends, ended) = oneshot::channel();
     let body = move || {
-        // For this thread only. A failure makes no difference.
-        let _ = rustix::process::setpriority_process(None, NICENESS);
+        yield_processor();
         // The receiver is gone if the backup was stopped.
         let _ = ends.send(work());
     };
-    std::thread::Builder::new()
-        .name("full-backup".into())
-        .spawn(body)
-        .map_err(file(Path::new("a thread")))?;
+    std::thread::Builder::new().name(name.into()).spawn(body).map_err(file(Path::new("a thread")))?;
     ended.await.map_err(|_| Error::Damaged("a task of the backup has failed".to_owned()))?
 }
 

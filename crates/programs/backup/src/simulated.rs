@@ -9,16 +9,17 @@ use prost::Message;
 use proto::mvccpb;
 
 use crate::{
-    Archive, Full, History, Lineage, Retention, Seal, Time,
+    Archive, Full, History, Inspector, Lineage, Seal, Time,
     database::{self, Keys, compare::Extent},
     decide::{
         catalogue::FORMAT,
         feed::PROOF,
         names::{Form, FullName, Name},
+        stamp::Origin,
     },
     error::Result,
     full::write_document,
-    target::Target,
+    target::{Target, packing::hexadecimal},
 };
 pub use crate::{
     decide::{
@@ -27,7 +28,7 @@ pub use crate::{
         jobs::Job,
         writer::{Answer, Begin, Millis, Question, Work, Writer},
     },
-    target::Store,
+    target::{Listed, Store},
 };
 
 /// The last revisions of a lineage. The next writer compares them with the cluster to decide whether it can continue the
@@ -39,14 +40,6 @@ pub fn last_told(archive: &Archive, history: &History) -> Result<Vec<Told>> {
     history.newest().map_or(Ok(Vec::new()), |newest| archive.last_told(history, newest))
 }
 
-/// Names of all objects that the retention does not keep, in the order in which they must be removed.
-///
-/// # Errors
-/// If a full could not be read.
-pub fn prunable(archive: &Archive, retention: Retention, now: Time) -> Result<Vec<String>> {
-    archive.prunable_at(retention, now)
-}
-
 /// Reduces changes from before `until` to one state for every `every` milliseconds.
 ///
 /// # Errors
@@ -55,25 +48,45 @@ pub fn thin(archive: &Archive, until: Time, every: u64, now: Time) -> Result<usi
     archive.thin_until(until, every, now)
 }
 
+/// The same target, as the cluster that owns it writes it. `owner` tells clusters apart.
+#[must_use]
+pub fn owned(mut target: Target, owner: &str) -> Target {
+    target.origin = Some(Origin::of_owner(owner));
+    target
+}
+
+/// An inspector whose looks read all objects at once, so that it needs no thread.
+#[must_use]
+pub fn inspector(target: &Target) -> Inspector {
+    Inspector::new(target).without_limits()
+}
+
 /// Stores a database as a full. `file` contains its bytes.
 ///
 /// # Errors
 /// If the database cannot be read, or the target cannot be written.
-pub fn store_full(target: &Target, lineage: Lineage, time: Time, db: &Db, file: &[u8]) -> Result<Full> {
+pub fn store_full(
+    target: &Target,
+    (lineage, follows): (Lineage, Option<(i64, i64)>),
+    time: Time,
+    db: &Db,
+    file: &[u8],
+) -> Result<Full> {
     let Extent { revision, compacted, .. } = Extent::of(db)?;
     let name = FullName { lineage, revision, time };
+    let sha256 = ring::digest::digest(&ring::digest::SHA256, file);
+    let snapshot = [file, sha256.as_ref()].concat();
     let seal = Seal {
         format: FORMAT,
-        bytes: file.len() as u64,
-        unpacked: None,
-        sha256: String::new(),
+        bytes: snapshot.len() as u64,
+        sha256: hexadecimal(sha256.as_ref()),
         compacted,
-        auth_revision: 0,
-        hash: None,
         told: database::last_revisions(db, Path::new("full"), compacted, PROOF)?,
+        follows,
+        ..Seal::default()
     };
     let full = Full { name, form: Form::default(), seal };
-    target.write(&full.object().to_string(), file)?;
+    target.write(&full.object().to_string(), &snapshot)?;
     write_document(target, &Name::Seal(name), &full.seal)?;
     Ok(full)
 }
@@ -84,12 +97,26 @@ pub fn store_full(target: &Target, lineage: Lineage, time: Time, db: &Db, file: 
 /// If the revision is not in the backup, or cannot be read.
 pub fn restore(
     archive: &Archive,
+    lineage: Option<&str>,
     revision: i64,
-    open: impl FnOnce(Vec<u8>) -> Db,
+    open: &dyn Fn(Vec<u8>) -> Db,
 ) -> Result<Vec<mvccpb::KeyValue>> {
-    let choice = archive.at_revision(revision, None)?;
-    let mut db = open(archive.target.read(&choice.full.object().to_string())?);
-    crate::restore::rows::add(archive, &choice, &mut db)?;
+    let choice = archive.at_revision(revision, lineage)?;
+    let attempt = || {
+        let mut file = archive.target.read(&choice.full.object().to_string())?;
+        crate::full::compare(&archive.target, &choice.full, &file[..])?;
+        file.truncate(file.len().saturating_sub(crate::full::DIGEST_LEN as usize));
+        let mut db = open(file);
+        crate::restore::rows::add(archive, &choice, &mut db).map(|_| db)
+    };
+    let db = match attempt() {
+        // Like a real restore, it tries again without a damaged object.
+        Err(crate::Error::Object { name, reason, .. }) => {
+            let damaged = Name::parse(&name).map(|name| (name, reason)).into_iter().collect();
+            return restore(&archive.without(damaged), lineage, revision, open);
+        }
+        db => db?,
+    };
     let rows = Keys::read(&db)?.rows()?;
     let pairs = rows.iter().map(|row: &Bytes| mvccpb::KeyValue::decode(&row[..]));
     pairs.collect::<std::result::Result<_, _>>().map_err(|error| crate::Error::Damaged(error.to_string()))

@@ -14,7 +14,7 @@ use types::ClusterId;
 
 use crate::{
     HashRecord, Time,
-    decide::feed,
+    decide::{feed, users::UsersVersion},
     error::{Error, Result, file},
 };
 
@@ -26,12 +26,36 @@ const FUTURE: &str = "required revision is a future revision";
 const NO_SPACE: &str = "etcdserver: mvcc: database space exceeded";
 const CORRUPT: &str = "etcdserver: corrupt cluster";
 
+/// Status codes of gRPC.
+const DEADLINE_EXCEEDED: i32 = 4;
+pub(crate) const UNAVAILABLE: i32 = 14;
+
 /// Timeout for requests that make a member read all its keys.
 const HASH_PATIENCE: Duration = Duration::from_secs(600);
 
 /// A client for the cluster.
 #[derive(Clone, Debug)]
-pub(crate) struct Source(pub(crate) Client);
+pub(crate) struct Source {
+    pub(crate) client: Client,
+    /// Whether the member answers from its own data, which may be behind, and nothing is written.
+    pub(crate) is_without_quorum: bool,
+}
+
+/// The version of users, and the index of the log before it was read.
+pub(crate) type UsersSeen = (UsersVersion, Option<u64>);
+
+/// Whether the cluster has refused a write because its database is full.
+pub(crate) fn is_full(error: &client::Error) -> bool {
+    error.is(NO_SPACE)
+}
+
+/// Whether a request has failed as it does without a quorum.
+pub(crate) fn is_unanswered(error: &client::Error) -> bool {
+    matches!(error, client::Error::TimeUp(_))
+        || error
+            .status()
+            .is_some_and(|status| [DEADLINE_EXCEEDED, UNAVAILABLE].contains(&(status.code() as i32)))
+}
 
 /// The newest revision of a cluster at a time.
 #[derive(Clone, Copy, Debug)]
@@ -48,18 +72,31 @@ pub fn now() -> Time {
 }
 
 impl Source {
+    pub(crate) fn new(client: Client) -> Source {
+        Source { client, is_without_quorum: false }
+    }
+
+    /// The same client, for a cluster that has no quorum.
+    pub(crate) fn without_quorum(&self) -> Source {
+        Source { is_without_quorum: true, ..self.clone() }
+    }
+
+    async fn range(&self, request: pb::RangeRequest) -> Result<pb::RangeResponse> {
+        Ok(self.client.range(pb::RangeRequest { serializable: self.is_without_quorum, ..request }).await?)
+    }
+
     /// A client with a long timeout, for [`Source::hash`] and [`Source::snapshot`]: their duration grows with the number of
     /// keys. Keepalives detect members that have failed.
     pub(crate) async fn patient(settings: &client::Settings) -> Result<Source> {
         let settings = client::Settings { request_timeout: Some(HASH_PATIENCE), ..settings.clone() };
-        Ok(Source(Client::open(&settings).await?))
+        Ok(Source::new(Client::open(&settings).await?))
     }
 
-    /// The newest revision, from a linearizable read. The time is taken after the answer, so the revision existed at that
+    /// The newest revision, from a linearizable read if there is a quorum. The time is taken after the answer, so the revision existed at that
     /// time.
     pub(crate) async fn ask(&self) -> Result<Now> {
         let request = pb::RangeRequest { key: vec![0].into(), count_only: true, ..Default::default() };
-        let header = self.0.range(request).await?.header.unwrap_or_default();
+        let header = self.range(request).await?.header.unwrap_or_default();
         Ok(Now { time: now(), revision: header.revision, cluster: ClusterId(header.cluster_id) })
     }
 
@@ -69,26 +106,29 @@ impl Source {
         let range_end = client::prefix_end(&prefix).into();
         let request =
             pb::RangeRequest { key: prefix.into(), range_end, count_only: true, ..Default::default() };
-        Ok(self.0.range(request).await?.count > 0)
+        Ok(self.range(request).await?.count > 0)
     }
 
     /// The value of a key; `None` if it does not exist.
     pub(crate) async fn value(&self, key: &str) -> Result<Option<Bytes>> {
         let request = pb::RangeRequest { key: key.to_owned().into_bytes().into(), ..Default::default() };
-        Ok(self.0.range(request).await?.kvs.pop().map(|kv| kv.value))
+        Ok(self.range(request).await?.kvs.pop().map(|kv| kv.value))
     }
 
     /// The revision that last changed a key, and the row that it wrote; `None` if the key does not exist.
     pub(crate) async fn row(&self, key: &[u8]) -> Result<Option<(i64, Vec<u8>)>> {
         let request = pb::RangeRequest { key: key.to_vec().into(), ..Default::default() };
-        let found = self.0.range(request).await?.kvs.pop();
+        let found = self.range(request).await?.kvs.pop();
         Ok(found.map(|kv| (kv.mod_revision, feed::row(&kv, false).row)))
     }
 
-    /// Writes a key. Returns `false` if an alarm blocks writes: such a cluster must still be backed up.
+    /// Writes a key. Returns `false` if an alarm or a lost quorum blocks writes: such a cluster must still be backed up.
     pub(crate) async fn put(&self, key: &str, value: &str) -> Result<bool> {
+        if self.is_without_quorum {
+            return Ok(false);
+        }
         let (key, value) = (key.to_owned().into_bytes().into(), value.to_owned().into_bytes().into());
-        match self.0.put(pb::PutRequest { key, value, ..Default::default() }).await {
+        match self.client.put(pb::PutRequest { key, value, ..Default::default() }).await {
             Ok(_) => Ok(true),
             Err(error) if error.is(NO_SPACE) || error.is(CORRUPT) => Ok(false),
             Err(error) => Err(error.into()),
@@ -98,7 +138,7 @@ impl Source {
     /// A member's hash over all changes up to a revision; `None` if the member has compacted the revision, or has not reached
     /// it.
     pub(crate) async fn hash(&self, revision: i64) -> Result<Option<HashRecord>> {
-        match self.0.hash_kv(pb::HashKvRequest { revision }).await {
+        match self.client.hash_kv(pb::HashKvRequest { revision }).await {
             Ok(reply) => {
                 let pb::HashKvResponse { hash, compact_revision: compacted, .. } = reply;
                 Ok(Some(HashRecord { time: now(), revision, compacted, hash }))
@@ -112,19 +152,28 @@ impl Source {
 
     /// The granted TTL of a lease in seconds; 0 if the lease no longer exists.
     pub(crate) async fn granted(&self, id: i64) -> Result<i64> {
-        let reply = self.0.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: false }).await?;
+        let reply = self.client.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: false }).await?;
         Ok(reply.granted_ttl)
     }
 
-    /// The auth revision, which changes with every change of users, roles and permissions.
-    pub(crate) async fn auth_revision(&self) -> Result<u64> {
-        Ok(self.0.auth_status(pb::AuthStatusRequest {}).await?.auth_revision)
+    /// The version of users. Reading it adds an entry to the cluster's log. If the cluster seems idle, pass what was seen last:
+    /// it is not read again while that entry is the only new one.
+    pub(crate) async fn users(&self, is_idle: bool, last: Option<UsersSeen>) -> Result<UsersSeen> {
+        let index =
+            if is_idle { Some(self.client.status(pb::StatusRequest {}).await?.raft_index) } else { None };
+        if let Some(last) =
+            last.filter(|(_, before)| index.is_some() && before.map(|before| before + 1) == index)
+        {
+            return Ok(last);
+        }
+        let status = self.client.auth_status(pb::AuthStatusRequest {}).await?;
+        Ok((UsersVersion { revision: status.auth_revision, is_enabled: status.enabled }, index))
     }
 
     /// Writes a member's snapshot to a file. Calls `tell` with the bytes received and the bytes left. Returns the time at
     /// which the first piece arrived.
     pub(crate) async fn snapshot(&self, path: &Path, mut tell: impl FnMut(u64, u64)) -> Result<Time> {
-        let mut pieces: Replies<pb::SnapshotResponse> = self.0.snapshot().await?;
+        let mut pieces: Replies<pb::SnapshotResponse> = self.client.snapshot().await?;
         let mut out = crate::target::make_file(path).map_err(file(path))?;
         let (mut begun, mut bytes) = (None, 0);
         let (mut hash, mut last) = (digest::Context::new(&digest::SHA256), Bytes::new());

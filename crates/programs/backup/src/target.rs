@@ -22,7 +22,10 @@ pub use packing::Packing;
 use scratch::Scratch;
 
 use crate::{
-    decide::names::Form,
+    decide::{
+        names::{Form, Name},
+        stamp::{Origin, Stamp},
+    },
     error::{Error, Result},
 };
 
@@ -45,13 +48,24 @@ impl Drop for Draft {
     }
 }
 
+/// An object in a listing.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Listed {
+    /// Its name in the store.
+    pub name: String,
+    /// Its size.
+    pub bytes: u64,
+    /// A number that changes when the object is written again.
+    pub version: u64,
+}
+
 /// A store for named objects. All calls block.
 ///
 /// An object exists as a whole or not at all, even if the writer is killed, and survives a loss of power. After an error the call
 /// may have been carried out or not; repeating it is safe.
 pub trait Store: Send + Sync {
-    /// Names and sizes of all objects.
-    fn list(&self) -> io::Result<Vec<(String, u64)>>;
+    /// All objects.
+    fn list(&self) -> io::Result<Vec<Listed>>;
     /// Reads a whole object.
     fn read(&self, name: &str) -> io::Result<Vec<u8>>;
     /// Copies an object to a new file.
@@ -70,6 +84,10 @@ pub trait Store: Send + Sync {
     fn tidy(&self) -> io::Result<()>;
     /// Milliseconds between two writes of changes, depending on their cost.
     fn pace(&self) -> u64;
+    /// The directory in which the objects are files, if there is one.
+    fn directory(&self) -> Option<&Path> {
+        None
+    }
 }
 
 /// Where the credentials for an object store may come from, besides variables and files.
@@ -91,6 +109,8 @@ pub struct Target {
     scratch: Arc<Scratch>,
     /// The name of the key that makes a cluster the owner. It is kept so that all attempts use the same name.
     pub(crate) claim: Arc<OnceLock<String>>,
+    /// For the stamps of new objects.
+    pub(crate) origin: Option<Origin>,
 }
 
 impl fmt::Debug for Target {
@@ -178,6 +198,7 @@ impl Target {
             packing: Arc::default(),
             scratch: Scratch::new().into(),
             claim: Arc::default(),
+            origin: None,
         }
     }
 
@@ -185,6 +206,26 @@ impl Target {
     #[must_use]
     pub fn url(&self) -> &str {
         &self.url
+    }
+
+    /// The same target, whose calls do not count for [`Target::is_busy`] of this one.
+    pub(crate) fn apart(&self) -> Target {
+        Target { calls: Arc::default(), ..self.clone() }
+    }
+
+    /// The directory, if the target is one.
+    #[must_use]
+    pub fn directory(&self) -> Option<&Path> {
+        self.store.directory()
+    }
+
+    pub(crate) fn stamp(&self, name: &Name) -> Stamp {
+        Stamp::new(self.origin, name)
+    }
+
+    /// The error for an object that is not as it was written.
+    pub(crate) fn damaged(&self, name: &Name, reason: String) -> Error {
+        Error::Object { url: self.url.clone(), name: name.to_string(), reason }
     }
 
     /// Whether calls are running, including those that hang.
@@ -203,12 +244,23 @@ impl Target {
         })
     }
 
-    pub(crate) fn list(&self) -> Result<Vec<(String, u64)>> {
+    pub(crate) fn list(&self) -> Result<Vec<Listed>> {
         self.call("it cannot be listed", |store| store.list())
     }
 
     pub(crate) fn read(&self, name: &str) -> Result<Vec<u8>> {
         self.call(&format!("{name} cannot be read"), |store| store.read(name))
+    }
+
+    /// Opens an object for reading. One that is not a local file is copied to a temporary one.
+    pub(crate) fn open_object(&self, name: &str) -> Result<fs::File> {
+        let action = format!("{name} cannot be read");
+        if let Some(directory) = self.directory() {
+            return self.call(&action, |_| fs::File::open(directory.join(name)));
+        }
+        let copy = self.scratch()?;
+        self.fetch(name, &copy.0)?;
+        fs::File::open(&copy.0).map_err(crate::error::file(&copy.0))
     }
 
     pub(crate) fn fetch(&self, name: &str, to: &Path) -> Result<()> {
@@ -241,9 +293,11 @@ impl Target {
 
     /// Like [`Target::draft`], for the unencrypted snapshot of an object with this form.
     pub(crate) fn plain_draft(&self, form: Form) -> Result<Draft> {
-        if !form.age {
-            return self.draft();
-        }
+        if form.age { self.scratch() } else { self.draft() }
+    }
+
+    /// An unused path outside the target, which may be read-only.
+    pub(crate) fn scratch(&self) -> Result<Draft> {
         self.call("cannot create a temporary file", |_| self.scratch.draft().map(Draft))
     }
 

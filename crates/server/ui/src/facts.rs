@@ -42,6 +42,8 @@ pub struct Facts {
     pub up_seconds: u64,
     /// The active alarms of the cluster.
     pub alarms: Vec<Alarm>,
+    /// Whether the backup that it keeps can be restored; `None` if it keeps none.
+    pub backup: Option<serde_json::Value>,
 }
 
 /// An active alarm.
@@ -77,6 +79,7 @@ impl Facts {
             sync_seconds,
             up_seconds: up.as_secs(),
             alarms: alarms.iter().map(alarm).collect(),
+            backup: None,
         }
     }
 }

@@ -1,9 +1,7 @@
 //! The pages that a member serves: `/ui/` for users, and its own figures for other members.
 
 use std::{
-    future::Future,
     io,
-    pin::Pin,
     rc::Rc,
     sync::Arc,
     time::{Duration, Instant},
@@ -42,8 +40,15 @@ pub type Doctor = Box<dyn Fn(&[Seen]) -> Value + Send + Sync>;
 /// Returns the counts of all methods.
 pub type Methods = Box<dyn Fn() -> Vec<MethodTotals> + Send + Sync>;
 
-/// Returns the state of the cluster's backups, in the form that `assets/backups.js` expects.
-pub type Backups = Box<dyn Fn() -> Pin<Box<dyn Future<Output = Value> + Send>> + Send + Sync>;
+/// The sources of what is known about backups, as JSON.
+pub struct Backups {
+    /// Whether the backup that this member keeps can be restored. Like the metrics, it contains nothing confidential.
+    pub own_answer: Box<dyn Fn() -> Option<Value> + Send + Sync>,
+    /// The same for the cluster, from the figures of its members.
+    pub answer: fn(&[Seen]) -> Option<Value>,
+    /// The data of `assets/backups.js`; `None` if the member has no backup target.
+    pub page: Option<Box<dyn Fn() -> Value + Send + Sync>>,
+}
 
 /// The sources of figures that other crates keep.
 pub struct Sources {
@@ -53,8 +58,8 @@ pub struct Sources {
     pub doctor: Doctor,
     /// See [`Methods`].
     pub methods: Methods,
-    /// See [`Backups`]; `None` if the member has no backup target.
-    pub backups: Option<Backups>,
+    /// See [`Backups`].
+    pub backups: Backups,
 }
 
 const ROOT: &str = "/ui/";
@@ -70,7 +75,7 @@ struct Inner {
     others: Option<Box<dyn Others>>,
     names: Names,
     doctor: Doctor,
-    backups: Option<Backups>,
+    backups: Backups,
     busy: Arc<Busy>,
     begun: Instant,
     history: History,
@@ -131,6 +136,17 @@ impl Site {
         })
     }
 
+    /// Adds the page at which commands read [`Backups::own_answer`].
+    #[must_use]
+    pub fn mount_backup_answer(&self, routes: Routes, path: &str) -> Routes {
+        let site = Arc::clone(&self.0);
+        routes.page(&FOR_CLIENTS, path, move |peer, request| {
+            let refusal = refuse_site(&site.names, peer.secure, &request.into_parts().0);
+            let answer = refusal.unwrap_or_else(|| data(&json!((site.backups.own_answer)())));
+            async move { answer.into() }
+        })
+    }
+
     /// Counts a sampled client call.
     pub fn sample(&self, sample: &Sample<'_>) {
         self.0.busy.add(sample);
@@ -158,7 +174,10 @@ impl Site {
 
 impl Inner {
     fn facts(&self) -> Facts {
-        Facts::now(&self.summary, self.history.sync_seconds(), self.up())
+        Facts {
+            backup: (self.backups.own_answer)(),
+            ..Facts::now(&self.summary, self.history.sync_seconds(), self.up())
+        }
     }
 
     fn up(&self) -> Duration {
@@ -187,12 +206,16 @@ impl Inner {
     async fn data(&self, name: &str) -> Option<Response<Bytes>> {
         let seen = || self.gatherer.gather(|| self.facts(), self.others.as_deref());
         Some(match name {
-            "cluster" => data(&json!({
-                "self": self.summary.member_id.to_string(),
-                "members": &*seen().await,
-                "backups": self.backups.is_some(),
-            })),
-            "backups" => data(&(self.backups.as_ref()?)().await),
+            "cluster" => {
+                let seen = seen().await;
+                data(&json!({
+                    "self": self.summary.member_id.to_string(),
+                    "members": &*seen,
+                    "backups": self.backups.page.is_some(),
+                    "backup": (self.backups.answer)(&seen),
+                }))
+            }
+            "backups" => data(&(self.backups.page.as_ref()?)()),
             "checks" => data(&json!({ "findings": (self.doctor)(&seen().await) })),
             "history" => page(self.history.text()),
             _ => return None,

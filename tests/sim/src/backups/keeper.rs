@@ -8,7 +8,7 @@ use std::{
 };
 
 use backup::{
-    Archive, HashRecord, Lineage, Retention, Schedule, Target, Time,
+    Archive, Depth, HashRecord, Inspector, Lineage, Retention, Schedule, Target, Time,
     simulated::{self, Answer as Told, Begin, Feed, Job, Question, Work, Writer},
 };
 use node::{Caller, SnapshotImage, WatchInput, WatchOutput};
@@ -38,6 +38,8 @@ const STATE_EVERY: u64 = 5_000;
 const GATHERED: Duration = Duration::from_millis(100);
 /// Interval at which changes are written, as for a backup in a folder.
 const PACE: u64 = SECOND;
+/// Interval at which the keeper looks at its target.
+const LOOK: u64 = 10 * SECOND;
 /// Time after which a keeper gives up on a member that does not prove the earlier history.
 const PATIENCE: u64 = 10 * SECOND;
 
@@ -57,6 +59,10 @@ pub(super) struct Keeper {
     lineage: Lineage,
     born: u64,
     ticked: u64,
+    looked: u64,
+    inspector: Inspector,
+    /// See `Work::Full`.
+    follows: Option<(i64, i64)>,
     feed: Feed,
     /// The arguments for `writer`, which starts once the cluster is known to contain the history in the
     /// backup.
@@ -81,14 +87,17 @@ impl Keeper {
     pub(super) fn begin(
         target: &Target,
         revision: i64,
-        ended: bool,
+        (ended, repairs): (bool, bool),
         (time, now): (Time, u64),
     ) -> backup::Result<Keeper> {
-        let archive = Archive::read(target)?;
+        let archive = Archive::read(target)?.without_noted_damage();
         let last = archive.catalogue.lineages.last();
         let number = last.map_or(0, |last| last.lineage.number);
         let told = match last {
-            Some(history) if !ended => simulated::last_told(&archive, history)?,
+            Some(history) if !ended => match simulated::last_told(&archive, history) {
+                Err(backup::Error::Object { .. }) => Vec::new(),
+                told => told?,
+            },
             _ => Vec::new(),
         };
         let goes_on = last.and_then(|history| Some((history, history.newest()?)));
@@ -99,6 +108,7 @@ impl Keeper {
                 lineage: history.lineage,
                 next: newest + 1,
                 full: history.fulls.last().cloned(),
+                repairs,
                 state: history.state,
                 schedule,
                 check_every: CHECK_EVERY,
@@ -108,6 +118,7 @@ impl Keeper {
                 lineage: Lineage { number: number + 1, cluster: CLUSTER },
                 next: revision + 1,
                 full: None,
+                repairs,
                 state: None,
                 schedule,
                 check_every: CHECK_EVERY,
@@ -120,6 +131,9 @@ impl Keeper {
             lineage: begin.lineage,
             born: now,
             ticked: now,
+            looked: now,
+            inspector: simulated::inspector(target),
+            follows: None,
             feed: Feed::new(begin.next, told),
             begin: Some(begin),
             writer: None,
@@ -224,10 +238,20 @@ impl Keeper {
         Ok(())
     }
 
+    /// Looks at the target if that is due. Returns whether it lacks something that the writer has stored.
+    fn finds_loss(&mut self, time: Time, now: u64) -> bool {
+        let Some(writer) = self.writer.as_ref().filter(|_| now >= self.looked + LOOK) else { return false };
+        self.looked = now;
+        let found = self.inspector.answer(Depth::Newest, writer.expected(), time);
+        // If this fails, the next look repeats it.
+        let _ = self.inspector.note_damage(&found);
+        found.coverage.repair.is_some()
+    }
+
     /// Stores a member's database as a full backup. `None` when the member did not send one.
     fn store_full(&mut self, image: Option<Vec<u8>>, time: Time, now: u64) {
         let full = image.and_then(|file| {
-            simulated::store_full(&self.target, self.lineage, time, &open(&file), &file).ok()
+            simulated::store_full(&self.target, (self.lineage, self.follows), time, &open(&file), &file).ok()
         });
         if let Some(writer) = &mut self.writer {
             writer.full(full, millis(self.born, now));
@@ -237,10 +261,10 @@ impl Keeper {
     /// Removes the files that the retention rules no longer need. Returns the number of states to which old changes were
     /// reduced.
     fn prune(&self, time: Time) -> backup::Result<usize> {
-        let archive = Archive::read(&self.target)?;
+        let archive = Archive::read(&self.target)?.without_noted_damage();
         let states = simulated::thin(&archive, Time(time.0 - EXACT), STATE_EVERY, time)?;
         let archive = Archive::read(&self.target)?;
-        simulated::prunable(&archive, KEPT, time)?.iter().try_for_each(|name| archive.remove(name))?;
+        archive.prune(&archive.pruning(KEPT, time)?)?;
         Ok(states)
     }
 }
@@ -268,6 +292,10 @@ impl World {
             backups.ended = keeper.writer.is_none() && !keeper.is_late(now);
             backups.keeper = None;
             return self.count("backup broke off");
+        }
+        if keeper.finds_loss(time, now) {
+            (backups.keeper, backups.repairs) = (None, true);
+            return self.count("backup repaired");
         }
         while let Some(work) = self.backup_work() {
             self.begin_work(work, time);
@@ -305,7 +333,12 @@ impl World {
                     keeper.storing = Some((due, job));
                 }
             }
-            Work::Full => self.ask_for_snapshot(place, time),
+            Work::Full(follows) => {
+                if let Some(keeper) = self.backup_keeper() {
+                    keeper.follows = follows;
+                }
+                self.ask_for_snapshot(place, time);
+            }
             Work::Prune => {
                 // If this fails, it is repeated after the next full backup.
                 if let Some(Ok(1..)) = self.backup_keeper().map(|keeper| keeper.prune(time)) {

@@ -17,6 +17,7 @@ const USAGE: &str = "usage: sim --seed N | --hours H | --minutes M
   --twice N          N seeds, each of them twice: fails when what happened is not the same
   --members N        clusters of that size, whatever the seeds draw
   --users-and-locks  with users and locks, whatever the seeds draw
+  --backup           with a process that keeps a backup, whatever the seeds draw
   --seed-minutes M   simulated time of each seed, before the end; 10 if not given
   --steady           a cluster of three with etcd's settings, instead of what the seed draws
   --without A,B      leave these kinds of faults or calls out of what the seeds draw
@@ -38,6 +39,7 @@ struct Args {
     twice: u64,
     members: Option<usize>,
     users_and_locks: bool,
+    backup: bool,
 }
 
 fn parse(mut words: impl Iterator<Item = String>) -> Result<Args, String> {
@@ -55,12 +57,14 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Args, String> {
         twice: 0,
         members: None,
         users_and_locks: false,
+        backup: false,
     };
     while let Some(word) = words.next() {
         match word.as_str() {
             "--steady" => args.steady = true,
             "--trace" => args.verbose = true,
             "--users-and-locks" => args.users_and_locks = true,
+            "--backup" => args.backup = true,
             "--shrink" => args.shrink = true,
             "--hours" | "--minutes" | "--seed-minutes" | "--seed" | "--from" | "--mutant" | "--without"
             | "--twice" | "--members" => {
@@ -128,6 +132,7 @@ fn options(args: &Args, seed: u64) -> Options {
     if args.users_and_locks {
         options.add_users_and_locks();
     }
+    options.backup |= args.backup;
     args.without.iter().for_each(|part| options.leave_out(part));
     options
 }
@@ -220,6 +225,9 @@ fn tell_failure(args: &Args, failure: &Failure) {
     }
     if args.users_and_locks {
         command += " --users-and-locks";
+    }
+    if args.backup {
+        command += " --backup";
     }
     if args.steady {
         command += " --steady";

@@ -3,7 +3,7 @@
 use super::Archive;
 use crate::{
     History, Time,
-    decide::{catalogue::Choice, delta::Moments, names::DeltaName, time::SECOND},
+    decide::{catalogue::Choice, delta::Moments, names::DeltaName},
     error::{Error, Result},
 };
 
@@ -30,11 +30,11 @@ impl Archive {
         for history in histories.iter().rev() {
             let Some(found) = self.moment(history, time)? else { continue };
             let near = time.since(found.time) <= BLUR;
-            match history.choose(found.revision) {
+            match history.choose_at(found.revision, time) {
                 Some(choice) if near => return Ok((found, choice)),
                 _ => {
                     // Messages show whole seconds. Rounded up, so that a restore to the printed time finds this revision.
-                    let shown = Time(found.time.0.next_multiple_of(SECOND));
+                    let shown = found.time.rounded_up();
                     let known = format!("revision {} at {shown}", found.revision);
                     let next = self.after(history, &histories, found.time)?;
                     return Err(Error::Missing(format!(

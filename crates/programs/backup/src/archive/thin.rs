@@ -14,7 +14,7 @@ use crate::{
 
 impl Archive {
     /// Writes states that replace old changes, and returns their number. The changes themselves then become
-    /// [`Archive::prunable`]. They are only removed after all states are stored, so killing the process never loses data.
+    /// part of [`Archive::pruning`]. They are only removed after all states are stored, so killing the process never loses data.
     ///
     /// # Errors
     /// `Target`, `Damaged`, and `Misused` if the changes are encrypted and there is no private key.
@@ -37,7 +37,8 @@ impl Archive {
             };
             // States of encrypted changes are always encrypted, even if this process is not configured to encrypt.
             let is_encrypted = history.fulls.iter().any(|full| full.form.age);
-            let target = self.target.packed_as(Form { age: is_encrypted, ..full.form });
+            let mut target = self.target.packed_as(Form { age: is_encrypted, ..full.form });
+            target.origin = history.origin;
             let limits = Limits { until, last: full.revision(), every };
             let mut reached = 0;
             for first in history.thinnable() {

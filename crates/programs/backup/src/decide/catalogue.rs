@@ -1,5 +1,6 @@
 //! The contents of a target, and the choice of the objects that a restore needs.
 
+mod build;
 mod documents;
 mod exact;
 mod prune;
@@ -7,12 +8,15 @@ mod thin;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) use self::documents::{Documents, Owner};
+pub(crate) use self::documents::{Damage, DamagedObject, Documents, Owner, Pruned};
 pub use self::documents::{Drill, FORMAT, Plan, Seal, State};
+pub use self::prune::Pruning;
 use self::thin::Stretches;
 use super::{
     names::{DeltaName, Form, FullName, Lineage, Name},
+    stamp::Origin,
     time::Time,
+    users::UsersVersion,
 };
 
 /// A full that can be restored.
@@ -37,6 +41,11 @@ impl Full {
         self.name.time
     }
 
+    /// The version of its users.
+    pub(crate) fn users(&self) -> UsersVersion {
+        UsersVersion { revision: self.seal.auth_revision, is_enabled: self.seal.auth_enabled }
+    }
+
     /// The object with the snapshot.
     pub(crate) fn object(&self) -> Name {
         Name::Full(self.name, self.form)
@@ -58,6 +67,14 @@ pub struct History {
     pub state: Option<State>,
     /// The last restore drill of this lineage.
     pub drill: Option<Drill>,
+    /// `None` if no document has a stamp.
+    pub(crate) origin: Option<Origin>,
+    /// The last revisions of all deltas, including damaged ones.
+    pub(crate) claimed_deltas: Vec<i64>,
+    /// Ranges of revisions that could be restored, according to the names and seals of full backups.
+    pub(crate) claimed_by_fulls: Vec<(i64, i64)>,
+    /// Gaps before this revision are no loss.
+    pub(crate) kept_from: i64,
 }
 
 /// The contents of a target.
@@ -69,8 +86,14 @@ pub struct Catalogue {
     pub(crate) plans: BTreeMap<String, Plan>,
     /// Names of fulls whose snapshot is missing or has the wrong size, or whose seal cannot be read.
     pub broken: Vec<String>,
+    /// All objects that cannot be used, with the reasons. They are not in `lineages`.
+    pub(crate) damaged: BTreeMap<Name, String>,
+    /// Lineages after those of the owner, which another cluster has written. They are not in `lineages`.
+    pub(crate) foreign: Vec<Lineage>,
     /// Snapshots without a seal.
     stray: Vec<(Name, Time)>,
+    /// Seals without a snapshot.
+    lone_seals: Vec<Name>,
 }
 
 /// The objects that a restore reads.
@@ -86,65 +109,18 @@ pub(crate) struct Choice {
 }
 
 impl Catalogue {
-    /// Builds the catalogue from the names and sizes of all objects.
-    pub(crate) fn new(objects: &[(Name, u64)], documents: Documents) -> Catalogue {
-        let mut found = Catalogue { plans: documents.plans, ..Catalogue::default() };
-        let mut lineages: BTreeMap<Lineage, History> = BTreeMap::new();
-        let mut sizes = BTreeMap::new();
-        let mut sealed = BTreeSet::new();
-        for (name, bytes) in objects {
-            let lineage = match name {
-                Name::Full(full, form) => {
-                    sizes.insert(*full, (*bytes, *form));
-                    full.lineage
-                }
-                Name::Seal(full) => {
-                    sealed.insert(*full);
-                    full.lineage
-                }
-                Name::Delta(delta) => delta.lineage,
-                Name::State(lineage) | Name::Drill(lineage) => *lineage,
-                Name::Plan(_) | Name::Owner => continue,
-            };
-            let history = lineages.entry(lineage).or_insert_with(|| History {
-                lineage,
-                fulls: Vec::new(),
-                deltas: Vec::new(),
-                thinned: Vec::new(),
-                state: documents.states.get(&lineage).copied(),
-                drill: documents.drills.get(&lineage).cloned(),
-            });
-            if let Name::Delta(delta) = name {
-                let kind = if delta.is_thinned { &mut history.thinned } else { &mut history.deltas };
-                kind.push(*delta);
-            }
-        }
-        for full in sizes.keys().chain(&sealed).collect::<BTreeSet<_>>() {
-            let stored = sizes.get(full).copied();
-            let form = stored.map(|(_, form)| form).unwrap_or_default();
-            match (stored, documents.seals.get(full)) {
-                (Some((bytes, form)), Some(seal)) if bytes == seal.bytes => {
-                    if let Some(history) = lineages.get_mut(&full.lineage) {
-                        history.fulls.push(Full { name: *full, form, seal: seal.clone() });
-                    }
-                }
-                (Some(_), None) if !sealed.contains(full) => {
-                    found.stray.push((Name::Full(*full, form), full.time));
-                }
-                _ => found.broken.push(Name::Full(*full, form).to_string()),
-            }
-        }
-        for history in lineages.values_mut() {
-            history.deltas.sort_unstable();
-            history.thinned.sort_unstable();
-        }
-        found.lineages = lineages.into_values().collect();
-        found
-    }
-
     /// All fulls, the oldest first.
     pub fn fulls(&self) -> impl DoubleEndedIterator<Item = &Full> {
         self.lineages.iter().flat_map(|history| &history.fulls)
+    }
+
+    /// Number of full backups and deltas that can be used.
+    #[must_use]
+    pub fn objects(&self) -> usize {
+        self.lineages
+            .iter()
+            .map(|history| history.fulls.len() + history.deltas.len() + history.thinned.len())
+            .sum()
     }
 
     /// Finds a lineage by its name or number.
@@ -176,20 +152,7 @@ impl Catalogue {
     /// The newest state that can be restored.
     pub(crate) fn newest(&self) -> Option<Choice> {
         let history = self.restorable()?;
-        history.choose(history.reach(history.fulls.last()?.revision()))
-    }
-
-    /// Why changes after the restored revision cannot be restored; `None` if there are none.
-    pub(crate) fn later(&self, full: &Full, revision: i64) -> Option<String> {
-        let newest = self.lineages.last()?;
-        if newest.lineage > full.name.lineage && newest.fulls.is_empty() {
-            return Some(format!("{} has no full yet", newest.lineage));
-        }
-        let history = self.history(full.name.lineage)?;
-        let last = history.deltas.iter().map(|delta| delta.last).max()?;
-        let reach = history.reach(full.revision());
-        (revision == reach && reach < last)
-            .then(|| format!("revision {} is missing", reach.saturating_add(1)))
+        history.choose(history.newest()?)
     }
 }
 
@@ -202,7 +165,7 @@ impl History {
     /// The last revision that can be restored; `None` without a full.
     #[must_use]
     pub fn newest(&self) -> Option<i64> {
-        self.fulls.last().map(|full| self.reach(full.revision()))
+        self.spans().last().map(|(_, last)| *last)
     }
 
     /// Ranges of revisions that can be restored.
@@ -238,6 +201,12 @@ impl History {
         self.follow(full, revision)
     }
 
+    /// The same for a time at which the revision was the newest. A later full backup can have the same revision, and other users.
+    pub(crate) fn choose_at(&self, revision: i64, time: Time) -> Option<Choice> {
+        let full = self.fulls.iter().rev().find(|full| full.revision() <= revision && full.time() <= time);
+        full.and_then(|full| self.follow(full, revision)).or_else(|| self.choose(revision))
+    }
+
     /// The objects that restore a revision from a given full.
     pub(crate) fn follow(&self, full: &Full, revision: i64) -> Option<Choice> {
         let from = full.revision();
@@ -264,13 +233,13 @@ impl History {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use types::ClusterId;
 
     use super::*;
     use crate::decide::{retention::Retention, time::DAY};
 
-    pub(super) fn lineage(number: u32) -> Lineage {
+    pub(crate) fn lineage(number: u32) -> Lineage {
         Lineage { number, cluster: ClusterId(7) }
     }
 
@@ -283,12 +252,12 @@ mod tests {
             compacted: -1,
             auth_revision: 1,
             hash: None,
-            told: Vec::new(),
+            ..Seal::default()
         }
     }
 
     /// `fulls` have lineage, revision and day; `deltas` have lineage, first and last revision.
-    pub(super) fn catalogue(fulls: &[(u32, i64, u64)], deltas: &[(u32, i64, i64)]) -> Catalogue {
+    pub(crate) fn catalogue(fulls: &[(u32, i64, u64)], deltas: &[(u32, i64, i64)]) -> Catalogue {
         let (mut objects, mut documents) = (Vec::new(), Documents::default());
         for (number, revision, day) in fulls {
             let name = FullName { lineage: lineage(*number), revision: *revision, time: Time(day * DAY) };
@@ -305,7 +274,7 @@ mod tests {
             };
             objects.push((Name::Delta(delta), 10));
         }
-        Catalogue::new(&objects, documents)
+        Catalogue::new(&objects, &documents)
     }
 
     #[test]
@@ -327,11 +296,6 @@ mod tests {
         assert_eq!((choice(51), choice(59), choice(60)), (None, None, Some((1, 60, 0))));
         let newest = found.newest().unwrap();
         assert_eq!((newest.full.revision(), newest.revision), (20, 22));
-        assert_eq!(found.later(&newest.full, 22), None);
-        let cut = catalogue(&[(1, 10, 1)], &[(1, 11, 20), (1, 22, 30)]);
-        assert_eq!(cut.later(&cut.newest().unwrap().full, 20).unwrap(), "revision 21 is missing");
-        let begun = catalogue(&[(1, 10, 1)], &[(2, 22, 30)]);
-        assert!(begun.later(&begun.newest().unwrap().full, 10).unwrap().contains("no full yet"));
         assert!(found.lineage("1").is_ok() && found.lineage("000002-0000000000000007").is_ok());
         assert!(found.lineage("3").unwrap_err().contains("000001-0000000000000007, 000002"));
     }
@@ -351,7 +315,7 @@ mod tests {
             (Name::Seal(name(3)), 10),
             (Name::Full(name(4), Form::default()), 100),
         ];
-        let found = Catalogue::new(&objects, documents);
+        let found = Catalogue::new(&objects, &documents);
         assert_eq!(found.fulls().map(Full::revision).collect::<Vec<_>>(), [1]);
         assert_eq!(
             found.broken,

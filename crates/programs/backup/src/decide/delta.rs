@@ -1,10 +1,15 @@
 //! The file format of deltas: changes between two fulls (docs/format/backup.md).
 
+pub(crate) mod check;
 pub(crate) mod packed;
 
 use types::Revision;
 
-use super::time::Time;
+use super::{
+    stamp::{Origin, Stamp},
+    time::Time,
+    users::UsersVersion,
+};
 
 /// Name and version of the format. [`packed`] defines version 2.
 const HEAD: [u8; 8] = *b"MSDELTA\x01";
@@ -22,6 +27,12 @@ const TOLD: u8 = 6;
 const PACKED: u8 = 7;
 const NEWEST: u8 = 8;
 const END: u8 = 255;
+
+/// Records of the kind `MOMENTS` that begin with one of these times are notes. The first release rejects unknown kinds, but
+/// passes over moments in the future with a negative revision, so it can still restore and continue a backup with notes.
+const NOTES: u64 = 1 << 63;
+const NOTE_STAMP: u64 = u64::MAX;
+const NOTE_USERS: u64 = u64::MAX - 1;
 
 /// One change of a revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,6 +104,17 @@ pub enum Record<'a> {
         /// The auth revision after the change.
         auth_revision: u64,
     },
+    /// More about the change in the record before.
+    UsersChange {
+        /// The last time at which they were known to be unchanged.
+        unchanged: Time,
+        /// Their version after the change.
+        version: UsersVersion,
+    },
+    /// The name and the backup for which the delta was written.
+    Stamp(Stamp),
+    /// A note of a later release.
+    Unknown,
 }
 
 /// Rows in the order of their sub-revisions.
@@ -175,6 +197,19 @@ impl Builder {
         self.numbers(&[since.cast_unsigned(), auth_revision], USERS);
     }
 
+    /// Must follow [`Builder::users`].
+    pub(crate) fn users_change(&mut self, unchanged: Time, version: UsersVersion) {
+        self.note(NOTE_USERS, unchanged.0, version.revision << 1 | u64::from(version.is_enabled));
+    }
+
+    fn stamp(&mut self, Stamp { origin, name }: Stamp) {
+        self.note(NOTE_STAMP, origin.map_or(0, |origin| origin.0).into(), name.into());
+    }
+
+    fn note(&mut self, kind: u64, first: u64, second: u64) {
+        self.numbers(&[kind, first, second | NOTES], MOMENTS);
+    }
+
     /// Appends the records of the next delta.
     pub(crate) fn append(&mut self, other: &Builder) {
         self.records.extend_from_slice(&other.records);
@@ -186,14 +221,21 @@ impl Builder {
         self.time = [self.time, other.time].into_iter().flatten().min();
     }
 
-    /// The whole file.
+    /// The whole file, as the first release wrote it.
+    #[cfg(test)]
     pub(crate) fn finish(&self) -> Vec<u8> {
-        self.finish_as(HEAD[7])
+        self.finish_as(HEAD[7], None)
     }
 
-    fn finish_as(&self, version: u8) -> Vec<u8> {
+    /// The whole file.
+    pub(crate) fn finish_stamped(&self, stamp: Stamp) -> Vec<u8> {
+        self.finish_as(HEAD[7], Some(stamp))
+    }
+
+    fn finish_as(&self, version: u8, stamp: Option<Stamp>) -> Vec<u8> {
         let mut end = Builder::default();
-        end.numbers(&[self.count.into()], END);
+        stamp.into_iter().for_each(|stamp| end.stamp(stamp));
+        end.numbers(&[(self.count + end.count).into()], END);
         [&HEAD[..7], &[version], &self.records, &end.records].concat()
     }
 
@@ -274,9 +316,24 @@ fn numbers<const N: usize>(payload: &[u8]) -> Option<[u64; N]> {
     Some(numbers)
 }
 
-fn parse_moments(payload: &[u8]) -> Option<Moments> {
-    let [from, until, revision] = numbers(payload)?;
-    Some(Moments { from: Time(from), until: Time(until), revision: revision.cast_signed() })
+/// Parses moments, or a note.
+fn parse_moments(payload: &[u8]) -> Option<Record<'static>> {
+    let [kind, first, last] = numbers(payload)?;
+    let second = last & !NOTES;
+    Some(match kind {
+        NOTE_STAMP => {
+            let origin = Some(Origin(u32::try_from(first).ok()?)).filter(|origin| origin.0 != 0);
+            Record::Stamp(Stamp { origin, name: u32::try_from(second).ok()? })
+        }
+        NOTE_USERS => {
+            let version = UsersVersion { revision: second >> 1, is_enabled: second & 1 == 1 };
+            Record::UsersChange { unchanged: Time(first), version }
+        }
+        NOTES.. => Record::Unknown,
+        from => {
+            Record::Moments(Moments { from: Time(from), until: Time(first), revision: last.cast_signed() })
+        }
+    })
 }
 
 fn parse(kind: u8, payload: &[u8]) -> Option<Record<'_>> {
@@ -296,7 +353,7 @@ fn parse(kind: u8, payload: &[u8]) -> Option<Record<'_>> {
             let (tombstone, row) = rest.split_first()?;
             Record::Newest { at: Revision::new(main, sub), tombstone: *tombstone != 0, row }
         }
-        MOMENTS => Record::Moments(parse_moments(payload)?),
+        MOMENTS => parse_moments(payload)?,
         HASH => {
             let [time, revision, compacted, hash] = numbers(payload)?;
             Record::Hash(HashRecord {

@@ -12,8 +12,8 @@ const OUTGROWN_BYTES: u64 = 256 << 20;
 #[derive(Debug)]
 pub(crate) struct Fulls {
     last: Option<Full>,
-    /// Whether there is a full that the stored changes continue. Without it, no change can be restored.
-    pub(crate) is_founded: bool,
+    /// The newest full backup that the stored changes continue. Without it, no change can be restored.
+    founded: Option<Full>,
     is_wanted: bool,
     is_under_way: bool,
     not_before: Millis,
@@ -24,10 +24,14 @@ pub(crate) struct Fulls {
 }
 
 impl Fulls {
-    pub(crate) fn new(last: Option<Full>, now: Millis) -> Fulls {
-        let is_founded = last.is_some();
-        let is_wanted = !is_founded;
-        Fulls { last, is_founded, is_wanted, is_under_way: false, not_before: now, begun: now, grown: 0 }
+    pub(crate) fn new(last: Option<Full>, is_wanted: bool, now: Millis) -> Fulls {
+        let (founded, is_wanted) = (last.clone(), is_wanted || last.is_none());
+        Fulls { last, founded, is_wanted, is_under_way: false, not_before: now, begun: now, grown: 0 }
+    }
+
+    /// The newest full backup that the stored changes continue.
+    pub(crate) fn founded(&self) -> Option<&Full> {
+        self.founded.as_ref()
     }
 
     /// Requests a full: data that only fulls contain has changed.
@@ -60,7 +64,7 @@ impl Fulls {
         self.is_under_way = false;
         // A member that lags can send a full from before `known`. The changes between them are then not stored anywhere.
         match full.as_ref().is_some_and(|full| full.revision() >= known) {
-            true => self.is_founded = true,
+            true => self.founded.clone_from(&full),
             // The pause grows with the duration, so that large fulls that always fail, such as on a full disk, do not keep a
             // member busy.
             false => (self.is_wanted, self.not_before) = (true, now + AGAIN.max(now - self.begun)),
@@ -90,10 +94,11 @@ mod tests {
             compacted: -1,
             auth_revision: 1,
             hash: None,
-            told: Vec::new(),
+            ..Seal::default()
         };
         let name = FullName { lineage, revision: 7, time: Time(0) };
-        let mut fulls = Fulls::new(Some(Full { name, form: Form { gzip: true, age: false }, seal }), 0);
+        let mut fulls =
+            Fulls::new(Some(Full { name, form: Form { gzip: true, age: false }, seal }), false, 0);
         let schedule = Schedule::parse("every 12h").unwrap();
         fulls.grow(1 << 30);
         assert!(!fulls.begin(&schedule, Time(1), 1));

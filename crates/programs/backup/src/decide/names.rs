@@ -33,6 +33,10 @@ pub(crate) enum Name {
     Plan(String),
     /// The cluster that owns the target.
     Owner,
+    /// Objects that were found damaged, for readers that do not read everything.
+    Damage,
+    /// How far changes were removed on purpose.
+    Pruned,
 }
 
 /// Whether an object is compressed, and then whether it is encrypted.
@@ -71,6 +75,8 @@ const PLANS: &str = "restores/";
 const DELTA: &str = "delta-";
 const STATE: &str = "thin-";
 const OWNER: &str = "owner/cluster.json";
+const DAMAGE: &str = "checks/damaged.json";
+const PRUNED: &str = "checks/pruned.json";
 
 impl fmt::Display for Lineage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -101,6 +107,8 @@ impl fmt::Display for Name {
             Name::Drill(lineage) => write!(f, "{lineage}/drill.json"),
             Name::Plan(id) => write!(f, "{PLANS}{id}.json"),
             Name::Owner => f.write_str(OWNER),
+            Name::Damage => f.write_str(DAMAGE),
+            Name::Pruned => f.write_str(PRUNED),
         }
     }
 }
@@ -116,14 +124,27 @@ impl Lineage {
 }
 
 impl Name {
+    /// The lineage that the object belongs to.
+    pub(crate) fn lineage(&self) -> Option<Lineage> {
+        match self {
+            Name::Full(full, _) | Name::Seal(full) => Some(full.lineage),
+            Name::Delta(delta) => Some(delta.lineage),
+            Name::State(lineage) | Name::Drill(lineage) => Some(*lineage),
+            Name::Plan(_) | Name::Owner | Name::Damage | Name::Pruned => None,
+        }
+    }
+
     /// `None` for names that this program does not write.
     pub(crate) fn parse(text: &str) -> Option<Name> {
         if let Some(plan) = text.strip_prefix(PLANS) {
             return is_plan_id(plan.strip_suffix(".json")?)
                 .then(|| Name::Plan(plan[..plan.len() - 5].to_owned()));
         }
-        if text == OWNER {
-            return Some(Name::Owner);
+        match text {
+            OWNER => return Some(Name::Owner),
+            DAMAGE => return Some(Name::Damage),
+            PRUNED => return Some(Name::Pruned),
+            _ => {}
         }
         let (lineage, file) = text.split_once('/')?;
         let lineage = Lineage::parse(lineage)?;

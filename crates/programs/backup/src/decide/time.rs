@@ -46,18 +46,18 @@ impl Time {
     }
 }
 
-/// Parses a number with the unit `s`, `m`, `h` or `d`, such as `12h`. Returns milliseconds.
+/// Parses a number with a unit, such as `12h` or `1 minute`. Returns milliseconds.
 pub(crate) fn parse_span(text: &str) -> Option<u64> {
     let text = text.trim();
-    let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
-    let unit = match unit {
-        "s" => SECOND,
-        "m" => MINUTE,
-        "h" => HOUR,
-        "d" => DAY,
+    let (number, unit) = text.split_at(text.find(|letter: char| !letter.is_ascii_digit())?);
+    let unit = match unit.trim_start() {
+        "s" | "sec" | "secs" | "second" | "seconds" => SECOND,
+        "m" | "min" | "mins" | "minute" | "minutes" => MINUTE,
+        "h" | "hour" | "hours" => HOUR,
+        "d" | "day" | "days" => DAY,
         _ => return None,
     };
-    digits(number.trim())?.checked_mul(unit)
+    digits(number)?.checked_mul(unit)
 }
 
 /// Parses digits, without a sign or spaces.
@@ -141,6 +141,8 @@ mod tests {
         assert_eq!(read("2000-02-29T14:34:56+02:00"), Ok(951_827_696_000));
         assert_eq!(read("2000-02-29T10:04:56-0230"), Ok(951_827_696_000));
         assert_eq!(read("10m ago"), Ok(now.0 - 600_000));
+        assert_eq!(read("1 minute ago"), Ok(now.0 - 60_000));
+        assert_eq!(read("2 hours ago"), Ok(now.0 - 7_200_000));
         for wrong in [
             "",
             "now",
@@ -150,6 +152,8 @@ mod tests {
             "2001-01-01T25:00",
             "-5m ago",
             "12:00",
+            "1 month ago",
+            "minute ago",
             "é ago",
         ] {
             assert!(read(wrong).unwrap_err().contains("is not a time"), "{wrong}");

@@ -9,6 +9,7 @@ use types::ClusterId;
 
 use super::{
     catalogue::{FORMAT, Full, State},
+    coverage::Expected,
     delta::{Builder, HashRecord, Moments},
     follow::Whole,
     fulls::Fulls,
@@ -16,6 +17,7 @@ use super::{
     names::{DeltaName, Lineage},
     schedule::Schedule,
     time::Time,
+    users::UsersVersion,
 };
 
 /// Milliseconds of a monotonic clock.
@@ -23,9 +25,9 @@ pub type Millis = u64;
 
 /// Maximum size of the changes that wait in memory for a slow target. When it is reached, the watch pauses.
 const WAITING_BYTES_MAX: usize = 32 << 20;
-/// Interval at which the progress of the backup is recorded.
+/// Interval at which the progress of the backup is recorded while nothing changes.
 const STATE_EVERY: Millis = 10_000;
-/// Interval at which the auth revision is read. It is long because each read adds an entry to the cluster's log.
+/// Interval at which the version of users is read although the cluster seems idle. Each read adds an entry to its log.
 const USERS_EVERY: Millis = 10_000;
 /// A watch that has been behind for this long is reopened at another member.
 const STALLED: Millis = 10_000;
@@ -45,6 +47,8 @@ pub struct Begin {
     pub next: i64,
     /// The last full of the lineage.
     pub full: Option<Full>,
+    /// Whether to take a full backup at once, because objects were lost.
+    pub repairs: bool,
     /// The progress that the previous writer recorded last.
     pub state: Option<State>,
     /// When fulls are taken.
@@ -62,8 +66,8 @@ pub enum Work {
     Ask(Question),
     /// Write an object. No other one may be written until this has ended.
     Store(Job),
-    /// Take a full.
-    Full,
+    /// Take a full backup, with this value for [`Seal::follows`](crate::Seal::follows).
+    Full(Option<(i64, i64)>),
     /// Have a member hash all changes up to a revision.
     Hash(i64),
     /// Remove the objects that the retention does not keep.
@@ -81,8 +85,7 @@ pub struct Question {
     pub next: i64,
     /// Leases whose TTL is needed.
     pub leases: Vec<i64>,
-    /// Whether to read the auth revision. It must be read before the revision, so that a reported change is not newer than
-    /// that.
+    /// Whether the version of users must be read even if the cluster seems idle.
     pub with_users: bool,
 }
 
@@ -99,8 +102,8 @@ pub struct Answer {
     pub next: i64,
     /// Leases with their granted TTL in seconds.
     pub leases: Vec<(i64, i64)>,
-    /// The auth revision, if it was requested.
-    pub users: Option<u64>,
+    /// The version of users, read after the revision: so each change of them before that revision is noticed now.
+    pub users: Option<UsersVersion>,
 }
 
 /// See the module.
@@ -113,6 +116,8 @@ pub struct Writer {
     begins: i64,
     /// The first revision that has not been received.
     next: i64,
+    /// The last revision that is durable.
+    stored: i64,
     open: Builder,
     queue: Queue,
     is_storing: bool,
@@ -129,8 +134,8 @@ pub struct Writer {
     leases: BTreeSet<i64>,
     /// Leases in rows that were received since the last question.
     new_leases: Vec<i64>,
-    /// The last known auth revision, and the newest revision at that time.
-    users: Option<(u64, i64)>,
+    /// The last known version of users, and a revision and a time at which they still had it.
+    users: Option<(UsersVersion, i64, Time)>,
     users_due: Millis,
     state_due: Millis,
     /// When the watch last made progress, or was up to date.
@@ -142,7 +147,7 @@ impl Writer {
     /// Creates a writer. `now` is the time of a monotonic clock.
     #[must_use]
     pub fn new(begin: Begin, now: Millis) -> Writer {
-        let Begin { lineage, next, full, state, schedule, check_every, time } = begin;
+        let Begin { lineage, next, full, repairs, state, schedule, check_every, time } = begin;
         let seen = |state: State| Moments { from: state.time, until: state.time, revision: state.revision };
         Writer {
             lineage,
@@ -150,6 +155,7 @@ impl Writer {
             check_every,
             begins: next,
             next,
+            stored: next - 1,
             open: Builder::default(),
             queue: Queue::default(),
             is_storing: false,
@@ -157,14 +163,14 @@ impl Writer {
             is_asking: false,
             awaited: None,
             heard: time,
-            users: full.as_ref().map(|full| (full.seal.auth_revision, full.revision())),
-            fulls: Fulls::new(full, now),
+            users: full.as_ref().map(|full| (full.users(), full.revision(), full.time())),
+            fulls: Fulls::new(full, repairs, now),
             is_hashing: false,
             hash_due: now + check_every,
             leases: BTreeSet::new(),
             new_leases: Vec::new(),
             users_due: now,
-            state_due: now + STATE_EVERY,
+            state_due: now,
             moved: now,
             work: VecDeque::new(),
         }
@@ -173,6 +179,14 @@ impl Writer {
     /// The next piece of work, if there is one.
     pub fn take_work(&mut self) -> Option<Work> {
         self.work.pop_front()
+    }
+
+    /// What the target must hold by now; `None` before the first full backup.
+    #[must_use]
+    pub fn expected(&self) -> Option<Expected> {
+        let full = self.fulls.founded()?;
+        let revision = self.stored.max(full.revision());
+        Some(Expected { lineage: self.lineage, revision, full: (full.revision(), full.time()) })
     }
 
     /// Whether the writer can receive more changes.
@@ -255,10 +269,11 @@ impl Writer {
         }
         leases.into_iter().filter(|(_, ttl)| *ttl > 0).for_each(|(id, ttl)| self.open.lease(id, ttl));
         if let Some(users) = users {
-            self.hear_users(users, revision);
+            self.hear_users(users, revision, time);
         }
         if self.fulls.begin(&self.schedule, time, now) {
-            self.work.push_back(Work::Full);
+            let follows = self.expected().map(|expected| (expected.full.0, expected.revision));
+            self.work.push_back(Work::Full(follows));
         }
         if !self.is_hashing && now >= self.hash_due && self.next > self.begins {
             self.is_hashing = true;
@@ -275,14 +290,15 @@ impl Writer {
     }
 
     /// Only fulls contain users, so a change of them requires a new full.
-    fn hear_users(&mut self, counted: u64, revision: i64) {
-        if let Some((known, since)) = self.users
-            && known != counted
+    fn hear_users(&mut self, version: UsersVersion, revision: i64, time: Time) {
+        if let Some((known, since, unchanged)) = self.users
+            && known != version
         {
-            self.open.users(since, counted);
+            self.open.users(since, version.revision);
+            self.open.users_change(unchanged, version);
             self.fulls.want();
         }
-        self.users = Some((counted, revision));
+        self.users = Some((version, revision, time));
     }
 
     /// Must be called when a write has ended. If it is not durable, it is repeated after the next answer.
@@ -291,11 +307,14 @@ impl Writer {
         if !is_durable {
             return;
         }
-        if let Some(Content::Delta { safe: Some((time, revision)), .. }) = self.queue.done() {
+        let done = self.queue.done();
+        if let Some(Content::Delta { name, .. }) = &done {
+            self.stored = name.last;
+        }
+        if let Some(Content::Delta { safe: Some((time, revision)), .. }) = done {
             self.tell_safe(time, revision);
-            if now >= self.state_due {
-                self.note_state(Moments { from: time, until: time, revision }, now);
-            }
+            // Without it, nothing would show that this delta is lost.
+            self.note_state(Moments { from: time, until: time, revision }, now);
         }
         self.store();
     }
@@ -316,7 +335,7 @@ impl Writer {
     }
 
     fn tell_safe(&mut self, time: Time, revision: i64) {
-        if self.fulls.is_founded {
+        if self.fulls.founded().is_some() {
             self.work.push_back(Work::Safe(time, revision));
         }
     }
@@ -399,6 +418,7 @@ mod tests {
             lineage: LINEAGE,
             next: 5,
             full: None,
+            repairs: false,
             state: None,
             schedule: Schedule::Every(1),
             check_every: 1000,
@@ -428,13 +448,18 @@ mod tests {
         let mut writer = writer();
         receive(&mut writer, 5, 1);
         writer.answered(answer(6), 1).unwrap();
-        assert!(matches!(writer.take_work(), Some(Work::Full)));
+        assert!(matches!(writer.take_work(), Some(Work::Full(None))));
         assert!(writer.take_work().is_none(), "revision 6 is missing");
         receive(&mut writer, 6, 2);
         let Some(Work::Store(Job(Content::Delta { name, safe, .. }))) = writer.take_work() else {
             panic!("nothing")
         };
         assert_eq!((name.first, name.last, safe), (5, 6, Some((Time(7), 6))));
+        writer.stored(true, 3);
+        let Some(Work::Store(Job(Content::State { state, .. }))) = writer.take_work() else {
+            panic!("no progress")
+        };
+        assert_eq!((state.time, state.revision), (Time(7), 6));
         writer.stored(true, 3);
 
         writer.tick(4);

@@ -10,20 +10,18 @@ use prost::Message;
 use proto::leasepb;
 use types::{LeaseId, Revision, Write, bucket, bucket::meta};
 
-use super::rows;
+use super::{rows, users};
 use crate::{
-    HashRecord,
+    HashRecord, Time,
     archive::Archive,
     database::{self, Keys, compare::Extent},
     decide::catalogue::Choice,
     error::{Error, Result, file},
-    full::{self, auth_revision},
+    full,
 };
 
 /// TTL in seconds of leases whose own TTL is not in the backup.
 const LEASE_SECS: i64 = 3600;
-/// Length of the SHA-256 that follows the database in a full.
-const DIGEST_LEN: u64 = 32;
 
 /// A database that a new member can start from.
 pub(super) struct Built {
@@ -33,16 +31,26 @@ pub(super) struct Built {
     pub(super) last_row: i64,
     /// See [`super::Restored::compared`].
     pub(super) compared: Option<HashRecord>,
+    /// When the full backup was taken whose users it has.
+    pub(super) users_time: Time,
+    /// The last known time at which its revision was the newest.
+    pub(super) time: Option<Time>,
 }
 
 /// Builds the database at `path`.
-pub(super) fn build(archive: &Archive, choice: &Choice, path: &Path, tell: &dyn Fn(&str)) -> Result<Built> {
+pub(super) fn build(
+    archive: &Archive,
+    choice: &Choice,
+    wanted: users::Wanted,
+    path: &Path,
+    tell: &dyn Fn(&str),
+) -> Result<Built> {
     fetch(archive, choice, path)?;
     let mut db = database::open(path, true)?;
-    let told = rows::add(archive, choice, &mut db)?;
-    if let Some(counted) = told.users {
-        let before = told.before_users.unwrap_or(0).max(choice.full.revision());
-        take_users(archive, choice, (counted, before), &mut db, path, tell)?;
+    let mut told = rows::add(archive, choice, &mut db)?;
+    let users = users::choose(archive, choice, &mut told, wanted, tell)?;
+    if users != choice.full {
+        users::replace(archive, &users, &mut db, path)?;
     }
     tell("checking the keys");
     let keys = Keys::read(&db)?;
@@ -68,10 +76,17 @@ pub(super) fn build(archive: &Archive, choice: &Choice, path: &Path, tell: &dyn 
         db.apply(write).map_err(&broken)?;
     }
     db.commit().map_err(&broken)?;
-    Ok(Built { path: path.to_owned(), keys: keys.count(), last_row: extent.last_row, compared })
+    Ok(Built {
+        path: path.to_owned(),
+        keys: keys.count(),
+        last_row: extent.last_row,
+        compared,
+        users_time: users.time(),
+        time: told.time,
+    })
 }
 
-fn damaged(path: &Path) -> impl Fn(BoltError) -> Error {
+pub(super) fn damaged(path: &Path) -> impl Fn(BoltError) -> Error {
     let path = path.display().to_string();
     move |error| Error::Damaged(format!("the database {path}: {error}"))
 }
@@ -99,66 +114,10 @@ fn of_full(choice: &Choice, extent: Extent, db: &Db) -> Result<Option<HashRecord
 
 /// Copies the full, compares it with its seal, and removes the digest at its end.
 fn fetch(archive: &Archive, choice: &Choice, path: &Path) -> Result<()> {
-    full::fetch(&archive.target, &choice.full, path)?.map_err(|what| {
-        Error::Damaged(format!(
-            "{} at {} is damaged: {what}; move it away, and the same restore begins with the full before it",
-            choice.full.object(),
-            archive.target.url()
-        ))
-    })?;
+    full::fetch(&archive.target, &choice.full, path)?;
     let opened = std::fs::OpenOptions::new().write(true).open(path).map_err(file(path))?;
     let len = opened.metadata().map_err(file(path))?.len();
-    opened.set_len(len.saturating_sub(DIGEST_LEN)).map_err(file(path))
-}
-
-/// Copies users, roles and permissions from the first full after their change: deltas do not contain them.
-fn take_users(
-    archive: &Archive,
-    choice: &Choice,
-    (counted, before): (u64, i64),
-    db: &mut Db,
-    path: &Path,
-    tell: &dyn Fn(&str),
-) -> Result<()> {
-    let history = archive.catalogue.history(choice.full.name.lineage);
-    let later = history.into_iter().flat_map(|history| &history.fulls);
-    let full = later.filter(|full| full.seal.auth_revision >= counted).min_by_key(|full| full.time());
-    let Some(full) = full else {
-        // There is no other way to restore this revision, so this is only a warning.
-        if choice.revision == choice.full.revision() {
-            tell(
-                "Warning: users or permissions were changed after this full, and are restored as they were before",
-            );
-            return Ok(());
-        }
-        return Err(Error::Missing(format!(
-            "users or permissions were changed before revision {}, and no full has them yet; \
-             --revision {before} restores the last state before that",
-            choice.revision
-        )));
-    };
-    tell(&format!("users, roles and permissions are those of the full at {}", full.time()));
-    let other = path.with_extension("users");
-    full::fetch(&archive.target, full, &other)?
-        .map_err(|what| Error::Damaged(format!("{}: {what}", full.object())))?;
-    let broken = damaged(&other);
-    let theirs = database::open(&other, false)?;
-    debug_assert!(auth_revision(&theirs, &other)? >= counted);
-    for name in [bucket::AUTH, bucket::AUTH_USERS, bucket::AUTH_ROLES] {
-        let rows = |db: &Db| -> std::result::Result<Vec<_>, BoltError> {
-            let mut cursor = db.snapshot().cursor(name)?;
-            std::iter::from_fn(|| cursor.next().transpose()).collect()
-        };
-        for (key, _) in rows(db).map_err(&broken)? {
-            db.apply(&Write::delete(name, key)).map_err(&broken)?;
-        }
-        for (key, value) in rows(&theirs).map_err(&broken)? {
-            db.apply(&Write::put(name, key, value)).map_err(&broken)?;
-        }
-    }
-    db.commit().map_err(&broken)?;
-    drop(theirs);
-    std::fs::remove_file(&other).map_err(file(&other))
+    opened.set_len(len.saturating_sub(full::DIGEST_LEN)).map_err(file(path))
 }
 
 /// Writes for the leases that keys refer to and the full does not have.

@@ -1,18 +1,18 @@
-//! The plan that all members of a new cluster must follow. The first restored member stores it in the target.
+//! The plan that all members of a new cluster must follow. The first restored member makes it.
+
+mod text;
 
 use std::hash::{BuildHasher, RandomState};
 
-use super::{Restore, Until};
+use ring::digest::{SHA256, digest};
+
+use self::text::Word;
+use super::{Restore, Until, users::Wanted};
 use crate::{
     Plan, Time,
     archive::Archive,
-    decide::{
-        catalogue::{Choice, FORMAT},
-        names::{Name, is_plan_id},
-        time::DAY,
-    },
+    decide::catalogue::{Choice, FORMAT},
     error::{Error, Result},
-    full::create_document,
 };
 
 /// How far revisions are raised above the newest in the backup: more than any cluster writes after its last backup.
@@ -24,81 +24,79 @@ const ANOTHER: &str = "new";
 pub(super) struct Chosen {
     pub(super) choice: Choice,
     pub(super) plan: Plan,
-    /// The name of the plan, if it is stored already.
+    /// The value of `--plan`, if the plan was given.
     id: Option<String>,
     pub(super) time: Option<Time>,
+    pub(super) users: Wanted,
 }
 
 /// Follows the given plan, or creates one.
 pub(super) fn choose(restore: &Restore, archive: &Archive) -> Result<Chosen> {
-    match restore.plan.as_deref() {
-        Some(id) if id != ANOTHER => follow(restore, archive, id),
-        other => {
-            if other.is_none() {
-                check_alone(restore, archive)?;
-            }
-            make(restore, archive)
-        }
-    }
-}
-
-fn follow(restore: &Restore, archive: &Archive, id: &str) -> Result<Chosen> {
-    let url = restore.target.url();
-    let plan = archive.catalogue.plans.get(id).cloned().ok_or_else(|| {
-        let known: Vec<&str> = archive.catalogue.plans.keys().map(String::as_str).collect();
-        Error::Misused(format!("there is no plan {id:?} at {url}; there are: {}", known.join(", ")))
-    })?;
+    let Some(id) = restore.plan.as_deref().filter(|id| *id != ANOTHER) else { return make(restore, archive) };
     if restore.until != Until::Newest || restore.lineage.is_some() {
         let what = "the plan says what is restored: leave out --at, --revision and --lineage";
         return Err(Error::Misused(what.to_owned()));
     }
-    if !same_members(&plan.initial_cluster, &restore.member.initial_cluster) {
+    let plan = if text::is_word(id) { read(restore, archive, id)? } else { stored(restore, archive, id)? };
+    let url = restore.target.url();
+    let history = archive.catalogue.lineage(&plan.lineage).map_err(Error::Missing)?;
+    let full = history
+        .fulls
+        .iter()
+        .find(|full| full.time() == plan.full_time)
+        .ok_or_else(|| gone(url, plan.full_time))?;
+    let choice = history.follow(full, plan.revision).ok_or_else(|| {
+        Error::Missing(format!("the changes after the full of {} are no longer at {url}", plan.full_time))
+    })?;
+    let users = plan.users_time.map_or(Wanted::OfMoment(None), Wanted::OfFull);
+    Ok(Chosen { choice, plan, id: Some(id.to_owned()), time: None, users })
+}
+
+fn gone(url: &str, time: Time) -> Error {
+    Error::Missing(format!(
+        "the full backup of the plan, from {time}, is not at {url}: restore all members again"
+    ))
+}
+
+/// The plan in a word that another restore has printed.
+fn read(restore: &Restore, archive: &Archive, id: &str) -> Result<Plan> {
+    let cluster = &restore.member.initial_cluster;
+    let word = Word::read(id, cluster).ok_or_else(|| {
+        Error::Misused(format!(
+            "the plan is mistyped, or is not for --initial-cluster {cluster}: copy both from the command that the first restore printed"
+        ))
+    })?;
+    let full = archive.catalogue.fulls().find(|full| full.time() == word.full_time);
+    let full = full.ok_or_else(|| gone(restore.target.url(), word.full_time))?;
+    Ok(Plan {
+        format: FORMAT,
+        time: crate::clock(),
+        lineage: full.name.lineage.to_string(),
+        revision: word.revision,
+        full: full.revision(),
+        full_time: word.full_time,
+        users_time: Some(word.users_time),
+        raised_to: word.raised_to,
+        initial_cluster: cluster.clone(),
+        token: word.cluster_token(),
+    })
+}
+
+/// A plan that the first release has stored in the target.
+fn stored(restore: &Restore, archive: &Archive, id: &str) -> Result<Plan> {
+    let plan = archive.catalogue.plans.get(id).cloned().ok_or_else(|| {
+        let url = restore.target.url();
+        Error::Misused(format!(
+            "there is no plan {id:?} at {url}: copy it from the command that the first restore printed"
+        ))
+    })?;
+    if text::members(&plan.initial_cluster) != text::members(&restore.member.initial_cluster) {
         return Err(Error::Misused(format!(
             "the plan is for --initial-cluster {}, not for {}",
             plan.initial_cluster, restore.member.initial_cluster
         )));
     }
-    let history = archive.catalogue.lineage(&plan.lineage).map_err(Error::Missing)?;
-    let full = history
-        .fulls
-        .iter()
-        .find(|full| (full.revision(), full.time()) == (plan.full, plan.full_time))
-        .cloned()
-        .ok_or_else(|| {
-            Error::Missing(format!("the full of the plan, from {}, is no longer at {url}", plan.full_time))
-        })?;
-    let choice = history.follow(&full, plan.revision).ok_or_else(|| {
-        Error::Missing(format!("the changes after the full of {} are no longer at {url}", plan.full_time))
-    })?;
-    Ok(Chosen { choice, plan, id: Some(id.to_owned()), time: None })
-}
-
-/// Fails if another member of the same new cluster was already restored: members with different states would not notice it.
-fn check_alone(restore: &Restore, archive: &Archive) -> Result<()> {
-    let cluster = &restore.member.initial_cluster;
-    if !cluster.contains(',') {
-        return Ok(());
-    }
-    let now = crate::clock();
-    let made =
-        archive.catalogue.plans.iter().find(|(_, plan)| {
-            plan.time.0.abs_diff(now.0) < DAY && same_members(&plan.initial_cluster, cluster)
-        });
-    made.map_or(Ok(()), |(id, plan)| {
-        Err(Error::Misused(format!(
-            "a restore of these members was begun at {}, to revision {}: --plan {id} does the same for this one, --plan {ANOTHER} begins another cluster",
-            plan.time, plan.revision
-        )))
-    })
-}
-
-fn same_members(one: &str, other: &str) -> bool {
-    let sorted = |text: &str| {
-        let mut members: Vec<String> = text.split(',').map(|member| member.trim().to_owned()).collect();
-        members.sort_unstable();
-        members
-    };
-    sorted(one) == sorted(other)
+    Ok(plan)
 }
 
 fn make(restore: &Restore, archive: &Archive) -> Result<Chosen> {
@@ -126,41 +124,44 @@ fn make(restore: &Restore, archive: &Archive) -> Result<Chosen> {
                 Error::Misused("revisions are near their end: --keep-revisions".to_owned())
             })?),
         };
-    let now = crate::clock();
-    let token = match restore.member.initial_cluster_token.as_str() {
-        "" => format!("restored-{:x}", RandomState::new().hash_one(now.0)),
-        token => token.to_owned(),
-    };
     let plan = Plan {
         format: FORMAT,
-        time: now,
+        time: crate::clock(),
         lineage: choice.full.name.lineage.to_string(),
         revision: choice.revision,
         full: choice.full.revision(),
         full_time: choice.full.time(),
+        users_time: None,
         raised_to,
         initial_cluster: restore.member.initial_cluster.clone(),
-        token,
+        token: restore.member.initial_cluster_token.clone(),
     };
-    Ok(Chosen { choice, plan, id: None, time })
+    let users = Wanted::OfMoment(if let Until::Time(time) = restore.until { Some(time) } else { None });
+    Ok(Chosen { choice, plan, id: None, time, users })
 }
 
-/// Stores a new plan if the cluster has other members. Returns its name.
-pub(super) fn keep(restore: &Restore, chosen: &Chosen) -> Result<Option<String>> {
-    if chosen.id.is_some() || !chosen.plan.initial_cluster.contains(',') {
-        return Ok(chosen.id.clone());
-    }
-    if restore.plan.is_none() {
-        // Building the database takes a while, so another member may have stored a plan since.
-        check_alone(restore, &Archive::read(&restore.target)?)?;
-    }
-    let id: String = chosen.plan.time.to_string().chars().filter(char::is_ascii_alphanumeric).collect();
-    let id = format!("{id}-{}", chosen.plan.revision);
-    debug_assert!(is_plan_id(&id));
-    match create_document(&restore.target, &Name::Plan(id.clone()), &chosen.plan)? {
-        true => Ok(Some(id)),
-        false => Err(Error::Misused(format!(
-            "another member of the new cluster was restored at the same moment: run this again with --plan {id}"
-        ))),
+impl Chosen {
+    /// Completes a new plan once the users are chosen. Returns its word if the cluster has other members.
+    pub(super) fn finish(&mut self, restore: &Restore, users_time: Time) -> Option<String> {
+        if self.id.is_some() {
+            return self.id.clone();
+        }
+        let plan = &mut self.plan;
+        plan.users_time = Some(users_time);
+        let is_alone = !plan.initial_cluster.contains(',');
+        if is_alone && !plan.token.is_empty() {
+            return None;
+        }
+        let token = if plan.token.is_empty() || restore.plan.is_some() {
+            RandomState::new().hash_one(plan.time.0)
+        } else {
+            // Members that were restored to different states must not form a cluster, whatever their token.
+            let state = Word::of(plan, 0).write(&plan.initial_cluster);
+            let sum = digest(&SHA256, format!("{state} {}", plan.token).as_bytes());
+            sum.as_ref().iter().take(8).fold(0, |token, byte| token << 8 | u64::from(*byte))
+        };
+        let word = Word::of(plan, token);
+        plan.token = word.cluster_token();
+        (!is_alone).then(|| word.write(&plan.initial_cluster))
     }
 }

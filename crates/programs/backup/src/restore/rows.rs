@@ -6,10 +6,10 @@ use bolt::Db;
 use types::{Revision, Write, bucket};
 
 use crate::{
-    HashRecord, Record,
+    HashRecord, Record, Time,
     archive::Archive,
     database::compact::{broken, compact},
-    decide::catalogue::Choice,
+    decide::{catalogue::Choice, users::Changes},
     error::{Error, Result},
 };
 
@@ -23,10 +23,12 @@ pub(crate) struct Told {
     pub(crate) granted: BTreeMap<i64, i64>,
     /// The newest hash from a member that covers only restored revisions.
     pub(crate) hash: Option<HashRecord>,
-    /// The auth revision after the last change of users that the full lacks.
-    pub(crate) users: Option<u64>,
-    /// The last revision that is known to be older than the first such change.
-    pub(crate) before_users: Option<i64>,
+    /// The changes of users.
+    pub(crate) users: Changes,
+    /// The last revision after which the writer has checked the users, and when.
+    pub(crate) checked_users: Option<(i64, Time)>,
+    /// The last time at which the restored revision was the newest.
+    pub(crate) time: Option<Time>,
 }
 
 /// Adds all revisions after the full to its database.
@@ -34,6 +36,7 @@ pub(crate) fn add(archive: &Archive, choice: &Choice, db: &mut Db) -> Result<Tol
     let (mut told, mut waiting) = (Told::default(), 0);
     for name in &choice.deltas {
         archive.told(*name, |records| {
+            told.hear_users(records);
             for record in records {
                 waiting += told.hear(record, choice, db)?;
             }
@@ -52,6 +55,18 @@ pub(crate) fn add(archive: &Archive, choice: &Choice, db: &mut Db) -> Result<Tol
 }
 
 impl Told {
+    /// Processes what the records of a delta say about users.
+    pub(crate) fn hear_users(&mut self, records: &[Record<'_>]) {
+        // The first release, whose deltas have no stamps, did not check the users at each moment.
+        let is_checked = matches!(records.last(), Some(Record::Stamp(_)));
+        for record in records {
+            self.users.add(record);
+            if let (Record::Moments(moments), true) = (record, is_checked) {
+                self.checked_users = self.checked_users.max(Some((moments.revision, moments.until)));
+            }
+        }
+    }
+
     /// Processes a record. Returns the number of bytes that it added to the database.
     fn hear(&mut self, record: &Record<'_>, choice: &Choice, db: &mut Db) -> Result<usize> {
         let (first, last) = (choice.full.revision() + 1, choice.revision);
@@ -78,12 +93,8 @@ impl Told {
             Record::Hash(hash) if (first..=last).contains(&hash.revision) => {
                 self.hash = self.hash.filter(|known| known.revision > hash.revision).or(Some(hash));
             }
-            Record::Users { since, auth_revision } if since <= last => {
-                let known = choice.full.seal.auth_revision.max(self.users.unwrap_or(0));
-                if auth_revision > known {
-                    self.users = Some(auth_revision);
-                    self.before_users.get_or_insert(since.saturating_sub(1));
-                }
+            Record::Moments(moments) if moments.revision == last => {
+                self.time = self.time.max(Some(moments.until))
             }
             _ => {}
         }

@@ -11,15 +11,13 @@ use crate::{
         follow::Whole,
     },
     error::Error,
-    source::Source,
+    source::{Source, UNAVAILABLE},
 };
 
 /// The pause before a broken watch is opened again.
 const PAUSE: Duration = Duration::from_millis(200);
 /// The interval at which members send changes. With a reply for each change, a backup would cost them much more.
 const GATHERED: Duration = Duration::from_millis(100);
-/// gRPC's status code for a server that is temporarily unavailable.
-const UNAVAILABLE: i32 = 14;
 
 /// Why no further changes can be received.
 #[derive(Debug)]
@@ -113,7 +111,7 @@ impl Watched {
     async fn open(&mut self) -> Result<(), Ended> {
         if self.opening.is_empty() {
             let (source, create) = (self.source.clone(), self.feed.open());
-            self.opening.spawn(async move { source.0.watch_gathered(create, GATHERED).await });
+            self.opening.spawn(async move { source.client.watch_gathered(create, GATHERED).await });
         }
         let Some(opened) = self.opening.join_next().await else { return Ok(()) };
         let failed = |error: JoinError| {

@@ -7,7 +7,13 @@ use client::Client;
 use proto::etcdserverpb as pb;
 
 use super::blocking;
-use crate::{Event, Report, decide::names::Name, error::Result, source::Source, target::Target};
+use crate::{
+    Event, Report,
+    decide::names::Name,
+    error::Result,
+    source::Source,
+    target::{Listed, Target},
+};
 
 /// Time between two checks.
 const LOOK: Duration = Duration::from_secs(60);
@@ -22,7 +28,7 @@ pub(super) async fn look_after(client: &Client, target: &Target, name: &str, own
     loop {
         tokio::time::sleep(LOOK).await;
         // Without a quorum, no writer can record its progress.
-        if Source(client.clone()).ask().await.is_err() {
+        if Source::new(client.clone()).ask().await.is_err() {
             seen = None;
             continue;
         }
@@ -45,15 +51,14 @@ pub(super) async fn look_after(client: &Client, target: &Target, name: &str, own
     }
 }
 
-/// What changes with every write to the backup: names, sizes, and the state of the newest lineage.
-type Signs = (Vec<(String, u64)>, Vec<u8>);
+/// What changes with every write to the backup: the objects of lineages.
+type Signs = Vec<Listed>;
 
 fn signs(target: &Target) -> Result<Signs> {
     let mut objects = target.list()?;
     objects.sort_unstable();
-    let state = objects.iter().rev().find(|(name, _)| matches!(Name::parse(name), Some(Name::State(_))));
-    let state = state.map_or(Ok(Vec::new()), |(name, _)| target.read(name))?;
-    Ok((objects, state))
+    objects.retain(|object| Name::parse(&object.name).is_some_and(|name| name.lineage().is_some()));
+    Ok(objects)
 }
 
 /// Ends the lease of the lock's holder if this process can write to the target. Returns whether it did.

@@ -15,6 +15,7 @@ use crate::{
         catalogue::{FORMAT, History, Owner},
         follow::Mask,
         names::Name,
+        stamp::Origin,
     },
     error::{Error, Result},
     full::create_document,
@@ -72,8 +73,9 @@ impl Claim {
         Ok(Claim { owner: Some(owner), secret })
     }
 
-    /// Masks checksums with the secret, if this cluster has it.
-    pub(super) fn mask(&self, target: Target) -> Target {
+    /// Stamps new objects as the owner's, and masks checksums with the secret, if this cluster has it.
+    pub(super) fn mask(&self, mut target: Target) -> Target {
+        target.origin = self.owner.as_ref().map(|owner| Origin::of_owner(&owner.key));
         self.secret.as_ref().map_or(target.clone(), |secret| target.masked(Mask::new(secret)))
     }
 
@@ -106,7 +108,7 @@ impl Claim {
     /// Fails if the cluster does not have the owner's key.
     fn check(&self, target: &Target) -> Result<()> {
         let (Some(Owner { cluster, time, .. }), None) = (&self.owner, &self.secret) else { return Ok(()) };
-        Err(Error::Target {
+        Err(Error::Foreign {
             url: target.url().to_owned(),
             action: "it belongs to another cluster".to_owned(),
             reason: format!(
@@ -166,7 +168,7 @@ fn check_free(archive: &Archive, at: Now) -> Result<()> {
     let (newest, target) = (archive.catalogue.lineages.last(), &archive.target);
     let Some(newest) = newest.filter(|newest| !is_same(newest)) else { return Ok(()) };
     match target.read(FREE) {
-        Err(Error::Gone { .. }) => Err(Error::Target {
+        Err(Error::Gone { .. }) => Err(Error::Foreign {
             url: target.url().to_owned(),
             action: "it belongs to another cluster".to_owned(),
             reason: format!(
@@ -180,7 +182,7 @@ fn check_free(archive: &Archive, at: Now) -> Result<()> {
 
 /// The owner of a target, if there is one.
 fn read(target: &Target) -> Result<Option<Owner>> {
-    match document(target, &Name::Owner.to_string()) {
+    match document(target, &Name::Owner) {
         Err(Error::Gone { .. }) => Ok(None),
         known => known.map(Some),
     }
@@ -190,7 +192,7 @@ fn read(target: &Target) -> Result<Option<Owner>> {
 fn create(target: &Target, owner: Owner) -> Result<Owner> {
     match create_document(target, &Name::Owner, &owner)? {
         true => Ok(owner),
-        false => document(target, &Name::Owner.to_string()),
+        false => document(target, &Name::Owner),
     }
 }
 
@@ -261,6 +263,6 @@ mod tests {
         assert_eq!(read(&target).unwrap(), Some(first));
         // If the owner cannot be read, no cluster may replace it.
         target.write(&Name::Owner.to_string(), b"").unwrap();
-        assert!(matches!(read(&target), Err(Error::Damaged(_))));
+        assert!(matches!(read(&target), Err(Error::Object { .. })));
     }
 }

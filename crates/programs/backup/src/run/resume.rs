@@ -52,16 +52,18 @@ pub(crate) struct Start {
 /// If the target or the cluster cannot be read, or the target belongs to another cluster.
 pub(crate) async fn start(source: &Source, target: &Target) -> Result<Start> {
     let target = target.clone();
-    let mut archive = blocking(move || Archive::read(&target)).await?;
+    let mut archive = blocking(move || Ok(Archive::read(&target)?.without_noted_damage())).await?;
     let at = source.ask().await?;
     check_unused(&archive, &at)?;
     check_form(&archive)?;
     let claim = Claim::new(source, &archive, &at).await?;
     archive.target = claim.mask(archive.target);
     let last = archive.catalogue.lineages.last().cloned();
-    let number = last.as_ref().map_or(0, |last| last.lineage.number) + 1;
+    let numbers =
+        last.iter().map(|last| &last.lineage).chain(&archive.catalogue.foreign).map(|lineage| lineage.number);
+    let number = numbers.max().unwrap_or(0).saturating_add(1);
     let anew = match last {
-        None => "there is none yet".to_owned(),
+        None => "there is no backup yet".to_owned(),
         Some(history) => match go_on(source, &archive, history, &at).await? {
             Ok(start) => return Ok(Start { target: claim.renew(source, archive.target).await?, ..start }),
             Err(reason) => reason,
@@ -87,7 +89,7 @@ fn check_unused(archive: &Archive, at: &Now) -> Result<()> {
     });
     other.map_or(Ok(()), |other| {
         let cluster = other.lineage.cluster.0;
-        Err(Error::Target {
+        Err(Error::Foreign {
             url: archive.target.url().to_owned(),
             action: "it is in use".to_owned(),
             reason: format!(
@@ -118,9 +120,12 @@ async fn go_on(
     history: History,
     at: &Now,
 ) -> Result<std::result::Result<Start, String>> {
-    let Some(newest) = history.newest() else { return Ok(Err("the last one has no full".to_owned())) };
+    let Some(newest) = history.newest() else { return Ok(Err("the last one has no full backup".to_owned())) };
     if history.lineage.cluster != at.cluster {
         return Ok(Err("the last one is of another cluster, or of the time before a restore".to_owned()));
+    }
+    if history.origin.zip(archive.target.origin).is_some_and(|(stored, own)| stored != own) {
+        return Ok(Err("the last one was written under another owner".to_owned()));
     }
     if at.revision < newest {
         return Ok(Err(format!(
@@ -171,7 +176,7 @@ async fn last_told(
         reads += 1;
         match told {
             // A damaged file stays damaged.
-            Err(Error::Damaged(reason)) => return Ok(Err(reason)),
+            Err(error @ Error::Object { .. }) => return Ok(Err(error.to_string())),
             Err(Error::Target { .. }) if reads < READS => tokio::time::sleep(pause).await,
             Err(error @ Error::Target { .. }) => {
                 // If the whole target fails, a new lineage would fail, too.

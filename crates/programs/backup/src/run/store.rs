@@ -21,7 +21,9 @@ impl Job {
             Content::Joined { name, delta, parts } => {
                 target.write_delta(*name, delta)?;
                 let mut others = parts.iter().filter(|part| *part != name);
-                others.try_for_each(|part| target.remove(&Name::Delta(*part).to_string()))
+                // Parts that stay do no harm, and are pruned later. A key that may not delete must not stop the backup.
+                let _ = others.try_for_each(|part| target.remove(&Name::Delta(*part).to_string()));
+                Ok(())
             }
             Content::State { lineage, state } => write_document(target, &Name::State(*lineage), state),
         }
@@ -62,7 +64,7 @@ mod tests {
             }
         }
         let mut names: Vec<_> =
-            target.list().unwrap().into_iter().filter_map(|(name, _)| Name::parse(&name)).collect();
+            target.list().unwrap().into_iter().filter_map(|object| Name::parse(&object.name)).collect();
         names.sort();
         let spans: Vec<_> = names
             .iter()
@@ -74,6 +76,6 @@ mod tests {
         assert_eq!(spans[..2], [(1, 60), (61, 120)]);
         assert_eq!(spans.len(), 12);
         let bytes = target.read(&names[0].to_string()).unwrap();
-        assert_eq!(crate::read_delta(&bytes).unwrap().len(), 60);
+        assert_eq!(crate::read_delta(&bytes).unwrap().len(), 60 + 1, "and the stamp");
     }
 }

@@ -19,8 +19,8 @@ use crate::{
     },
     error::{Error, Result},
     full,
-    run::{Settings, feed::Watched, resume},
-    source::{Now, Source},
+    run::{Settings, feed::Watched, monitor::Monitor, resume},
+    source::{Now, Source, UsersSeen},
 };
 
 /// Maximum time to write the last changes before the writer stops, because a target can hang.
@@ -28,7 +28,7 @@ const LAST: Duration = Duration::from_secs(30);
 
 /// The result of a task.
 enum Done {
-    Asked(Result<Answer>),
+    Asked(Result<(Answer, UsersSeen)>),
     Stored(Result<()>),
     Full(Result<Full>),
     Hashed(Result<Option<HashRecord>>, Duration),
@@ -38,6 +38,7 @@ enum Done {
 struct Shell<'a> {
     settings: Settings,
     source: Source,
+    monitor: &'a Monitor,
     report: &'a Report,
     lineage: Lineage,
     watched: Watched,
@@ -46,52 +47,94 @@ struct Shell<'a> {
     begun: Instant,
     /// The last time that is known from before `begun`.
     known: Time,
+    /// The revision of the last answer, and the users then.
+    seen: Option<(i64, UsersSeen)>,
+    /// Whether anything was stored yet.
+    is_safe: bool,
 }
 
-/// Writes the backup until `stop` completes.
+/// Why a writer has ended by itself.
+enum Ended {
+    /// The target lacks something that it had stored.
+    Loss(String),
+    Failed(Error),
+}
+
+impl<E: Into<Error>> From<E> for Ended {
+    fn from(error: E) -> Ended {
+        Ended::Failed(error.into())
+    }
+}
+
+/// Writes the backup until `stop` completes. After a loss in the target it starts again from what is left there: that stores the
+/// lost changes again if the cluster still has them, and takes a full backup.
 ///
 /// # Errors
 /// If a new writer must start, because further changes do not continue this lineage.
 pub(super) async fn write(
     settings: &Settings,
-    source: Source,
+    source: &Source,
+    monitor: &Monitor,
     report: &Report,
     mut stop: Pin<&mut impl Future<Output = ()>>,
 ) -> Result<()> {
-    let start = tokio::select! {
-        () = stop.as_mut() => return Ok(()),
-        start = resume::start(&source, &settings.target) => start?,
-    };
-    let mut shell = Shell::new(settings, source, report, start);
-    let ended = tokio::select! {
-        () = stop.as_mut() => Ok(()),
-        ended = shell.run() => ended,
-    };
-    match timeout(LAST, shell.finish()).await {
-        Ok(Ok(())) => {}
-        Ok(Err(error)) => report(Event::Trouble(error.to_string())),
-        Err(_) => report(Event::Trouble(format!(
-            "{} does not answer; the next writer stores the last changes again",
-            settings.target.url()
-        ))),
+    let mut repairs = false;
+    loop {
+        let start = tokio::select! {
+            () = stop.as_mut() => return Ok(()),
+            start = resume::start(source, &settings.target) => start,
+        };
+        monitor.hear(&start);
+        let mut shell = Shell::new(settings, source.clone(), monitor, report, start?, repairs);
+        let ended = tokio::select! {
+            () = stop.as_mut() => Ok(()),
+            ended = shell.run() => ended,
+        };
+        match timeout(LAST, shell.finish()).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => report(Event::Trouble(error.to_string())),
+            Err(_) => report(Event::Trouble(format!(
+                "{} does not answer; the next writer stores the last changes again",
+                settings.target.url()
+            ))),
+        }
+        match ended {
+            Ok(()) => return Ok(()),
+            Err(Ended::Failed(error)) => return Err(error),
+            Err(Ended::Loss(loss)) => {
+                let url = settings.target.url();
+                report(Event::Trouble(format!("the backup at {url}: {loss}; a new full backup repairs it")));
+                repairs = true;
+            }
+        }
     }
-    ended
+}
+
+impl Drop for Shell<'_> {
+    fn drop(&mut self) {
+        self.monitor.set_writing(false);
+        (self.report)(Event::Ends);
+    }
 }
 
 impl Shell<'_> {
     fn new<'a>(
         settings: &'a Settings,
         source: Source,
+        monitor: &'a Monitor,
         report: &'a Report,
         start: resume::Start,
+        repairs: bool,
     ) -> Shell<'a> {
         let resume::Start { target, lineage, next, watched, anew, full, state } = start;
+        monitor.set_writing(true);
         report(Event::Begins { lineage, revision: next - 1, anew });
         let known = state.map_or_else(crate::clock, |state| state.time);
         let begin = Begin {
             lineage,
             next,
             full,
+            repairs,
             state,
             schedule: settings.schedule.clone(),
             check_every: millis(settings.check_every),
@@ -100,6 +143,7 @@ impl Shell<'_> {
         Shell {
             settings: Settings { target, ..settings.clone() },
             source,
+            monitor,
             report,
             lineage,
             watched,
@@ -107,6 +151,8 @@ impl Shell<'_> {
             tasks: JoinSet::new(),
             begun: Instant::now(),
             known,
+            seen: None,
+            is_safe: false,
         }
     }
 
@@ -114,7 +160,7 @@ impl Shell<'_> {
         millis(self.begun.elapsed())
     }
 
-    async fn run(&mut self) -> Result<()> {
+    async fn run(&mut self) -> std::result::Result<(), Ended> {
         let mut ticks = interval(Duration::from_millis(self.settings.target.pace()));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -135,7 +181,9 @@ impl Shell<'_> {
                 Some(done) = self.tasks.join_next() => {
                     let done = done.map_err(|error| Error::Damaged(format!("a task of the backup has failed: {error}")))?;
                     self.hear(done)?;
+                    self.monitor.expect(self.writer.expected());
                 }
+                loss = self.monitor.loss() => return Err(Ended::Loss(loss)),
             }
             while let Some(work) = self.writer.take_work() {
                 self.begin(work);
@@ -153,7 +201,8 @@ impl Shell<'_> {
         match done {
             Done::Asked(answer) => {
                 let answer = self.good(answer);
-                self.writer.answered(answer, now).map_err(Error::Missing)?;
+                self.seen = answer.as_ref().map(|(answer, users)| (answer.revision, *users));
+                self.writer.answered(answer.map(|(answer, _)| answer), now).map_err(Error::Missing)?;
             }
             Done::Stored(stored) => {
                 let is_durable = self.good(stored).is_some();
@@ -167,11 +216,11 @@ impl Shell<'_> {
                 let hash = self.good(hash).flatten();
                 self.writer.hashed(hash, millis(took), now);
             }
-            Done::Pruned(Err(error @ Error::Missing(_))) => return Err(error),
             Done::Pruned(pruned) => {
                 if let Some(number @ 1..) = self.good(pruned) {
                     (self.report)(Event::Pruned(number));
                 }
+                self.monitor.look_now();
             }
         }
         Ok(())
@@ -181,16 +230,17 @@ impl Shell<'_> {
         let (settings, lineage) = (self.settings.clone(), self.lineage);
         match work {
             Work::Ask(question) => {
-                let source = self.source.clone();
-                self.tasks.spawn(async move { Done::Asked(ask(&source, question).await) });
+                let (source, seen) = (self.source.clone(), self.seen);
+                self.tasks.spawn(async move { Done::Asked(ask(&source, question, seen).await) });
             }
             Work::Store(job) => {
                 self.tasks.spawn_blocking(move || Done::Stored(job.run(&settings.target)));
             }
-            Work::Full => {
+            Work::Full(follows) => {
                 let report = self.report.clone();
                 let take = move || {
-                    let full = full::take(&settings.client, &settings.target, lineage, &report);
+                    let order = full::Order { lineage, follows, without_quorum: false };
+                    let full = full::take(&settings.client, &settings.target, order, &report);
                     if full.is_err() {
                         // Files of killed processes may occupy the space that it needs. Errors are ignored: they would occur
                         // again with the next full.
@@ -198,7 +248,7 @@ impl Shell<'_> {
                     }
                     full
                 };
-                self.tasks.spawn(async move { Done::Full(super::in_background(take).await) });
+                self.tasks.spawn(async move { Done::Full(super::in_background("full-backup", take).await) });
             }
             Work::Hash(revision) => {
                 self.tasks.spawn(async move {
@@ -212,10 +262,16 @@ impl Shell<'_> {
             }
             Work::Prune => {
                 let now = judged_at(crate::clock(), Some(self.known), self.now());
-                self.tasks.spawn_blocking(move || Done::Pruned(prune(&settings, lineage, now)));
+                self.tasks.spawn_blocking(move || Done::Pruned(prune(&settings, now)));
             }
             Work::Reopen => self.watched.reopen(),
-            Work::Safe(time, revision) => (self.report)(Event::Safe { time, revision }),
+            Work::Safe(time, revision) => {
+                (self.report)(Event::Safe { time, revision });
+                // The last look may have found the backup late.
+                if !std::mem::replace(&mut self.is_safe, true) {
+                    self.monitor.look_now();
+                }
+            }
         }
     }
 
@@ -254,39 +310,37 @@ fn millis(time: Duration) -> Millis {
     Millis::try_from(time.as_millis()).unwrap_or(Millis::MAX)
 }
 
-async fn ask(source: &Source, question: Question) -> Result<Answer> {
+/// `seen` are the revision of the last answer, and the users then.
+async fn ask(
+    source: &Source,
+    question: Question,
+    seen: Option<(i64, UsersSeen)>,
+) -> Result<(Answer, UsersSeen)> {
     let mut leases = Vec::new();
     for id in question.leases {
         leases.push((id, source.granted(id).await?));
     }
-    let users = if question.with_users { Some(source.auth_revision().await?) } else { None };
     let Now { time, revision, cluster } = source.ask().await?;
-    Ok(Answer { time, revision, cluster, next: question.next, leases, users })
+    let is_idle = seen.is_some_and(|(before, _)| before == revision);
+    let users = source.users(is_idle, seen.map(|(_, users)| users).filter(|_| !question.with_users)).await?;
+    Ok((Answer { time, revision, cluster, next: question.next, leases, users: Some(users.0) }, users))
 }
 
 /// Removes the objects that the retention does not keep.
-///
-/// # Errors
-/// `Missing` if another process has begun a newer lineage. Restores use the newest one, so further changes in this one would
-/// not be found.
-fn prune(settings: &Settings, lineage: Lineage, now: Time) -> Result<usize> {
-    let archive = Archive::read(&settings.target)?;
-    if let Some(newest) = archive.catalogue.lineages.last().filter(|newest| newest.lineage > lineage) {
-        let what = format!("another process has begun {} while {lineage} was written", newest.lineage);
-        return Err(Error::Missing(what));
-    }
-    let mut removed = sweep(&archive, settings.retention, now)?;
-    settings.target.tidy()?;
+fn prune(settings: &Settings, now: Time) -> Result<usize> {
+    let read = || Archive::read(&settings.target);
+    let mut removed = sweep(&read()?, settings.retention, now)?;
     if settings.retention.points.is_some()
-        && Archive::read(&settings.target)?.thin(settings.retention, now)? > 0
+        && read()?.without_noted_damage().thin(settings.retention, now)? > 0
     {
-        removed += sweep(&Archive::read(&settings.target)?, settings.retention, now)?;
+        removed += sweep(&read()?, settings.retention, now)?;
     }
+    settings.target.tidy()?;
+    // Otherwise a key that may not delete would only show when the first full backup expires.
+    settings.target.remove("probes/delete")?;
     Ok(removed)
 }
 
 fn sweep(archive: &Archive, retention: Retention, now: Time) -> Result<usize> {
-    let names = archive.prunable_at(retention, now)?;
-    names.iter().try_for_each(|name| archive.remove(name))?;
-    Ok(names.len())
+    archive.prune(&archive.pruning(retention, now)?)
 }

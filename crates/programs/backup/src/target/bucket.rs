@@ -27,7 +27,7 @@ use tokio::{runtime, sync::mpsc as queue};
 
 use self::{location::Location, objects::Objects, variables::Variables};
 use super::{
-    Access, Store,
+    Access, Listed, Store,
     scratch::{self, Scratch},
 };
 
@@ -136,8 +136,8 @@ fn configure(
 }
 
 impl Store for Bucket {
-    fn list(&self) -> io::Result<Vec<(String, u64)>> {
-        self.wait(|objects| async move { objects.list().await }).map(|found| found.into_iter().collect())
+    fn list(&self) -> io::Result<Vec<Listed>> {
+        self.wait(|objects| async move { objects.list().await })
     }
 
     fn read(&self, name: &str) -> io::Result<Vec<u8>> {

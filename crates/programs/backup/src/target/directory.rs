@@ -4,12 +4,12 @@ use std::{
     fs::{self, File},
     hash::{BuildHasher, RandomState},
     io::{self, Write},
-    os::unix::fs::{DirBuilderExt, OpenOptionsExt},
+    os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt},
     path::{Path, PathBuf},
     sync::atomic::{AtomicU64, Ordering},
 };
 
-use super::{Draft, Store, is_left};
+use super::{Draft, Listed, Store, is_left};
 
 /// Folder for unfinished files, so that they are never listed.
 const WORKSHOP: &str = ".unfinished";
@@ -70,7 +70,7 @@ fn sync(folder: &Path) -> io::Result<()> {
 }
 
 impl Store for Directory {
-    fn list(&self) -> io::Result<Vec<(String, u64)>> {
+    fn list(&self) -> io::Result<Vec<Listed>> {
         let mut found = Vec::new();
         let entries = match fs::read_dir(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(found),
@@ -97,7 +97,12 @@ impl Store for Directory {
                     about => about?,
                 };
                 if let (Ok(name), true) = (file.file_name().into_string(), about.is_file()) {
-                    found.push((format!("{folder}/{name}"), about.len()));
+                    let version = about.mtime().wrapping_mul(1_000_000_000).wrapping_add(about.mtime_nsec());
+                    found.push(Listed {
+                        name: format!("{folder}/{name}"),
+                        bytes: about.len(),
+                        version: version.cast_unsigned(),
+                    });
                 }
             }
         }
@@ -173,6 +178,10 @@ impl Store for Directory {
     fn pace(&self) -> u64 {
         PACE
     }
+
+    fn directory(&self) -> Option<&Path> {
+        Some(&self.path)
+    }
 }
 
 #[cfg(test)]
@@ -195,9 +204,11 @@ mod tests {
         let file = store.draft().unwrap();
         fs::write(&file, b"1234").unwrap();
         fs::write(root.join("notes.txt"), b"of somebody").unwrap();
-        assert_eq!(store.list().unwrap(), [("x/one".to_owned(), 3)]);
+        let sizes =
+            || Vec::from_iter(store.list().unwrap().into_iter().map(|object| (object.name, object.bytes)));
+        assert_eq!(sizes(), [("x/one".to_owned(), 3)]);
         store.take("y/two", &file).unwrap();
-        let mut names = store.list().unwrap();
+        let mut names = sizes();
         names.sort();
         assert_eq!(names, [("x/one".to_owned(), 3), ("y/two".to_owned(), 4)]);
         fs::set_permissions(root.join("y/two"), fs::Permissions::from_mode(0o444)).unwrap();

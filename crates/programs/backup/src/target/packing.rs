@@ -162,12 +162,11 @@ pub(crate) fn hexadecimal(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The SHA-256 of a file, in hexadecimal.
-pub(crate) fn sha256(path: &Path) -> Result<String> {
-    let mut from = File::open(path).map_err(file(path))?;
+/// The SHA-256 of all that a reader gives, in hexadecimal.
+pub(crate) fn sha256(mut from: impl Read) -> io::Result<String> {
     let (mut hash, mut piece) = (Context::new(&SHA256), vec![0; 64 << 10]);
     loop {
-        let length = from.read(&mut piece).map_err(file(path))?;
+        let length = from.read(&mut piece)?;
         if length == 0 {
             return Ok(hexadecimal(hash.finish().as_ref()));
         }
@@ -236,21 +235,15 @@ impl Target {
         Ok((out.bytes, hexadecimal(out.hash.finish().as_ref())))
     }
 
-    /// Unpacks a copy of an object. The inner error describes damage.
-    pub(crate) fn unpack_file(
-        &self,
-        name: &Name,
-        form: Form,
-        from: &Path,
-        to: &Path,
-    ) -> Result<std::result::Result<(), String>> {
+    /// Unpacks a copy of an object.
+    pub(crate) fn unpack_file(&self, name: &Name, form: Form, from: &Path, to: &Path) -> Result<()> {
         let packed = BufReader::new(File::open(from).map_err(file(from))?);
         let mut out = make_file(to).map_err(file(to))?;
         let unpacked = self.packing.unpack(form, packed).and_then(|mut plain| io::copy(&mut plain, &mut out));
         match unpacked {
-            Ok(_) => Ok(Ok(())),
+            Ok(_) => Ok(()),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Err(self.locked(name, &error)),
-            Err(error) if is_damage(&error) => Ok(Err(error.to_string())),
+            Err(error) if is_damage(&error) => Err(self.damaged(name, error.to_string())),
             Err(error) => Err(file(to)(error)),
         }
     }
@@ -262,10 +255,11 @@ impl Target {
 
     /// Packs and writes a delta.
     pub(crate) fn write_delta(&self, name: DeltaName, delta: &Builder) -> Result<()> {
-        self.write(&Name::Delta(name).to_string(), &self.pack_delta(delta.finish())?)
+        let name = Name::Delta(name);
+        self.write(&name.to_string(), &self.pack_delta(delta.finish_stamped(self.stamp(&name)))?)
     }
 
-    fn pack_delta(&self, delta: Vec<u8>) -> Result<Vec<u8>> {
+    pub(crate) fn pack_delta(&self, delta: Vec<u8>) -> Result<Vec<u8>> {
         let form = self.form();
         if form == Form::default() {
             return Ok(delta);
@@ -280,7 +274,7 @@ impl Target {
 
     /// Unpacks a delta.
     pub(crate) fn unpack_delta(&self, name: &Name, object: Vec<u8>) -> Result<Vec<u8>> {
-        let damaged = |what: String| Error::Damaged(format!("{name} in {}: {what}", self.url()));
+        let damaged = |what: String| self.damaged(name, what);
         let Some(packed) = packed::open(&object).map_err(damaged)? else { return Ok(object) };
         let mut delta = Vec::new();
         let plain = self.packing.unpack(packed.form, packed.body);
@@ -342,16 +336,19 @@ mod tests {
             let recipient = if form.age { key.recipient().to_string() } else { String::new() };
             let writer = open(Packing::new(form.gzip, &recipient).unwrap());
             let (bytes, sum) = writer.pack_file(&from, &to).unwrap();
-            assert_eq!((std::fs::metadata(&to).unwrap().len(), sha256(&to).unwrap()), (bytes, sum));
+            assert_eq!(
+                (std::fs::metadata(&to).unwrap().len(), sha256(File::open(&to).unwrap()).unwrap()),
+                (bytes, sum)
+            );
             assert_eq!(bytes < plain.len() as u64 / 10, form.gzip);
             let name = Name::Owner;
             assert_eq!(writer.unpack_file(&name, form, &to, &back).is_err(), form.age);
             let reader = open(Packing { identities: vec![key.clone()], ..Packing::default() });
-            assert_eq!(reader.unpack_file(&name, form, &to, &back).unwrap(), Ok(()));
+            reader.unpack_file(&name, form, &to, &back).unwrap();
             assert!(std::fs::read(&back).unwrap() == plain);
             let packed = std::fs::read(&to).unwrap();
             std::fs::write(&to, &packed[..packed.len() / 2]).unwrap();
-            assert!(reader.unpack_file(&name, form, &to, &back).unwrap().is_err());
+            assert!(matches!(reader.unpack_file(&name, form, &to, &back), Err(Error::Object { .. })));
         }
     }
 }

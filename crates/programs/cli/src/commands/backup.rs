@@ -1,25 +1,31 @@
 //! `backup` and `restore`, for any cluster with etcd's API.
 
-mod age;
+pub(super) mod answer;
 mod drill;
 mod get;
 mod key;
+pub(super) mod members;
 mod told;
 pub(crate) mod undo;
 
 use std::{sync::Arc, time::Duration};
 
 use backup::{
-    Access, Archive, Error, Event, History, Packing, Restore, Retention, Schedule, Settings, Target, Time,
-    Until,
+    Access, Archive, Error, Event, Inspection, Packing, Pruning, Restore, Retention, Schedule, Settings,
+    Target, Time, Until, Verdict,
 };
 use client::Interrupt;
 use etcdutl::NewMember;
 use serde_json::json;
 
-pub(super) use self::age::age;
-use self::told::{Told, span};
-pub(crate) use self::{drill::run as drill, get::run as get, key::run as new_key};
+use self::told::Told;
+pub(super) use self::told::span;
+pub(crate) use self::{
+    answer::{show, verify},
+    drill::run as drill,
+    get::run as get,
+    key::run as new_key,
+};
 use super::recover::quoted;
 use crate::{
     context::Context,
@@ -32,15 +38,25 @@ impl From<Error> for Failed {
         match error {
             Error::Cluster(error) => error.into(),
             Error::Misused(what) => Failed::misused(what),
-            Error::Damaged(what) => Failed::new(what)
-                .next("`mainstay backup verify` reads everything again; `list` shows other fulls"),
+            Error::Damaged(_) | Error::Object { .. } => Failed::new(error.to_string())
+                .next("verify the backup: that reads everything, and shows what can be restored"),
             other => Failed::new(other.to_string()),
         }
     }
 }
 
+/// Where the backup is, as the user wrote it. Commands that read accept both `--to` and `--from`.
+fn location(context: &Context) -> Done<&str> {
+    let flags = &context.flags;
+    match ["to", "from"].map(|name| flags.changed(name).then(|| flags.text(name))) {
+        [Some(location), None] | [None, Some(location)] => Ok(location),
+        [None, None] => Err(Failed::misused("--from or --to must say where the backup is")),
+        [Some(_), Some(_)] => Err(Failed::misused("--from and --to mean the same here: give one of them")),
+    }
+}
+
 /// Where the backup is, and how it is packed.
-fn target(context: &Context, flag: &str) -> Done<Target> {
+fn target(context: &Context) -> Done<Target> {
     let flags = &context.flags;
     let given = |name| flags.find(name).map_or("", |_| flags.text(name));
     let is_compressed = flags.find("compress").is_some() && flags.bool("compress");
@@ -48,7 +64,7 @@ fn target(context: &Context, flag: &str) -> Done<Target> {
         .map_err(|error| Failed::misused(format!("--encrypt-to: {error}")))?
         .with_key_file(given("key-file"))
         .map_err(|error| Failed::misused(format!("--key-file: {error}")))?;
-    Ok(Target::open_with(flags.text(flag), access(context))?.packed(packing))
+    Ok(Target::open_with(location(context)?, access(context))?.packed(packing))
 }
 
 fn access(context: &Context) -> Access {
@@ -70,7 +86,7 @@ fn settings(context: &Context) -> Done<Settings> {
     }
     Ok(Settings {
         client: context.settings()?,
-        target: target(context, "to")?,
+        target: target(context)?,
         schedule: Schedule::parse(schedule).map_err(Failed::misused)?,
         retention: retention.unwrap_or_default(),
         check_every: Duration::from_nanos(check_every.unsigned_abs()),
@@ -118,7 +134,7 @@ fn bytes(number: u64) -> i64 {
 }
 
 pub(crate) async fn list(context: Context) -> Done {
-    let archive = Archive::read(&target(&context, "to")?)?;
+    let archive = Archive::read(&target(&context)?)?.without_noted_damage();
     let mut rows = Vec::new();
     for history in &archive.catalogue.lineages {
         let spans = history.spans();
@@ -147,89 +163,62 @@ pub(crate) async fn list(context: Context) -> Done {
         }
     }
     for name in &archive.catalogue.broken {
-        output::tell(&format!("Warning: {name} is incomplete, and passed over\n"));
+        output::tell(&format!("Warning: {name} is incomplete or damaged, and cannot be restored\n"));
     }
     output::rows(context.format, &["TIME", "REVISION", "UNTIL", "SIZE", "CHECKED", "LINEAGE"], rows)
 }
 
-pub(crate) async fn show(context: Context) -> Done {
-    let archive = Archive::read(&target(&context, "to")?)?;
-    if !context.arg(0).is_empty() {
-        let time = Time::parse(context.arg(0), backup::clock()).map_err(Failed::misused)?;
-        let found = archive.find(time)?;
-        let row = Row::new(
-            [("revision", json!(found.revision)), ("time", json!(found.time.to_string()))],
-            vec![found.revision.to_string()],
-        );
-        return output::one(
-            context.format,
-            row,
-            format!("revision {} was the newest at {}\n", found.revision, found.time),
-        );
-    }
-    let rows = archive.catalogue.lineages.iter().flat_map(|history: &History| {
-        let name = history.lineage.to_string();
-        let seen = history.state.map(|state| state.time.to_string()).unwrap_or_default();
-        history.spans().into_iter().map(move |(first, last)| {
-            Row::new(
-                [
-                    ("first", json!(first)),
-                    ("last", json!(last)),
-                    ("safe_until", json!(seen)),
-                    ("lineage", json!(name)),
-                ],
-                vec![first.to_string(), last.to_string(), seen.clone(), name.clone()],
-            )
-        })
-    });
-    output::rows(context.format, &["FIRST REVISION", "LAST", "SAFE UNTIL", "LINEAGE"], rows.collect())
-}
-
-pub(crate) async fn verify(context: Context) -> Done {
-    let archive = Archive::read(&target(&context, "to")?)?;
-    let told = Told::new();
-    let mut damaged =
-        archive.catalogue.broken.iter().map(|name| format!("{name} is incomplete")).collect::<Vec<_>>();
-    let (mut good, names) = (0, archive.names());
-    for (at, name) in names.iter().enumerate() {
-        told.draw(&format!("{} of {}: {name}", at + 1, names.len()));
-        match archive.verify(name) {
-            Ok(()) => good += 1,
-            Err(Error::Damaged(what)) => damaged.push(what),
-            Err(other) => return Err(other.into()),
-        }
-    }
-    told.wipe();
-    damaged.iter().for_each(|what| output::tell(&format!("{what}\n")));
-    if !damaged.is_empty() {
-        let what = format!("{} damaged", output::count(bytes(damaged.len() as u64), "object"));
-        return Err(Failed::new(what).next("`mainstay backup now` takes a full that needs none of them"));
-    }
-    let row = Row::new([("good", json!(good))], vec![good.to_string()]);
-    output::one(context.format, row, format!("{} are as they were written\n", output::count(good, "object")))
-}
-
 pub(crate) async fn prune(context: Context) -> Done {
-    let target = target(&context, "to")?;
+    let target = target(&context)?;
     let retention = Retention::parse(context.flags.text("keep")).map_err(Failed::misused)?;
-    let mut archive = Archive::read(&target)?;
-    // Until the changes themselves are removed below, this removes nothing.
-    if archive.thin(retention, backup::clock())? > 0 {
-        archive = Archive::read(&target)?;
-    }
-    let names = archive.prunable(retention)?;
-    if !names.is_empty() {
-        let fulls = names.iter().filter(|name| name.contains(".db")).count();
-        let plan = format!(
-            "this removes {} of {}",
-            output::count(fulls as i64, "full"),
-            archive.catalogue.fulls().count()
-        );
+    let (archive, pruning, plan) = match context.flags.bool("accept-loss") {
+        true => accepting_loss(&target)?,
+        false => by_retention(&target, retention)?,
+    };
+    if let Some(plan) = plan {
         output::confirm(context.flags.bool("yes"), &plan)?;
     }
-    names.iter().try_for_each(|name| archive.remove(name))?;
-    let row = Row::new([("removed", json!(names.len()))], vec![names.len().to_string()]);
-    output::one(context.format, row, format!("{} removed\n", output::count(names.len() as i64, "object")))
+    let removed = archive.prune(&pruning)?;
+    let row = Row::new([("removed", json!(removed))], vec![removed.to_string()]);
+    output::one(context.format, row, format!("{} removed\n", output::count(removed as i64, "object")))
+}
+
+/// What the retention does not keep, and the text with which to ask before it is removed.
+fn by_retention(target: &Target, retention: Retention) -> Done<(Archive, Pruning, Option<String>)> {
+    let mut archive = Archive::read(target)?;
+    // Until the changes themselves are removed, this removes nothing.
+    if archive.without_noted_damage().thin(retention, backup::clock())? > 0 {
+        archive = Archive::read(target)?;
+    }
+    let pruning = archive.pruning(retention, backup::clock())?;
+    let names = pruning.names();
+    let fulls = output::count(names.iter().filter(|name| name.contains(".db")).count() as i64, "full backup");
+    let plan = format!("this removes {fulls} of {}", archive.catalogue.fulls().count());
+    Ok((archive, pruning, Some(plan).filter(|_| !names.is_empty())))
+}
+
+/// The same for what is damaged or lost.
+fn accepting_loss(target: &Target) -> Done<(Archive, Pruning, Option<String>)> {
+    let Inspection { coverage, archive } = answer::read_all(target)?;
+    let archive = archive.filter(|_| ![Verdict::Empty, Verdict::Incomplete].contains(&coverage.verdict));
+    let archive = archive.ok_or_else(|| {
+        Failed::new(format!("nothing is given up while {}", coverage.summary().headline))
+            .next("take a full backup first")
+    })?;
+    let pruning = archive.accepting_loss()?;
+    let lost = coverage.gaps.iter().filter(|gap| gap.is_lost).map(|gap| format!("\n  {}", gap.text()));
+    let names = pruning.names();
+    let (removed, stay): (Vec<_>, Vec<_>) =
+        coverage.damaged.iter().partition(|(name, _)| names.contains(name));
+    for (name, _) in stay {
+        output::tell(&format!(
+            "Warning: {name} says whose backup this is, and stays until you move it away\n"
+        ));
+    }
+    let damaged = output::count(removed.len() as i64, "damaged object");
+    let plan =
+        format!("this removes {damaged}, and stops reporting what is lost{}", lost.collect::<String>());
+    Ok((archive, pruning, Some(plan).filter(|_| !coverage.is_intact())))
 }
 
 fn until(context: &Context) -> Done<Until> {
@@ -265,7 +254,7 @@ pub(crate) async fn restore(context: Context) -> Done {
     let text = |name: &str| context.flags.text(name).to_owned();
     let (name, cluster, given) = (text("name"), text("initial-cluster"), text("initial-advertise-peer-urls"));
     let restore = Restore {
-        target: target(&context, "from")?,
+        target: target(&context)?,
         until: until(&context)?,
         lineage: Some(text("lineage")).filter(|lineage| !lineage.is_empty()),
         keep_revisions: context.flags.bool("keep-revisions"),
@@ -288,6 +277,7 @@ pub(crate) async fn restore(context: Context) -> Done {
             ("time", json!(time)),
             ("keys", json!(restored.keys)),
             ("next_revision", json!(restored.begins + 1)),
+            ("safe_until", json!(restored.until.map(|time| time.to_string()))),
             ("compared", json!(restored.compared.map(|hash| hash.revision))),
             ("plan", json!(restored.plan_id)),
         ],
@@ -297,6 +287,9 @@ pub(crate) async fn restore(context: Context) -> Done {
     let took = span(begun.elapsed());
     let keys = output::count(bytes(restored.keys), "key");
     let mut plain = format!("revision {}{at}: {keys} in {took}\n", restored.plan.revision);
+    if let Some(until) = restored.until.filter(|_| restored.time.is_none()) {
+        plain.push_str(&format!("it has every write until {until}\n"));
+    }
     plain.push_str(&format!(
         "start it:  mainstay server --name {} --data-dir {} ...\n",
         quoted(&name),
@@ -304,6 +297,7 @@ pub(crate) async fn restore(context: Context) -> Done {
     ));
     if let Some(plan) = &restored.plan_id {
         let command = for_others(&text("from"), access(&context), &text("key-file"), plan, &cluster);
+        plain.push_str("restore the other members with exactly this --plan: without it they make clusters of their own\n");
         plain.push_str(&format!("the others: {command}\n"));
     }
     output::one(context.format, row, plain)

@@ -6,34 +6,48 @@ mod known;
 mod metrics;
 mod pages;
 
+use backup::{MemberAnswer, Summary, Verdict};
 use client::Client;
 use proto::etcdserverpb as pb;
 
 pub use known::{Known, findings};
 
-pub(super) use self::pages::now;
+pub(super) use self::metrics::Metrics;
 use self::{
     finding::{Finding, Weight, report},
     pages::{from_metrics, pages},
 };
-use super::status::{Quorum, Seen, look};
-use crate::{context::Context, fail::Done, output::size};
+use super::{
+    backup::members as keepers,
+    status::{Quorum, Seen, look},
+};
+use crate::{
+    context::Context,
+    fail::Done,
+    output::{self, Format, shown, size},
+};
 
 /// A member that is this many entries behind serves old data and cannot become the leader soon.
 const BEHIND: u64 = 5000;
 
 /// Runs all checks and prints the findings.
 pub(crate) async fn run(context: Context) -> Done {
-    let found = examine(&context).await?;
+    let (found, backup) = examine(&context).await?;
+    if let Some(backup) =
+        backup.filter(|backup| backup.verdict == Verdict::Current && context.format == Format::Plain)
+    {
+        output::say(super::backup::answer::text(&backup, &backup.headline))?;
+    }
     report(&context, found)
 }
 
 /// Runs all checks and returns the findings as JSON.
 pub(super) async fn found(context: &Context) -> Done<serde_json::Value> {
-    Ok(known::document(examine(context).await?))
+    Ok(known::document(examine(context).await?.0))
 }
 
-async fn examine(context: &Context) -> Done<Vec<Finding>> {
+/// The findings, and whether the backup that the members keep can be restored.
+async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>)> {
     let (seen, alarms) = look(context).await?;
     let client = context.connect().await?;
     let mut found = Vec::new();
@@ -43,7 +57,13 @@ async fn examine(context: &Context) -> Done<Vec<Finding>> {
     hashes(context, &seen, &mut found).await?;
     access(context, &client, &seen, &mut found).await;
     certificates::look(context, &seen, &mut found).await?;
-    for (place, page) in pages(context, &seen).await? {
+    let pages = pages(context, &seen).await?;
+    let backup = keepers::ask(&context.settings()?, &seen).await.or_else(|| {
+        let pages = pages.iter().filter_map(|(_, page)| page.as_ref().ok());
+        MemberAnswer::of_cluster(pages.filter_map(|page| keepers::from_metrics(page, backup::clock())))
+    });
+    found.extend(backup.as_ref().and_then(of_backup));
+    for (place, page) in pages {
         match page {
             Ok(page) => from_metrics(&place, &page, &mut found),
             Err(reason) => found.push(Finding {
@@ -55,7 +75,20 @@ async fn examine(context: &Context) -> Done<Vec<Finding>> {
             }),
         }
     }
-    Ok(found)
+    Ok((found, backup))
+}
+
+fn of_backup(backup: &Summary) -> Option<Finding> {
+    let (weight, why) = match backup.verdict {
+        Verdict::Current => return None,
+        verdict if verdict.loses_writes() => {
+            (Weight::Fail, "if the cluster were lost now, writes would be lost with it")
+        }
+        _ => (Weight::Warn, "a restore may fail when it is needed"),
+    };
+    let what = [&backup.headline].into_iter().chain(&backup.details).map(|text| shown(text.as_bytes()));
+    let (what, next) = (what.collect::<Vec<_>>().join("; "), shown(backup.next.as_bytes()));
+    Some(Finding { weight, what, at: Vec::new(), why, next })
 }
 
 fn members(seen: &[Seen], found: &mut Vec<Finding>) {
@@ -285,7 +318,7 @@ async fn access(context: &Context, client: &Client, seen: &[Seen], found: &mut V
 
 #[cfg(test)]
 mod tests {
-    use super::{finding::merged, metrics::Metrics, *};
+    use super::{finding::merged, *};
 
     fn seen(id: u64, status: pb::StatusResponse) -> Seen {
         Seen {

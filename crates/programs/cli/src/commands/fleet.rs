@@ -5,6 +5,7 @@
 //! serves the result to browsers and Prometheus. Nothing is stored. While the page is served, it remembers
 //! when each problem began.
 
+mod backups;
 pub(super) mod certificate;
 mod file;
 mod judge;
@@ -40,6 +41,8 @@ struct Report {
     troubles: Vec<Trouble>,
     /// The members, as targets for Prometheus.
     targets: Vec<Target>,
+    /// Whether its backup can be restored, if it has one of Mainstay.
+    backup: Option<backup::Summary>,
 }
 
 /// `HOST:PORT` of a member, and whether it uses TLS.
@@ -56,12 +59,16 @@ impl Report {
 
     fn json(&self) -> Value {
         let troubles = self.troubles.iter().map(Trouble::json);
-        json!({
+        let mut all = json!({
             "name": self.name,
             "health": self.health().name(),
             "state": self.state,
             "troubles": troubles.collect::<Value>(),
-        })
+        });
+        if let Some(backup) = &self.backup {
+            all["backup"] = super::backup::answer::document(backup);
+        }
+        all
     }
 }
 
@@ -138,6 +145,14 @@ fn write(format: Format, reports: &[Report]) -> Done {
             let what = screen.paint(&screen.hang("  ", &format!("{}{since}", shown(what.as_bytes()))), tone);
             output::say(format!("{what}\n{}\n", screen.hang("    do: ", next)))?;
         }
+    }
+    for (name, backup) in sorted.iter().filter_map(|report| Some((&report.name, report.backup.as_ref()?))) {
+        // What to do stands above.
+        let backup = backup::Summary { next: String::new(), ..backup.clone() };
+        output::say(format!(
+            "\n{}",
+            super::backup::answer::text(&backup, &format!("{name}: {}", backup.headline))
+        ))?;
     }
     let count = |health| reports.iter().filter(|report| report.health() == health).count();
     output::say(format!(

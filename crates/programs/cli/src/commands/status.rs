@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use backup::{Summary, Verdict};
 use client::{Client, Settings};
 use proto::etcdserverpb as pb;
 use serde_json::json;
 use tokio::task::JoinSet;
 
+use super::backup::{answer, span};
 use crate::{
     context::Context,
     fail::{Done, Failed, UNHEALTHY},
@@ -54,13 +56,16 @@ pub(super) async fn members(client: &Client) -> Done<Vec<Seen>> {
     // One login for all members: each costs the cluster a password hash and an entry in its log.
     let settings = Settings { token: client.token(), ..client.settings().clone() };
     let mut asked = JoinSet::new();
-    for (place, member) in members.into_iter().enumerate() {
-        let settings = settings.clone();
-        asked.spawn(async move { (place, ask(member, settings).await) });
+    for member in members {
+        asked.spawn(ask(member, settings.clone()));
     }
     let mut seen = asked.join_all().await;
-    seen.sort_by_key(|(place, _)| *place);
-    Ok(seen.into_iter().map(|(_, seen)| seen).collect())
+    // By name, with m2 before m10. Members without a name have not been started, and come last.
+    seen.sort_by_cached_key(|one| {
+        let stem = one.name.trim_end_matches(|letter: char| letter.is_ascii_digit());
+        (one.name.is_empty(), stem.to_owned(), one.name.len(), one.name.clone(), one.id)
+    });
+    Ok(seen)
 }
 
 async fn ask(member: pb::Member, settings: Settings) -> Seen {
@@ -76,12 +81,12 @@ async fn ask(member: pb::Member, settings: Settings) -> Seen {
     Seen { id: member.id, name: member.name, learner: member.is_learner, endpoint, status }
 }
 
-/// The state of a cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The state of a cluster. The worst comes last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum State {
     /// All members work.
     Healthy,
-    /// Everything works, but members are missing or do not agree on the leader.
+    /// Everything works, but members are missing or do not agree on the leader, or the backup is not in order.
     Degraded,
     /// The database is full: only reads and deletes work.
     ReadOnly,
@@ -224,8 +229,15 @@ pub(super) fn table_of(seen: &[Seen], screen: Screen) -> String {
 
 pub(crate) async fn status(context: Context) -> Done {
     let (seen, alarms) = look(&context).await?;
-    let (state, line) = judge(&seen, &alarms);
-    let rows: Vec<Row> = seen.iter().map(|one| row(one, &seen)).collect();
+    let (mut state, mut line) = judge(&seen, &alarms);
+    let backup = super::backup::members::ask(&context.settings()?, &seen).await;
+    if let Some(verdict) =
+        backup.as_ref().map(|backup| backup.verdict).filter(|verdict| *verdict != Verdict::Current)
+    {
+        state = state.max(State::Degraded);
+        line.push_str(&format!(" \u{b7} backup {}", verdict.name()));
+    }
+    let mut rows: Vec<Row> = seen.iter().map(|one| row(one, &seen)).collect();
     if context.format == Format::Plain {
         let word = Screen::of_stdout().paint(state.name(), state.tone());
         output::say(format!("{word} \u{b7} {line}\n\n"))?;
@@ -239,15 +251,28 @@ pub(crate) async fn status(context: Context) -> Done {
         if !reasons.is_empty() {
             output::say(format!("{reasons}\n"))?;
         }
-        if let Some(line) = super::backup::age(&context.settings()?, &seen).await {
-            output::say(format!("\n{line}\n"))?;
+        if let Some(backup) = &backup {
+            output::say(format!("\n{}", answer::text(backup, &backup_line(backup))))?;
         }
     } else {
+        for row in &mut rows {
+            row.fields.extend(backup.iter().map(|backup| ("backup".to_owned(), answer::document(backup))));
+        }
         output::rows(context.format, HEADS, rows)?;
     }
     match state {
         State::Healthy | State::Degraded => Ok(()),
         State::ReadOnly | State::Unavailable => Err(Failed::quietly(UNHEALTHY)),
+    }
+}
+
+fn backup_line(backup: &Summary) -> String {
+    match backup.until.filter(|_| backup.verdict == Verdict::Current) {
+        Some(until) => {
+            let age = Duration::from_millis(backup::clock().since(until));
+            format!("backup: holds every write until {} ago", span(age))
+        }
+        None => format!("backup: {}", backup.headline),
     }
 }
 

@@ -8,6 +8,9 @@ use crate::commands::backup;
 const WHERE: &str =
     "where the backup is: a folder, s3://BUCKET/FOLDER, az://CONTAINER/FOLDER or gs://BUCKET/FOLDER";
 const TO: Flag = Flag::text("to", WHERE).required();
+/// Commands that only read accept either name.
+const FROM: Flag = Flag::text("from", WHERE);
+const OR_TO: Flag = Flag::text("to", "the same as --from");
 pub(super) const INSTANCE_CREDENTIALS: Flag = Flag::switch(
     "instance-credentials",
     "without other credentials for the bucket, ask the metadata service of this cloud instance",
@@ -79,7 +82,7 @@ static NOW: Command<Run> = Command {
 static LIST: Command<Run> = Command {
     name: "list",
     short: "List the full backups, and the last revision that can be restored from each",
-    flags: &[TO, INSTANCE_CREDENTIALS],
+    flags: &[FROM, OR_TO, INSTANCE_CREDENTIALS],
     positional: Positional::Never,
     action: run!(backup::list),
     ..Command::NEW
@@ -89,8 +92,8 @@ static SHOW: Command<Run> = Command {
     name: "show",
     usage: "[TIME]",
     short: "Show what can be restored, or which revision belongs to a time",
-    example: "  mainstay backup show --to /var/backups/etcd \"10m ago\"",
-    flags: &[TO, INSTANCE_CREDENTIALS],
+    example: "  mainstay backup show --from /var/backups/etcd \"10m ago\"",
+    flags: &[FROM, OR_TO, INSTANCE_CREDENTIALS],
     positional: Positional::Between(0, 1),
     action: run!(backup::show),
     ..Command::NEW
@@ -100,9 +103,10 @@ static GET: Command<Run> = Command {
     name: "get",
     usage: "FILE",
     short: "Copy a full backup to a file that every etcdutl can restore",
-    example: "  mainstay backup get --to s3://backups/one --key-file key.txt snapshot.db\n  etcdutl snapshot restore snapshot.db --data-dir restored",
+    example: "  mainstay backup get --from s3://backups/one --key-file key.txt snapshot.db\n  etcdutl snapshot restore snapshot.db --data-dir restored",
     flags: &[
-        TO,
+        FROM,
+        OR_TO,
         INSTANCE_CREDENTIALS,
         KEY_FILE,
         Flag::int("revision", "the full backup of this revision, as `list` shows it; the newest without it"),
@@ -123,8 +127,8 @@ static NEW_KEY: Command<Run> = Command {
 
 static VERIFY: Command<Run> = Command {
     name: "verify",
-    short: "Read everything and compare it with its checksums",
-    flags: &[TO, INSTANCE_CREDENTIALS, KEY_FILE],
+    short: "Read everything, and fail unless all that the backup claims can be restored",
+    flags: &[FROM, OR_TO, INSTANCE_CREDENTIALS, KEY_FILE],
     positional: Positional::Never,
     action: run!(backup::verify),
     ..Command::NEW
@@ -134,7 +138,8 @@ static DRILL: Command<Run> = Command {
     name: "drill",
     short: "Restore the newest state into a scratch member, check it and measure the time",
     flags: &[
-        TO,
+        FROM,
+        OR_TO,
         INSTANCE_CREDENTIALS,
         KEY_FILE,
         Flag::text(
@@ -150,7 +155,18 @@ static DRILL: Command<Run> = Command {
 static PRUNE: Command<Run> = Command {
     name: "prune",
     short: "Remove what --keep does not keep, as `run` does after each full backup",
-    flags: &[TO, INSTANCE_CREDENTIALS, KEEP, KEY_FILE, ENCRYPT_TO, YES],
+    flags: &[
+        TO,
+        INSTANCE_CREDENTIALS,
+        KEEP,
+        KEY_FILE,
+        ENCRYPT_TO,
+        Flag::switch(
+            "accept-loss",
+            "instead, remove damaged objects and stop reporting older changes that are lost",
+        ),
+        YES,
+    ],
     positional: Positional::Never,
     action: run!(backup::prune),
     ..Command::NEW
@@ -177,7 +193,7 @@ pub(super) static RESTORE: Command<Run> = Command {
         ),
         Flag::text(
             "plan",
-            "restore the same state as another member, by the name that its restore printed; \"new\" for another cluster",
+            "restore the same state as another member, by the plan that its restore printed; \"new\" for another cluster",
         ),
         Flag::new("name", Kind::Text, "default", "name of the member"),
         Flag::text("wal-dir", "directory of the log, if it is not in the data directory"),

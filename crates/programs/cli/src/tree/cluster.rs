@@ -19,7 +19,7 @@ pub(super) static STATUS: Command<Run> = Command {
 pub(super) static TOP: Command<Run> = Command {
     name: "top",
     short: "Show what the cluster is busy with, until interrupted",
-    long: "Show what the cluster is busy with, until interrupted: calls and how long they take, keys that are in use, clients, slow \
+    long: "Show what the cluster is busy with, until q is pressed: calls and how long they take, keys that are in use, clients, slow \
            watchers. For real etcd only the calls are known. Keys and clients are shown to users who may read every key.",
     group: CLUSTER,
     flags: &[
@@ -145,7 +145,7 @@ pub(super) static FLEET: Command<Run> = Command {
     short: "Show the health of many clusters, what is wrong, and what to do",
     long: "Show the health of many clusters, of Mainstay or etcd, what is wrong, and what to do. FILE lists them, in YAML or JSON; paths \
            in it are relative to it. The exit code is 3 when a cluster is red.",
-    example: "  clusters:\n  - name: shop\n    endpoints: [https://db1:2379, https://db2:2379]\n    cacert: shop/ca.pem\n    cert: shop/client.pem\n    key: shop/client-key.pem\n    backup: /backups/shop     # a folder; its newest file counts\n    backup-age: 26h\n\n  mainstay fleet clusters.yaml\n  mainstay fleet clusters.yaml --listen 127.0.0.1:9380",
+    example: "  clusters:\n  - name: shop\n    endpoints: [https://db1:2379, https://db2:2379]\n    cacert: shop/ca.pem\n    cert: shop/client.pem\n    key: shop/client-key.pem\n    backup: /backups/shop     # a backup of Mainstay, also s3://..., or a directory with snapshots\n    backup-age: 26h           # for snapshots, and full backups alone\n\n  mainstay fleet clusters.yaml\n  mainstay fleet clusters.yaml --listen 127.0.0.1:9380",
     group: CLUSTER,
     flags: &[
         Flag::text("listen", "HOST:PORT to serve the results at, as a page that is kept up to date"),

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::decide::{
     delta::HashRecord,
     follow::Told,
-    names::{FullName, Lineage},
+    names::{FullName, Lineage, Name},
+    stamp::{Origin, Stamp},
     time::Time,
 };
 
@@ -15,7 +16,7 @@ use crate::decide::{
 pub const FORMAT: u32 = 1;
 
 /// The results of the check of a full.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seal {
     /// Version of this document.
     pub format: u32,
@@ -30,10 +31,20 @@ pub struct Seal {
     pub compacted: i64,
     /// The auth revision.
     pub auth_revision: u64,
+    /// Whether authentication is enabled.
+    #[serde(default)]
+    pub auth_enabled: bool,
     /// The hash of a member that the snapshot matches. If the snapshot is encrypted, `hash` in it is 0.
     pub hash: Option<HashRecord>,
     /// Checksums of the last revisions that no compaction has changed. Masked if the snapshot is encrypted.
     pub told: Vec<Told>,
+    /// The first and last revision that could be restored from the full backup before this one, when this one began. It shows
+    /// that they are lost if all their objects are gone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follows: Option<(i64, i64)>,
+    /// Whether the member had no quorum, so that other members may have had newer revisions.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub without_quorum: bool,
 }
 
 /// The progress of a backup.
@@ -60,6 +71,9 @@ pub struct Drill {
     pub took: u64,
     /// Whether its hash matched the cluster's; `None` if there was no hash to compare with.
     pub equal: Option<bool>,
+    /// The revision of that hash. Later revisions were not compared.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compared: Option<i64>,
     /// Why the drill failed; `None` if it succeeded.
     pub failed: Option<String>,
 }
@@ -79,6 +93,9 @@ pub struct Plan {
     pub full: i64,
     /// When that full was taken.
     pub full_time: Time,
+    /// When the full backup was taken whose users are restored; `None` in plans of the first release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub users_time: Option<Time>,
     /// The revision with which the new cluster begins; `None` if revisions are not raised.
     pub raised_to: Option<i64>,
     /// The members, in the format of `--initial-cluster`.
@@ -100,6 +117,32 @@ pub(crate) struct Owner {
     pub(crate) key: String,
 }
 
+/// Objects that were found damaged.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Damage {
+    /// Version of this document.
+    pub(crate) format: u32,
+    pub(crate) objects: Vec<DamagedObject>,
+}
+
+/// A finding, which holds while the object has this size and version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DamagedObject {
+    pub(crate) name: String,
+    pub(crate) bytes: u64,
+    pub(crate) version: u64,
+    pub(crate) reason: String,
+}
+
+/// How far changes were removed on purpose.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Pruned {
+    /// Version of this document.
+    pub(crate) format: u32,
+    /// Lineages, each with the revision before which a gap is no loss.
+    pub(crate) kept_from: BTreeMap<String, i64>,
+}
+
 /// The small documents of a target, by their names.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Documents {
@@ -107,4 +150,11 @@ pub(crate) struct Documents {
     pub(crate) states: BTreeMap<Lineage, State>,
     pub(crate) drills: BTreeMap<Lineage, Drill>,
     pub(crate) plans: BTreeMap<String, Plan>,
+    pub(crate) stamps: BTreeMap<Name, Stamp>,
+    /// The origin of what the owner writes.
+    pub(crate) owner: Option<Origin>,
+    pub(crate) damage: Damage,
+    pub(crate) pruned: Pruned,
+    /// Objects and documents that cannot be used, with the reasons.
+    pub(crate) damaged: BTreeMap<Name, String>,
 }

@@ -13,9 +13,32 @@ use crate::decide::{
 /// have been killed.
 const UNSEALED_STAYS: u64 = DAY;
 
+/// What the retention does not keep.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Pruning {
+    /// The objects, in the order in which they must be removed.
+    pub(crate) names: Vec<Name>,
+    /// For each lineage the revision from which on changes are kept. It must be stored first: otherwise the gaps count as a
+    /// loss.
+    pub(crate) kept_from: BTreeMap<Lineage, i64>,
+}
+
+impl Pruning {
+    /// The names of the objects.
+    #[must_use]
+    pub fn names(&self) -> Vec<String> {
+        self.names.iter().map(ToString::to_string).collect()
+    }
+}
+
 impl Catalogue {
-    /// The objects that can be removed, in the order in which they must be removed.
+    /// The objects that can be removed.
+    #[cfg(test)]
     pub(crate) fn prunable(&self, retention: Retention, now: Time) -> Vec<Name> {
+        self.pruning(retention, now).names
+    }
+
+    pub(crate) fn pruning(&self, retention: Retention, now: Time) -> Pruning {
         let fulls: Vec<&Full> = self.fulls().collect();
         let times: Vec<Time> = fulls.iter().map(|full| full.time()).collect();
         let kept = retention.kept(&times);
@@ -42,13 +65,17 @@ impl Catalogue {
             }
         }
         // Without any full, all other objects are kept until there is one.
-        if fulls.is_empty() {
-            return names;
-        }
+        let Some(newest) = fulls.last() else { return Pruning::default() };
+        // Nothing can be done with a seal whose snapshot is gone.
+        let is_useless = |name: &&Name| matches!(name, Name::Seal(full) if full.time < newest.time());
+        names.extend(self.lone_seals.iter().filter(is_useless).cloned());
+        let mut kept_from = BTreeMap::new();
         let exact_since = retention.points.map(|points| self.exact_since(points, now));
         for history in &self.lineages {
             let (from, is_alive) = (followed.get(&history.lineage), alive.contains(&history.lineage));
             names.extend(self.unused(history, from.copied(), is_alive));
+            let from = from.copied().or_else(|| self.is_over(history).then(|| history.end()));
+            kept_from.insert(history.lineage, from.unwrap_or(0).max(history.kept_from));
             if let Some(until) = exact_since
                 && !self.is_planned(history.lineage, now)
             {
@@ -57,22 +84,56 @@ impl Catalogue {
         }
         let old = |(_, time): &&(Name, Time)| now.since(*time) > UNSEALED_STAYS;
         names.extend(self.stray.iter().filter(old).map(|(name, _)| name.clone()));
-        names
+        Pruning { names, kept_from }
+    }
+
+    /// Gives up what is lost before the newest range: removes damaged objects, and accepts the gaps.
+    pub(crate) fn accepting_loss(&self) -> Pruning {
+        let seal = |name: &Name| match name {
+            Name::Full(full, _) => Some(Name::Seal(*full)),
+            _ => None,
+        };
+        // Without its owner, any cluster could take the target over.
+        let names = self
+            .damaged
+            .keys()
+            .filter(|name| **name != Name::Owner)
+            .flat_map(|name| seal(name).into_iter().chain([name.clone()]));
+        let newest = self.restorable().map(|history| history.lineage);
+        let kept_from = |history: &History| match Some(history.lineage) == newest {
+            true => history.spans().last().map_or(0, |(first, _)| *first),
+            false => history.end(),
+        };
+        let kept_from =
+            self.lineages.iter().map(|history| (history.lineage, kept_from(history).max(history.kept_from)));
+        Pruning { names: names.collect(), kept_from: kept_from.collect() }
+    }
+
+    /// Whether nothing is added to a lineage any more, and all its full backups are known.
+    fn is_over(&self, history: &History) -> bool {
+        let is_newest = self.lineages.last().is_some_and(|newest| newest.lineage == history.lineage);
+        // A full that cannot be read now may become readable again.
+        let folder = history.lineage.to_string();
+        let broken = self.broken.iter().filter(|name| name.starts_with(&folder)).count();
+        let gone = self.lone_seals.iter().filter(|seal| seal.lineage() == Some(history.lineage)).count();
+        !is_newest && broken == gone
     }
 
     /// Objects of a lineage, other than fulls, that no kept full needs. Changes are kept from the revision `from` on.
     /// `is_alive` is true if a full of the lineage is kept.
     fn unused(&self, history: &History, from: Option<i64>, is_alive: bool) -> Vec<Name> {
-        let is_newest = self.lineages.last().is_some_and(|newest| newest.lineage == history.lineage);
-        // A full that cannot be read now may become readable again.
-        let folder = history.lineage.to_string();
-        let is_over = !is_newest && !self.broken.iter().any(|name| name.starts_with(&folder));
+        let is_over = self.is_over(history);
         let mut names = Vec::new();
         if is_over || from.is_some() {
+            let damaged = self.damaged.keys().filter_map(|name| match name {
+                Name::Delta(delta) if delta.lineage == history.lineage => Some(delta),
+                _ => None,
+            });
             let unused = history
                 .deltas
                 .iter()
                 .chain(&history.thinned)
+                .chain(damaged)
                 .filter(|delta| from.is_none_or(|from| delta.last < from));
             names.extend(unused.map(|delta| Name::Delta(*delta)));
         }
@@ -81,6 +142,16 @@ impl Catalogue {
             names.extend(history.drill.iter().map(|_| Name::Drill(history.lineage)));
         }
         names
+    }
+}
+
+impl History {
+    /// The revision after all that were ever stored in it.
+    fn end(&self) -> i64 {
+        let fulls = self.claimed_by_fulls.iter().map(|(_, last)| *last);
+        let all =
+            fulls.chain(self.claimed_deltas.iter().copied()).chain(self.state.map(|state| state.revision));
+        all.max().unwrap_or(0).saturating_add(1)
     }
 }
 
@@ -132,6 +203,7 @@ mod tests {
             revision: 15,
             full: 10,
             full_time: Time(DAY),
+            users_time: None,
             raised_to: None,
             initial_cluster: String::new(),
             token: String::new(),

@@ -1,9 +1,9 @@
-//! Deltas that are compressed or encrypted. Writers without the private key must be able to continue a backup. Therefore two
-//! kinds of records stay readable: the times at which revisions were the newest, and checksums of the last revisions.
+//! Deltas that are compressed or encrypted. Writers without the private key must be able to continue a backup. Therefore some
+//! records stay readable: the times at which revisions were the newest, notes, and checksums of the last revisions.
 
 use std::collections::VecDeque;
 
-use super::{Builder, MOMENTS, Moments, PACKED, Record, TOLD, numbers, parse_moments, read, records};
+use super::{Builder, MOMENTS, PACKED, Record, TOLD, numbers, parse_moments, read, records};
 use crate::decide::{
     feed::PROOF,
     follow::{Mask, Told},
@@ -19,7 +19,8 @@ pub(crate) struct Packed<'a> {
     pub(crate) form: Form,
     /// The compressed or encrypted delta.
     pub(crate) body: &'a [u8],
-    pub(crate) moments: Vec<Moments>,
+    /// Moments and notes.
+    pub(crate) records: Vec<Record<'a>>,
     /// Masked checksums of the last revisions.
     pub(crate) told: Vec<Told>,
 }
@@ -33,6 +34,8 @@ pub(crate) fn write(delta: &[u8], form: Form, body: &[u8], mask: Option<&Mask>) 
     for record in read(delta)? {
         match record {
             Record::Moments(moments) => file.moments(moments),
+            Record::UsersChange { unchanged, version } => file.users_change(unchanged, version),
+            Record::Stamp(stamp) => file.stamp(stamp),
             Record::Revision { revision, rows } => {
                 last.push_back((revision, rows));
                 if last.len() > PROOF {
@@ -52,7 +55,7 @@ pub(crate) fn write(delta: &[u8], form: Form, body: &[u8], mask: Option<&Mask>) 
     file.records.push(u8::from(form.gzip) | (u8::from(form.age) << 1));
     file.records.extend_from_slice(body);
     file.end(at, PACKED);
-    Ok(file.finish_as(VERSION))
+    Ok(file.finish_as(VERSION, None))
 }
 
 /// Reads a packed delta. `None` if the file has another format, such as that of plain deltas.
@@ -63,10 +66,10 @@ pub(crate) fn open(file: &[u8]) -> Result<Option<Packed<'_>>, String> {
     if file.get(..8).is_none_or(|head| head[..7] != super::HEAD[..7] || head[7] != VERSION) {
         return Ok(None);
     }
-    let (mut moments, mut told, mut packed) = (Vec::new(), Vec::new(), None);
+    let (mut outside, mut told, mut packed) = (Vec::new(), Vec::new(), None);
     for (kind, payload) in records(file, VERSION)? {
         let is_known = match kind {
-            MOMENTS => parse_moments(payload).map(|found| moments.push(found)),
+            MOMENTS => parse_moments(payload).map(|found| outside.push(found)),
             TOLD => numbers(payload).and_then(|[revision, sum]| {
                 told.push(Told { revision: revision.cast_signed(), sum: u32::try_from(sum).ok()? });
                 Some(())
@@ -81,7 +84,7 @@ pub(crate) fn open(file: &[u8]) -> Result<Option<Packed<'_>>, String> {
         is_known.ok_or_else(|| format!("a record of kind {kind} cannot be read"))?;
     }
     let (form, body) = packed.ok_or("it has no contents")?;
-    Ok(Some(Packed { form, body, moments, told }))
+    Ok(Some(Packed { form, body, records: outside, told }))
 }
 
 #[cfg(test)]
@@ -95,14 +98,17 @@ mod tests {
         for revision in 1..=20 {
             delta.revision(revision, &[Row { tombstone: false, row: b"secret".to_vec() }]);
         }
-        let moments = Moments { from: Time(5), until: Time(6), revision: 20 };
+        let moments = crate::Moments { from: Time(5), until: Time(6), revision: 20 };
         delta.moments(moments);
         let delta = delta.finish();
         assert_eq!(open(&delta), Ok(None));
         let (form, mask) = (Form { gzip: false, age: true }, Mask::new(b"of the cluster"));
         let file = write(&delta, form, b"body", Some(&mask)).unwrap();
         let packed = open(&file).unwrap().unwrap();
-        assert_eq!((packed.form, packed.body, &packed.moments[..]), (form, &b"body"[..], &[moments][..]));
+        assert_eq!(
+            (packed.form, packed.body, &packed.records[..]),
+            (form, &b"body"[..], &[Record::Moments(moments)][..])
+        );
         let last = Told::new(20, [(false, &b"secret"[..])].into_iter());
         assert_eq!((packed.told.len(), packed.told.last()), (PROOF, Some(&mask.told(last))));
         assert_ne!(packed.told.last(), Some(&last));

@@ -23,7 +23,7 @@ use super::{
     refusal::{Action, Failure},
     transport::Transport,
 };
-use crate::{Time, decide::names::Name};
+use crate::{Time, decide::names::Name, target::Listed};
 
 /// Size of the pieces in which objects are uploaded and downloaded.
 const PIECE: u64 = 8 << 20;
@@ -93,18 +93,23 @@ impl Objects {
     }
 
     /// Names and sizes of all objects that belong to backups. There may be millions of others in the same bucket.
-    pub(super) async fn list(&self) -> io::Result<BTreeMap<String, u64>> {
+    pub(super) async fn list(&self) -> io::Result<Vec<Listed>> {
         let (mut found, mut tokens, mut page_token) = (BTreeMap::new(), BTreeSet::new(), None);
         loop {
             let options = PaginatedListOptions { page_token, ..PaginatedListOptions::default() };
             let page = self.service.client.list_paginated(Some(&self.prefix), options).await;
             let page = page.map_err(self.failed(Action::List))?;
             for object in page.result.objects {
-                found.extend(self.name(object.location.as_ref()).map(|name| (name.to_owned(), object.size)));
+                let Some(name) = self.name(object.location.as_ref()).map(str::to_owned) else { continue };
+                // Times may have whole seconds, and some servers list no tags.
+                let tag = crc32c::crc32c(object.e_tag.unwrap_or_default().as_bytes());
+                let version =
+                    object.last_modified.timestamp_millis().cast_unsigned() ^ (u64::from(tag) << 32);
+                found.insert(name.clone(), Listed { name, bytes: object.size, version });
             }
             page_token = page.page_token.filter(|token| !token.is_empty());
             match &page_token {
-                None => return Ok(found),
+                None => return Ok(found.into_values().collect()),
                 Some(token) if tokens.insert(token.clone()) => {}
                 Some(_) => return Err(io::Error::other("the server repeats the same page of its list")),
             }

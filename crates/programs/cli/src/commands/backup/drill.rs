@@ -15,10 +15,10 @@ use etcdutl::NewMember;
 use proto::etcdserverpb as pb;
 use serde_json::json;
 
-use super::{bytes, span, target};
+use super::{answer, bytes, span, target};
 use crate::{
     context::Context,
-    fail::{Done, Failed},
+    fail::{Done, Failed, MISUSED},
     output::{self, Row},
 };
 
@@ -84,12 +84,19 @@ struct Shown {
 }
 
 pub(crate) async fn run(context: Context) -> Done {
-    let target = target(&context, "to")?;
+    let target = target(&context)?;
     let mut scratch = scratch(&context)?;
     let shown = prove(&target, &mut scratch).await;
     drop(scratch);
+    // A forgotten flag says nothing about the backup.
+    if shown.as_ref().is_err_and(|failed| failed.code == MISUSED) {
+        return shown.map(drop);
+    }
     note(&target, &shown);
-    let Shown { restored, keys, built, served } = shown?;
+    // The restore has only read what the newest state needs.
+    let coverage = answer::read_all(&target)?.coverage;
+    let Shown { restored, keys, built, served } =
+        shown.inspect_err(|_| output::tell(&answer::full_text(&coverage)))?;
     let compared = restored.compared.map(|hash| hash.revision);
     let row = Row::new(
         [
@@ -98,6 +105,7 @@ pub(crate) async fn run(context: Context) -> Done {
             ("compared", json!(compared)),
             ("restored_seconds", json!(built.as_secs_f64())),
             ("served_seconds", json!(served.as_secs_f64())),
+            ("backup", answer::full_document(&coverage)),
         ],
         vec![restored.plan.revision.to_string()],
     );
@@ -106,16 +114,18 @@ pub(crate) async fn run(context: Context) -> Done {
         None => "the cluster has left no hash to compare with yet".to_owned(),
     };
     let plain = format!(
-        "revision {} can be restored: {} served after {}, {} of them for the files\n{proof}\n",
+        "revision {} can be restored: {} served after {}, {} of them for the files\n{proof}\n{}",
         restored.plan.revision,
         output::count(bytes(keys), "key"),
         span(served),
-        span(built)
+        span(built),
+        answer::full_text(&coverage)
     );
-    output::one(context.format, row, plain)
+    output::one(context.format, row, plain)?;
+    answer::check_intact(&context, &coverage)
 }
 
-/// Stores the result in the backup. The status page reads it there.
+/// Stores the result in the backup, where all commands and the web page read it.
 fn note(target: &Target, shown: &Done<Shown>) {
     let drill = Drill {
         format: backup::FORMAT,
@@ -123,6 +133,7 @@ fn note(target: &Target, shown: &Done<Shown>) {
         revision: shown.as_ref().map_or(0, |shown| shown.restored.plan.revision),
         took: shown.as_ref().map_or(0, |shown| u64::try_from(shown.served.as_millis()).unwrap_or(u64::MAX)),
         equal: shown.as_ref().ok().and_then(|shown| shown.restored.compared.map(|_| true)),
+        compared: shown.as_ref().ok().and_then(|shown| shown.restored.compared).map(|hash| hash.revision),
         failed: shown.as_ref().err().map(|failed| failed.what.clone()),
     };
     // A drill also works if the backup is read-only.

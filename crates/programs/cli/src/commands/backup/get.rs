@@ -15,7 +15,7 @@ use crate::{
 pub(crate) async fn run(context: Context) -> Done {
     let (to, revision) = (context.arg(0), context.flags.int("revision"));
     let wanted = Some(revision).filter(|_| context.flags.changed("revision"));
-    let full = Archive::read(&target(&context, "to")?)?.get(wanted, Path::new(to))?;
+    let full = Archive::read(&target(&context)?)?.get(wanted, Path::new(to))?;
     let length = std::fs::metadata(to).map_err(|error| Failed::new(format!("{to}: {error}")))?.len();
     let row = Row::new(
         [

@@ -30,7 +30,7 @@ struct Last {
 }
 
 /// Formats a duration, such as `850 ms`, `12.3 s` or `4 min 5 s`.
-pub(super) fn span(time: Duration) -> String {
+pub(in crate::commands) fn span(time: Duration) -> String {
     match time.as_secs() {
         0 => format!("{} ms", time.as_millis()),
         1..100 => format!("{:.1} s", time.as_secs_f64()),
@@ -72,14 +72,14 @@ impl Told {
                 self.line(&format!("continues after revision {revision}, in {lineage}"));
             }
             Event::Begins { lineage, anew: Some(reason), .. } => {
-                self.line(&format!("begins anew, in {lineage}: {reason}"));
+                self.line(&format!("begins a new lineage, {lineage}: {reason}"));
             }
             Event::FullGrows { bytes: done, left } => {
                 self.draw(&format!("full: {} of {}", size(bytes(*done)), size(bytes(done + left))));
             }
             Event::Full { revision, bytes: all, took } => {
                 self.line(&format!(
-                    "full of revision {revision} stored: {} in {}",
+                    "full backup of revision {revision} stored: {} in {}",
                     size(bytes(*all)),
                     span(*took)
                 ));
@@ -89,6 +89,11 @@ impl Told {
                 self.line(&format!(
                     "removed {} that are no longer needed",
                     output::count(*number as i64, "object")
+                ));
+            }
+            Event::CaughtUp { revision } => {
+                self.line(&format!(
+                    "the cluster has no quorum; stored what a member has, up to revision {revision}"
                 ));
             }
             Event::Trouble(what) => self.trouble(what),

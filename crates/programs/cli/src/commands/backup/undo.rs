@@ -88,7 +88,7 @@ fn settings(context: &Context) -> Done<Undo> {
         );
     }
     Ok(Undo {
-        target: target(context, "from")?,
+        target: target(context)?,
         until,
         lineage: Some(flags.text("lineage").to_owned()).filter(|lineage| !lineage.is_empty()),
         prefix: words::to_bytes(flags.text("prefix")),

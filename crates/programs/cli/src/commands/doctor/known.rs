@@ -25,7 +25,13 @@ pub struct Known {
 
 /// The findings, worst first, as objects with `weight`, `what`, `at`, `why` and `next`. `page` contains the metrics of the
 /// member `own`.
-pub fn findings(known: Vec<Known>, alarms: &[pb::AlarmMember], own: u64, page: &str) -> Value {
+pub fn findings(
+    known: Vec<Known>,
+    alarms: &[pb::AlarmMember],
+    own: u64,
+    page: &str,
+    backup: Option<&backup::Summary>,
+) -> Value {
     let seen: Vec<Seen> = known
         .into_iter()
         .map(|Known { id, learner, status }| {
@@ -38,6 +44,7 @@ pub fn findings(known: Vec<Known>, alarms: &[pb::AlarmMember], own: u64, page: &
     members(&seen, &mut found);
     space(&seen, alarms, &mut found);
     from_metrics(&format!("{own:x}"), &Metrics::read(page), &mut found);
+    found.extend(backup.and_then(super::of_backup));
     document(found)
 }
 
@@ -71,7 +78,7 @@ mod tests {
         let known = |id, status| Known { id, learner: false, status };
         let well = pb::StatusResponse { leader: 1, db_size: 90, db_size_quota: 100, ..Default::default() };
         let all = vec![known(1, Ok(well.clone())), known(2, Ok(well)), known(0xab, Err("it refuses".into()))];
-        let found = findings(all, &[], 1, "");
+        let found = findings(all, &[], 1, "", None);
         assert_eq!(found[0]["weight"], "fail");
         assert_eq!(found[0]["what"], "member ab does not answer: it refuses");
         assert_eq!(found[1]["at"], json!(["1", "2"]));

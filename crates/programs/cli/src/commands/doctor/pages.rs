@@ -34,7 +34,7 @@ pub(super) async fn pages(context: &Context, seen: &[Seen]) -> Done<Vec<Page>> {
     Ok(pages)
 }
 
-/// Checks disks, file descriptors, leader changes, old revisions and backups.
+/// Checks disks, file descriptors, leader changes and old revisions.
 pub(super) fn from_metrics(place: &str, page: &Metrics, found: &mut Vec<Finding>) {
     for (name, what, warn, fail) in [
         ("etcd_disk_wal_fsync_duration_seconds", "syncs of the log", 0.010, 0.025),
@@ -87,59 +87,5 @@ pub(super) fn from_metrics(place: &str, page: &Metrics, found: &mut Vec<Finding>
             why: "they fill the database until they are compacted",
             next: "--auto-compaction-retention on the members, or mainstay compact".into(),
         });
-    }
-    found.extend(late_backup(page, self::now()).map(|what| Finding {
-        weight: Weight::Fail,
-        what,
-        at: vec![place.to_owned()],
-        why: "what was written since then is lost with the cluster",
-        next: "the member's log says what is wrong with --backup-to; `mainstay backup now` takes one elsewhere"
-            .into(),
-    }));
-}
-
-/// Maximum age of a backup in seconds. Backups are written every few seconds, so an older one has stopped.
-const BACKUP_AGE_MAX: f64 = 60.0;
-
-/// Seconds since 1970.
-pub(in crate::commands) fn now() -> f64 {
-    std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default().as_secs_f64()
-}
-
-/// The problem with the backup that a member writes, if any.
-fn late_backup(page: &Metrics, now: f64) -> Option<String> {
-    if page.value("mainstay_backup_writes") != Some(1.0) {
-        return None;
-    }
-    match page.value("mainstay_backup_safe_timestamp_seconds")? {
-        0.0 => {
-            let failed = page.value("mainstay_backup_failures_total").unwrap_or(0.0) > 0.0;
-            failed.then(|| "the backup does not begin".to_owned())
-        }
-        safe if now - safe > BACKUP_AGE_MAX => {
-            Some(format!("the backup has stopped {:.0} minutes ago", ((now - safe) / 60.0).max(1.0)))
-        }
-        _ => None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn stopped_backups_are_reported() {
-        let page = |writes, safe, failures| {
-            Metrics::read(&format!(
-                "mainstay_backup_writes {writes}\nmainstay_backup_safe_timestamp_seconds {safe}\nmainstay_backup_failures_total {failures}\n"
-            ))
-        };
-        let told = |writes, safe, failures| late_backup(&page(writes, safe, failures), 1000.0);
-        assert_eq!(told(1, 990, 5), None);
-        assert_eq!(told(0, 0, 5), None);
-        assert_eq!(told(1, 0, 0), None);
-        assert_eq!(told(1, 0, 1).as_deref(), Some("the backup does not begin"));
-        assert_eq!(told(1, 700, 0).as_deref(), Some("the backup has stopped 5 minutes ago"));
-        assert_eq!(late_backup(&Metrics::default(), 1000.0), None);
     }
 }

@@ -7,18 +7,20 @@ use std::{
     time::Duration,
 };
 
+use backup::{Access, Target};
 use client::{Endpoint, Settings, Tls, with_usual_port};
 use cmdline::words;
 use serde_json::{Map, Value};
 
+use super::backups::Backups;
 use crate::fail::{Done, Failed};
 
 /// Maximum size of the file in bytes.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 const CLUSTERS_MAX: usize = 2000;
-/// Default for the maximum age of the newest backup: a day, and some time to make it.
+/// Default for the maximum age of the newest snapshot file: a day, and some time to make it.
 const BACKUP_AGE_MAX: Duration = Duration::from_secs(26 * 3600);
-const KEYS: [&str; 10] = [
+const KEYS: [&str; 11] = [
     "name",
     "endpoints",
     "cacert",
@@ -29,6 +31,7 @@ const KEYS: [&str; 10] = [
     "password-file",
     "backup",
     "backup-age",
+    "instance-credentials",
 ];
 
 /// A cluster of the file.
@@ -36,8 +39,8 @@ const KEYS: [&str; 10] = [
 pub(super) struct Cluster {
     pub(super) name: String,
     pub(super) settings: Settings,
-    /// The folder with the backups. Its newest file counts as the newest backup.
-    pub(super) backup: Option<PathBuf>,
+    pub(super) backup: Option<Backups>,
+    /// Maximum age of the newest snapshot file.
     pub(super) backup_age_max: Duration,
 }
 
@@ -132,15 +135,21 @@ fn cluster(
         }
         _ => return Err("`user` and `password-file` must be given together".into()),
     };
-    let backup_age_max = match text("backup-age")? {
-        None => BACKUP_AGE_MAX,
-        Some(age) => {
-            let nanos = config::duration::parse(age).ok().and_then(|nanos| u64::try_from(nanos).ok());
-            nanos
-                .map(Duration::from_nanos)
-                .ok_or_else(|| format!("`backup-age` {age:?} is not a time such as 26h"))?
-        }
+    let age = |age: &str| {
+        let nanos = config::duration::parse(age).ok().and_then(|nanos| u64::try_from(nanos).ok());
+        nanos
+            .map(Duration::from_nanos)
+            .ok_or_else(|| format!("`backup-age` {age:?} is not a time such as 26h"))
     };
+    let backup_age = text("backup-age")?.map(age).transpose()?;
+    let instance_credentials = one.get("instance-credentials").and_then(Value::as_bool).unwrap_or(false);
+    let open = |location: &str| {
+        let path = folder.join(location);
+        let location = if location.contains("://") { location.into() } else { path.to_string_lossy() };
+        Target::open_with(&location, Access { instance_credentials })
+            .map_err(|error| format!("`backup`: {error}"))
+    };
+    let backup = text("backup")?.map(open).transpose()?.map(|target| Backups::new(target, backup_age));
     let settings = Settings {
         endpoints,
         secure,
@@ -150,7 +159,12 @@ fn cluster(
         request_timeout: Some(timeout),
         ..Settings::default()
     };
-    Ok(Cluster { name: name.to_owned(), settings, backup: path("backup")?, backup_age_max })
+    Ok(Cluster {
+        name: name.to_owned(),
+        settings,
+        backup,
+        backup_age_max: backup_age.unwrap_or(BACKUP_AGE_MAX),
+    })
 }
 
 #[cfg(test)]

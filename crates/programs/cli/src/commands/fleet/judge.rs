@@ -1,12 +1,16 @@
 //! Evaluates the state of a cluster.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::{
+    io,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 
+use backup::{Coverage, Summary, Verdict};
 use client::Endpoint;
 use proto::etcdserverpb as pb;
 use serde_json::{Value, json};
 
-use super::{Report, Target, file::Cluster, look::Look};
+use super::{Report, Target, backups::Found, file::Cluster, look::Look};
 use crate::{
     commands::status::{Quorum, Seen},
     output::{count, size},
@@ -88,9 +92,12 @@ pub(super) fn report(cluster: &Cluster, look: &Look, now: SystemTime) -> Report 
         }
     };
     certificates(&look.certificates, now, &mut troubles);
-    backup(cluster, look, now, &mut troubles);
+    let backup = backup(look, &mut troubles);
+    if let Some(Found::Snapshots(newest)) = &look.backup {
+        snapshots(cluster, newest, now, &mut troubles);
+    }
     troubles.sort_by_key(|trouble| std::cmp::Reverse(trouble.health));
-    Report { name: cluster.name.clone(), state, troubles, targets: targets(cluster, look) }
+    Report { name: cluster.name.clone(), state, troubles, targets: targets(cluster, look), backup }
 }
 
 fn summary(seen: &[Seen]) -> String {
@@ -179,15 +186,46 @@ fn certificates(all: &[(String, i64)], now: i64, troubles: &mut Vec<Trouble>) {
     }
 }
 
-fn backup(cluster: &Cluster, look: &Look, now: i64, troubles: &mut Vec<Trouble>) {
-    const NEXT: &str =
-        "check the program that makes its backups; mainstay etcdctl snapshot save FILE makes one";
-    let Some(found) = &look.backup else { return };
-    match found {
-        Err(error) => {
+/// Whether its backup can be restored: the worse of what was found here, and what its members say.
+fn backup(look: &Look, troubles: &mut Vec<Trouble>) -> Option<Summary> {
+    let mut headers =
+        look.members.iter().flatten().filter_map(|one| one.status.as_ref().ok()?.header.as_ref());
+    let id = headers.next().map(|header| header.cluster_id);
+    let (found, error) = match &look.backup {
+        Some(Found::Backup(found)) if found.cluster().zip(id).is_some_and(|(stored, id)| stored.0 != id) => {
+            (Some(Coverage::foreign(String::new(), found.checked).summary()), None)
+        }
+        Some(Found::Backup(found)) => (Some(found.summary()), found.error.as_ref()),
+        _ => (None, None),
+    };
+    let worst = look.kept.clone().into_iter().chain(found).max_by_key(|summary| summary.verdict)?;
+    let what = error.map_or(worst.headline.clone(), |error| format!("{}: {error}", worst.headline));
+    match worst.verdict {
+        Verdict::Current => {}
+        Verdict::Incomplete | Verdict::Empty | Verdict::Foreign => {
+            troubles.push(Trouble::red(what, &worst.next))
+        }
+        Verdict::DrillFailed | Verdict::Damaged | Verdict::Late | Verdict::Unknown => {
+            troubles.push(Trouble::amber(what, &worst.next));
+        }
+    }
+    Some(worst)
+}
+
+/// Evaluates a directory without a backup of Mainstay, by the time of its newest snapshot file.
+fn snapshots(
+    cluster: &Cluster,
+    newest: &io::Result<Option<SystemTime>>,
+    now: i64,
+    troubles: &mut Vec<Trouble>,
+) {
+    const NEXT: &str = "check `backup` in the file, and the program that writes there; \
+                        `mainstay backup --help` shows how to keep a backup of every change";
+    match newest {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
             troubles.push(Trouble::amber(format!("its backups cannot be looked at: {error}"), NEXT));
         }
-        Ok(None) => troubles.push(Trouble::red("there is no backup", NEXT)),
+        Ok(None) | Err(_) => troubles.push(Trouble::red("there is no backup", NEXT)),
         Ok(Some(at)) => {
             let at = at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() as i64;
             let age = Duration::from_secs(u64::try_from(now - at).unwrap_or(0));
@@ -251,8 +289,13 @@ mod tests {
             backup_age_max: Duration::from_secs(3600),
         };
         let mut members = vec![seen(1), seen(2), seen(3)];
-        let mut look =
-            Look { members: Err(String::new()), alarms: vec![], certificates: vec![], backup: None };
+        let mut look = Look {
+            members: Err(String::new()),
+            alarms: vec![],
+            certificates: vec![],
+            backup: None,
+            kept: None,
+        };
         change(&mut look, &mut members);
         look.members = Ok(members);
         let now = UNIX_EPOCH + Duration::from_secs(100 * DAY as u64);
@@ -291,7 +334,15 @@ mod tests {
         only(judged(|look, _| look.certificates.push(("m1".into(), 107 * DAY))), Amber, "ends in 7 days");
         only(judged(|look, _| look.certificates.push(("m1".into(), 99 * DAY))), Red, "has ended");
         let old = UNIX_EPOCH + Duration::from_secs(99 * DAY as u64);
-        only(judged(|look, _| look.backup = Some(Ok(Some(old)))), Amber, "too old");
+        only(judged(|look, _| look.backup = Some(Found::Snapshots(Ok(Some(old))))), Amber, "too old");
+        only(judged(|look, _| look.backup = Some(Found::Snapshots(Ok(None)))), Red, "no backup");
+        let kept = |verdict| {
+            judged(|look, _| look.kept = Some(Summary::brief(verdict, None, None, backup::Time(0))))
+        };
+        assert!(
+            Verdict::ALL.into_iter().all(|verdict| kept(verdict).is_empty() == (verdict == Verdict::Current))
+        );
+        only(kept(Verdict::Empty), Red, "nothing can be restored");
         let lost = judged(|_, all| all.iter_mut().skip(1).for_each(|one| one.status = Err("gone".into())));
         only(lost, Red, "no quorum: 1 of 3");
     }

@@ -238,7 +238,7 @@ mod tests {
 
     fn report(name: &str) -> Report {
         let targets = vec![Target { authority: "db1:2379".into(), secure: true }];
-        Report { name: name.into(), state: "1 member".into(), troubles: vec![], targets }
+        Report { name: name.into(), state: "1 member".into(), troubles: vec![], targets, backup: None }
     }
 
     #[test]

@@ -1,0 +1,53 @@
+//! Removes the objects that are not needed any more.
+
+use super::Archive;
+use crate::{
+    Retention, Time,
+    decide::{
+        catalogue::{FORMAT, Pruned, Pruning},
+        names::Name,
+    },
+    error::{Error, Result},
+    full::write_document,
+};
+
+impl Archive {
+    /// What the retention does not keep. Objects that are known to be damaged do not count as kept.
+    ///
+    /// # Errors
+    /// `Target` if a document could not be read: otherwise the changes after an intact full backup could be removed.
+    pub fn pruning(&self, retention: Retention, now: Time) -> Result<Pruning> {
+        self.check_read()?;
+        Ok(self.without_noted_damage().catalogue.pruning(retention, now))
+    }
+
+    /// What must be removed and noted so that the backup no longer claims what is lost or damaged.
+    ///
+    /// # Errors
+    /// As for [`Archive::pruning`].
+    pub fn accepting_loss(&self) -> Result<Pruning> {
+        self.check_read()?;
+        Ok(self.catalogue.accepting_loss())
+    }
+
+    fn check_read(&self) -> Result<()> {
+        let Some(reason) = self.listing.unread.clone() else { return Ok(()) };
+        let url = self.target.url().to_owned();
+        Err(Error::Target { url, action: "nothing is removed".to_owned(), reason })
+    }
+
+    /// Removes the objects. Returns their number.
+    ///
+    /// # Errors
+    /// `Target`.
+    pub fn prune(&self, pruning: &Pruning) -> Result<usize> {
+        let kept_from =
+            pruning.kept_from.iter().map(|(lineage, from)| (lineage.to_string(), *from)).collect();
+        let pruned = Pruned { format: FORMAT, kept_from };
+        if !pruned.kept_from.is_empty() && pruned != self.listing.documents.pruned {
+            write_document(&self.target, &Name::Pruned, &pruned)?;
+        }
+        pruning.names.iter().try_for_each(|name| self.target.remove(&name.to_string()))?;
+        Ok(pruning.names.len())
+    }
+}

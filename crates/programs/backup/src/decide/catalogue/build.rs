@@ -1,0 +1,136 @@
+//! Builds the catalogue from the listing and the small documents of a target, and sets aside what cannot be used.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Catalogue, Documents, Full, History};
+use crate::decide::{
+    names::{Form, FullName, Lineage, Name},
+    stamp::Origin,
+};
+
+impl Catalogue {
+    /// `objects` are the names and sizes of all objects.
+    pub(crate) fn new(objects: &[(Name, u64)], documents: &Documents) -> Catalogue {
+        let mut found = Catalogue {
+            plans: documents.plans.clone(),
+            damaged: documents.damaged.clone(),
+            ..Catalogue::default()
+        };
+        let mut by_lineage: BTreeMap<Lineage, Vec<&(Name, u64)>> = BTreeMap::new();
+        for object in objects {
+            if let Some(lineage) = object.0.lineage() {
+                by_lineage.entry(lineage).or_default().push(object);
+            }
+        }
+        let origins: Vec<Option<Origin>> =
+            by_lineage.keys().map(|lineage| origin(*lineage, documents)).collect();
+        let is_owned = |origin: &Option<Origin>| origin.is_some() && *origin == documents.owner;
+        let last_owned = origins.iter().rposition(is_owned);
+        for (at, ((lineage, objects), origin)) in by_lineage.into_iter().zip(origins).enumerate() {
+            // Earlier lineages can be those of a previous owner.
+            if origin.is_some() && last_owned.is_some_and(|last| at > last) {
+                found.foreign.push(lineage);
+                continue;
+            }
+            let history = found.history_of(lineage, origin, &objects, documents);
+            found.lineages.push(history);
+        }
+        let newest = found.lineages.last().and_then(|history| history.origin);
+        if newest.zip(documents.owner).is_some_and(|(newest, owner)| newest != owner) {
+            let reason = "it names another cluster than the one that wrote the newest lineage";
+            found.damaged.insert(Name::Owner, reason.to_owned());
+        }
+        found
+    }
+
+    fn history_of(
+        &mut self,
+        lineage: Lineage,
+        origin: Option<Origin>,
+        objects: &[&(Name, u64)],
+        documents: &Documents,
+    ) -> History {
+        for (name, _) in objects {
+            if let Some(Err(reason)) = documents.stamps.get(name).map(|stamp| stamp.check_origin(origin)) {
+                self.damaged.insert(name.clone(), reason);
+            }
+        }
+        let is_usable = |name: Name| !self.damaged.contains_key(&name);
+        let mut history = History {
+            lineage,
+            fulls: Vec::new(),
+            deltas: Vec::new(),
+            thinned: Vec::new(),
+            state: documents.states.get(&lineage).copied().filter(|_| is_usable(Name::State(lineage))),
+            drill: documents.drills.get(&lineage).cloned(),
+            origin,
+            claimed_deltas: Vec::new(),
+            claimed_by_fulls: Vec::new(),
+            kept_from: documents.pruned.kept_from.get(&lineage.to_string()).copied().unwrap_or(0),
+        };
+        let (mut snapshots, mut sealed) = (BTreeMap::new(), BTreeSet::new());
+        for (name, bytes) in objects {
+            match name {
+                Name::Full(full, form) => drop(snapshots.insert(*full, (*bytes, *form))),
+                Name::Seal(full) => drop(sealed.insert(*full)),
+                Name::Delta(delta) => {
+                    history.claimed_deltas.push(delta.last);
+                    let kind = if delta.is_thinned { &mut history.thinned } else { &mut history.deltas };
+                    kind.extend(is_usable(name.clone()).then_some(*delta));
+                }
+                _ => {}
+            }
+        }
+        history.deltas.sort_unstable();
+        history.thinned.sort_unstable();
+        // The writer may still be checking a snapshot without a seal, or was killed before it had.
+        let stray = snapshots.iter().filter(|(full, _)| !sealed.contains(*full));
+        self.stray.extend(stray.map(|(full, (_, form))| (Name::Full(*full, *form), full.time)));
+        for name in sealed {
+            self.add_full(&mut history, name, snapshots.get(&name).copied(), documents);
+        }
+        history
+    }
+
+    /// Adds a full backup that has a seal. `stored` are the size and the form of its snapshot.
+    fn add_full(
+        &mut self,
+        history: &mut History,
+        name: FullName,
+        stored: Option<(u64, Form)>,
+        documents: &Documents,
+    ) {
+        let form = stored.map(|(_, form)| form).unwrap_or_default();
+        let object = Name::Full(name, form);
+        let seal = documents.seals.get(&name).filter(|_| !self.damaged.contains_key(&Name::Seal(name)));
+        if let Some(seal) = seal {
+            history.claimed_by_fulls.extend(seal.follows.into_iter().chain([(name.revision, name.revision)]));
+        }
+        match (stored, seal) {
+            (None, _) => {
+                self.lone_seals.push(Name::Seal(name));
+                self.damaged.insert(object.clone(), "it is missing".to_owned());
+            }
+            (Some((bytes, _)), Some(seal)) if bytes != seal.bytes => {
+                self.damaged.insert(object.clone(), format!("it has {bytes} bytes, and had {}", seal.bytes));
+            }
+            (Some(_), Some(seal)) if !self.damaged.contains_key(&object) => {
+                return history.fulls.push(Full { name, form, seal: seal.clone() });
+            }
+            // It is damaged, or its seal is.
+            (Some(_), _) => {}
+        }
+        self.broken.push(object.to_string());
+    }
+}
+
+/// The origin of a lineage: that of the owner if one of its documents has it, else the most frequent one.
+fn origin(lineage: Lineage, documents: &Documents) -> Option<Origin> {
+    let mut counts: BTreeMap<Origin, usize> = BTreeMap::new();
+    let stamps = documents.stamps.iter().filter(|(name, _)| name.lineage() == Some(lineage));
+    for origin in stamps.filter_map(|(_, stamp)| stamp.origin) {
+        *counts.entry(origin).or_default() += 1;
+    }
+    let best = counts.into_iter().max_by_key(|(origin, count)| (Some(*origin) == documents.owner, *count));
+    best.map(|(origin, _)| origin)
+}

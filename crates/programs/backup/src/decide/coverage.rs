@@ -1,0 +1,221 @@
+//! The answer to "can I restore?". It is computed here and nowhere else, from what a target holds. What a writer remembers can
+//! only make it worse.
+
+mod ranges;
+mod text;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use types::ClusterId;
+
+pub use self::{
+    ranges::{Gap, Range},
+    text::{MemberAnswer, Summary},
+};
+use super::{
+    catalogue::{Catalogue, Drill, History},
+    delta::check::Contents,
+    names::{DeltaName, Lineage},
+    time::Time,
+};
+
+/// The answer in one word. The best comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Verdict {
+    /// Everything that the backup claims can be restored, up to now. No other verdict is good.
+    Current,
+    /// The backup seems current, but the last drill failed.
+    DrillFailed,
+    /// The newest state can be restored, but objects are damaged, or older states are lost.
+    Damaged,
+    /// What was written since some time ago is not in the backup.
+    Late,
+    /// The newest changes that were stored cannot be restored.
+    Incomplete,
+    /// Nothing can be restored.
+    Empty,
+    /// The target holds the backup of another cluster.
+    Foreign,
+    /// The target cannot be read. Verdicts of later releases count as this one.
+    #[serde(other)]
+    Unknown,
+}
+
+/// What a writer has stored, and so expects to find.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Expected {
+    pub(crate) lineage: Lineage,
+    /// The newest revision.
+    pub(crate) revision: i64,
+    /// The revision and the time of the newest full backup.
+    pub(crate) full: (i64, Time),
+}
+
+/// See the module.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Coverage {
+    /// The answer in one word.
+    pub verdict: Verdict,
+    /// When the target was listed.
+    pub checked: Time,
+    /// What can be restored, the oldest first. A restore without a time or revision gives the end of the last one.
+    pub ranges: Vec<Range>,
+    /// What cannot be restored, between and after the ranges.
+    pub gaps: Vec<Gap>,
+    /// Objects and lineages that cannot be used, each with the reason.
+    pub damaged: Vec<(String, String)>,
+    /// When users were last known to be those of a full backup; `None` if they have not changed since the newest one.
+    pub users_until: Option<Time>,
+    /// The last drill.
+    pub drill: Option<Drill>,
+    /// Number of objects whose contents were not read.
+    pub unread: usize,
+    /// Whether changes are stored between full backups.
+    pub is_continuous: bool,
+    /// Why the target could not be read, or belongs to another cluster.
+    pub error: Option<String>,
+    /// Why the writer must take a new full backup; `None` if it finds what it expects.
+    pub repair: Option<String>,
+}
+
+/// The inputs of [`Coverage::of`] beside the catalogue.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Circumstances<'a> {
+    /// What the deltas that were read contain.
+    pub(crate) contents: &'a BTreeMap<DeltaName, Contents>,
+    pub(crate) unread: usize,
+    /// What the writer had stored before the target was listed.
+    pub(crate) expected: Option<Expected>,
+    /// When the target was listed.
+    pub(crate) now: Time,
+    /// Milliseconds by which a current backup can be behind.
+    pub(crate) lag_max: u64,
+    /// The same for a backup that consists of full backups alone.
+    pub(crate) full_age_max: u64,
+}
+
+impl Coverage {
+    pub(crate) fn of(catalogue: &Catalogue, given: &Circumstances<'_>) -> Coverage {
+        let (ranges, gaps) = ranges::of(catalogue, given);
+        let newest = catalogue.restorable();
+        let objects = catalogue.damaged.iter().map(|(name, reason)| (name.to_string(), reason.clone()));
+        let foreign = "another cluster has written this lineage; move it away";
+        let lineages = catalogue.foreign.iter().map(|lineage| (lineage.to_string(), foreign.to_owned()));
+        let mut found = Coverage {
+            ranges,
+            gaps,
+            damaged: objects.chain(lineages).collect(),
+            users_until: newest.and_then(|history| users_until(history, given.contents)),
+            drill: catalogue.lineages.iter().rev().find_map(|history| history.drill.clone()),
+            unread: given.unread,
+            is_continuous: newest
+                .is_some_and(|history| history.state.is_some() || !history.deltas.is_empty()),
+            repair: given.expected.and_then(|expected| repair(catalogue, expected)),
+            ..Coverage::without_contents(Verdict::Empty, None, given.now)
+        };
+        found.verdict = found.judge(if found.is_continuous { given.lag_max } else { given.full_age_max });
+        found
+    }
+
+    /// The gaps that the listing alone shows.
+    pub(crate) fn gaps_of(catalogue: &Catalogue) -> Vec<Gap> {
+        let contents = &BTreeMap::new();
+        let given =
+            Circumstances { contents, unread: 0, expected: None, now: Time(0), lag_max: 0, full_age_max: 0 };
+        ranges::of(catalogue, &given).1
+    }
+
+    /// The answer for a target that cannot be read.
+    #[must_use]
+    pub fn unknown(error: String, now: Time) -> Coverage {
+        Coverage::without_contents(Verdict::Unknown, Some(error), now)
+    }
+
+    /// The answer for a cluster whose target holds the backup of another one.
+    #[must_use]
+    pub fn foreign(error: String, now: Time) -> Coverage {
+        Coverage::without_contents(Verdict::Foreign, Some(error), now)
+    }
+
+    fn without_contents(verdict: Verdict, error: Option<String>, checked: Time) -> Coverage {
+        Coverage {
+            verdict,
+            checked,
+            ranges: Vec::new(),
+            gaps: Vec::new(),
+            damaged: Vec::new(),
+            users_until: None,
+            drill: None,
+            unread: 0,
+            is_continuous: false,
+            error,
+            repair: None,
+        }
+    }
+
+    fn judge(&self, lag_max: u64) -> Verdict {
+        if self.ranges.is_empty() {
+            return Verdict::Empty;
+        }
+        // A time in the future proves nothing either: one of the clocks is wrong.
+        let is_recent = |time: Time| time.0.abs_diff(self.checked.0) <= lag_max;
+        if self.gaps.last().is_some_and(|gap| gap.is_lost && gap.is_last) {
+            Verdict::Incomplete
+        } else if !self.until().is_some_and(is_recent) || !self.users_until.is_none_or(is_recent) {
+            Verdict::Late
+        } else if !self.is_intact() {
+            Verdict::Damaged
+        } else if self.drill.as_ref().is_some_and(|drill| drill.failed.is_some()) {
+            Verdict::DrillFailed
+        } else {
+            Verdict::Current
+        }
+    }
+
+    /// Whether there is something to restore, and all that the backup claims can be restored, however old it is.
+    #[must_use]
+    pub fn is_intact(&self) -> bool {
+        !self.ranges.is_empty() && self.damaged.is_empty() && self.gaps.iter().all(|gap| !gap.is_lost)
+    }
+
+    /// The time until which every write can be restored.
+    #[must_use]
+    pub fn until(&self) -> Option<Time> {
+        self.ranges.last()?.until
+    }
+
+    /// The cluster whose state is the newest one.
+    #[must_use]
+    pub fn cluster(&self) -> Option<ClusterId> {
+        self.ranges.last().map(|range| range.lineage.cluster)
+    }
+}
+
+/// See [`Coverage::users_until`].
+fn users_until(history: &History, contents: &BTreeMap<DeltaName, Contents>) -> Option<Time> {
+    let stored = history.fulls.iter().map(super::catalogue::Full::users).max()?;
+    let changes = history.deltas.iter().filter_map(|delta| contents.get(delta)?.users);
+    changes.filter(|(_, version)| *version > stored).map(|(unchanged, _)| unchanged).min()
+}
+
+/// See [`Coverage::repair`].
+fn repair(catalogue: &Catalogue, Expected { lineage, revision, full }: Expected) -> Option<String> {
+    if let Some(other) = catalogue.lineages.last().filter(|newest| newest.lineage > lineage) {
+        return Some(format!("another process has begun {} while {lineage} was written", other.lineage));
+    }
+    let history = catalogue.history(lineage);
+    let newest = history.and_then(|history| history.fulls.last());
+    if newest.is_none_or(|newest| (newest.revision(), newest.time()) < full) {
+        return Some(format!(
+            "the full backup of revision {}, taken at {}, is missing or damaged",
+            full.0, full.1
+        ));
+    }
+    let reached = history?.newest().filter(|reached| *reached < revision)?;
+    Some(format!("revision {} is missing or damaged, so nothing after it can be restored", reached + 1))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,142 @@
+//! Finds what can be restored, and tells gaps that the retention has made from those that are a loss.
+
+use super::Circumstances;
+use crate::decide::{
+    catalogue::{Catalogue, History},
+    names::Lineage,
+    time::Time,
+};
+
+/// Revisions of which each one can be restored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Range {
+    /// Their lineage.
+    pub lineage: Lineage,
+    /// The first one.
+    pub first: i64,
+    /// The last one, inclusive.
+    pub last: i64,
+    /// The first time that can be restored, if it is known.
+    pub from: Option<Time>,
+    /// The last time that can be restored, if it is known.
+    pub until: Option<Time>,
+}
+
+/// A period that cannot be restored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Gap {
+    /// The first and the last revision in it; `None` between lineages, whose revisions are not related.
+    pub revisions: Option<(i64, i64)>,
+    /// The end of the range before it.
+    pub from: Option<Time>,
+    /// The beginning of the range after it.
+    pub until: Option<Time>,
+    /// Whether some of it was stored, and was not removed on purpose.
+    pub is_lost: bool,
+    /// Whether nothing after it can be restored.
+    pub is_last: bool,
+}
+
+/// The ranges and gaps of all lineages, the oldest first.
+pub(super) fn of(catalogue: &Catalogue, given: &Circumstances<'_>) -> (Vec<Range>, Vec<Gap>) {
+    let (mut ranges, mut gaps) = (Vec::<Range>::new(), Vec::new());
+    let newest = catalogue.lineages.last().map(|history| history.lineage);
+    let restorable = catalogue.restorable().map(|history| history.lineage);
+    for history in catalogue.lineages.iter().filter(|history| !history.fulls.is_empty()) {
+        let is_newest = Some(history.lineage) == newest;
+        let own = timed(history, given);
+        let claims = Claims::of(history, &own, is_newest, given);
+        let (Some(first), Some(last)) = (own.first(), own.last()) else { continue };
+        let before = ranges.last().map(|range| range.until);
+        if let Some(lost) = claims.within(0, first.first - 1) {
+            gaps.push(Gap { until: first.from, ..Gap::lost(lost.0, first.first - 1, before.flatten()) });
+        } else if let Some(from) = before {
+            gaps.push(Gap { revisions: None, from, until: first.from, is_lost: false, is_last: false });
+        }
+        gaps.extend(own.windows(2).filter(|pair| pair[0].last + 1 < pair[1].first).map(|pair| {
+            let (first, last) = (pair[0].last + 1, pair[1].first - 1);
+            let is_thinned = history.thinned.iter().any(|state| state.first <= first && last < state.last);
+            let is_lost = !is_thinned && claims.within(first, last).is_some();
+            Gap { until: pair[1].from, is_lost, ..Gap::lost(first, last, pair[0].until) }
+        }));
+        let is_last = Some(history.lineage) == restorable;
+        if let Some((_, end)) = last.last.checked_add(1).and_then(|next| claims.within(next, i64::MAX)) {
+            gaps.push(Gap { is_last, ..Gap::lost(last.last + 1, end, last.until) });
+        }
+        ranges.extend(own);
+    }
+    let is_expected = given.expected.is_none_or(|expected| restorable >= Some(expected.lineage));
+    if let Some(last) = ranges.last().filter(|_| newest != restorable || !is_expected) {
+        // Changes were stored in a lineage that has no full backup.
+        gaps.push(Gap { revisions: None, from: last.until, until: None, is_lost: true, is_last: true });
+    }
+    (ranges, gaps)
+}
+
+impl Gap {
+    fn lost(first: i64, last: i64, from: Option<Time>) -> Gap {
+        Gap { revisions: Some((first, last)), from, until: None, is_lost: true, is_last: false }
+    }
+}
+
+/// The ranges of a lineage, with their times.
+fn timed(history: &History, given: &Circumstances<'_>) -> Vec<Range> {
+    // Revisions, each with a time at which it was the newest.
+    let mut known: Vec<(i64, Time)> = Vec::new();
+    let fulls = history.fulls.iter().filter(|full| !full.seal.without_quorum);
+    known.extend(fulls.map(|full| (full.revision(), full.time())));
+    known.extend(history.state.map(|state| (state.revision, state.time)));
+    for delta in history.deltas.iter().chain(&history.thinned) {
+        known.extend(match given.contents.get(delta) {
+            Some(contents) => contents.last.map(|last| (last.revision, last.until)),
+            // Its earliest time belongs to one of its revisions, so it only counts if all of them can be restored.
+            None => (!delta.is_thinned).then_some((delta.last, delta.time)),
+        });
+    }
+    known.sort_unstable();
+    let range = |(first, last): (i64, i64)| {
+        let inside = &known
+            [known.partition_point(|(at, _)| *at < first)..known.partition_point(|(at, _)| *at <= last)];
+        let begins = history.fulls.iter().find(|full| full.revision() == first).map(|full| full.time());
+        let from = begins.or(inside.first().map(|(_, time)| *time));
+        // A delta may end at a full backup, with earlier times.
+        let taken = inside.iter().map(|(_, time)| *time).filter(|time| Some(*time) == begins).max();
+        Range {
+            lineage: history.lineage,
+            first,
+            last,
+            from,
+            until: inside.last().map(|(_, time)| *time).max(taken),
+        }
+    };
+    history.spans().into_iter().map(range).collect()
+}
+
+/// Ranges of revisions that were stored, according to the objects that are left.
+struct Claims(Vec<(i64, i64)>);
+
+impl Claims {
+    fn of(history: &History, ranges: &[Range], is_newest: bool, given: &Circumstances<'_>) -> Claims {
+        let (first, last) =
+            ranges.first().zip(ranges.last()).map_or((0, 0), |(one, other)| (one.first, other.last));
+        // A writer stores changes while it takes the first full backup. They are of no use afterwards.
+        let deltas = history.claimed_deltas.iter().filter(|revision| **revision > first);
+        let mut all: Vec<(i64, i64)> = deltas.map(|revision| (*revision, *revision)).collect();
+        all.extend(&history.claimed_by_fulls);
+        // The first release removed the changes of old lineages without noting it.
+        let state = history.state.filter(|_| is_newest || history.origin.is_some());
+        let expected = given.expected.filter(|expected| expected.lineage == history.lineage);
+        let newest = state.map(|state| state.revision).max(expected.map(|expected| expected.revision));
+        all.extend(newest.filter(|newest| *newest > last).map(|newest| (newest, newest)));
+        // Nothing excuses the loss of the newest changes.
+        let kept_from = if is_newest { history.kept_from.min(last) } else { history.kept_from };
+        all.retain(|(_, last)| *last >= kept_from);
+        Claims(all.into_iter().map(|(first, last)| (first.max(kept_from), last)).collect())
+    }
+
+    /// The lowest and the highest claimed revision from `first` to `last`.
+    fn within(&self, first: i64, last: i64) -> Option<(i64, i64)> {
+        let parts = self.0.iter().map(|claim| (claim.0.max(first), claim.1.min(last)));
+        parts.filter(|part| part.0 <= part.1).reduce(|one, other| (one.0.min(other.0), one.1.max(other.1)))
+    }
+}

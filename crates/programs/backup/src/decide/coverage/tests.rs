@@ -1,0 +1,163 @@
+use super::*;
+use crate::decide::{
+    catalogue::{
+        FORMAT, State,
+        tests::{catalogue, lineage},
+    },
+    names::Name,
+    time::DAY,
+    users::UsersVersion,
+};
+
+const NOW: Time = Time(9 * DAY);
+
+/// A backup whose writer has just recorded `revision`. `fulls` and `deltas` are as for [`catalogue`].
+fn running(fulls: &[(u32, i64, u64)], deltas: &[(u32, i64, i64)], revision: i64) -> Catalogue {
+    let mut found = catalogue(fulls, deltas);
+    if let Some(newest) = found.lineages.last_mut() {
+        newest.state = Some(State { format: FORMAT, time: NOW, revision });
+    }
+    found
+}
+
+fn judge_with(catalogue: &Catalogue, change: impl FnOnce(&mut Circumstances<'_>)) -> Coverage {
+    let contents = BTreeMap::new();
+    let mut given = Circumstances {
+        contents: &contents,
+        unread: 0,
+        expected: None,
+        now: NOW,
+        lag_max: 30_000,
+        full_age_max: 30_000,
+    };
+    change(&mut given);
+    Coverage::of(catalogue, &given)
+}
+
+fn judge(catalogue: &Catalogue) -> Coverage {
+    judge_with(catalogue, |_| {})
+}
+
+fn lost(coverage: &Coverage) -> Vec<Option<(i64, i64)>> {
+    coverage.gaps.iter().filter(|gap| gap.is_lost).map(|gap| gap.revisions).collect()
+}
+
+#[test]
+fn only_a_whole_and_recent_backup_is_current() {
+    let whole = running(&[(1, 10, 1)], &[(1, 8, 12), (1, 13, 20)], 20);
+    let found = judge(&whole);
+    assert_eq!((found.verdict, found.until()), (Verdict::Current, Some(NOW)));
+    assert_eq!(
+        found.summary().details[0],
+        "restorable from 1970-01-02T00:00:00Z until 1970-01-10T00:00:00Z: revisions 10 to 20"
+    );
+    for now in [Time(NOW.0 + 30_001), Time(NOW.0 - 30_001)] {
+        let late = judge_with(&whole, |given| given.now = now);
+        assert!(late.verdict == Verdict::Late && late.is_intact(), "{late:?}");
+    }
+    for nothing in [Catalogue::default(), running(&[], &[(1, 11, 20)], 20)] {
+        let found = judge(&nothing);
+        assert!(found.verdict == Verdict::Empty && !found.is_intact(), "{found:?}");
+    }
+}
+
+#[test]
+fn missing_changes_after_the_newest_full_backup_end_it_there() {
+    for deltas in [&[(1, 11, 12), (1, 16, 20)][..], &[(1, 11, 12)]] {
+        let found = judge(&running(&[(1, 10, 1)], deltas, 20));
+        assert_eq!((found.verdict, lost(&found)), (Verdict::Incomplete, vec![Some((13, 20))]));
+        assert_ne!(found.until(), Some(NOW), "the time of revision 20 is not that of revision 12");
+    }
+    let begun = judge(&running(&[(1, 10, 1)], &[(2, 22, 30)], 30));
+    assert_eq!((begun.verdict, lost(&begun)), (Verdict::Incomplete, vec![None]));
+}
+
+#[test]
+fn older_gaps_are_a_loss_unless_they_were_pruned() {
+    let fulls = [(1, 10, 1), (1, 30, 2)];
+    let hole = judge(&running(&fulls, &[(1, 11, 12), (1, 16, 20), (1, 21, 40)], 40));
+    assert_eq!((hole.verdict, lost(&hole)), (Verdict::Damaged, vec![Some((13, 29))]));
+
+    // Only the seal of the second full backup shows that there were changes before it.
+    let mut found = running(&fulls, &[(1, 31, 40)], 40);
+    assert_eq!((judge(&found).verdict, judge(&found).gaps.len()), (Verdict::Current, 1));
+    found.lineages[0].claimed_by_fulls.push((10, 28));
+    assert_eq!(lost(&judge(&found)), [Some((11, 29))]);
+    let oldest = found.lineages[0].fulls.remove(0);
+    assert_eq!(lost(&judge(&found)), [Some((10, 29))]);
+    found.lineages[0].fulls.insert(0, oldest);
+    found.lineages[0].kept_from = 30;
+    assert_eq!(judge(&found).verdict, Verdict::Current);
+    found.lineages[0].kept_from = 99;
+    found.lineages[0].deltas.clear();
+    assert_eq!(judge(&found).verdict, Verdict::Incomplete, "the newest changes are never pruned");
+}
+
+#[test]
+fn a_writer_finds_what_it_has_stored_or_repairs_it() {
+    let found = running(&[(1, 10, 1)], &[(1, 11, 20)], 20);
+    let expecting = |number, revision, full| {
+        let expected = Expected { lineage: lineage(number), revision, full: (full, Time(DAY)) };
+        let found = judge_with(&found, |given| given.expected = Some(expected));
+        (found.verdict, found.repair.is_some())
+    };
+    assert_eq!(expecting(1, 20, 10), (Verdict::Current, false));
+    assert_eq!(expecting(1, 21, 10), (Verdict::Incomplete, true), "the target went back in time");
+    assert_eq!(expecting(1, 20, 15), (Verdict::Current, true), "its newest full backup is gone");
+    assert_eq!(expecting(2, 20, 10), (Verdict::Incomplete, true));
+    assert_eq!(expecting(0, 20, 10), (Verdict::Current, true), "another process writes");
+}
+
+#[test]
+fn damage_failed_drills_and_missing_users_are_not_good() {
+    let whole = running(&[(1, 10, 1)], &[(1, 11, 20)], 20);
+    let mut damaged = whole.clone();
+    damaged.damaged.insert(Name::Owner, "it is empty".to_owned());
+    assert_eq!(judge(&damaged).verdict, Verdict::Damaged);
+
+    let mut drilled = whole.clone();
+    let drill = Drill {
+        format: FORMAT,
+        time: NOW,
+        revision: 20,
+        took: 1,
+        equal: Some(true),
+        compared: Some(12),
+        failed: None,
+    };
+    drilled.lineages[0].drill = Some(drill.clone());
+    let summary = judge(&drilled).summary();
+    assert!(
+        summary.verdict == Verdict::Current && summary.details[1].contains("up to revision 12"),
+        "{summary:?}"
+    );
+    drilled.lineages[0].drill = Some(Drill { failed: Some("/secret/path".to_owned()), ..drill });
+    let summary = judge(&drilled).summary();
+    assert!(
+        summary.verdict == Verdict::DrillFailed && !format!("{summary:?}").contains("secret"),
+        "{summary:?}"
+    );
+
+    for (revision, verdict) in [(1, Verdict::Current), (2, Verdict::Late)] {
+        let users = Some((Time(DAY), UsersVersion { revision, is_enabled: false }));
+        let contents =
+            BTreeMap::from([(whole.lineages[0].deltas[0], Contents { users, ..Contents::default() })]);
+        let given = Circumstances {
+            contents: &contents,
+            unread: 0,
+            expected: None,
+            now: NOW,
+            lag_max: 1,
+            full_age_max: 1,
+        };
+        assert_eq!(Coverage::of(&whole, &given).verdict, verdict);
+    }
+}
+
+#[test]
+fn verdicts_have_one_name_and_unknown_ones_are_not_good() {
+    for verdict in Verdict::ALL {
+        assert_eq!(serde_json::json!(verdict), verdict.name());
+    }
+    assert_eq!(serde_json::from_str::<Verdict>("\"splendid\"").unwrap(), Verdict::Unknown);
+}

@@ -1,0 +1,253 @@
+//! The answer in words, which every command and the web page show. Times are in UTC.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Coverage, Gap, Verdict};
+use crate::decide::{
+    catalogue::Drill,
+    time::{SECOND, Time},
+};
+
+/// Maximum number of gaps that a summary names, of those that are lost and of the others.
+const GAPS_MAX: usize = 5;
+
+/// The answer without the location of the backup and the texts of errors, which only administrators may see.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Summary {
+    /// The answer in one word.
+    pub verdict: Verdict,
+    /// The answer in one sentence.
+    pub headline: String,
+    /// What can be restored, the gaps, and the last drill.
+    pub details: Vec<String>,
+    /// What to do; empty if all is well.
+    pub next: String,
+    /// The oldest time that can be restored.
+    pub from: Option<Time>,
+    /// The time until which every write can be restored.
+    pub until: Option<Time>,
+    /// The newest revision that can be restored.
+    pub revision: Option<i64>,
+    /// When the target was listed.
+    pub checked: Time,
+}
+
+impl Summary {
+    /// The answer without details, from the figures in a member's metrics.
+    #[must_use]
+    pub fn brief(verdict: Verdict, until: Option<Time>, revision: Option<i64>, now: Time) -> Summary {
+        let (headline, next) = (headline(verdict, until, revision, None, now), verdict.next().to_owned());
+        Summary { verdict, headline, details: Vec::new(), next, from: None, until, revision, checked: now }
+    }
+}
+
+/// The answer of a member that keeps a backup.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberAnswer {
+    /// Whether it is the writer.
+    pub writes: bool,
+    /// What it has found in the target.
+    #[serde(flatten)]
+    pub summary: Summary,
+}
+
+impl MemberAnswer {
+    /// The path at which a member serves it as JSON, or `null` if it keeps no backup.
+    pub const PATH: &str = "/mainstay/backup";
+
+    /// The answer of a cluster: that of the writer, which reads the most, and without one the worst.
+    pub fn of_cluster(answers: impl IntoIterator<Item = MemberAnswer>) -> Option<Summary> {
+        let counts = answers.into_iter().max_by_key(|answer| (answer.writes, answer.summary.verdict));
+        counts.map(|answer| answer.summary)
+    }
+}
+
+impl Verdict {
+    /// All of them.
+    pub const ALL: [Verdict; 8] = [
+        Verdict::Current,
+        Verdict::DrillFailed,
+        Verdict::Damaged,
+        Verdict::Late,
+        Verdict::Incomplete,
+        Verdict::Empty,
+        Verdict::Foreign,
+        Verdict::Unknown,
+    ];
+
+    /// The name in JSON and in metrics.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Verdict::Current => "current",
+            Verdict::DrillFailed => "drill-failed",
+            Verdict::Damaged => "damaged",
+            Verdict::Late => "late",
+            Verdict::Incomplete => "incomplete",
+            Verdict::Empty => "empty",
+            Verdict::Foreign => "foreign",
+            Verdict::Unknown => "unknown",
+        }
+    }
+
+    /// Whether writes would be lost if the cluster were lost now, as far as is known.
+    #[must_use]
+    pub fn loses_writes(self) -> bool {
+        self >= Verdict::Late
+    }
+
+    fn next(self) -> &'static str {
+        match self {
+            Verdict::Current => "",
+            Verdict::DrillFailed => {
+                "repeat the drill; if it fails again, take a full backup and repeat it once more"
+            }
+            Verdict::Damaged => {
+                "verify the backup to see what is missing or damaged; bring that back, or prune with --accept-loss"
+            }
+            Verdict::Late => "start the writer of the backup, or read in its log why it stores nothing",
+            Verdict::Incomplete | Verdict::Empty => {
+                "a running writer takes a new full backup by itself: read its log if this lasts, or start one"
+            }
+            Verdict::Foreign => "give each cluster a location of its own; after a restore, wait a minute",
+            Verdict::Unknown => {
+                "check that the location is mounted or reachable; the writer's log has the error"
+            }
+        }
+    }
+}
+
+impl Coverage {
+    /// The answer in words.
+    #[must_use]
+    pub fn summary(&self) -> Summary {
+        self.summary_of(GAPS_MAX)
+    }
+
+    /// The same with this many gaps of each kind.
+    #[must_use]
+    pub fn summary_of(&self, gaps_max: usize) -> Summary {
+        let revision = self.ranges.last().map(|range| range.last);
+        Summary {
+            verdict: self.verdict,
+            headline: headline(self.verdict, self.until(), revision, self.users_until, self.checked),
+            details: self.details(gaps_max),
+            next: self.verdict.next().to_owned(),
+            from: self.ranges.first().and_then(|range| range.from),
+            until: self.until(),
+            revision,
+            checked: self.checked,
+        }
+    }
+
+    fn details(&self, gaps_max: usize) -> Vec<String> {
+        let mut lines = Vec::new();
+        if let (Some(first), Some(last)) = (self.ranges.first(), self.ranges.last()) {
+            let from = first.from.map(Time::rounded_up);
+            let period = period(from, last.until.map(|until| from.map_or(until, |from| from.max(until))));
+            lines.push(format!("restorable{period}: revisions {} to {}", first.first, last.last));
+        }
+        for is_lost in [true, false] {
+            let gaps: Vec<&Gap> = self.gaps.iter().filter(|gap| gap.is_lost == is_lost).collect();
+            let (older, named) = gaps.split_at(gaps.len().saturating_sub(gaps_max));
+            lines.extend(named.iter().rev().map(|gap| gap.text()));
+            if !older.is_empty() {
+                lines.push(format!("{}: {} older gaps", older[0].word(), older.len()));
+            }
+        }
+        if !self.damaged.is_empty() {
+            lines.push(format!("damaged objects: {}", self.damaged.len()));
+        }
+        if self.unread > 0 {
+            lines.push(format!("objects that were listed, but not read: {}", self.unread));
+        }
+        if !self.ranges.is_empty() {
+            lines.push(self.drill.as_ref().map_or("no drill yet".to_owned(), Drill::text));
+        }
+        lines
+    }
+}
+
+fn headline(
+    verdict: Verdict,
+    until: Option<Time>,
+    revision: Option<i64>,
+    users: Option<Time>,
+    now: Time,
+) -> String {
+    let parts =
+        [until.map(|until| until.to_string()), revision.map(|revision| format!("revision {revision}"))];
+    let end = parts.into_iter().flatten().collect::<Vec<_>>().join(", ");
+    match verdict {
+        Verdict::Current => "the backup can be restored up to now".to_owned(),
+        Verdict::DrillFailed => "the backup seems complete, but its last drill failed".to_owned(),
+        Verdict::Damaged => {
+            "the newest state can be restored, but part of the backup is lost or damaged".to_owned()
+        }
+        Verdict::Late => match users {
+            _ if until > Some(now) => format!("the backup ends in the future, at {end}: a clock is wrong"),
+            Some(users) if Some(users) < until => {
+                format!("the backup lacks the changes of users since {users}")
+            }
+            _ => format!("the backup is not up to date: it ends at {end}"),
+        },
+        Verdict::Incomplete => {
+            format!("the newest changes in the backup cannot be restored: it ends at {end}")
+        }
+        Verdict::Empty => "nothing can be restored: there is no usable full backup".to_owned(),
+        Verdict::Foreign => {
+            "this cluster has no backup: its location holds that of another cluster".to_owned()
+        }
+        Verdict::Unknown => "the backup cannot be read".to_owned(),
+    }
+}
+
+impl Time {
+    /// The next whole second. Texts show whole seconds, and the beginning of a range must be a time that can be restored.
+    #[must_use]
+    pub fn rounded_up(self) -> Time {
+        Time(self.0.checked_next_multiple_of(SECOND).unwrap_or(self.0))
+    }
+}
+
+fn period(from: Option<Time>, until: Option<Time>) -> String {
+    let part =
+        |word: &str, time: Option<Time>| time.map(|time| format!(" {word} {time}")).unwrap_or_default();
+    part("from", from) + &part("until", until)
+}
+
+impl Gap {
+    fn word(&self) -> &'static str {
+        if self.is_lost { "lost" } else { "not kept" }
+    }
+
+    /// The gap in words.
+    #[must_use]
+    pub fn text(&self) -> String {
+        let what = match self.revisions {
+            Some((first, last)) if first == last => format!("revision {first}"),
+            Some((first, last)) => format!("revisions {first} to {last}"),
+            None if self.is_lost => "changes that follow no full backup".to_owned(),
+            None => "the time between two lineages".to_owned(),
+        };
+        format!("{}{}: {what}", self.word(), period(self.from, self.until.map(Time::rounded_up)))
+    }
+}
+
+impl Drill {
+    /// The result in words, without the text of an error.
+    fn text(&self) -> String {
+        let Drill { time, revision, .. } = self;
+        if self.failed.is_some() {
+            return format!("the drill at {time} failed");
+        }
+        let compared = match (self.compared, self.equal) {
+            (Some(compared), _) => {
+                format!("its keys up to revision {compared} were compared with the cluster's hash")
+            }
+            (None, Some(_)) => "an earlier revision was compared with the cluster's hash".to_owned(),
+            (None, None) => "there was no hash of the cluster to compare with".to_owned(),
+        };
+        format!("the drill at {time} restored revision {revision}; {compared}")
+    }
+}

@@ -1,0 +1,114 @@
+//! Checks that the records of a delta are those that its name promises, and sums them up.
+
+use super::{Moments, Record};
+use crate::decide::{
+    names::{DeltaName, Name},
+    stamp::Stamp,
+    time::Time,
+    users::UsersVersion,
+};
+
+/// What a delta says about the backup, beside its changes. No private key is needed to read it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Contents {
+    pub(crate) stamp: Option<Stamp>,
+    /// The last times in it.
+    pub(crate) last: Option<Moments>,
+    /// When users were last seen unchanged before their first change in it, and their version after the last one.
+    pub(crate) users: Option<(Time, UsersVersion)>,
+}
+
+/// Checks the stamp among the records, and sums them up.
+///
+/// # Errors
+/// Describes the damage.
+pub(crate) fn contents(name: DeltaName, records: &[Record<'_>]) -> Result<Contents, String> {
+    let mut found = Contents::default();
+    for record in records {
+        match *record {
+            Record::Stamp(stamp) => {
+                stamp.check_name(&Name::Delta(name))?;
+                found.stamp = Some(stamp);
+            }
+            Record::Moments(moments) if moments.revision > name.last => {
+                return Err(format!("it has a time of revision {}, after its last one", moments.revision));
+            }
+            Record::Moments(moments) => {
+                let is_later =
+                    |last: &Moments| (last.revision, last.until) > (moments.revision, moments.until);
+                found.last = found.last.filter(is_later).or(Some(moments));
+            }
+            Record::UsersChange { unchanged, version } => {
+                found.users = Some((found.users.map_or(unchanged, |(first, _)| first), version));
+            }
+            _ => {}
+        }
+    }
+    Ok(found)
+}
+
+/// Checks that the records have each revision of the name once, in order, and no others.
+///
+/// # Errors
+/// Describes the damage.
+pub(crate) fn revisions(name: DeltaName, records: &[Record<'_>]) -> Result<(), String> {
+    // One more than the last revision may be out of range.
+    let mut reached = name.first.saturating_sub(1);
+    for record in records {
+        match *record {
+            Record::Revision { revision, .. }
+                if !name.is_thinned && reached.checked_add(1) == Some(revision) =>
+            {
+                reached = revision;
+            }
+            Record::Newest { at, .. } if name.is_thinned && (name.first..=name.last).contains(&at.main) => {}
+            Record::Revision { revision, .. } => return Err(misplaced(revision)),
+            Record::Newest { at, .. } => return Err(misplaced(at.main)),
+            _ => {}
+        }
+    }
+    match name.is_thinned || reached == name.last {
+        true => Ok(()),
+        false => Err(format!("it ends with revision {reached}, and its name says {}", name.last)),
+    }
+}
+
+fn misplaced(revision: i64) -> String {
+    format!("it has revision {revision}, which does not fit its name")
+}
+
+#[cfg(test)]
+mod tests {
+    use types::ClusterId;
+
+    use super::*;
+    use crate::{
+        Lineage, Row,
+        decide::delta::{Builder, read},
+    };
+
+    fn name(first: i64, last: i64) -> DeltaName {
+        let lineage = Lineage { number: 1, cluster: ClusterId(1) };
+        DeltaName { lineage, first, last, time: Time(5), is_thinned: false }
+    }
+
+    #[test]
+    fn a_delta_fits_only_its_own_name() {
+        let mut delta = Builder::default();
+        for revision in [7, 8] {
+            delta.revision(revision, &[Row { tombstone: true, row: vec![1] }]);
+        }
+        let unstamped = delta.finish();
+        let records = read(&unstamped).unwrap();
+        revisions(name(7, 8), &records).unwrap();
+        for other in
+            [name(6, 8), name(7, 9), name(8, 8), name(7, 7), DeltaName { is_thinned: true, ..name(7, 8) }]
+        {
+            revisions(other, &records).unwrap_err();
+        }
+        let stamped = delta.finish_stamped(Stamp::new(None, &Name::Delta(name(7, 8))));
+        let records = read(&stamped).unwrap();
+        assert!(contents(name(7, 8), &records).unwrap().stamp.is_some());
+        contents(DeltaName { time: Time(6), ..name(7, 8) }, &records).unwrap_err();
+    }
+}

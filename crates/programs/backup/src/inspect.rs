@@ -1,0 +1,368 @@
+//! Looks at a target to find out what can be restored: lists it, reads objects, and passes the findings to
+//! [`Coverage::of`]. It only reads, and remembers what it has read, so that the next look reads only what is new or changed.
+
+mod read;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    thread::JoinHandle,
+};
+
+use self::read::{Finding, Reading};
+use crate::{
+    Archive, Coverage, Expected, Time, Verdict,
+    archive::Listing,
+    decide::{
+        catalogue::{Damage, DamagedObject, FORMAT},
+        coverage::Circumstances,
+        names::Name,
+    },
+    error::{Error, Result},
+    full::write_document,
+    target::{Listed, Target},
+};
+
+/// Maximum number of listings in one look. A listing is not atomic, and writers join and remove objects at any time, so a loss
+/// only counts if two listings in a row show it.
+const LISTINGS_MAX: usize = 4;
+/// If more objects than this cannot be read, the target has failed, and not they.
+const FAILURES_MAX: usize = 3;
+/// Milliseconds by which a current backup can be behind, beside three writes of changes: its progress is recorded every ten
+/// seconds, and another writer needs as long to take over.
+const LAG: u64 = 30_000;
+
+/// How much a look reads. Each one lists all objects, reads the documents, and compares the sizes of full backups with their
+/// seals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Depth {
+    /// The newest objects, up to the limits of a look. For the others it trusts the findings that others have noted.
+    Newest,
+    /// Also, in the background, all that a restore of the newest state needs, and each object that has changed.
+    Needed,
+    /// Everything, including the pages and rows of full backups, and what is inside encrypted objects if there is a key.
+    All,
+}
+
+/// The limits of one look.
+#[derive(Clone, Copy, Debug)]
+struct Limits {
+    /// Milliseconds between the looks of a process that keeps the backup.
+    every: u64,
+    /// Total size of the newest objects that are read.
+    bytes: u64,
+    /// Number of objects that are read, beside documents.
+    reads: usize,
+}
+
+const DIRECTORY: Limits = Limits { every: 10_000, bytes: 64 << 20, reads: 4096 };
+/// Requests and transferred bytes cost money.
+const BUCKET: Limits = Limits { every: 60_000, bytes: 4 << 20, reads: 32 };
+
+/// The result of a look.
+#[derive(Clone, Debug)]
+pub struct Inspection {
+    /// The answer.
+    pub coverage: Coverage,
+    /// What it was computed from, without the damaged objects; `None` if the target could not be read.
+    pub archive: Option<Archive>,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct Inspector {
+    target: Target,
+    limits: Limits,
+    /// See [`Inspector::allowing`].
+    full_age_max: Option<u64>,
+    /// The contents of documents, by name.
+    documents: BTreeMap<String, (Listed, Vec<u8>)>,
+    /// What is known about each object, as it was listed last.
+    findings: BTreeMap<Name, (Listed, Finding)>,
+    /// The damage that was noted in the target at the last look.
+    noted: Damage,
+    /// Reads objects that are too large for a look.
+    background: Option<JoinHandle<Vec<(Name, Listed, Finding)>>>,
+}
+
+impl Inspector {
+    /// Does not read anything yet.
+    #[must_use]
+    pub fn new(target: &Target) -> Inspector {
+        Inspector {
+            target: target.apart(),
+            limits: if target.directory().is_some() { DIRECTORY } else { BUCKET },
+            full_age_max: None,
+            documents: BTreeMap::new(),
+            findings: BTreeMap::new(),
+            noted: Damage::default(),
+            background: None,
+        }
+    }
+
+    /// Lets a backup that consists of full backups alone count as current for this many milliseconds.
+    #[must_use]
+    pub fn allowing(self, full_age_max: Option<u64>) -> Inspector {
+        Inspector { full_age_max, ..self }
+    }
+
+    pub(crate) fn without_limits(self) -> Inspector {
+        Inspector { limits: Limits { bytes: u64::MAX, reads: usize::MAX, ..self.limits }, ..self }
+    }
+
+    /// Milliseconds between the looks of a process that keeps the backup.
+    pub(crate) fn every(&self) -> u64 {
+        self.limits.every
+    }
+
+    /// Looks at the target. `expected` is what its writer had stored before `now`. `progress` is called before each object is
+    /// read, with its name, the number of those before it, and the number of all.
+    ///
+    /// # Errors
+    /// If the target cannot be read, or a private key does not fit.
+    pub fn look(
+        &mut self,
+        depth: Depth,
+        expected: Option<Expected>,
+        now: Time,
+        progress: &dyn Fn(&str, usize, usize),
+    ) -> Result<Inspection> {
+        self.collect_background();
+        let mut reads = if depth == Depth::All { usize::MAX } else { self.limits.reads };
+        let mut before: Option<Coverage> = None;
+        let mut listings = 0;
+        loop {
+            let archive = self.list(listings > 0)?;
+            listings += 1;
+            let is_settled = self.read(&archive, depth, &mut reads, progress)?;
+            let found = self.judge(&archive, depth, expected, now);
+            let coverage = &found.coverage;
+            let is_confirmed = |before: Coverage| {
+                let lost = |one: &Coverage| {
+                    Vec::from_iter(one.gaps.iter().map(|gap| gap.revisions.map(|lost| lost.0)))
+                };
+                (lost(&before), before.damaged, before.verdict)
+                    == (lost(coverage), coverage.damaged.clone(), coverage.verdict)
+            };
+            let is_well = coverage.is_intact() && coverage.repair.is_none();
+            if is_settled && (is_well || before.is_some_and(is_confirmed)) || listings == LISTINGS_MAX {
+                // It may hold an intact backup that this process is not allowed to read.
+                if let Some(error @ Error::Target { .. }) =
+                    found.archive.as_ref().filter(|_| coverage.ranges.is_empty()).map(Archive::nothing)
+                    && coverage.repair.is_none()
+                {
+                    return Err(error);
+                }
+                if depth == Depth::Needed {
+                    self.start_background(&found);
+                }
+                return Ok(found);
+            }
+            before = Some(found.coverage);
+        }
+    }
+
+    /// Like [`Inspector::look`], with an error as the verdict.
+    pub fn answer(&mut self, depth: Depth, expected: Option<Expected>, now: Time) -> Inspection {
+        let failed =
+            |error: Error| Inspection { coverage: Coverage::unknown(error.to_string(), now), archive: None };
+        self.look(depth, expected, now, &|_, _, _| {}).unwrap_or_else(failed)
+    }
+
+    /// Lists the target, and forgets what is gone or has changed.
+    fn list(&mut self, is_repeated: bool) -> Result<Archive> {
+        let mut known = std::mem::take(&mut self.documents);
+        let listing = Listing::new(self.target.list()?, &mut |object| {
+            // A state that is read after the listing can name revisions that were stored after it. The one that was read
+            // before cannot.
+            let is_kept = is_repeated && matches!(Name::parse(&object.name), Some(Name::State(_)));
+            let (listed, bytes) = match known.remove(&object.name) {
+                Some((listed, bytes)) if listed == *object || is_kept => (listed, bytes),
+                _ => (object.clone(), self.target.read(&object.name)?),
+            };
+            self.documents.insert(object.name.clone(), (listed, bytes.clone()));
+            Ok(bytes)
+        });
+        // Another process may have found an object intact that was damaged here.
+        let is_revised = std::mem::replace(&mut self.noted, listing.documents.damage.clone()) != self.noted;
+        let mut findings = std::mem::take(&mut self.findings);
+        for (name, object) in
+            listing.objects.iter().filter(|(name, _)| matches!(name, Name::Full(..) | Name::Delta(_)))
+        {
+            let finding = match findings.remove(name) {
+                None => Finding::Unread,
+                Some((listed, _)) if listed != *object => Finding::Changed,
+                Some((_, Finding::Damaged(_))) if is_revised && !self.is_noted(object) => Finding::Changed,
+                Some((_, finding)) => finding,
+            };
+            self.findings.insert(name.clone(), (object.clone(), finding));
+        }
+        Ok(Archive::new(&self.target, listing))
+    }
+
+    fn is_noted(&self, object: &Listed) -> bool {
+        self.noted.objects.iter().any(|noted| noted.name == object.name)
+    }
+
+    /// The objects of the catalogue, the most important first.
+    fn by_importance(archive: &Archive) -> Vec<Name> {
+        let mut names = Vec::new();
+        for history in archive.catalogue.lineages.iter().rev() {
+            let deltas = history.deltas.iter().chain(&history.thinned);
+            let mut own: Vec<(i64, Name)> = deltas.map(|delta| (delta.last, Name::Delta(*delta))).collect();
+            own.extend(history.fulls.iter().map(|full| (full.revision(), full.object())));
+            own.sort_unstable();
+            names.extend(own.into_iter().rev().map(|(_, name)| name));
+        }
+        names
+    }
+
+    /// Reads the objects that are due. Returns `false` if one of them was gone, so that the listing is outdated.
+    fn read(
+        &mut self,
+        archive: &Archive,
+        depth: Depth,
+        reads: &mut usize,
+        progress: &dyn Fn(&str, usize, usize),
+    ) -> Result<bool> {
+        let mut bytes = if depth == Depth::All { u64::MAX } else { self.limits.bytes };
+        let (names, mut failures, mut is_settled) = (Inspector::by_importance(archive), 0, true);
+        for (at, name) in names.iter().enumerate() {
+            let Some((object, finding)) = self.findings.get_mut(name) else { continue };
+            let Some(left) = bytes.checked_sub(object.bytes) else { continue };
+            bytes = left;
+            if finding.is_final() || *reads == 0 {
+                continue;
+            }
+            *reads -= 1;
+            progress(&object.name, at, names.len());
+            match read::object(archive, name, depth)? {
+                // It was gone when it was listed before, too.
+                Reading::Gone if *finding == Finding::Gone => {
+                    *finding = Finding::Failed("it is listed, but cannot be read".to_owned());
+                }
+                Reading::Gone => (*finding, is_settled) = (Finding::Gone, false),
+                Reading::Failed(error) if failures == FAILURES_MAX => return Err(error),
+                Reading::Failed(error) => {
+                    (*finding, failures) = (Finding::Failed(error.reason()), failures + 1)
+                }
+                Reading::Done(found) => *finding = found,
+            }
+        }
+        Ok(is_settled)
+    }
+
+    fn judge(&self, archive: &Archive, depth: Depth, expected: Option<Expected>, now: Time) -> Inspection {
+        // What was just read in full counts more than what others have noted.
+        let mut damaged = if depth == Depth::All { Vec::new() } else { archive.noted_damage() };
+        let mut contents = BTreeMap::new();
+        for (name, (_, finding)) in &self.findings {
+            match (finding, name) {
+                (Finding::Damaged(reason) | Finding::Failed(reason), _) => {
+                    damaged.push((name.clone(), reason.clone()))
+                }
+                (Finding::Intact(found), Name::Delta(delta)) => match archive.check_origin(*delta, found) {
+                    Ok(()) => drop(contents.insert(*delta, *found)),
+                    Err(reason) => damaged.push((name.clone(), reason)),
+                },
+                _ => {}
+            }
+        }
+        let failure = self.findings.values().find_map(|(_, finding)| match finding {
+            Finding::Failed(reason) => Some(reason),
+            _ => None,
+        });
+        let archive = archive.without(damaged).with_unread(failure);
+        let is_unread =
+            |name: &&Name| self.findings.get(name).is_some_and(|(_, finding)| !finding.is_final());
+        let lag_max = LAG + 3 * self.target.pace();
+        let given = Circumstances {
+            contents: &contents,
+            unread: Inspector::by_importance(&archive).iter().filter(is_unread).count(),
+            expected,
+            now,
+            lag_max,
+            full_age_max: self.full_age_max.unwrap_or(lag_max),
+        };
+        Inspection { coverage: Coverage::of(&archive.catalogue, &given), archive: Some(archive) }
+    }
+
+    /// Starts to read the objects that matter most, and were beyond the limits of the look.
+    fn start_background(&mut self, found: &Inspection) {
+        let Some(archive) = found.archive.clone().filter(|_| self.background.is_none()) else { return };
+        let newest = archive.catalogue.newest();
+        let needed = newest.iter().flat_map(|choice| {
+            choice.deltas.iter().map(|delta| Name::Delta(*delta)).chain([choice.full.object()])
+        });
+        let needed: BTreeSet<Name> = needed.collect();
+        let due = Inspector::by_importance(&archive).into_iter().filter_map(|name| {
+            let (object, finding) = self.findings.get(&name)?;
+            let is_due =
+                *finding == Finding::Changed || *finding == Finding::Unread && needed.contains(&name);
+            is_due.then(|| (name, object.clone()))
+        });
+        let due: Vec<(Name, Listed)> = due.take(self.limits.reads).collect();
+        if due.is_empty() {
+            return;
+        }
+        let work = move || {
+            crate::run::yield_processor();
+            let read = |(name, object)| match read::object(&archive, &name, Depth::Needed) {
+                Ok(Reading::Done(finding)) => Some((name, object, finding)),
+                // It is tried again after the next look.
+                _ => None,
+            };
+            due.into_iter().filter_map(read).collect()
+        };
+        self.background = std::thread::Builder::new().name("backup-check".into()).spawn(work).ok();
+    }
+
+    fn collect_background(&mut self) {
+        let found =
+            self.background.take_if(|thread| thread.is_finished()).and_then(|thread| thread.join().ok());
+        for (name, object, finding) in found.into_iter().flatten() {
+            if let Some(known) = self.findings.get_mut(&name).filter(|known| known.0 == object) {
+                known.1 = finding;
+            }
+        }
+    }
+
+    /// Notes in the target which objects the last look found damaged, for processes that do not read them.
+    ///
+    /// # Errors
+    /// `Target`, for example if the backup may only be read.
+    pub fn note_damage(&mut self, inspection: &Inspection) -> Result<()> {
+        let Some(archive) = &inspection.archive else { return Ok(()) };
+        let noted = |(name, reason): (&Name, &String)| {
+            // An error of a read may not last, and a wrong size shows in every listing.
+            let (Listed { name, bytes, version }, finding) = self.findings.get(name)?.clone();
+            let is_lasting = match finding {
+                Finding::Failed(_) => false,
+                Finding::Damaged(_) | Finding::Intact(_) => true,
+                Finding::Unread | Finding::Changed | Finding::Gone => {
+                    self.noted.objects.iter().any(|noted| noted.name == name)
+                }
+            };
+            is_lasting.then(|| DamagedObject { name, bytes, version, reason: reason.clone() })
+        };
+        let objects: Vec<DamagedObject> = archive.catalogue.damaged.iter().filter_map(noted).collect();
+        if objects != self.noted.objects {
+            let damage = Damage { format: FORMAT, objects };
+            write_document(&self.target, &Name::Damage, &damage)?;
+            self.noted = damage;
+        }
+        Ok(())
+    }
+}
+
+impl Inspection {
+    /// What is wrong, with the names of objects and the texts of errors; `None` if only the time or a drill is.
+    #[must_use]
+    pub fn problem(&self) -> Option<String> {
+        let coverage = &self.coverage;
+        let gap = coverage.gaps.iter().rev().find(|gap| gap.is_lost).map(crate::Gap::text);
+        let object = coverage.damaged.last().map(|(name, reason)| format!("{name}: {reason}"));
+        let parts: Vec<String> = [coverage.error.clone(), gap, object].into_iter().flatten().collect();
+        (!parts.is_empty() || coverage.verdict == Verdict::Empty && coverage.repair.is_some())
+            .then(|| [coverage.summary().headline].into_iter().chain(parts).collect::<Vec<_>>().join("; "))
+    }
+}

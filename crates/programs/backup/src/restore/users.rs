@@ -1,0 +1,126 @@
+//! Gives a restored database the users, roles and permissions of its moment, or says that it cannot.
+
+use std::path::Path;
+
+use bolt::{BoltError, Db};
+use types::{Write, bucket};
+
+use super::{build::damaged, rows::Told};
+use crate::{
+    Full, Record, Time,
+    archive::Archive,
+    database,
+    decide::{catalogue::Choice, users::UsersFrom},
+    error::{Error, Result, file},
+    full,
+};
+
+/// Maximum number of deltas after the restored revision that are read: the first release noticed changes ten seconds late.
+const AHEAD_MAX: usize = 16;
+
+/// Which users to restore.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Wanted {
+    /// Those of the restored revision; with a time, those of that time.
+    OfMoment(Option<Time>),
+    /// Those of the full backup that was taken at this time, as on the other members.
+    OfFull(Time),
+}
+
+/// Chooses the full backup whose users are restored.
+pub(super) fn choose(
+    archive: &Archive,
+    choice: &Choice,
+    told: &mut Told,
+    wanted: Wanted,
+    tell: &dyn Fn(&str),
+) -> Result<Full> {
+    let history = archive.catalogue.history(choice.full.name.lineage);
+    let fulls = history.map_or(&[][..], |history| &history.fulls);
+    let time = match wanted {
+        Wanted::OfMoment(time) => time,
+        Wanted::OfFull(time) => {
+            let gone = || {
+                Error::Missing(format!("the full backup of {time}, whose users the plan restores, is gone"))
+            };
+            return fulls.iter().find(|full| full.time() == time).cloned().ok_or_else(gone);
+        }
+    };
+    let is_known = read_ahead(archive, choice, told);
+    let full = match told.users.choose(&choice.full, fulls, choice.revision, time) {
+        UsersFrom::Base => &choice.full,
+        UsersFrom::Later { full, since } => {
+            tell(&format!(
+                "users, roles or permissions were changed after revision {since}: they are those of the full backup at {}",
+                full.time()
+            ));
+            full
+        }
+        UsersFrom::Lost { full, since } => {
+            tell(&format!(
+                "Warning: users, roles or permissions were changed after revision {since}, and the backup lacks this change. \
+                 They are restored as they were at {}: check them before clients connect",
+                full.time()
+            ));
+            return Ok(full.clone());
+        }
+    };
+    // A later full backup with the same users shows that they have not changed.
+    let confirms = |later: &Full| later.revision() >= choice.revision && later.users() == full.users();
+    if !is_known && !fulls.iter().any(confirms) {
+        let time = told.checked_users.map_or(full.time(), |(_, time)| time.max(full.time()));
+        tell(&format!(
+            "Warning: if users, roles or permissions were changed after {time}, the backup may lack that"
+        ));
+    }
+    Ok(full.clone())
+}
+
+/// Adds the changes of users that were noticed after the restored revision was stored. Returns whether the writer has checked
+/// the users since that revision was written.
+fn read_ahead(archive: &Archive, choice: &Choice, told: &mut Told) -> bool {
+    let Some(history) = archive.catalogue.history(choice.full.name.lineage) else { return false };
+    let is_known = |told: &Told| told.checked_users.is_some_and(|(revision, _)| revision >= choice.revision);
+    let later = history.deltas.iter().filter(|delta| delta.first > choice.revision.saturating_add(1));
+    let mut reached = choice.deltas.iter().map(|delta| delta.last).max().unwrap_or(choice.revision);
+    for (at, name) in later.enumerate() {
+        if is_known(told) || at == AHEAD_MAX {
+            return true;
+        }
+        let hear = |records: &[Record<'_>]| {
+            told.hear_users(records);
+            Ok(())
+        };
+        // The restore does not depend on these deltas.
+        if name.first > reached.saturating_add(1) || archive.told(*name, hear).is_err() {
+            return false;
+        }
+        reached = reached.max(name.last);
+    }
+    let is_recorded =
+        history.origin.is_some() && history.state.is_some_and(|state| state.revision == choice.revision);
+    is_known(told) || is_recorded
+}
+
+/// Replaces the users, roles and permissions of a database by those of a full backup.
+pub(super) fn replace(archive: &Archive, full: &Full, db: &mut Db, path: &Path) -> Result<()> {
+    let other = path.with_extension("users");
+    full::fetch(&archive.target, full, &other)?;
+    let broken = damaged(&other);
+    let theirs = database::open(&other, false)?;
+    for name in [bucket::AUTH, bucket::AUTH_USERS, bucket::AUTH_ROLES] {
+        let rows = |db: &Db| -> std::result::Result<Vec<_>, BoltError> {
+            let mut cursor = db.snapshot().cursor(name)?;
+            std::iter::from_fn(|| cursor.next().transpose()).collect()
+        };
+        for (key, _) in rows(db).map_err(&broken)? {
+            db.apply(&Write::delete(name, key)).map_err(&broken)?;
+        }
+        for (key, value) in rows(&theirs).map_err(&broken)? {
+            db.apply(&Write::put(name, key, value)).map_err(&broken)?;
+        }
+    }
+    db.commit().map_err(&broken)?;
+    drop(theirs);
+    std::fs::remove_file(&other).map_err(file(&other))
+}

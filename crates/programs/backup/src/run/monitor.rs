@@ -1,0 +1,181 @@
+//! Looks at the target at intervals, whether or not this process writes it and the cluster answers. Reports what can be
+//! restored, and tells the writer when the target lacks what it has stored.
+
+use std::{
+    convert::Infallible,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use tokio::{sync::Notify, time::timeout};
+use types::ClusterId;
+
+use super::in_background;
+use crate::{
+    Coverage, Depth, Event, Expected, Inspection, Inspector, Report, Target,
+    error::{Error, Result},
+};
+
+/// A look that takes longer than this, and than the time between two looks, counts as failed until it ends.
+const PATIENCE: Duration = Duration::from_secs(20);
+
+/// Maximum time that the first look waits for the cluster.
+const FIRST_ANSWER: Duration = Duration::from_secs(5);
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Monitor {
+    shared: Mutex<Shared>,
+    is_due: Notify,
+    has_found_loss: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Shared {
+    /// Counts the starts and ends of writers, so that none gets the findings about another.
+    writer: u64,
+    is_writing: bool,
+    expected: Option<Expected>,
+    /// Why the writer must repair the backup.
+    loss: Option<String>,
+    /// Why this cluster may not write to the target.
+    refusal: Option<String>,
+    /// The cluster that is backed up, once it has answered.
+    cluster: Option<ClusterId>,
+}
+
+impl Monitor {
+    fn shared(&self) -> MutexGuard<'_, Shared> {
+        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Must be called when a writer starts, and when it ends.
+    pub(super) fn set_writing(&self, is_writing: bool) {
+        let mut shared = self.shared();
+        let refusal = shared.refusal.take().filter(|_| !is_writing);
+        *shared = Shared {
+            writer: shared.writer + 1,
+            is_writing,
+            expected: None,
+            loss: None,
+            refusal,
+            cluster: shared.cluster,
+        };
+    }
+
+    /// Must be called with the result of each attempt to become the writer.
+    pub(super) fn hear<T>(&self, result: &Result<T>) {
+        if let Err(error @ Error::Foreign { .. }) = result {
+            self.shared().refusal = Some(error.to_string());
+            self.look_now();
+        }
+    }
+
+    /// Must be called when another process of this cluster is the writer.
+    pub(super) fn forget_refusal(&self) {
+        self.shared().refusal = None;
+    }
+
+    /// Sets the cluster that is backed up.
+    pub(super) fn set_cluster(&self, cluster: ClusterId) {
+        if self.shared().cluster.replace(cluster) != Some(cluster) {
+            self.look_now();
+        }
+    }
+
+    /// Sets what the writer has stored so far.
+    pub(super) fn expect(&self, expected: Option<Expected>) {
+        self.shared().expected = expected;
+    }
+
+    pub(super) fn look_now(&self) {
+        self.is_due.notify_one();
+    }
+
+    /// Waits until the target lacks something that the writer has stored. May be dropped and called again.
+    pub(super) async fn loss(&self) -> String {
+        loop {
+            if let Some(loss) = self.shared().loss.take() {
+                return loss;
+            }
+            self.has_found_loss.notified().await;
+        }
+    }
+
+    /// Looks at the target for ever.
+    pub(super) async fn run(&self, target: &Target, report: &Report) -> Infallible {
+        let mut inspector = Inspector::new(target);
+        let every = Duration::from_millis(inspector.every());
+        // Without the cluster's id, the backup of another one could pass. But the cluster may be down.
+        let _ = timeout(FIRST_ANSWER, self.is_due.notified()).await;
+        let mut reported = None;
+        let mut tell = |found: Inspection| {
+            // A loss lasts, and is one failure.
+            let problem = found.problem().filter(|_| found.coverage.verdict != crate::Verdict::Foreign);
+            if let Some(problem) = problem.clone().filter(|_| is_news(&mut reported, &found)) {
+                report(Event::Trouble(problem));
+            }
+            if problem.is_none() {
+                reported = None;
+            }
+            report(Event::Inspected(Arc::new(found)));
+        };
+        let failed =
+            |error: String| Inspection { coverage: Coverage::unknown(error, crate::clock()), archive: None };
+        loop {
+            let begun = tokio::time::Instant::now();
+            let (writer, is_writing, expected) = {
+                let shared = self.shared();
+                (shared.writer, shared.is_writing, shared.expected)
+            };
+            let look = in_background("backup-look", move || {
+                let depth = if is_writing { Depth::Needed } else { Depth::Newest };
+                let found = inspector.answer(depth, expected, crate::clock());
+                if is_writing {
+                    // If this fails, so do the writer's own writes, which report it.
+                    let _ = inspector.note_damage(&found);
+                }
+                Ok((inspector, found))
+            });
+            tokio::pin!(look);
+            let looked = loop {
+                match timeout(PATIENCE.max(every), look.as_mut()).await {
+                    Ok(looked) => break looked,
+                    Err(_) => tell(failed(format!("the backup at {} does not answer", target.url()))),
+                }
+            };
+            let found;
+            (inspector, found) =
+                looked.unwrap_or_else(|error| (Inspector::new(target), failed(error.to_string())));
+            tell(self.pass_on(writer, found));
+            let _ = tokio::time::timeout_at(begun + every, self.is_due.notified()).await;
+        }
+    }
+
+    /// Tells the writer of a loss. Returns the findings as they concern this cluster.
+    fn pass_on(&self, writer: u64, found: Inspection) -> Inspection {
+        let mut shared = self.shared();
+        if shared.writer == writer && found.coverage.repair.is_some() {
+            shared.loss.clone_from(&found.coverage.repair);
+            self.has_found_loss.notify_one();
+        }
+        let other =
+            found.coverage.cluster().filter(|stored| shared.cluster.is_some_and(|own| own != *stored));
+        let other = other.map(|other| format!("the newest backup there is that of cluster {:x}", other.0));
+        match shared.refusal.clone().or(other) {
+            Some(reason) => {
+                Inspection { coverage: Coverage::foreign(reason, found.coverage.checked), archive: None }
+            }
+            None => found,
+        }
+    }
+}
+
+/// What tells one problem from another. The end of a gap moves while the writer stores changes.
+type Problem = (crate::Verdict, usize, usize);
+
+fn is_news(reported: &mut Option<Problem>, found: &Inspection) -> bool {
+    let Coverage { verdict, gaps, damaged, .. } = &found.coverage;
+    let problem = (*verdict, gaps.iter().filter(|gap| gap.is_lost).count(), damaged.len());
+    reported.replace(problem) != Some(problem) || *verdict == crate::Verdict::Unknown
+}

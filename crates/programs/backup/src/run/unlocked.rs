@@ -1,0 +1,168 @@
+//! Keeps the backup going while the cluster cannot give the lock to a writer: when its database is full, or it has no quorum.
+
+use std::{
+    hash::{BuildHasher, RandomState},
+    pin::Pin,
+    time::Duration,
+};
+
+use client::Session;
+use tokio::time::{sleep, timeout};
+
+use super::{Held, LOCK_SECS, Settings, blocking, lock_name, monitor::Monitor, resume, writer};
+use crate::{
+    Event, Report, Target,
+    decide::{delta::Builder, names::DeltaName},
+    error::{Error, Result},
+    source::Source,
+};
+
+/// The object in which a writer without the lock shows that it runs: its random id, and a number that it raises.
+const HEARTBEAT: &str = "checks/writer";
+/// A writer whose heartbeat has not changed in this many intervals is gone.
+const BEATS_MISSED: u32 = 3;
+/// Maximum time until a member without a quorum sends the next revision that it has.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// Size at which changes that are caught up on are stored.
+const DELTA_BYTES: usize = 32 << 20;
+
+/// Writes the backup of a cluster that refuses new leases and keys, until it accepts them again. The processes agree on the
+/// writer through the target. If two write for a moment, their deltas overlap, which does no harm.
+pub(super) async fn write(
+    settings: &Settings,
+    source: &Source,
+    monitor: &Monitor,
+    report: &Report,
+    mut stop: Pin<&mut impl Future<Output = ()>>,
+) -> Result<Held> {
+    let beat = Heartbeat::new(&settings.target);
+    tokio::select! {
+        () = stop.as_mut() => return Ok(Held::Stopped),
+        () = has_lock_again(source, beat.every) => return Ok(Held::Retry),
+        won = beat.win(source, report) => won?,
+    }
+    let mut is_stopped = false;
+    let ended = {
+        let end = async {
+            tokio::select! {
+                () = stop.as_mut() => is_stopped = true,
+                () = has_lock_again(source, beat.every) => {}
+                () = beat.keep() => {}
+            }
+        };
+        tokio::pin!(end);
+        writer::write(settings, source, monitor, report, end).await
+    };
+    // If this fails, the next writer waits for three beats.
+    let _ = timeout(beat.every, beat.release()).await;
+    ended.map(|()| if is_stopped { Held::Stopped } else { Held::Retry })
+}
+
+/// Waits until the cluster grants leases again.
+async fn has_lock_again(source: &Source, every: Duration) {
+    loop {
+        sleep(every).await;
+        if let Ok(session) = Session::open(&source.client, LOCK_SECS).await {
+            // Otherwise the lease expires.
+            let _ = session.close().await;
+            return;
+        }
+    }
+}
+
+struct Heartbeat {
+    target: Target,
+    id: String,
+    every: Duration,
+}
+
+impl Heartbeat {
+    fn new(target: &Target) -> Heartbeat {
+        let id = format!("{:016x}", RandomState::new().hash_one(0_u8));
+        Heartbeat {
+            target: target.clone(),
+            id,
+            every: Duration::from_millis(target.pace()).max(Duration::from_secs(1)),
+        }
+    }
+
+    /// The heartbeat of another process, if the object has one.
+    async fn other(&self) -> Result<Option<Vec<u8>>> {
+        let target = self.target.clone();
+        match blocking(move || target.read(HEARTBEAT)).await {
+            Err(Error::Gone { .. }) => Ok(None),
+            read => read.map(|bytes| Some(bytes).filter(|bytes| !bytes.starts_with(self.id.as_bytes()))),
+        }
+    }
+
+    async fn beat(&self, number: u64) -> Result<()> {
+        let (target, text) = (self.target.clone(), format!("{} {number}\n", self.id));
+        blocking(move || target.write(HEARTBEAT, text.as_bytes())).await
+    }
+
+    /// Waits until no other process writes, with the lock or without, and this one is the last that has asked to.
+    async fn win(&self, source: &Source, report: &Report) -> Result<()> {
+        let (mut seen, mut missed, mut has_waited) = (None, 0, false);
+        loop {
+            let other = self.other().await?;
+            missed = if other == seen { missed + 1 } else { 0 };
+            seen = other;
+            // A writer that had the lock before the database was full keeps it.
+            let is_free = (seen.is_none() || missed >= BEATS_MISSED)
+                && !source.has_keys(&lock_name(&self.target)).await?;
+            if is_free {
+                self.beat(0).await?;
+            } else if !std::mem::replace(&mut has_waited, true) {
+                report(Event::Waits);
+            }
+            sleep(self.every).await;
+            if is_free && self.other().await?.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Shows that this process runs, until another one has taken over.
+    async fn keep(&self) {
+        for number in 1.. {
+            // The writer itself reports a target that fails.
+            if self.other().await.is_ok_and(|other| other.is_some()) {
+                return;
+            }
+            let _ = self.beat(number).await;
+            sleep(self.every).await;
+        }
+    }
+
+    async fn release(&self) -> Result<()> {
+        if self.other().await?.is_some() {
+            return Ok(());
+        }
+        let target = self.target.clone();
+        blocking(move || target.remove(HEARTBEAT)).await
+    }
+}
+
+/// Stores the changes that a member without a quorum has beyond the backup. All that it has applied is committed, so any
+/// number of processes may do this at once. No time is recorded, because other members may have newer revisions.
+pub(super) async fn catch_up(settings: &Settings, source: &Source, report: &Report) -> Result<()> {
+    let source = source.without_quorum();
+    let mut start = resume::start(&source, &settings.target).await?;
+    let known = start.state.map(|state| state.time).max(start.full.as_ref().map(crate::Full::time));
+    // If the lineage does not continue, the member may only be behind.
+    let Some(time) = known.filter(|_| start.anew.is_none()) else { return Ok(()) };
+    let newest = source.ask().await?.revision;
+    let mut delta = Builder::default();
+    for _ in start.next..=newest {
+        let silent = |_| Error::Missing(format!("no member has sent the revisions up to {newest}"));
+        let ((revision, rows), _) = timeout(PATIENCE, start.watched.next()).await.map_err(silent)??;
+        delta.revision(revision, &rows);
+        if let Some((first, last)) = delta.span.filter(|_| revision == newest || delta.len() >= DELTA_BYTES) {
+            let name = DeltaName { lineage: start.lineage, first, last, time, is_thinned: false };
+            let (target, delta) = (start.target.clone(), std::mem::take(&mut delta));
+            blocking(move || target.write_delta(name, &delta)).await?;
+            report(Event::CaughtUp { revision: last });
+        }
+    }
+    Ok(())
+}

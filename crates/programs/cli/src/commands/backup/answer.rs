@@ -1,0 +1,163 @@
+//! `backup show` and `backup verify`, and how all commands print whether a backup can be restored.
+
+use backup::{Archive, Coverage, Depth, Gap, Inspection, Inspector, Summary, Target, Time, Verdict};
+use serde_json::{Value, json};
+
+use super::{location, target, told::Told};
+use crate::{
+    commands::recover::quoted,
+    context::Context,
+    fail::{Done, Failed},
+    output::{self, Format, Row, shown},
+    table::{Screen, Tone},
+};
+
+/// The answer for terminals, below a headline.
+pub(in crate::commands) fn text(summary: &Summary, headline: &str) -> String {
+    let tone = match summary.verdict {
+        Verdict::Current => Tone::Good,
+        verdict if verdict.loses_writes() => Tone::Bad,
+        _ => Tone::Warn,
+    };
+    // The texts may come from a member.
+    let screen = Screen::of_stdout();
+    let line = |text: &String| format!("{}\n", screen.hang("  ", &shown(text.as_bytes())));
+    let next = Some(format!("do: {}", summary.next)).filter(|_| !summary.next.is_empty());
+    let lines: String = summary.details.iter().chain(&next).map(line).collect();
+    format!("{}\n{lines}", screen.paint(&screen.hang("", &shown(headline.as_bytes())), tone))
+}
+
+/// The answer for programs.
+pub(in crate::commands) fn document(summary: &Summary) -> Value {
+    json!({
+        "verdict": summary.verdict.name(),
+        "headline": summary.headline,
+        "details": summary.details,
+        "from": summary.from.map(|time| time.rounded_up().to_string()),
+        "until": summary.until.map(|time| time.to_string()),
+        "revision": summary.revision,
+    })
+}
+
+/// The same with each range, gap and damaged object.
+pub(super) fn full_document(coverage: &Coverage) -> Value {
+    let time = |time: Option<Time>| time.map(|time| time.to_string());
+    let range = |range: &backup::Range| {
+        let (from, until) = (time(range.from.map(Time::rounded_up)), time(range.until));
+        json!({ "first": range.first, "last": range.last, "from": from, "until": until, "lineage": range.lineage.to_string() })
+    };
+    let gap = |gap: &Gap| {
+        let (first, last) = gap.revisions.unzip();
+        let until = time(gap.until.map(Time::rounded_up));
+        json!({ "first": first, "last": last, "from": time(gap.from), "until": until, "lost": gap.is_lost })
+    };
+    let mut all = document(&coverage.summary());
+    all["ranges"] = coverage.ranges.iter().map(range).collect();
+    all["gaps"] = coverage.gaps.iter().map(gap).collect();
+    all["damaged"] =
+        coverage.damaged.iter().map(|(name, reason)| json!({ "name": name, "reason": reason })).collect();
+    all
+}
+
+/// The answer for terminals, with each gap.
+pub(super) fn full_text(coverage: &Coverage) -> String {
+    let summary = coverage.summary_of(usize::MAX);
+    text(&summary, &summary.headline)
+}
+
+pub(crate) async fn show(context: Context) -> Done {
+    let target = target(&context)?;
+    if !context.arg(0).is_empty() {
+        let time = Time::parse(context.arg(0), backup::clock()).map_err(Failed::misused)?;
+        let found = Archive::read(&target)?.without_noted_damage().find(time)?;
+        let row = Row::new(
+            [("revision", json!(found.revision)), ("time", json!(found.time.to_string()))],
+            vec![found.revision.to_string()],
+        );
+        let plain = format!("revision {} was the newest at {}\n", found.revision, found.time);
+        return output::one(context.format, row, plain);
+    }
+    let coverage =
+        Inspector::new(&target).look(Depth::Newest, None, backup::clock(), &|_, _, _| {})?.coverage;
+    let rows = coverage.ranges.iter().map(|range| {
+        let (name, until) =
+            (range.lineage.to_string(), range.until.map(|time| time.to_string()).unwrap_or_default());
+        Row::new(
+            [
+                ("first", json!(range.first)),
+                ("last", json!(range.last)),
+                ("from", json!(range.from.map(|time| time.rounded_up().to_string()))),
+                ("safe_until", json!(until)),
+                ("lineage", json!(name)),
+                ("verdict", json!(coverage.verdict.name())),
+            ],
+            vec![range.first.to_string(), range.last.to_string(), until.clone(), name.clone()],
+        )
+    });
+    output::rows(context.format, &["FIRST REVISION", "LAST", "SAFE UNTIL", "LINEAGE"], rows.collect())?;
+    tell_damage(&coverage);
+    match context.format {
+        Format::Plain => output::say(format!("\n{}", full_text(&coverage))),
+        _ => {
+            if coverage.verdict != Verdict::Current {
+                output::tell(&format!("Warning: {}\n", coverage.summary().headline));
+            }
+            Ok(())
+        }
+    }
+}
+
+fn tell_damage(coverage: &Coverage) {
+    for (name, reason) in &coverage.damaged {
+        output::tell(&format!("{name} is damaged: {}\n", shown(reason.as_bytes())));
+    }
+}
+
+/// Reads everything, and notes the damage in the backup for the writer and for commands that read less.
+pub(super) fn read_all(target: &Target) -> Done<Inspection> {
+    let (mut inspector, told) = (Inspector::new(target), Told::new());
+    let progress = |name: &str, at: usize, all: usize| told.draw(&format!("{} of {all}: {name}", at + 1));
+    let found = inspector.look(Depth::All, None, backup::clock(), &progress);
+    told.wipe();
+    let found = found?;
+    tell_damage(&found.coverage);
+    // A backup can also be verified where it may only be read.
+    if let Err(error) = inspector.note_damage(&found) {
+        output::tell(&format!("Warning: the result was not recorded: {error}\n"));
+    }
+    Ok(found)
+}
+
+/// Fails unless all that the backup claims can be restored.
+pub(super) fn check_intact(context: &Context, coverage: &Coverage) -> Done {
+    if coverage.is_intact() {
+        return Ok(());
+    }
+    let to = quoted(location(context)?);
+    let lost = coverage.gaps.iter().filter(|gap| gap.is_lost).count();
+    let counts = format!(
+        "{} damaged, {} lost",
+        output::count(coverage.damaged.len() as i64, "object"),
+        output::count(lost as i64, "range")
+    );
+    Err(match coverage.ranges.last() {
+        None => Failed::new(format!("nothing can be restored: there is no full backup that is intact at {to}"))
+            .next("check the location; if it is the right one, take a full backup at once"),
+        Some(_) if coverage.verdict == Verdict::Incomplete => {
+            Failed::new(format!("the newest changes cannot be restored: {counts}"))
+                .next("bring the missing files back, or take a full backup at once; a running writer does that by itself")
+        }
+        Some(_) => Failed::new(format!("not all of the backup can be restored: {counts}"))
+            .next(format!("bring the files back, or give them up: `mainstay backup prune --to {to} --accept-loss`")),
+    })
+}
+
+pub(crate) async fn verify(context: Context) -> Done {
+    let Inspection { coverage, archive } = read_all(&target(&context)?)?;
+    let good = archive.map_or(0, |archive| archive.catalogue.objects()) as i64;
+    let row = Row::new([("good", json!(good)), ("backup", full_document(&coverage))], vec![good.to_string()]);
+    let plain =
+        format!("{} are as they were written\n{}", output::count(good, "object"), full_text(&coverage));
+    output::one(context.format, row, plain)?;
+    check_intact(&context, &coverage)
+}

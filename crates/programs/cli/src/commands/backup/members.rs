@@ -1,0 +1,93 @@
+//! Asks the members that keep a backup whether it can be restored, for `status`, `doctor` and `fleet`.
+
+use std::time::Duration;
+
+use backup::{MemberAnswer, Summary, Time, Verdict};
+use client::{Endpoint, Settings, fetch};
+use tokio::task::JoinSet;
+
+use crate::commands::{doctor::Metrics, status::Seen};
+
+/// Timeout for the pages of a member. It is short because `status` must also work while members are down.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// Milliseconds after which the backup of a member of the first release counts as late.
+const LAG_MAX: u64 = 60_000;
+
+/// The answer of the cluster. `None` if no member that answers keeps a backup.
+pub(in crate::commands) async fn ask(settings: &Settings, seen: &[Seen]) -> Option<Summary> {
+    let mut asked = JoinSet::new();
+    for one in seen.iter().filter(|one| one.status.is_ok()) {
+        let (settings, place) = (settings.clone(), one.endpoint.clone());
+        asked.spawn(async move {
+            let endpoint = Endpoint::parse(&place, settings.secure).ok()?;
+            let page = async |path| {
+                tokio::time::timeout(PATIENCE, fetch(&endpoint, &settings, path)).await.ok()?.ok()
+            };
+            match page(MemberAnswer::PATH).await {
+                Some(text) => serde_json::from_str::<Option<MemberAnswer>>(&text).ok()?,
+                None => from_metrics(&Metrics::read(&page("/metrics").await?), backup::clock()),
+            }
+        });
+    }
+    MemberAnswer::of_cluster(asked.join_all().await.into_iter().flatten())
+}
+
+/// The answer of a member of which only the metrics can be read.
+pub(in crate::commands) fn from_metrics(page: &Metrics, now: Time) -> Option<MemberAnswer> {
+    let time =
+        |name| page.value(name).filter(|seconds| *seconds > 0.0).map(|seconds| Time(seconds as u64 * 1000));
+    let is_set =
+        |verdict: &Verdict| page.labelled("mainstay_backup_state", "state", verdict.name()) == Some(1.0);
+    let writes = page.value("mainstay_backup_writes") == Some(1.0);
+    if let Some(verdict) = Verdict::ALL.into_iter().find(is_set) {
+        let until = time("mainstay_backup_newest_timestamp_seconds");
+        let revision = page.value("mainstay_backup_newest_revision").map(|revision| revision as i64);
+        return Some(MemberAnswer { writes, summary: Summary::brief(verdict, until, revision, now) });
+    }
+    // The first release does not look at its target, so the answers of other members count more.
+    let safe = time("mainstay_backup_safe_timestamp_seconds");
+    let has_failed = page.value("mainstay_backup_failures_total").is_some_and(|failures| failures > 0.0);
+    let verdict = match safe {
+        _ if !writes || page.value("mainstay_backup_newest_revision").is_some() => return None,
+        None if has_failed => Verdict::Empty,
+        None => return None,
+        Some(safe) if now.since(safe) > LAG_MAX => Verdict::Late,
+        Some(_) => Verdict::Current,
+    };
+    let mut summary = Summary::brief(verdict, safe, None, now);
+    summary
+        .details
+        .push("the member is of an earlier release, which does not check what it has stored".to_owned());
+    Some(MemberAnswer { writes: false, summary })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn verdict(page: &str) -> Option<Verdict> {
+        from_metrics(&Metrics::read(page), Time(1_000_000)).map(|answer| answer.summary.verdict)
+    }
+
+    #[test]
+    fn the_state_in_the_metrics_is_the_verdict() {
+        let page = "mainstay_backup_state{state=\"current\"} 0\nmainstay_backup_state{state=\"empty\"} 1\n\
+                    mainstay_backup_writes 1\nmainstay_backup_safe_timestamp_seconds 999\n";
+        assert_eq!(verdict(page), Some(Verdict::Empty));
+        assert_eq!(verdict("a 1\n"), None);
+    }
+
+    #[test]
+    fn stopped_backups_of_the_first_release_are_reported() {
+        let told = |writes, safe, failures| {
+            verdict(&format!(
+                "mainstay_backup_writes {writes}\nmainstay_backup_safe_timestamp_seconds {safe}\nmainstay_backup_failures_total {failures}\n"
+            ))
+        };
+        assert_eq!(told(1, 990, 5), Some(Verdict::Current));
+        assert_eq!(told(0, 0, 5), None);
+        assert_eq!(told(1, 0, 0), None);
+        assert_eq!(told(1, 0, 1), Some(Verdict::Empty));
+        assert_eq!(told(1, 700, 0), Some(Verdict::Late));
+    }
+}
