@@ -7,6 +7,7 @@ import { mkdtemp, mkdir, readFile, rm, utimes, writeFile } from 'node:fs/promise
 import https from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import { after, before, test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
 
@@ -31,8 +32,8 @@ before(async () => {
   }, 1).catch(() => {});
   await until('the alarm is raised', async () => ((await clusters.full.call('maintenance/alarm')).alarms ?? []).length > 0);
   await mkdir(join(folder, 'backups'));
-  await writeFile(join(folder, 'backups', 'old.db'), 'old');
-  await utimes(join(folder, 'backups', 'old.db'), new Date('2026-01-01'), new Date('2026-01-01'));
+  await writeFile(join(folder, 'backups', 'old.db.gz'), gzipSync('old'));
+  await utimes(join(folder, 'backups', 'old.db.gz'), new Date('2026-01-01'), new Date('2026-01-01'));
   const all = Object.entries(clusters).map(([name, cluster]) => ({
     name, endpoints: cluster.members.map(({ url }) => url), ...(name === 'stale' ? { backup: 'backups' } : {}),
   }));
@@ -116,6 +117,14 @@ test('what commands show fits a terminal of 80 columns', async () => {
     assert.ok(lines.length > 4, text);
     assert.deepEqual(lines.filter((line) => [...line].length > 80), [], command);
   }
+});
+
+test('q ends top', async () => {
+  const shell = `${program} top --interval 1s --endpoints ${clusters.well.members[0].url} ${PATIENCE.join(' ')}`;
+  const top = execFile('script', ['--quiet', '--return', '--command', shell, '/dev/null'], { timeout: 60_000 });
+  // The first frame is drawn once the keyboard is read.
+  top.stdout.once('data', () => top.stdin.write('q'));
+  assert.equal(await new Promise((done) => { top.once('exit', done); }), 0);
 });
 
 test('the archive of debug has no value and no key', async () => {

@@ -9,6 +9,7 @@ import { mkdir, mkdtemp, rm, utimes, writeFile } from 'node:fs/promises';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import { promisify } from 'node:util';
 
 import { Cluster, freePort, program, until } from './cluster.mjs';
@@ -126,8 +127,8 @@ try {
   for (let at = 0; at < 40; at += 1) await full.put(`fill/${at}`, 'x'.repeat(64 << 10)).catch(() => {});
   await until('the alarm is raised', async () => ((await full.call('maintenance/alarm')).alarms ?? []).length > 0);
   await mkdir(join(folder, 'backups'));
-  await writeFile(join(folder, 'backups', 'old.db'), 'old');
-  await utimes(join(folder, 'backups', 'old.db'), new Date('2026-01-01'), new Date('2026-01-01'));
+  await writeFile(join(folder, 'backups', 'old.db.gz'), gzipSync('old'));
+  await utimes(join(folder, 'backups', 'old.db.gz'), new Date('2026-01-01'), new Date('2026-01-01'));
 
   const lagging = of('a member lags');
   const leader = await lagging.leader();

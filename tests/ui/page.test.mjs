@@ -107,7 +107,7 @@ test('keys and values stay text', async () => {
   await page.getByText('\\xff\\xfe').click();
   await page.getByText('ff 00').waitFor();
   await page.getByRole('link', { name: 'large' }).click();
-  await page.getByRole('button', { name: /Show more of 1\.0 MiB/ }).click();
+  await page.getByRole('button', { name: /Show more of 1\.0 MB/ }).click();
   await done(page);
 });
 
@@ -174,7 +174,7 @@ test('space is told in bytes', async () => {
   // One value has 1 MiB, which is more than all others together.
   const heaviest = page.locator('.bars li').first();
   await heaviest.getByText('text/').waitFor();
-  assert.match(await heaviest.innerText(), /1\.0 MiB/);
+  assert.match(await heaviest.innerText(), /1\.0 MB/);
   await heaviest.getByRole('link').click();
   await page.getByText('keys at this level').waitFor();
   await done(page);
@@ -183,7 +183,8 @@ test('space is told in bytes', async () => {
 test('backups are told where the member keeps some', async () => {
   const page = await open('');
   await page.getByRole('link', { name: 'Backups' }).click();
-  await page.getByRole('heading', { name: 'Every write is in the backup' }).waitFor();
+  await page.getByRole('heading', { name: 'The backup can be restored up to now' }).waitFor();
+  assert.match(await page.locator('time').first().textContent(), /\d\d:\d\d:\d\d UTC$/);
   await page.getByRole('row', { name: /equal to the cluster|whole/ }).waitFor();
   await page.getByText(`mainstay backup drill --to ${backups}`).waitFor();
   await done(page);

@@ -5,7 +5,6 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
 
 import { endOf, fromLink, fromTyped, toLink, toText } from '../../crates/server/ui/assets/bytes.js';
-import { judge as judgeBackups } from '../../crates/server/ui/assets/backups.js';
 import { judge } from '../../crates/server/ui/assets/cluster.js';
 import { diff, differences } from '../../crates/server/ui/assets/diff.js';
 import { pretty } from '../../crates/server/ui/assets/json.js';
@@ -78,15 +77,14 @@ test('what spans have in common', () => {
   assert.deepEqual(common(span('\xff', '\0'), span('a', '\0')), span('\xff', '\0'));
 });
 
-test('the state of backups', () => {
-  const now = 1_000_000_000;
-  const full = { time: now - 3_600_000, revision: 7, bytes: 1, compared: true };
-  const word = (safe, stock) => judgeBackups({ now, safe, stock }).word;
-  assert.equal(word(now - 2000, { fulls: [full] }), 'Safe');
-  assert.equal(word(now - 300_000, { fulls: [full] }), 'Late');
-  assert.equal(word(0, { fulls: [full] }), 'Full backups alone');
-  assert.equal(word(0, { fulls: [] }), 'No backup');
-  assert.equal(word(now, { error: 'gone' }), 'Unknown');
+test('a cluster is not healthy unless its backup is current', () => {
+  const members = ['1', '2', '3'].map((id) => ({ id, name: id, learner: false, facts: { leader: '1', alarms: [] }, error: null }));
+  const state = (verdict) => judge('1', members, { verdict, headline: 'it is so', details: [], next: '' });
+  assert.equal(state('current').word, 'Healthy');
+  assert.deepEqual(['damaged', 'drill-failed'].map((verdict) => state(verdict).tone), ['warn', 'warn']);
+  for (const verdict of ['late', 'incomplete', 'empty', 'foreign', 'unknown', 'of a later release']) {
+    assert.deepEqual([state(verdict).tone, state(verdict).title], ['bad', 'It is so'], verdict);
+  }
 });
 
 test('the state of a cluster', () => {

@@ -3,7 +3,7 @@
 import { data } from './api.js';
 import { named } from './cluster.js';
 import { empty, h, heading, repeat, show } from './dom.js';
-import { counted, plain } from './text.js';
+import { counted, plain, sentence } from './text.js';
 
 /** @typedef {{ weight: 'fail' | 'warn' | 'note', what: string, at: string[], why: string, next: string }} Finding */
 
@@ -31,9 +31,6 @@ export async function checks(main, _path, signal) {
   await look();
   repeat(PERIOD, signal, () => look().catch(() => {}));
 }
-
-/** @param {string} text */
-const sentence = (text) => (/^mainstay |^--/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1));
 
 /** @param {Finding} one */
 const finding = ({ weight, what, at, why, next }) => h('li', { class: `is-${weight}` },

@@ -1,7 +1,7 @@
 // Polls the figures of all members, and derives the state of the cluster.
 
 import { call, data } from './api.js';
-import { counted } from './text.js';
+import { counted, sentence } from './text.js';
 
 /**
  * The figures of a member.
@@ -27,7 +27,8 @@ import { counted } from './text.js';
 /** @typedef {{ id: string, name: string, learner: boolean, urls: string[], facts: Facts | null, error: string | null }} Member */
 /** @typedef {'good' | 'warn' | 'bad'} Tone */
 /** @typedef {{ tone: Tone, word: string, title: string, detail: string, spare: number, needed: number, leader: string }} State */
-/** @typedef {{ self: string, members: Member[], backups: boolean, state: State } | { lost: string, urls: string[] }} View */
+/** @typedef {{ verdict: string, headline: string, details: string[], next: string }} Answer whether the backup can be restored */
+/** @typedef {{ self: string, members: Member[], backups: boolean, backup: Answer | null, state: State } | { lost: string, urls: string[] }} View */
 
 const PERIOD = 1000;
 /** While the page is hidden. */
@@ -80,7 +81,7 @@ async function look() {
     strangers = said.members.some((/** @type {Asked} */ one) => !known.has(one.id));
     const members = /** @type {Asked[]} */ (said.members).map(described);
     members.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
-    latest = { self: said.self, members, backups: said.backups, state: judge(said.self, members) };
+    latest = { self: said.self, members, backups: said.backups, backup: said.backup, state: judge(said.self, members, said.backup) };
   } catch (error) {
     const urls = [...known.values()].flatMap((member) => member.urls);
     latest = { lost: error instanceof Error ? error.message : String(error), urls };
@@ -112,13 +113,35 @@ function described({ id, facts, error }) {
   return { id, facts, error, name: names?.name || id, learner: facts?.learner ?? names?.learner ?? false, urls: names?.urls ?? [] };
 }
 
+/** @type {Record<string, [Tone, string]>} */
+const VERDICTS = {
+  current: ['good', 'Backup is current'],
+  'drill-failed': ['warn', 'Drill failed'],
+  damaged: ['warn', 'Backup damaged'],
+  late: ['bad', 'Backup late'],
+  incomplete: ['bad', 'Backup incomplete'],
+  empty: ['bad', 'No backup'],
+  foreign: ['bad', 'No backup'],
+};
+
+/**
+ * How the answer about the backup is shown. A verdict that is not known here is bad.
+ * @param {Answer} answer
+ * @returns {{ tone: Tone, word: string, title: string }}
+ */
+export function backupState({ verdict, headline }) {
+  const [tone, word] = VERDICTS[verdict] ?? ['bad', 'Backup unknown'];
+  return { tone, word, title: sentence(headline) };
+}
+
 /**
  * Derives the state of the cluster.
  * @param {string} self
  * @param {Member[]} members
+ * @param {Answer | null} [backup]
  * @returns {State}
  */
-export function judge(self, members) {
+export function judge(self, members, backup) {
   const voters = members.filter((member) => !member.learner);
   const down = voters.filter((member) => member.error !== null);
   const needed = Math.floor(voters.length / 2) + 1;
@@ -146,6 +169,10 @@ export function judge(self, members) {
   }
   if (has('NOSPACE')) {
     return state('bad', 'Read-only', 'The database is full', 'Only reads and deletes work. mainstay compact frees space and ends the alarm.');
+  }
+  const kept = backup ? backupState(backup) : null;
+  if (kept?.tone === 'bad' || (kept?.tone === 'warn' && down.length === 0)) {
+    return state(kept.tone, kept.word, kept.title, `${down.length > 0 ? `${gone} ` : ''}The cluster itself works.`);
   }
   const may = spare === 0 ? 'No further member may fail' : `${counted(spare, 'more member')} may fail`;
   if (down.length > 0) return state('warn', 'Degraded', may, `${gone} Everything works.`);

@@ -1,8 +1,9 @@
 // The state of the cluster and its members, and charts of the last half hour.
 
 import { data } from './api.js';
+import { answerLines } from './backups.js';
 import { chart } from './chart.js';
-import { news, view } from './cluster.js';
+import { backupState, news, view } from './cluster.js';
 import { cards, h, heading, part, put, repeat, show, trouble } from './dom.js';
 import { counted, number, plain, size, time } from './text.js';
 
@@ -22,11 +23,13 @@ const BEHIND_SOME = 100;
 export async function overview(main, _path, signal) {
   const headline = h('section', { class: 'headline', 'aria-label': 'State' });
   const members = h('section', { 'aria-label': 'Members' });
+  const backup = h('section', { 'aria-label': 'Backup' });
   const charts = h('section', { class: 'charts', 'aria-label': 'The last half hour' });
-  show(main, headline, members, charts);
+  show(main, headline, members, backup, charts);
 
   const drawHeadline = part(headline, (/** @type {Headline | { urls: string[] }} */ model) => ('urls' in model ? drawLost(model.urls) : drawState(model)));
   const drawMembers = part(members, drawTable);
+  const drawBackup = part(backup, drawAnswer);
   const draw = () => {
     const now = view();
     if (!now) return;
@@ -36,6 +39,7 @@ export async function overview(main, _path, signal) {
     }
     drawHeadline({ state: now.state, members: now.members.map(({ id, name, learner, error }) => ({ id, name, learner, down: error !== null })) });
     drawMembers(now);
+    drawBackup(now.backup && { verdict: now.backup.verdict, headline: now.backup.headline, details: now.backup.details, next: now.backup.next });
   };
   news.addEventListener('view', draw, { signal });
   draw();
@@ -86,6 +90,13 @@ function drawState({ state, members }) {
     h('p', { class: 'lead' }, plain(state.detail)),
     h('ul', { class: 'seats', 'aria-label': 'Voting members' }, ...seats),
   ];
+}
+
+/** @param {import('./cluster.js').Answer | null} answer */
+function drawAnswer(answer) {
+  if (!answer) return [];
+  const { tone, title } = backupState(answer);
+  return [h('h2', {}, 'Backup'), h('p', { class: `word ${tone}` }, plain(title)), ...answerLines(answer)];
 }
 
 /** @param {{ self: string, members: Member[], state: State }} model */

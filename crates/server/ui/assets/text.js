@@ -76,13 +76,16 @@ export const number = (value) => NUMBER.format(value);
  */
 export const counted = (count, one, many = `${one}s`) => `${number(count)} ${count === 1 ? one : many}`;
 
-/** @param {number} bytes */
+/**
+ * A size in the units that the commands use.
+ * @param {number} bytes
+ */
 export function size(bytes) {
-  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+  const units = ['B', 'kB', 'MB', 'GB', 'TB'];
   let value = bytes;
   let unit = 0;
-  while (value >= 1024 && unit < units.length - 1) {
-    value /= 1024;
+  while (value >= 999.5 && unit < units.length - 1) {
+    value /= 1000;
     unit += 1;
   }
   return `${value >= 100 || unit === 0 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`;
@@ -98,13 +101,16 @@ export function time(seconds) {
   return `${Math.round(seconds / 86400)} days`;
 }
 
-/** @param {number} millis time since then */
-export const ago = (millis) => (millis < 1500 ? 'a moment ago' : `${time(millis / 1000)} ago`);
-
-const MOMENT = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short', year: 'numeric', hour: '2-digit', minute: '2-digit', second: '2-digit' });
+const MOMENT = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short', year: 'numeric', hour: '2-digit', minute: '2-digit', second: '2-digit', timeZone: 'UTC', timeZoneName: 'short' });
 
 /**
- * A time in the browser's time zone.
+ * A time in UTC, which is how commands read times.
  * @param {number} millis since 1970
  */
 export const when = (millis) => h('time', { datetime: new Date(millis).toISOString() }, MOMENT.format(millis));
+
+/**
+ * Begins a text with a capital, unless it begins with a command or a flag.
+ * @param {string} text
+ */
+export const sentence = (text) => (/^mainstay |^--/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1));
