@@ -3,6 +3,7 @@
 use crate::Target;
 
 mod apply;
+mod backup;
 mod config;
 mod disk;
 mod grpc;
@@ -38,6 +39,9 @@ pub const TARGETS: &[Target] = &[
     disk::SNAP,
     disk::DB,
     disk::ROWS,
+    backup::DELTA,
+    backup::AGE,
+    backup::LISTING,
     raft::STEP,
     apply::ENTRIES,
     model::TXN,
