@@ -82,16 +82,6 @@ func denied(t *testing.T, args []string, parts ...string) string {
 	return stderr
 }
 
-// eventually waits until a condition holds.
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for limit := time.Now().Add(time.Minute); !holds(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(limit) {
-			t.Fatalf("this does not happen: %s", what)
-		}
-	}
-}
-
 // stores is what the tests of all providers share.
 type stores struct {
 	minio upstream

@@ -29,8 +29,7 @@ func TestNewCluster(t *testing.T) {
 		}
 		start(t, server.Addr, target)
 		reached(t, target, 1)
-		fulls := func() int { return strings.Count(mainstay(t, "backup", "list", "--to", target, "-o", "jsonl"), "\n") }
-		before := fulls()
+		before := fulls(t, target)
 		if _, err := c.Auth.UserDelete(ctx, &pb.AuthUserDeleteRequest{Name: "goes"}); err != nil {
 			t.Fatal(err)
 		}
@@ -56,7 +55,7 @@ func TestNewCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		// Only full backups contain users, so a new one is made soon after a change of users.
-		for limit := time.Now().Add(time.Minute); fulls() == before; time.Sleep(200 * time.Millisecond) {
+		for limit := time.Now().Add(time.Minute); fulls(t, target) == before; time.Sleep(200 * time.Millisecond) {
 			if time.Now().After(limit) {
 				t.Fatal("there is no full after a user was deleted")
 			}
