@@ -10,6 +10,7 @@ import { mkdir, mkdtemp, rm, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { gzipSync } from 'node:zlib';
 
 import { fromTree, launch, link } from './browser.mjs';
 import { Cluster, program } from './cluster.mjs';
@@ -118,7 +119,7 @@ try {
   await take('space', at('space'));
   await take('leases', at('leases'));
   await promisify(execFile)(program, ['backup', 'drill', '--to', backups]);
-  await take('backups', at('backups'), async (page) => { await page.getByRole('row').nth(1).waitFor(); }, { height: 860 });
+  await take('backups', at('backups'), async (page) => { await page.getByText('was served after').waitFor(); }, { height: 960 });
 
   // Kills a member.
   const leader = await cluster.leader();
@@ -129,9 +130,9 @@ try {
   // Creates several clusters: this one, and some healthy ones.
   for (const count of [1, 1, 1]) ended.push(await Cluster.start(count));
   await mkdir(join(scratch, 'billing'));
-  await writeFile(join(scratch, 'billing', 'old.db'), 'old');
+  await writeFile(join(scratch, 'billing', 'old.db.gz'), gzipSync('old'));
   const old = new Date(Date.now() - 4 * 86_400_000);
-  await utimes(join(scratch, 'billing', 'old.db'), old, old);
+  await utimes(join(scratch, 'billing', 'old.db.gz'), old, old);
   const urls = (one) => one.members.map(({ url }) => url);
   const clusters = [
     { name: 'shop', endpoints: urls(cluster) }, { name: 'billing', endpoints: urls(ended[0]), backup: 'billing' },

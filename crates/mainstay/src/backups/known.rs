@@ -97,8 +97,9 @@ impl Known {
     /// Whether the backup can be restored; `None` until the first look has ended.
     pub(crate) fn answer(&self) -> Option<MemberAnswer> {
         let state = self.state();
-        let summary =
-            backup::Summary { until: state.safe(), ..state.inspection.as_ref()?.coverage.summary() };
+        let mut summary = state.inspection.as_ref()?.coverage.summary();
+        summary.until = state.safe();
+        summary.details.push(format!("the location was last checked at {}", summary.checked));
         Some(MemberAnswer { writes: state.writes, summary })
     }
 
