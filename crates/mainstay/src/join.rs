@@ -55,9 +55,10 @@ fn next_step(
         return match member.name.is_empty() || may_replace {
             true => Step::Start,
             false => Step::Refuse(format!(
-                "member {} of the cluster is known at {} already. If it was this one and has lost its data directory, start with --replace-lost-member, too; else choose other addresses, or remove it with `mainstay member remove`",
+                "member {} of the cluster is known at {} already. If it was this one and has lost its data directory, start with --replace-lost-member, too; else choose other addresses, or remove it with `mainstay member remove {:x}`",
                 label(member),
-                own.join(",")
+                own.join(","),
+                member.id
             )),
         };
     }
@@ -65,9 +66,10 @@ fn next_step(
         && let Some(member) = members.iter().find(|member| member.peer_ur_ls.iter().all(|url| is_local(url)))
     {
         return Step::Refuse(format!(
-            "member {} advertises {}, which other machines cannot reach: start it with --listen-peer-urls for an address that can be reached, and then tell the cluster with `mainstay member update`",
+            "member {} advertises {}, which other machines cannot reach: start it with --listen-peer-urls for an address that can be reached, and then tell the cluster with `mainstay member update {:x} PEER_URL`",
             label(member),
-            member.peer_ur_ls.join(",")
+            member.peer_ur_ls.join(","),
+            member.id
         ));
     }
     // The cluster would wait for this member as a learner, and could not add another one in the meantime.
@@ -93,8 +95,9 @@ fn next_step(
     let learners: Vec<&pb::Member> = members.iter().filter(|member| member.is_learner).collect();
     match learners.first() {
         Some(first) if learners.len() >= config.learners_max => Step::Wait(format!(
-            "member {} is still a learner, and only one can join at a time; if it will not start, remove it with `mainstay member remove`",
-            label(first)
+            "member {} is still a learner, and only one can join at a time; if it will not start, remove it with `mainstay member remove {:x}`",
+            label(first),
+            first.id
         )),
         _ => Step::Add,
     }

@@ -1,19 +1,22 @@
 //! Requests to the other members before this one is a member itself. They are those of a normal client, so
 //! that members of etcd accept them as well.
 
-use std::time::Duration;
+use std::{cell::Cell, time::Duration};
 
 use anyhow::{Result, anyhow};
 use client::{Client, with_usual_port};
 use config::Settings;
+use peer::{Listing, Presence};
 use proto::etcdserverpb as pb;
 use tokio::runtime::{self, Runtime};
-use types::MemberId;
+use types::{ClusterId, MemberId};
 
-use crate::{peers, spelling};
+use crate::peers;
 
 /// Timeout for a response.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// Timeout for the answers at the peer URLs.
+const SURVEY_PATIENCE: Duration = Duration::from_secs(2);
 /// Timeout for checking whether a member already runs elsewhere.
 const LOOK_PATIENCE: Duration = Duration::from_secs(1);
 /// The error for a learner that cannot be promoted yet.
@@ -55,6 +58,10 @@ pub(crate) struct Others {
     way: peer::Way,
     /// The client URLs of this member.
     own_urls: Vec<String>,
+    /// Its peer URLs.
+    own_peer_urls: Vec<String>,
+    /// The cluster that was asked so far. All steps must go to the same one.
+    cluster: Cell<Option<ClusterId>>,
 }
 
 impl Others {
@@ -68,8 +75,7 @@ impl Others {
         let endpoints: Vec<String> =
             settings.cluster.join.iter().map(|place| url_of(place, secure)).collect();
         // Users may specify the port for clients or the one for members.
-        let peer_urls =
-            if endpoints.is_empty() { spelling::urls_of_others(config) } else { endpoints.clone() };
+        let peer_urls = if endpoints.is_empty() { config.urls_of_others() } else { endpoints.clone() };
         Ok(Others {
             runtime: runtime::Builder::new_current_thread().enable_all().build()?,
             settings: client::Settings {
@@ -81,6 +87,8 @@ impl Others {
             peer_urls,
             way: peers::plan(settings).way,
             own_urls: config.advertise_client_urls.clone(),
+            own_peer_urls: config.advertise_peer_urls.clone(),
+            cluster: Cell::default(),
         })
     }
 
@@ -97,20 +105,36 @@ impl Others {
     /// Returns a client of a member that has a confirmed list of members, and this list. Learners and members
     /// without a leader cannot provide it.
     pub(crate) fn members(&self) -> Result<(Client, Vec<pb::Member>), Trouble> {
-        let first = match self.ask(self.endpoints.clone()) {
+        let first = match self.ask(self.endpoints.clone(), self.cluster.get()) {
             Err(Trouble::Now(why)) => why,
             done => return done,
         };
-        let urls = peer::client_urls(&self.peer_urls, self.way.clone(), PATIENCE);
-        let mut endpoints = urls.map_err(|error| match self.endpoints.is_empty() {
-            true => Trouble::Now(error.to_string()),
-            false => Trouble::Now(first),
-        })?;
-        endpoints.retain(|url| !self.own_urls.contains(url));
-        self.ask(endpoints)
+        let answers = peer::survey(&self.peer_urls, self.way.clone(), SURVEY_PATIENCE)?;
+        let listings: Vec<Listing> = answers.into_iter().filter_map(Presence::listing).collect();
+        if listings.is_empty() {
+            let unreachable = || "no other member can be reached at its peer URLs".to_owned();
+            return Err(Trouble::Now(if self.endpoints.is_empty() { unreachable() } else { first }));
+        }
+        let cluster = match self.cluster.get() {
+            Some(cluster) => cluster,
+            None => own_cluster(&listings, &self.own_peer_urls).map_err(Trouble::Now)?,
+        };
+        let mut endpoints = Vec::new();
+        let own = listings.into_iter().filter(|listing| listing.cluster.id == cluster);
+        for url in own.flat_map(|listing| listing.client_urls) {
+            if !self.own_urls.contains(&url) && !endpoints.contains(&url) {
+                endpoints.push(url);
+            }
+        }
+        self.ask(endpoints, Some(cluster))
     }
 
-    fn ask(&self, endpoints: Vec<String>) -> Result<(Client, Vec<pb::Member>), Trouble> {
+    /// Asks one endpoint after the other. Ignores those that do not answer for `cluster`.
+    fn ask(
+        &self,
+        endpoints: Vec<String>,
+        cluster: Option<ClusterId>,
+    ) -> Result<(Client, Vec<pb::Member>), Trouble> {
         if endpoints.is_empty() {
             return Err(Trouble::Now("no other member has published its client URLs".into()));
         }
@@ -120,10 +144,16 @@ impl Others {
             let asked = async {
                 let client = Client::open(&settings).await?;
                 let list = client.member_list(pb::MemberListRequest { linearizable: true }).await?;
-                Ok((client, list.members))
+                Ok((client, list))
             };
             match self.wait(asked) {
-                Ok(told) => return Ok(told),
+                Ok((client, list)) => {
+                    let answered = list.header.map(|header| ClusterId(header.cluster_id));
+                    if cluster.is_none() || cluster == answered {
+                        self.cluster.set(answered);
+                        return Ok((client, list.members));
+                    }
+                }
                 Err::<_, client::Error>(error) => last = Some(error),
             }
         }
@@ -180,6 +210,28 @@ impl Others {
     }
 }
 
+/// The cluster that this member belongs to, among those that answer at the addresses of its peers.
+fn own_cluster(listings: &[Listing], own: &[String]) -> Result<ClusterId, String> {
+    let ids = |listed: bool| {
+        let clusters = listings.iter().map(|listing| &listing.cluster);
+        // A cluster in which no member has started has never had a quorum.
+        let working = clusters.filter(|cluster| !cluster.started.is_empty());
+        let found = working.filter(|cluster| !listed || cluster.member_at(own).is_some());
+        let mut ids: Vec<ClusterId> = found.map(|cluster| cluster.id).collect();
+        ids.sort_unstable_by_key(|id| id.0);
+        ids.dedup();
+        ids
+    };
+    match (&ids(true)[..], &ids(false)[..]) {
+        ([id], _) | (_, [id]) => Ok(*id),
+        (_, []) => Err("no other member has published its client URLs".into()),
+        (_, all) => Err(format!(
+            "the other members answer for different clusters ({}): stop those that have the wrong data",
+            all.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+        )),
+    }
+}
+
 /// Converts an address from a command line to a URL.
 fn url_of(place: &str, secure: bool) -> String {
     if place.contains("://") {
@@ -203,6 +255,26 @@ pub(crate) fn joining(members: &[pb::Member], config: &node::Config) -> node::Co
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_replacement_begins_while_two_clusters_list_the_member() {
+        let own = ["http://own:1".to_owned()];
+        let listing = |id: u64, url: &str, has_run: bool| Listing {
+            cluster: node::RunningCluster {
+                id: ClusterId(id),
+                members: vec![node::PeerAddress { id: MemberId(1), urls: vec![url.into()] }],
+                started: if has_run { vec![MemberId(1)] } else { Vec::new() },
+            },
+            learners: Vec::new(),
+            client_urls: Vec::new(),
+        };
+        let right = listing(1, &own[0], true);
+        for other in [listing(2, &own[0], false), listing(2, "http://else:1", true), right.clone()] {
+            assert_eq!(own_cluster(&[other, right.clone()], &own), Ok(ClusterId(1)));
+        }
+        let refused = own_cluster(&[right, listing(2, &own[0], true)], &own).unwrap_err();
+        assert!(refused.contains("different clusters (1, 2)"), "{refused}");
+    }
 
     #[test]
     fn member_addresses_are_accepted_in_all_usual_forms() {

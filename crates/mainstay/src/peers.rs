@@ -21,13 +21,10 @@ use tls::{CertNames, ClientTls};
 use types::MemberId;
 use vfs::{Disk, RealDisk};
 
-use crate::{donor::Donation, spelling};
+use crate::{donor::Donation, founding, spelling};
 
 /// Connecting may take this much longer than an election timeout (upstream: `config.PeerDialTimeout`).
 const DIAL_SLACK: Duration = Duration::from_secs(1);
-/// How long a new member asks each of the others whether a cluster already exists. The value is that of etcd:
-/// 1 s.
-const LOOK_AROUND: Duration = Duration::from_secs(1);
 /// How long a member with lost data keeps asking the others, which may still be starting.
 const REPAIR_PATIENCE: Duration = Duration::from_secs(60);
 
@@ -99,25 +96,27 @@ pub(crate) fn ask_cluster(config: &mut node::Config, plan: &PeerPlan) -> Result<
     if node::is_new(config, &RealDisk).is_ok_and(|new| new) {
         spelling::make_alike(config, &[]);
     }
-    let mut urls = spelling::urls_of_others(config);
+    let mut urls = config.urls_of_others();
     urls.sort_unstable();
     if urls.is_empty() && !config.join_existing || !node::is_new(config, &RealDisk)? {
         return Ok(());
     }
     if !config.join_existing {
-        config.running_cluster = peer::any_running_cluster(&urls, plan.way.clone(), LOOK_AROUND)?;
+        config.running_cluster = founding::look_around(config, &plan.way)?;
         return Ok(());
     }
     let patience = config.tick * config.election_ticks + DIAL_SLACK;
-    let (cluster, learners) = peer::running_cluster(&urls, plan.way.clone(), patience)
-        .context("cannot fetch cluster info from peer urls")?;
+    let own = &config.advertise_peer_urls;
+    let peer::Listing { cluster, learners, .. } =
+        peer::running_cluster(&urls, own, plan.way.clone(), patience)
+            .context("cannot fetch cluster info from peer urls")?;
     let theirs: Vec<_> = cluster.members.iter().map(|member| member.urls.clone()).collect();
     spelling::make_alike(config, &theirs);
     let own = &config.advertise_peer_urls;
     peer::check_joinable(&cluster, own, config.release, plan.way.clone(), config.request_timeout())?;
     // Otherwise, when this member reads the log, it would refuse entries that the others have accepted,
     // possibly its own addition.
-    if learners > config.learners_max {
+    if learners.len() > config.learners_max {
         return Err(Rejection::TooManyLearners.into());
     }
     config.running_cluster = Some(cluster);

@@ -19,7 +19,10 @@ use telemetry::log;
 use types::MemberId;
 use vfs::RealDisk;
 
-use crate::others::{Others, Trouble, joining};
+use crate::{
+    causes,
+    others::{Others, Trouble, joining},
+};
 
 /// Interval between two attempts.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -27,14 +30,30 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The other members have removed this member.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the member has been permanently removed from the cluster: its data directory must be removed before it can be added anew"
+    "the member has been permanently removed from the cluster: its data directory must be removed before it can be added anew. If this is an old copy of the directory of a current member, start with --replace-lost-member"
 )]
 pub(crate) struct Removed;
 
-/// Whether a replacement can solve this error of a start: the log was lost, or a replacement is incomplete.
-pub(crate) fn would_help(error: &anyhow::Error, config: &node::Config) -> Result<bool> {
-    let lost = error.downcast_ref::<BootError>().is_some_and(BootError::has_lost_log);
-    Ok(lost || error.is::<Removed>() && is_noted(config)?)
+/// The other members have revealed that this one cannot continue with its directory. The text has a remedy.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Lost(pub(crate) String);
+
+/// Whether a replacement can solve this error.
+pub(crate) fn would_help(error: &anyhow::Error) -> bool {
+    error.downcast_ref::<BootError>().is_some_and(BootError::needs_replacement)
+        || error.is::<Removed>()
+        || error.is::<Lost>()
+}
+
+/// Names the flag in an error that a replacement would solve, if there are other members to ask.
+pub(crate) fn advise(error: anyhow::Error, config: &node::Config, settings: &Settings) -> anyhow::Error {
+    let text = causes::text_of(&error);
+    let is_alone = config.urls_of_others().is_empty() && settings.cluster.join.is_empty();
+    if is_alone || text.contains("--replace-lost-member") {
+        return error;
+    }
+    anyhow!("{text} (if the other members have a quorum, start with --replace-lost-member)")
 }
 
 /// Whether a replacement was started but has no log yet. With the normal settings, the member would create a
@@ -73,7 +92,7 @@ pub(crate) fn replace(
     pause: impl Fn(Duration) -> bool,
 ) -> Result<Replaced> {
     let others = Others::new(config, settings)?;
-    anyhow::ensure!(others.are_known(), "--initial-cluster names no other member to ask");
+    anyhow::ensure!(others.are_known(), "neither --initial-cluster nor --join names another member to ask");
     let note = Note::of(config, &RealDisk);
     let mut begun = false;
     loop {
@@ -121,7 +140,7 @@ fn advance(
         }
         Step::Wait(id) => {
             let why = format!(
-                "member {id} has not started or is still a learner, and only one can be replaced at a time: promote it, or remove it"
+                "member {id} has not started or is still a learner, and only one can be replaced at a time: `mainstay member promote {id}`, or `mainstay member remove {id}`"
             );
             return Err(Trouble::Now(why));
         }

@@ -13,6 +13,7 @@ use vfs::RealDisk;
 
 use crate::{
     corruption,
+    lookout::{Lookout, Phase},
     network::{announce, rpc_config, serve},
     peers::{self, ToLeader},
     replace,
@@ -43,6 +44,7 @@ pub struct Running {
     grace: Duration,
     /// Compares this member with the others.
     checks: Option<JoinHandle<()>>,
+    lookout: Option<Lookout>,
     audit: Option<Arc<rpc::AuditLog>>,
     traces: Option<traces::Exporter>,
 }
@@ -56,7 +58,11 @@ impl Running {
     /// Fails if the directory is unusable, or if a listener cannot be opened.
     pub fn start(plan: Plan, stop: &dyn Fn() -> bool) -> Result<Option<Running>> {
         let Plan { node: mut config, peers, checks, network } = plan;
-        // The listeners are opened first, so that invalid addresses and certificates are reported before
+        // Members that start together would wait for each other if their listeners were open already.
+        if let Some(plan) = peers.as_ref().filter(|_| !config.join_existing) {
+            peers::ask_cluster(&mut config, plan)?;
+        }
+        // The listeners are opened next, so that invalid addresses and certificates are reported before
         // anything is written.
         let [for_peers, for_clients, for_metrics] = split(&network.listen);
         let peer_sockets = rpc::open(&for_peers)?;
@@ -71,7 +77,9 @@ impl Running {
         let (member, routes, questions) = match peers {
             None => (node::start(config, Arc::new(RealDisk))?, Routes::default(), None),
             Some(plan) => {
-                peers::ask_cluster(&mut config, &plan)?;
+                if config.join_existing {
+                    peers::ask_cluster(&mut config, &plan)?;
+                }
                 let (member, server, questions) = peers::start(config, plan)?;
                 (member, peers::routes(&server), Some(questions))
             }
@@ -115,9 +123,20 @@ impl Running {
         }
         let begun = Instant::now();
         let mut patience_ends = PUBLISH_PATIENCE;
-        while !member.wait_published(WATCH_INTERVAL) {
+        let lookout = questions.clone().map(|questions| Lookout::new(handle.clone(), questions));
+        loop {
+            let is_published = member.wait_published(WATCH_INTERVAL);
+            if let Some(lost) = lookout.as_ref().and_then(|lookout| lookout.check(Phase::Starting)) {
+                // This reason is more important than an error of the stop.
+                let _ = member.stop();
+                return Err(lost.into());
+            }
+            if is_published {
+                break;
+            }
             if member.has_ended() {
                 return Err(match member.stop() {
+                    Err(reason) if handle.summary().has_lost_log() => replace::Lost(reason).into(),
                     Err(reason) => anyhow::anyhow!("the member ended while it started: {reason}"),
                     // The member was not asked to stop.
                     Ok(()) => replace::Removed.into(),
@@ -173,6 +192,7 @@ impl Running {
             addresses,
             grace,
             checks,
+            lookout,
             audit,
             traces,
         }))
@@ -185,6 +205,11 @@ impl Running {
 
     fn has_lost_server(&self) -> bool {
         [&self.peers, &self.clients].into_iter().chain(&self.metrics).any(rpc::Server::has_ended)
+    }
+
+    /// Why the member must stop because another cluster has taken the place of its own.
+    pub(crate) fn superseded(&self) -> Option<replace::Lost> {
+        self.lookout.as_ref()?.check(Phase::Serving)
     }
 
     /// Whether the member ends because its database is damaged.
@@ -209,13 +234,17 @@ impl Running {
         if let Some(audit) = &self.audit {
             audit.close();
         }
+        let summary = self.member.handle().summary();
         let stopped = self.member.stop();
         // The thread ends with the member. A panic was already logged.
         let _ = self.checks.map(JoinHandle::join);
         self.peers.shutdown(Duration::ZERO);
         // Traces are sent last, because the collector may be slow while the cluster needs another leader.
         self.traces.into_iter().for_each(traces::Exporter::close);
-        stopped.map_err(anyhow::Error::msg)?;
+        stopped.map_err(|reason| match summary.has_lost_log() {
+            true => replace::Lost(reason).into(),
+            false => anyhow::Error::msg(reason),
+        })?;
         if has_lost_server {
             bail!("a network thread has panicked: standard error contains the reason");
         }

@@ -1,6 +1,6 @@
 //! Runs a member with its network servers.
 
-use std::{process::ExitCode, sync::Arc};
+use std::{cell::OnceCell, process::ExitCode, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
 use config::Settings;
@@ -13,7 +13,9 @@ use crate::{
     backups::{self, Backup},
     causes,
     corruption::Checks,
-    demo, directory, discover, join,
+    demo, directory, discover,
+    founding::{self, Confirmed, Doubt},
+    join,
     maintenance::Maintenance,
     memory,
     peers::PeerPlan,
@@ -27,6 +29,8 @@ pub use crate::{network::Network, running::Running, signals::wait_for_signal};
 
 /// Maximum number of restarts within a process because of a damaged database.
 const REPAIRS_MAX: u32 = 3;
+/// Pause between two starts that wait for other members.
+const PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs a member until it ends or a signal arrives. The signal is then raised again with its default effect,
 /// so that the parent process sees it; process 1 exits with 0 instead.
@@ -49,9 +53,10 @@ pub fn run_server(mut settings: Settings) -> Result<ExitCode> {
     // Signals are caught from now on, so that one during the start is not lost.
     let stop = StopSignal::catch()?;
     let mut repairs = 0;
+    let mut lost = None;
     let (signal, stopped) = loop {
         let node = plan.node.clone();
-        let Some(running) = start(plan, &settings, std::mem::take(&mut held), &stop)? else {
+        let Some(running) = start(plan, &settings, std::mem::take(&mut held), lost.take(), &stop)? else {
             break (stop.came(), Ok(()));
         };
         if settings.storage.memory_mlock
@@ -72,7 +77,10 @@ pub fn run_server(mut settings: Settings) -> Result<ExitCode> {
         };
         let backup = backup.clone().map(Backup::start).transpose()?;
         let maintenance = Maintenance::start(&running, &settings)?;
-        let signal = stop.wait(|| running.has_ended());
+        let superseded = OnceCell::new();
+        let signal = stop.wait(|| {
+            running.has_ended() || running.superseded().is_some_and(|why| superseded.set(why).is_ok())
+        });
         // The backup is a client, so it must end before the server does.
         backup.into_iter().for_each(Backup::stop);
         let damaged = running.is_damaged();
@@ -81,6 +89,13 @@ pub fn run_server(mut settings: Settings) -> Result<ExitCode> {
         starting::closes(&settings, "closed etcd server");
         maintenance.into_iter().for_each(Maintenance::join);
         promotion.into_iter().for_each(Promotion::stop);
+        let stopped = superseded.into_inner().map_or(stopped, |why| Err(why.into()));
+        let replaces = signal.is_none() && settings.cluster.replace_lost_member;
+        if replaces && stopped.as_ref().is_err_and(replace::would_help) {
+            lost = stopped.err();
+            plan = plan::plan_again(&mut settings)?;
+            continue;
+        }
         if signal.is_some() || !damaged || repairs == REPAIRS_MAX {
             break (signal, stopped);
         }
@@ -112,11 +127,13 @@ pub fn use_all_files() {
 }
 
 /// Starts a server. If the settings allow it, a new member first adds itself to a cluster, and one that has lost its log
-/// is replaced. Returns `None` if a signal arrived before.
+/// is replaced. `lost` is the error of the last run, if that has revealed a loss. Returns `None` if a signal arrived
+/// before.
 fn start(
     mut plan: Plan,
     settings: &Settings,
     held: join::Held,
+    lost: Option<anyhow::Error>,
     stop: &StopSignal,
 ) -> Result<Option<Running>> {
     if !settings.cluster.join.is_empty()
@@ -130,30 +147,69 @@ fn start(
     }
     // The member itself listens there now.
     drop(held);
-    if !settings.cluster.replace_lost_member {
-        return begin(plan, stop);
+    if settings.cluster.replace_lost_member {
+        return begin_or_replace(plan, settings, lost, stop);
     }
+    let node = plan.node.clone();
+    let started = match begin(plan, stop) {
+        Err(error) if Doubt::of(&error, settings) == Some(Doubt::Takeover) => {
+            match founding::confirm(&node, settings, Doubt::Takeover, |pause| stop.comes_within(pause))? {
+                Confirmed::New => begin(Plan { node: node.clone(), ..plan::plan(settings)? }, stop),
+                Confirmed::NotNew => Err(error),
+                Confirmed::Stopped => Ok(None),
+            }
+        }
+        started => started,
+    };
+    started.map_err(|error| match replace::would_help(&error) {
+        true => replace::advise(error, &node, settings),
+        false => error,
+    })
+}
+
+/// Starts a member with `--replace-lost-member`. It creates a cluster only if no other member has data.
+fn begin_or_replace(
+    plan: Plan,
+    settings: &Settings,
+    mut lost: Option<anyhow::Error>,
+    stop: &StopSignal,
+) -> Result<Option<Running>> {
+    let pause = |pause| stop.comes_within(pause);
+    let node = plan.node.clone();
+    let mut first = Some(plan);
+    let mut plan_of =
+        |node| anyhow::Ok(Plan { node, ..first.take().map_or_else(|| plan::plan(settings), Ok)? });
+    let (mut may_found, mut was_lost) = (false, false);
     loop {
-        let node = plan.node.clone();
-        let mut lost = None;
-        if !replace::is_unfinished(&node)? {
-            match begin(plan, stop) {
-                Err(error) if replace::would_help(&error, &node)? => {
-                    log!(Warn, "the member cannot continue, and will be replaced", "error" => causes::text_of(&error));
-                    lost = Some(error);
+        if lost.is_none() && !replace::is_unfinished(&node)? {
+            let may_found_now = std::mem::take(&mut may_found);
+            match begin(plan_of(node::Config { may_found: may_found_now, ..node.clone() })?, stop) {
+                // The members that know of the loss have stopped. The replacement waits for them.
+                Err(error) if was_lost && Doubt::of(&error, settings).is_some() => {}
+                Err(error) if Doubt::of(&error, settings).is_some() => {
+                    match founding::confirm(&node, settings, Doubt::MayBeLost, pause)? {
+                        Confirmed::New => may_found = true,
+                        Confirmed::NotNew if !pause(PAUSE) => {}
+                        Confirmed::NotNew | Confirmed::Stopped => return Ok(None),
+                    }
+                    continue;
                 }
+                Err(error) if replace::would_help(&error) => lost = Some(error),
                 started => return started,
             }
         }
-        let replaced = replace::replace(&node, settings, |pause| stop.comes_within(pause));
+        was_lost = true;
+        if let Some(error) = &lost {
+            log!(Warn, "the member cannot continue, and will be replaced", "error" => causes::text_of(error));
+        }
+        let lost = lost.take();
         // The original error tells the operator what to do.
-        let replaced = replaced.map_err(|why| match lost {
+        let replaced = replace::replace(&node, settings, pause).map_err(|why| match lost {
             Some(lost) => lost.context(format!("the member cannot be replaced: {}", causes::text_of(&why))),
             None => why.context("the member cannot be replaced"),
         });
-        plan = Plan { node, ..plan::plan(settings)? };
         match replaced? {
-            Replaced::Joins(node) => return begin(Plan { node: *node, ..plan }, stop),
+            Replaced::Joins(node) => return begin(plan_of(*node)?, stop),
             Replaced::NotYet => {}
             Replaced::Stopped => return Ok(None),
         }

@@ -34,12 +34,6 @@ pub(crate) fn make_alike(config: &mut node::Config, running: &[Vec<String>]) {
     }
 }
 
-/// The peer URLs of the other members in `--initial-cluster`.
-pub(crate) fn urls_of_others(config: &node::Config) -> Vec<String> {
-    let urls = pairs(&config.initial_cluster).into_iter().map(|(_, url)| url);
-    urls.filter(|url| !config.advertise_peer_urls.contains(url)).collect()
-}
-
 fn pairs(initial_cluster: &str) -> Vec<(String, String)> {
     let pairs = initial_cluster.split(',').filter_map(|pair| pair.split_once('='));
     pairs.map(|(name, url)| (name.trim().to_owned(), url.trim().to_owned())).collect()

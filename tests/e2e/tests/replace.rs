@@ -95,7 +95,7 @@ fn a_member_without_its_log_is_replaced() {
         let revision = own.ok(HashKvRequest::default()).hash_revision;
         let hash = |client: &Client| client.ok(HashKvRequest { revision }).hash;
         assert_eq!(hash(&own), hash(&client));
-        assert!(data.join("member.lost-1").exists(), "what was left is kept");
+        assert_eq!(data.join("member.lost-1").exists(), round == 1, "what was left is kept");
         assert!(poll(|| (!data.join("replacing").exists()).then_some(())).is_some(), "{log}");
     }
 }

@@ -35,7 +35,7 @@ pub use downgrade::{Downgrade, DowngradeRejection, parse_downgrade_target};
 pub use error::{ClusterError, Rejection};
 pub use initial_cluster::{InitialCluster, InitialClusterError, assign_ids};
 pub use member::{Member, cluster_id};
-pub use rows::{Rows, member_row, reset_rows};
+pub use rows::{Rows, member_row, reset_rows, succession_rows};
 pub use state::{Changed, Cluster, VersionSet};
 pub use storage_version::{check_storage_version, migrate_storage, read_storage_version};
 pub use urls::{UrlError, parse_urls};

@@ -67,6 +67,14 @@ pub fn reset_rows(rows: &Rows, members: &[Member]) -> Vec<Write> {
     writes
 }
 
+/// The writes, after those of [`reset_rows`], that keep all ids of the old cluster as removed ones. By these the
+/// new cluster recognizes members that return with old directories.
+pub fn succession_rows(rows: &Rows, members: &[Member]) -> Vec<Write> {
+    let old = rows.members.iter().chain(&rows.removed).map(|(key, _)| key);
+    let old = old.filter(|key| members.iter().all(|member| id_key(member.id) != *key));
+    old.map(|key| Write::put(bucket::MEMBERS_REMOVED, key.clone(), Bytes::from_static(REMOVED))).collect()
+}
+
 /// The writes that remove a member and prevent its id from being used again.
 pub(crate) fn removal_rows(id: MemberId) -> Vec<Write> {
     vec![

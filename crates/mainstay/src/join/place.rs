@@ -107,6 +107,17 @@ impl Place {
         })
     }
 
+    /// The place of a member on the machine with this address, if its ports are a pair that could have been
+    /// chosen.
+    fn of(member: &pb::Member, ip: IpAddr) -> Option<Place> {
+        match ports_on(ip, std::slice::from_ref(member))[..] {
+            [peer_port, client_port] if client_port.checked_add(1) == Some(peer_port) => {
+                Some(Place { name: member.name.clone(), ip, client_port })
+            }
+            _ => None,
+        }
+    }
+
     fn note(&self) -> Value {
         json!({ "name": self.name, "ip": self.ip.to_string(), "client-port": self.client_port })
     }
@@ -171,12 +182,17 @@ fn place(settings: &Settings, peers: bool) -> Result<(Place, Held)> {
         && !ip.is_loopback()
         && let Some(member) = stopped_on(ip, &members, |port| TcpListener::bind((ip, port)).is_ok())
     {
-        anyhow::bail!(
-            "member {} of the cluster belongs to this machine, at {}, and does not run. If it was this one and has lost its data directory, remove it with `mainstay member remove {:x}`, and start this one again; to add another member, choose its addresses with --listen-peer-urls and --listen-client-urls",
-            member.name,
-            member.peer_ur_ls.join(","),
-            member.id
-        );
+        let place = Place::of(member, ip).filter(|_| settings.cluster.replace_lost_member);
+        let Some((held, place)) = place.and_then(|place| Some((hold(ip, place.client_port)?, place))) else {
+            anyhow::bail!(
+                "member {} of the cluster belongs to this machine, at {}, and does not run. If it was this one and has lost its data directory, start with --replace-lost-member and the addresses that it had, or remove it with `mainstay member remove {:x}`, and start this one again; to add another member, choose its addresses with --listen-peer-urls and --listen-client-urls",
+                member.name,
+                member.peer_ur_ls.join(","),
+                member.id
+            );
+        };
+        write(&path, &place).with_context(|| format!("cannot write {}", path.display()))?;
+        return Ok((place, held));
     }
     let others = ports_on(ip, &members);
     let mut held = Held::new();
@@ -288,6 +304,10 @@ mod tests {
             stopped_on(place_ip(), &members, |port| port == free).map(|member| member.name.as_str())
         };
         assert_eq!([1, 2, 3].map(found), [None, None, Some("c")]);
+        let with = |url: &str| pb::Member { client_ur_ls: vec![url.into()], ..members[2].clone() };
+        let place = Place { name: "c".into(), ip: place_ip(), client_port: 2 };
+        assert_eq!(Place::of(&with("http://127.0.0.1:2"), place_ip()), Some(place), "its replacement");
+        assert_eq!(Place::of(&with("http://127.0.0.1:9"), place_ip()), None);
     }
 
     #[test]

@@ -10,6 +10,7 @@ mod founding;
 mod judge;
 mod lock;
 mod membership;
+mod outgrown;
 mod repair;
 
 use std::{
@@ -56,6 +57,7 @@ use crate::{
 };
 use founding::Founding;
 pub(crate) use founding::HasPeers;
+pub use founding::check_founding;
 pub use repair::Repairs;
 
 /// Why a member does not start.
@@ -96,6 +98,22 @@ pub enum BootError {
     /// id.
     #[error("{0}")]
     LogLost(String),
+    /// The flags describe a new cluster, but another one runs at its addresses.
+    #[error("{text}")]
+    OtherCluster {
+        /// The reason, and a remedy.
+        text: String,
+        /// Whether that cluster has a member at the peer URLs of this one.
+        is_listed: bool,
+    },
+    /// The flags describe a new cluster, and [`Config::may_found`] is not set.
+    #[error("the other members of --initial-cluster have not confirmed that the cluster is new")]
+    Unconfirmed,
+    /// The directory belongs to a member that was removed.
+    #[error(
+        "the member has been permanently removed from the cluster; data-dir used by this member must be removed. If this is an old copy of the directory of a current member, start with --replace-lost-member. If the cluster is lost, keep it: `mainstay recover plan` can use its data"
+    )]
+    Removed,
     /// The database is missing, or too old for the log.
     #[error("{0}")]
     Database(String),
@@ -151,6 +169,18 @@ impl BootError {
             BootError::Unrepaired { damage, .. } => damage.has_lost_log(),
             _ => false,
         }
+    }
+
+    /// Whether a replacement makes the member usable again, provided that the others have a quorum and list
+    /// it.
+    pub fn needs_replacement(&self) -> bool {
+        self.has_lost_log()
+            || matches!(
+                self,
+                BootError::Unrepaired { .. }
+                    | BootError::Removed
+                    | BootError::OtherCluster { is_listed: true, .. }
+            )
     }
 }
 
@@ -279,7 +309,10 @@ struct Opened {
 }
 
 fn open(config: &Config, disk: &Arc<dyn Disk>, has_peers: HasPeers) -> Result<Opened, BootError> {
-    judge::check_not_half_renewed(config, &**disk)?;
+    // A refused first start must leave no files.
+    if is_new(config, &**disk)? && disk.exists(&config.db_path()).is_ok_and(|exists| !exists) {
+        Founding::of(config, has_peers)?;
+    }
     for path in [config.snap_dir(), config.side_dir()] {
         disk.create_dir_all(&path).map_err(|source| BootError::Directory { path, source })?;
     }
@@ -427,7 +460,7 @@ fn take_received(config: &Config, disk: &Arc<dyn Disk>, index: u64) -> Result<(D
     let state = open_state(config, &db)?;
     if state.applied() < index {
         return Err(BootError::Mismatch(format!(
-            "the database received from the leader ({}) holds the log up to index {}, not {index} as the leader said; replace the member",
+            "the database received from the leader ({}) holds the log up to index {}, not {index} as the leader said; move the data directory away, and start with --replace-lost-member",
             config.db_path().display(),
             state.applied()
         )));
@@ -485,6 +518,7 @@ fn resume(
     };
     let applied = state.applied();
     judge::check_pair(config, &**disk, DbFacts::of(&state), &recovered)?;
+    outgrown::check(config, &state, &recovered)?;
     // The log needs no other received database, and their messages were lost with the last run.
     received::remove_below(&config.snap_dir(), &**disk, u64::MAX)?;
     membership::warn_of_v2_keys(config, &**disk, state.storage_version(), &recovered);
@@ -493,7 +527,7 @@ fn resume(
     // committed.
     let mut hard_state = HardState { commit: hard_state.commit.max(applied), ..hard_state };
     if config.force_new_cluster {
-        hard_state = forced::forget_others(&mut wal, &state, metadata, hard_state, &mut entries)?;
+        hard_state = forced::forget_others(config, &mut wal, &state, metadata, hard_state, &mut entries)?;
     } else {
         log!(Info, "restarting local member",
             "cluster-id" => metadata.cluster_id.to_string(), "local-member-id" => metadata.node_id.to_string(),

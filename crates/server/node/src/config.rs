@@ -25,8 +25,11 @@ pub struct Config {
     pub initial_cluster_token: String,
     /// Join a running cluster instead of creating one. Only used without a log.
     pub join_existing: bool,
-    /// The running cluster, as its members describe it to one that joins. Only used with `join_existing`.
+    /// The cluster that runs at the addresses in `initial_cluster`, if there is one. Only used without a log.
     pub running_cluster: Option<RunningCluster>,
+    /// Whether this member may create a cluster although the other initial members have not answered.
+    /// Otherwise the start fails with [`crate::BootError::Unconfirmed`].
+    pub may_found: bool,
     /// Keep the data, but remove all other members from the cluster.
     pub force_new_cluster: bool,
     /// Never sync. A power loss or system crash then loses data, and may damage the log and the database.
@@ -124,6 +127,14 @@ pub struct RunningCluster {
     pub started: Vec<MemberId>,
 }
 
+impl RunningCluster {
+    /// The member that has one of these peer URLs.
+    pub fn member_at(&self, urls: &[String]) -> Option<MemberId> {
+        let is_there = |member: &&PeerAddress| member.urls.iter().any(|url| urls.contains(url));
+        self.members.iter().find(is_there).map(|member| member.id)
+    }
+}
+
 /// Automatic compaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AutoCompaction {
@@ -167,6 +178,7 @@ impl Config {
             initial_cluster_token: "etcd-cluster".into(),
             join_existing: false,
             running_cluster: None,
+            may_found: true,
             force_new_cluster: false,
             unsafe_no_fsync: false,
             defragment_from_bytes: None,
@@ -208,6 +220,13 @@ impl Config {
             start_ends: None,
             seed: 0,
         }
+    }
+
+    /// The peer URLs of the other members in `initial_cluster`.
+    pub fn urls_of_others(&self) -> Vec<String> {
+        let pairs = self.initial_cluster.split(',').filter_map(|pair| pair.split_once('='));
+        let urls = pairs.map(|(_, url)| url.trim().to_owned());
+        urls.filter(|url| !self.advertise_peer_urls.contains(url)).collect()
     }
 
     /// `member/snap`: the directory of the database, `.snap` files and received databases.

@@ -62,6 +62,16 @@ pub trait Donors: fmt::Debug + Send + Sync {
         to: &Path,
         judge: &mut dyn FnMut() -> Result<(), String>,
     ) -> Result<(), String>;
+
+    /// The voters according to those members of the cluster that answer at once.
+    fn voters(&self, _request: &RepairRequest) -> Vec<MemberId> {
+        Vec::new()
+    }
+
+    /// The URL of a member whose cluster was restored or recovered from that of the request.
+    fn successor(&self, _request: &RepairRequest) -> Option<String> {
+        None
+    }
 }
 
 /// Finds entries in the log of a member that may be running. Returns at most `bytes_max` bytes of data, but

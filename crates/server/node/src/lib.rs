@@ -39,7 +39,7 @@ pub use api::{
     WatchOutput,
 };
 pub use auth::Rejection as AuthRejection;
-pub use boot::{BootError, Repairs, RunningMember, is_new, start, start_among};
+pub use boot::{BootError, Repairs, RunningMember, check_founding, is_new, start, start_among};
 pub use cluster::{DowngradeRejection, Rejection as ClusterRejection};
 pub use config::{AutoCompaction, Config, QUOTA_BYTES_DEFAULT, RunningCluster, TokenKind};
 pub use database_facts::DbFacts;

@@ -68,7 +68,7 @@ pub fn next_step(
             return Step::Refuse(why);
         }
         (None, None) if had.is_empty() => {
-            return Step::Refuse("the cluster no longer lists this member".into());
+            return Step::Refuse("the cluster does not list this member; to add it, start it with an empty data directory and --join".into());
         }
         (None, None) => Step::Add,
     };

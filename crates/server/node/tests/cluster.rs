@@ -188,10 +188,7 @@ fn a_learner_joins_is_promoted_and_replaces_the_leader() {
     // It cannot start again.
     let refused =
         node::start(members[old].config.clone(), std::sync::Arc::new(members[old].disk.clone())).unwrap_err();
-    assert!(
-        matches!(&refused, BootError::Mismatch(text) if text.contains("permanently removed")),
-        "{refused}"
-    );
+    assert!(matches!(&refused, BootError::Removed), "{refused}");
     members.remove(old);
     members.iter_mut().for_each(|member| member.stop(&network));
 }

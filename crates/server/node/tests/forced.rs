@@ -78,6 +78,25 @@ fn a_forced_single_member_cluster_continues_and_can_be_extended() {
     alone.stop(&network);
 }
 
+/// Raft would refuse the removal of the last voter, at this start and at all later ones.
+#[test]
+fn a_learner_is_refused_and_can_still_start() {
+    let network = Network::default();
+    let mut voter = start_cluster(&network, &["a"]).remove(0);
+    voter.add(&url("b"), true).unwrap();
+    let mut learner = join(&network, "b", &[&voter]);
+    learner.published();
+    learner.stop(&network);
+    let forced = node::Config { force_new_cluster: true, ..learner.config.clone() };
+    let refused = node::start(forced, std::sync::Arc::new(learner.disk.clone())).unwrap_err().to_string();
+    assert!(refused.contains("is a learner") && refused.contains("`mainstay recover plan "), "{refused}");
+    learner.restart(&network);
+    learner.published();
+    assert_eq!(learner.members(false).len(), 2);
+    learner.stop(&network);
+    voter.stop(&network);
+}
+
 /// The changes are durable before the member runs, so a power loss right after the start is harmless.
 #[test]
 fn power_may_fail_at_any_time() {

@@ -17,6 +17,12 @@ pub(crate) const PEER_URLS: &str = "x-peerurls";
 /// etcd's members neither send nor read it.
 pub(crate) const FILE_SUM: &str = "x-mainstay-file-crc32c";
 
+/// In a refusal because of the cluster id: the sender's id is among the removed ones. Only Mainstay has it.
+pub(crate) const SUCCESSOR: &str = "x-mainstay-successor";
+/// In the answer to a request for the members: the server has no log, and waits for the other initial members.
+/// Only Mainstay has it.
+pub(crate) const WAITING: &str = "x-mainstay-waiting";
+
 /// The oldest cluster version that this member can be part of.
 pub(crate) const CLUSTER_VERSION_MIN: &str = "3.0.0";
 /// Assumed version of a member that sends no version header.

@@ -2,7 +2,7 @@
 
 use std::{io, time::Duration};
 
-use http::{Request, StatusCode};
+use http::{HeaderValue, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use node::{PeerAddress, RunningCluster};
 use telemetry::log;
@@ -10,7 +10,8 @@ use tokio::{runtime, time::timeout};
 use types::{ClusterId, MemberId};
 
 use crate::{
-    compat::{self, CLUSTER_ID},
+    Body,
+    compat::{self, CLUSTER_ID, WAITING},
     config::Way,
     dial::Dialer,
     lookup::Lookups,
@@ -21,94 +22,139 @@ use crate::{
 /// Maximum size of a response. This is enough for far more members than a cluster can have.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 
-/// Asks one URL after the other, each with the timeout `patience`, until a member answers. Returns the
-/// cluster and its number of learners.
-///
-/// # Errors
-/// Returns the text of etcd if no URL responds.
-pub fn running_cluster(urls: &[String], way: Way, patience: Duration) -> io::Result<(RunningCluster, usize)> {
-    let found = first_answer(urls, way, patience, ask_with_learners, |address, error| {
-        log!(Warn, "failed to get cluster response", "address" => address, "error" => error);
-    })?;
-    found.ok_or_else(|| io::Error::other("could not retrieve cluster information from the given URLs"))
+/// What answers at a peer URL.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Presence {
+    /// A member of a cluster.
+    Member(Listing),
+    /// A server without a log, which waits for the other initial members ([`waiting_page`]).
+    Waiting,
+    /// Nothing, for this reason.
+    Silent(String),
 }
 
-/// The client URLs of a running cluster, from the first member that answers.
-///
-/// # Errors
-/// Like [`running_cluster`].
-pub fn client_urls(urls: &[String], way: Way, patience: Duration) -> io::Result<Vec<String>> {
-    let found = first_answer(urls, way, patience, ask_clients, |_, _| {})?;
-    found.ok_or_else(|| io::Error::other("no other member can be reached at its peer URLs"))
+/// A cluster as one of its members lists it. That member may lag behind.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Listing {
+    /// Its id and its members.
+    pub cluster: RunningCluster,
+    /// The members that do not vote.
+    pub learners: Vec<MemberId>,
+    /// The client URLs of all members.
+    pub client_urls: Vec<String>,
 }
 
-/// Like [`running_cluster`], for callers that do not expect an existing cluster.
+impl Presence {
+    /// The answer of a member.
+    pub fn listing(self) -> Option<Listing> {
+        match self {
+            Presence::Member(listing) => Some(listing),
+            Presence::Waiting | Presence::Silent(_) => None,
+        }
+    }
+}
+
+/// Asks all URLs at the same time, with the timeout `patience`. The answers have the order of the URLs.
 ///
 /// # Errors
 /// Fails if no request can be made at all.
-pub fn any_running_cluster(
-    urls: &[String],
-    way: Way,
-    patience: Duration,
-) -> io::Result<Option<RunningCluster>> {
-    first_answer(urls, way, patience, ask, |_, _| {})
+pub fn survey(urls: &[String], way: Way, patience: Duration) -> io::Result<Vec<Presence>> {
+    let answers = ask_each(urls, way, patience, |dialer, url| async move { presence(&dialer, &url).await })?;
+    let silent = |error: io::Error| Presence::Silent(error.to_string());
+    Ok(answers.into_iter().map(|answer| answer.unwrap_or_else(silent)).collect())
 }
 
-/// Returns the first answer. `failed` is called with each address that gave none, and the reason.
-fn first_answer<T>(
+/// Like [`survey`], for any request.
+pub(crate) fn ask_each<T, F>(
     urls: &[String],
     way: Way,
     patience: Duration,
-    ask: impl AsyncFn(&Dialer, &Url) -> io::Result<T>,
-    failed: impl Fn(String, String),
-) -> io::Result<Option<T>> {
+    ask: impl Fn(Dialer, Url) -> F,
+) -> io::Result<Vec<io::Result<T>>>
+where
+    T: Send + 'static,
+    F: Future<Output = io::Result<T>> + Send + 'static,
+{
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
     let dialer = Dialer { way, timeout: patience, lookups: Lookups::default() };
-    for text in urls {
-        let Some(url) = Url::parse(text) else {
-            failed(text.clone(), "not a peer URL".into());
-            continue;
-        };
-        let asked = async {
-            timeout(patience, ask(&dialer, &url))
-                .await
-                .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
-        };
-        match runtime.block_on(asked) {
-            Ok(answer) => return Ok(Some(answer)),
-            Err(error) => failed(format!("{url}/members"), error.to_string()),
+    let spawn = |text: &String| {
+        let asked = Url::parse(text).map(|url| ask(dialer.clone(), url));
+        runtime.spawn(async move {
+            let asked = asked.ok_or_else(|| io::Error::other("not a peer URL"))?;
+            timeout(patience, asked).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+        })
+    };
+    let tasks: Vec<_> = urls.iter().map(spawn).collect();
+    let mut answers = Vec::new();
+    for task in tasks {
+        answers.push(runtime.block_on(task).unwrap_or_else(|error| Err(io::Error::other(error))));
+    }
+    // A lookup of a name cannot be cancelled.
+    runtime.shutdown_background();
+    Ok(answers)
+}
+
+/// The answer to a request for the members, from a server that has no log yet.
+pub fn waiting_page() -> Response<Body> {
+    let mut page = Response::new(body_of("waiting for the other initial members\n"));
+    *page.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+    page.headers_mut().insert(WAITING, HeaderValue::from_static("true"));
+    page
+}
+
+/// The cluster that has added a member with the peer URLs `own`.
+///
+/// # Errors
+/// Returns the text of etcd if no URL responds.
+pub fn running_cluster(urls: &[String], own: &[String], way: Way, patience: Duration) -> io::Result<Listing> {
+    let mut listings = Vec::new();
+    for (url, presence) in urls.iter().zip(survey(urls, way, patience)?) {
+        match presence {
+            Presence::Member(listing) => listings.push(listing),
+            Presence::Waiting => {}
+            Presence::Silent(error) => log!(Warn, "failed to get cluster response",
+                "address" => format!("{url}/members"), "error" => error),
         }
     }
-    Ok(None)
+    to_join(listings, own)
+        .ok_or_else(|| io::Error::other("could not retrieve cluster information from the given URLs"))
+}
+
+/// Prefers a list with a member at `own` that none has seen running. Other lists are outdated, or those of
+/// another cluster. Without such a list, one that has seen the member running reveals that its log is lost.
+fn to_join(listings: Vec<Listing>, own: &[String]) -> Option<Listing> {
+    let started: Vec<MemberId> =
+        listings.iter().flat_map(|listing| listing.cluster.started.clone()).collect();
+    listings.into_iter().min_by_key(|Listing { cluster, .. }| match cluster.member_at(own) {
+        // A cluster in which no member has started cannot have added one.
+        Some(id) if !started.contains(&id) => u8::from(cluster.started.is_empty()) * 2,
+        Some(id) if cluster.started.contains(&id) => 1,
+        Some(_) | None => 3,
+    })
 }
 
 pub(crate) async fn ask(dialer: &Dialer, url: &Url) -> io::Result<RunningCluster> {
-    let (cluster, _) = ask_with_learners(dialer, url).await?;
-    Ok(cluster)
+    let listing = presence(dialer, url).await?.listing();
+    listing.map(|listing| listing.cluster).ok_or_else(|| io::Error::other("it has no data"))
 }
 
-async fn ask_with_learners(dialer: &Dialer, url: &Url) -> io::Result<(RunningCluster, usize)> {
-    let (id, list) = ask_members(dialer, url).await?;
-    let (members, started) = members(&list)?;
-    Ok((RunningCluster { id, members, started }, learners(&list)))
-}
-
-/// Fetches the cluster's id, and its members as JSON.
-async fn ask_members(dialer: &Dialer, url: &Url) -> io::Result<(ClusterId, serde_json::Value)> {
+async fn presence(dialer: &Dialer, url: &Url) -> io::Result<Presence> {
     let request = Request::get("/members").body(body_of("")).map_err(io::Error::other)?;
     let mut link = None;
     let response = dialer.request(&mut link, url, request).await?;
+    if response.headers().contains_key(WAITING) {
+        return Ok(Presence::Waiting);
+    }
     if response.status() != StatusCode::OK {
         return Err(io::Error::other(format!("unexpected status {}", response.status())));
     }
     let id = compat::parse_id(compat::text(response.headers(), CLUSTER_ID))
         .ok_or_else(|| io::Error::other("the answer has no cluster id"))?;
     let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
-    Ok((ClusterId(id), serde_json::from_slice(&body.map_err(io::Error::other)?.to_bytes())?))
-}
-
-async fn ask_clients(dialer: &Dialer, url: &Url) -> io::Result<Vec<String>> {
-    Ok(clients(&ask_members(dialer, url).await?.1))
+    let list = serde_json::from_slice(&body.map_err(io::Error::other)?.to_bytes())?;
+    let (members, started) = members(&list)?;
+    let cluster = RunningCluster { id: ClusterId(id), members, started };
+    Ok(Presence::Member(Listing { cluster, learners: learners(&list), client_urls: clients(&list) }))
 }
 
 fn clients(list: &serde_json::Value) -> Vec<String> {
@@ -116,9 +162,10 @@ fn clients(list: &serde_json::Value) -> Vec<String> {
     urls.flatten().filter_map(|url| Some(url.as_str()?.to_owned())).collect()
 }
 
-fn learners(list: &serde_json::Value) -> usize {
+fn learners(list: &serde_json::Value) -> Vec<MemberId> {
     let members = list.as_array().into_iter().flatten();
-    members.filter(|member| member["isLearner"].as_bool() == Some(true)).count()
+    let learners = members.filter(|member| member["isLearner"].as_bool() == Some(true));
+    learners.filter_map(|member| member["id"].as_u64().map(MemberId)).collect()
 }
 
 /// Parses a list of members as etcd's peer port returns it. The ids are those of members that have published
@@ -147,7 +194,7 @@ mod tests {
         let json = r#"[{"id":18446744073709551615,"peerURLs":["http://a:1","http://b:1"],"name":"m","clientURLs":["http://c:1"]},{"id":2,"peerURLs":[],"isLearner":true}]"#;
         let json = serde_json::from_str(json).unwrap();
         let (read, started) = members(&json).unwrap();
-        assert_eq!((clients(&json), learners(&json)), (vec!["http://c:1".to_owned()], 1));
+        assert_eq!((clients(&json), learners(&json)), (vec!["http://c:1".to_owned()], vec![MemberId(2)]));
         assert_eq!(started, [MemberId(u64::MAX)]);
         assert_eq!((read[0].id.0, read[0].urls.len(), read[1].urls.len()), (u64::MAX, 2, 0));
         for wrong in ["{}", "[]", "[1]", r#"[{"id":-1,"peerURLs":[]}]"#, r#"[{"id":1,"peerURLs":[1]}]"#] {
@@ -158,8 +205,26 @@ mod tests {
     #[test]
     fn no_address_answers() {
         let urls = ["http://127.0.0.1:1".to_string(), "what".to_string()];
-        let error = running_cluster(&urls, Way::default(), Duration::from_secs(5)).unwrap_err();
-        assert_eq!(any_running_cluster(&urls, Way::default(), Duration::from_secs(5)).unwrap(), None);
+        let error = running_cluster(&urls, &[], Way::default(), Duration::from_secs(5)).unwrap_err();
+        let answers = survey(&urls, Way::default(), Duration::from_secs(5)).unwrap();
+        assert!(matches!(answers[..], [Presence::Silent(_), Presence::Silent(_)]), "{answers:?}");
         assert_eq!(error.to_string(), "could not retrieve cluster information from the given URLs");
+    }
+
+    #[test]
+    fn a_joining_member_uses_the_list_that_has_added_it() {
+        let own = ["http://own:1".to_owned()];
+        let listing = |id: u64, started: &[u64]| Listing {
+            cluster: RunningCluster {
+                id: ClusterId(1),
+                members: vec![PeerAddress { id: MemberId(id), urls: own.to_vec() }],
+                started: started.iter().copied().map(MemberId).collect(),
+            },
+            learners: Vec::new(),
+            client_urls: Vec::new(),
+        };
+        let (before, added, lost) = (listing(7, &[1, 7]), listing(8, &[1]), listing(8, &[1, 8]));
+        assert_eq!(to_join(vec![before, listing(9, &[]), added.clone()], &own), Some(added.clone()));
+        assert_eq!(to_join(vec![added, lost.clone()], &own), Some(lost));
     }
 }

@@ -47,6 +47,7 @@ mod repair;
 mod server;
 mod shared;
 mod status;
+mod stranger;
 mod tasks;
 mod transport;
 mod turns;
@@ -61,12 +62,13 @@ use bytes::Bytes;
 use http_body_util::combinators::UnsyncBoxBody;
 
 pub use config::{Config, Donor, SnapshotCheck, TlsSource, Way};
-pub use join::{any_running_cluster, client_urls, running_cluster};
+pub use join::{Listing, Presence, running_cluster, survey, waiting_page};
 pub use joinable::check_joinable;
 pub use outgoing::Image;
 pub use questions::{HashAnswer, HashRefusal, PromoteRefusal, Questions};
 pub use repair::RepairSource;
 pub use server::{Posted, Server};
+pub use stranger::Stranger;
 pub use transport::Transport;
 
 /// Body of a request or a response.

@@ -11,6 +11,7 @@ use crate::{
     Stream,
     queue::{Pushed, Queue},
     status::Status,
+    stranger::Stranger,
     urls::Picker,
 };
 
@@ -35,6 +36,7 @@ pub(crate) struct Peer {
     pub(crate) pipeline: Queue,
     tasks: Mutex<Vec<AbortHandle>>,
     probes: Mutex<Vec<AbortHandle>>,
+    stranger: Mutex<Option<Stranger>>,
 }
 
 impl Peer {
@@ -49,7 +51,17 @@ impl Peer {
             pipeline: Queue::new(PIPELINE_MESSAGES_MAX, PIPELINE_BYTES_MAX),
             tasks: Mutex::default(),
             probes: Mutex::default(),
+            stranger: Mutex::default(),
         }
+    }
+
+    /// The server of another cluster that has answered the last dial.
+    pub(crate) fn stranger(&self) -> Option<Stranger> {
+        self.stranger.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn set_stranger(&self, stranger: Option<Stranger>) {
+        *self.stranger.lock().unwrap_or_else(PoisonError::into_inner) = stranger;
     }
 
     pub(crate) fn queue(&self, stream: Stream) -> &Queue {

@@ -23,7 +23,7 @@ use types::MemberId;
 pub use hash::{HashAnswer, HashRefusal};
 pub use promote::PromoteRefusal;
 
-use crate::{Body, dial::Link, shared::Shared, urls::Url};
+use crate::{Body, dial::Link, shared::Shared, stranger::Stranger, urls::Url};
 
 /// Maximum number of concurrent requests of the rare and expensive kinds: hashes, promotions, and the keys of
 /// a lease.
@@ -63,6 +63,11 @@ impl<T> Drop for Task<T> {
 impl Questions {
     pub(crate) fn new(shared: Arc<Shared>) -> Questions {
         Questions { shared, rare: Arc::new(Lane::new(RARE_MAX)), leases: Arc::new(Lane::new(LEASES_MAX)) }
+    }
+
+    /// The servers of other clusters that currently answer at the addresses of members.
+    pub fn strangers(&self) -> Vec<Stranger> {
+        self.shared.peer_ids().into_iter().filter_map(|id| self.shared.peer(id.0)?.stranger()).collect()
     }
 
     /// The URLs of that member; empty when it is not another member of the configuration.

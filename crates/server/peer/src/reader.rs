@@ -15,6 +15,7 @@ use crate::{
     peer::Peer,
     pipeline::body_of,
     shared::Shared,
+    stranger::Stranger,
     turns::Turns,
     urls::Url,
     wire::{CodecError, Decoded, Framed, MESSAGE_BYTES_MAX, MsgAppDecoder},
@@ -101,6 +102,9 @@ async fn dial(shared: &Shared, peer: &Peer, stream: Stream) -> Result<(Option<Li
             Ok(result) => result,
             Err(_) => Err(io::Error::from(io::ErrorKind::TimedOut).into()),
         };
+    if !matches!(result, Err(DialError::Mismatch(Mismatch::Cluster))) {
+        peer.set_stranger(None);
+    }
     if result.is_err() {
         peer.picker.unreachable(&url);
     }
@@ -134,6 +138,7 @@ async fn ask(
                 let message = "request sent was ignored by remote peer due to server version incompatibility";
                 (Mismatch::Version, message)
             } else if text == Mismatch::Cluster.to_string() {
+                peer.set_stranger(Some(Stranger::of(peer.id, url.to_string(), &head.headers)));
                 (Mismatch::Cluster, "request sent was ignored by remote peer due to cluster ID mismatch")
             } else {
                 return Err(DialError::Precondition(text));

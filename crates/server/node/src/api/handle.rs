@@ -31,6 +31,7 @@ pub struct Summary {
     applied: AtomicU64,
     learner: AtomicBool,
     damaged: AtomicBool,
+    lost_log: AtomicBool,
     auth_enabled: AtomicBool,
     /// Milliseconds; 0 = not stalled.
     disk_stalled: AtomicU64,
@@ -136,6 +137,16 @@ impl Summary {
 
     pub(crate) fn set_damaged(&self) {
         self.damaged.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the member has stopped, or is about to, because the leader has revealed that its log is
+    /// incomplete. It must be replaced ([`crate::replace`]).
+    pub fn has_lost_log(&self) -> bool {
+        self.lost_log.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_lost_log(&self) {
+        self.lost_log.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn set_learner(&self, learner: bool) {

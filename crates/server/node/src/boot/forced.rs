@@ -3,13 +3,12 @@
 //!
 //! Entries that are not known to be committed are removed, because the others may have replaced them. Conf
 //! changes that were never voted on remove all other members. They are written to the log and synced before
-//! raft starts.
+//! raft starts. They are first applied to a copy of the membership: if raft refused one of them, no later start
+//! could get past it.
 
-use std::collections::BTreeSet;
-
-use cluster::forced_entries;
+use cluster::{Cluster, forced_entries};
 use prost::Message;
-use proto::raftpb::{self, ConfChangeType};
+use proto::raftpb;
 use state::State;
 use telemetry::log;
 use types::{
@@ -19,13 +18,15 @@ use types::{
 use wal::{Metadata, Wal};
 
 use super::BootError;
+use crate::config::Config;
 
 /// Cuts the log at its commit index and appends conf changes that remove the others. `entries` begin above
 /// the log's start; the hard state's commit is at least that of the database.
 ///
 /// # Errors
-/// `Wal`; `Mismatch` for a conf change that cannot be read.
+/// `Wal`; `Mismatch` for a conf change that cannot be read, or if this member cannot become the only voter.
 pub(super) fn forget_others(
+    config: &Config,
     wal: &mut Wal,
     state: &State,
     metadata: Metadata,
@@ -33,10 +34,25 @@ pub(super) fn forget_others(
     entries: &mut Vec<Entry>,
 ) -> Result<HardState, BootError> {
     entries.retain(|entry| entry.index <= hard_state.commit);
-    let known = state.cluster().members().map(|member| member.id).collect();
-    let unapplied = entries.iter().filter(|entry| entry.index > state.applied());
-    let ids: Vec<MemberId> = members_after(known, unapplied)?.into_iter().collect();
-    let changes = forced_entries(&ids, metadata.node_id, hard_state.term, hard_state.commit);
+    let own = metadata.node_id;
+    let mut cluster = state.cluster().clone();
+    apply(&mut cluster, entries.iter().filter(|entry| entry.index > state.applied()))?;
+    let ids: Vec<MemberId> = cluster.members().map(|member| member.id).collect();
+    let changes = forced_entries(&ids, own, hard_state.term, hard_state.commit);
+    let obstacle = match cluster.member(own) {
+        Some(_) => "is a learner",
+        None if cluster.is_removed(own) => "was removed from its cluster",
+        None => "had not finished joining its cluster",
+    };
+    apply(&mut cluster, changes.iter())?;
+    if !cluster.voters().map(|member| member.id).eq([own]) {
+        let wal_dir = config.wal_dir.as_ref().map(|dir| format!(" --wal-dir {}", dir.display()));
+        return Err(BootError::Mismatch(format!(
+            "--force-new-cluster needs a voter, and member {own} {obstacle}. Its log and database are unchanged; `mainstay recover plan {}{}` shows how to make a new cluster of them",
+            config.data_dir.display(),
+            wal_dir.unwrap_or_default()
+        )));
+    }
     let commit = changes.last().map_or(hard_state.commit, |entry| entry.index);
     let forced = HardState { commit, ..hard_state };
     if !changes.is_empty() {
@@ -51,11 +67,8 @@ pub(super) fn forget_others(
     Ok(forced)
 }
 
-/// The members after the conf changes among `entries`, learners included.
-fn members_after<'a>(
-    mut ids: BTreeSet<MemberId>,
-    entries: impl Iterator<Item = &'a Entry>,
-) -> Result<BTreeSet<MemberId>, BootError> {
+/// Applies the conf changes among `entries`.
+fn apply<'a>(cluster: &mut Cluster, entries: impl Iterator<Item = &'a Entry>) -> Result<(), BootError> {
     for entry in entries.filter(|entry| entry.kind == EntryKind::ConfChange) {
         let change = raftpb::ConfChange::decode(entry.data.clone()).map_err(|error| {
             BootError::Mismatch(format!(
@@ -63,16 +76,8 @@ fn members_after<'a>(
                 entry.index
             ))
         })?;
-        let id = MemberId(change.node_id());
-        match change.r#type() {
-            ConfChangeType::ConfChangeAddNode | ConfChangeType::ConfChangeAddLearnerNode => {
-                ids.insert(id);
-            }
-            ConfChangeType::ConfChangeRemoveNode => {
-                ids.remove(&id);
-            }
-            ConfChangeType::ConfChangeUpdateNode => {}
-        }
+        // A change that fails here also fails when it is applied.
+        let _ = cluster.change(&change);
     }
-    Ok(ids)
+    Ok(())
 }

@@ -2,8 +2,8 @@
 //! running cluster has assigned (contract/semantics.md 8.9).
 
 use cluster::{InitialCluster, bootstrap_entries, cluster_id};
-use telemetry::log;
 use types::{
+    MemberId,
     mutant::{self, Mutant},
     raft::Entry,
 };
@@ -68,9 +68,14 @@ impl Founding {
         match running {
             Some(running) => Founding::joining(config, running, members),
             None => {
-                let ids = members.iter().map(|member| member.id);
-                let metadata = Metadata { node_id: local(config, &members).id, cluster_id: cluster_id(ids) };
-                check_new(config, metadata)?;
+                let metadata = first_ids(config, &members);
+                let running = config.running_cluster.as_ref();
+                running.map_or(Ok(()), |running| check_new(config, running, metadata))?;
+                // A cluster that has had a quorum without this member is not created by it.
+                let works = running.is_some_and(|running| !running.started.is_empty());
+                if !config.may_found && !works && members.len() > 1 {
+                    return Err(BootError::Unconfirmed);
+                }
                 Ok(Founding { metadata, entries: bootstrap_entries(&members), joined: Vec::new() })
             }
         }
@@ -90,10 +95,15 @@ impl Founding {
                 ..cluster::Member::default()
             })
             .collect();
-        let assigned = cluster::assign_ids(&theirs, members, same_urls)
-            .map_err(|e| BootError::InitialCluster(e.to_string()))?;
+        let assigned = cluster::assign_ids(&theirs, members, same_urls).map_err(|error| {
+            // The flags of a lost member are outdated if the members have changed since its first start.
+            match running.member_at(&config.advertise_peer_urls).filter(|id| running.started.contains(id)) {
+                Some(id) => BootError::LogLost(format!("{error}; {}", bootstrapped(id))),
+                None => BootError::InitialCluster(error.to_string()),
+            }
+        })?;
         let metadata = Metadata { node_id: local(config, &assigned).id, cluster_id: running.id };
-        check_new(config, metadata)?;
+        check_new(config, running, metadata)?;
         Ok(Founding { metadata, entries: Vec::new(), joined: running.members.clone() })
     }
 
@@ -129,39 +139,74 @@ impl Founding {
     }
 }
 
+/// Checks whether a member without a log may create the cluster in its flags, although `running` answers at
+/// one of its addresses. Invalid flags are reported by the start.
+///
+/// # Errors
+/// `LogLost`, `OtherCluster`; `InitialCluster` if its own cluster does not list it.
+pub fn check_founding(config: &Config, running: &RunningCluster) -> Result<(), BootError> {
+    let cluster = InitialCluster::parse(&config.initial_cluster).ok();
+    let cluster = cluster.filter(|cluster| cluster.urls_of(&config.name).is_some());
+    match cluster.and_then(|cluster| cluster.members(&config.initial_cluster_token).ok()) {
+        Some(members) => check_new(config, running, first_ids(config, &members)),
+        None => Ok(()),
+    }
+}
+
+/// The ids of this member and its cluster, if it is one of the first `members`.
+fn first_ids(config: &Config, members: &[cluster::Member]) -> Metadata {
+    let ids = members.iter().map(|member| member.id);
+    Metadata { node_id: local(config, members).id, cluster_id: cluster_id(ids) }
+}
+
 /// Refuses to start a member that the others have already seen running, under this id or at its peer URLs:
 /// its log is lost. It could vote twice in the same term, and confirm entries that it no longer has. Also
 /// refuses a member that the others know under another id, because only they can assign that id.
 ///
-/// A cluster with another id is a different cluster, even at the same addresses: a new cluster may replace an
-/// old one member by member. The two ignore each other.
-fn check_new(config: &Config, own: Metadata) -> Result<(), BootError> {
-    let Some(running) = &config.running_cluster else { return Ok(()) };
-    let at_our_urls =
-        |member: &PeerAddress| member.urls.iter().any(|url| config.advertise_peer_urls.contains(url));
-    let is_same = running.id == own.cluster_id;
-    let is_ours = |member: &&PeerAddress| member.id == own.node_id || is_same && at_our_urls(member);
-    let started = |member: &&PeerAddress| running.started.contains(&member.id);
+/// A restored or recovered cluster has other ids than those that follow from the flags. Two members that
+/// ignored it would form an empty cluster beside it.
+fn check_new(config: &Config, running: &RunningCluster, own: Metadata) -> Result<(), BootError> {
     if mutant::is_on(Mutant::LostDiskRejoins) {
         return Ok(());
     }
-    let ours = || running.members.iter().filter(is_ours);
-    if let Some(PeerAddress { id, .. }) = ours().find(started) {
-        return Err(BootError::LogLost(format!(
-            "member {id} has already been bootstrapped, and its data directory is empty: start it with --replace-lost-member, which has the other members replace it, or remove it from the cluster by the API of another member and add it anew, which gives it a new id"
-        )));
+    let by_id = running.members.iter().map(|member| member.id).find(|id| *id == own.node_id);
+    let listed = by_id.or(running.member_at(&config.advertise_peer_urls));
+    let address =
+        running.members.iter().flat_map(|member| &member.urls).next().map_or("ADDRESS", String::as_str);
+    if running.id != own.cluster_id {
+        let remedy = match listed {
+            Some(id) if running.started.contains(&id) => bootstrapped(id),
+            Some(id) => format!(
+                "it has member {id} at the peer URLs of this one: start with --replace-lost-member, or, if that member was just added, with --initial-cluster-state=existing"
+            ),
+            None => format!(
+                "it has no member at the peer URLs of this one, so --replace-lost-member has none to replace: start with --join {address} to add this one"
+            ),
+        };
+        let text = format!(
+            "the flags create the empty cluster {}, but a member in --initial-cluster answers for cluster {}, as after a restore or a recovery; {remedy}. To create a new cluster, stop the other one first",
+            own.cluster_id, running.id
+        );
+        return Err(BootError::OtherCluster { text, is_listed: listed.is_some() });
     }
-    if let Some(PeerAddress { id: given, .. }) = ours().find(|member| member.id != own.node_id) {
-        return Err(BootError::LogLost(format!(
-            "the flags create a cluster with member {}, but a running cluster has member {given} at the same peer URLs: start with --initial-cluster-state=existing to join it",
+    match listed {
+        Some(id) if running.started.contains(&id) => Err(BootError::LogLost(bootstrapped(id))),
+        Some(id) if id != own.node_id => Err(BootError::LogLost(format!(
+            "the flags create a cluster with member {}, but a running cluster has member {id} at the same peer URLs: start with --initial-cluster-state=existing to join it, or with --replace-lost-member",
             own.node_id
-        )));
+        ))),
+        Some(_) => Ok(()),
+        None => refuse(format!(
+            "the member has been permanently removed from the cluster: start with --join {address} to add it again"
+        )),
     }
-    if !is_same && running.members.iter().any(at_our_urls) {
-        log!(Warn, "another running cluster has a member at the same peer URLs; to join it, start with --initial-cluster-state=existing",
-            "cluster-id" => own.cluster_id.to_string(), "running-cluster-id" => running.id.to_string());
-    }
-    Ok(())
+}
+
+/// The refusal of a member that has run before. It begins with etcd's text.
+fn bootstrapped(id: MemberId) -> String {
+    format!(
+        "member {id} has already been bootstrapped, and its data directory is empty: start it with --replace-lost-member, which has the other members replace it, or remove it from the cluster by the API of another member and add it anew, which gives it a new id"
+    )
 }
 
 fn local<'a>(config: &Config, members: &'a [cluster::Member]) -> &'a cluster::Member {

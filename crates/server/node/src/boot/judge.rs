@@ -150,13 +150,12 @@ pub(super) fn check_pair(
             path.display()
         )));
     }
-    if cluster.is_removed(log.metadata.node_id) {
-        return Err(BootError::Mismatch(
-            "the member has been permanently removed from the cluster; data-dir used by this member must be removed"
-                .into(),
-        ));
+    let is_removed = cluster.is_removed(log.metadata.node_id);
+    // The data of a removed member can still be recovered. A forced start refuses it later.
+    if is_removed && !config.force_new_cluster {
+        return Err(BootError::Removed);
     }
-    let listed = cluster.member(log.metadata.node_id).is_some();
+    let listed = is_removed || cluster.member(log.metadata.node_id).is_some();
     if applied > 0 && !listed && !membership::follows_from(cluster, log, applied) {
         return Err(BootError::Mismatch(format!(
             "database file ({}) does not list member {}, to which the write-ahead log belongs: they are of different members or clusters",

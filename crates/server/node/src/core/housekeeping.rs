@@ -2,8 +2,8 @@
 
 use telemetry::log;
 
-use super::{Core, Stop, contact::Contact, leases, meters, raft::leads, versions};
-use crate::api::Error;
+use super::{Core, Stop, contact::Contact, leases, membership, meters, raft::leads, versions};
+use crate::{api::Error, space::Level};
 
 impl Core {
     pub(super) fn run_timers(&mut self) {
@@ -56,6 +56,9 @@ impl Core {
         let compaction = self.compaction.auto.propose(&self.state, leads(&self.raft), local.now);
         self.propose_as_leader(leases.into_iter().chain(compaction));
         self.update_versions();
+        if self.leads_surely() && self.persist.gauge().level() < Level::Starved {
+            self.propose_as_leader(membership::disarm_removed(&self.state));
+        }
         self.hand_over_installing();
     }
 

@@ -3,6 +3,10 @@
 use std::time::Duration;
 
 use cluster::{Change, Member};
+use proto::{
+    Operation,
+    etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction},
+};
 use state::State;
 use telemetry::{log, metrics};
 use types::{MemberId, Moment};
@@ -109,6 +113,20 @@ impl Membership {
     pub(super) fn has_left(&self, now: Moment) -> bool {
         self.leave_at.is_some_and(|at| at <= now)
     }
+}
+
+/// The leader's proposals that clear the alarms of removed members, which would block writes forever.
+/// Duplicates are harmless. Alarms of ids that never were members stay: 0 stands for the whole cluster.
+pub(super) fn disarm_removed(state: &State) -> Vec<Operation> {
+    let alarms = state.alarms(AlarmType::None);
+    let orphans = alarms.filter(|alarm| state.cluster().is_removed(MemberId(alarm.member_id)));
+    let disarm = orphans.map(|alarm| {
+        log!(Warn, "disarming the alarm of a removed member",
+            "member-id" => MemberId(alarm.member_id).to_string(), "alarm" => alarm.alarm().as_str_name());
+        let action = AlarmAction::Deactivate as i32;
+        AlarmRequest { action, member_id: alarm.member_id, alarm: alarm.alarm }.into()
+    });
+    disarm.collect()
 }
 
 fn address(member: &Member) -> PeerAddress {

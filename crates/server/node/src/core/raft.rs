@@ -1,9 +1,9 @@
 //! Processes raft's output (writes, messages, committed entries) and the reports of the log thread.
 
-use consensus::{AppendWork, Message, MessageKind, Ready, RoleKind, SoftState};
+use consensus::{AppendWork, Divergence, Message, MessageKind, Ready, RoleKind, SoftState};
 use state::State;
 use telemetry::{log, metrics};
-use types::MemberId;
+use types::{MemberId, raft::EntryKind};
 
 use super::{
     Core, Raft,
@@ -178,6 +178,12 @@ impl Core {
 
     /// Passes another member's message to raft. Proposals that raft cannot accept now are kept.
     fn take_message(&mut self, message: Message) {
+        if message.from != self.raft.leader() && self.is_outgrown(&message) {
+            return self.lose_log(&format!(
+                "member {} leads this cluster, in which this member is the only voter according to its log",
+                MemberId(message.from)
+            ));
+        }
         if message.kind == MessageKind::Snapshot {
             return self.take_snapshot(message);
         }
@@ -197,6 +203,26 @@ impl Core {
         }
     }
 
+    /// Whether a message of another leader proves that this member has lost entries: it is the only voter, and
+    /// only an entry of its own log could have given a vote to another. Its log may have the same terms and
+    /// indexes as the leader's, so raft would not notice that the entries differ.
+    fn is_outgrown(&self, message: &Message) -> bool {
+        let (cluster, applied) = (self.state.cluster(), self.state.applied());
+        let unapplied = || self.raft.store().iter().rev().take_while(move |entry| entry.index > applied);
+        matches!(message.kind, MessageKind::Heartbeat | MessageKind::Append)
+            && cluster.voters().map(|member| member.id).eq([self.local.member_id])
+            && !cluster.is_removed(MemberId(message.from))
+            && unapplied().all(|entry| entry.kind == EntryKind::Normal)
+    }
+
+    /// Stops a member whose log lacks entries that it has acknowledged.
+    fn lose_log(&mut self, evidence: &str) {
+        self.local.summary.set_lost_log();
+        self.fault(format!(
+            "raft cannot continue: {evidence} (the data directory has lost writes, or is an old copy: start with --replace-lost-member, and with --initial-cluster or --join that name another member)"
+        ));
+    }
+
     pub(super) fn step(&mut self, message: Message) {
         use consensus::Error;
         let stepped = self.raft.step(message);
@@ -208,9 +234,15 @@ impl Core {
         match stepped {
             // The sender will repeat a dropped message, or its client gets a timeout.
             Ok(()) | Err(Error::ProposalDropped | Error::UnknownPeer) => {}
-            Err(error @ (Error::Diverged(_) | Error::Store(_))) => {
-                self.fault(format!("raft cannot continue: {error}"));
+            Err(Error::Diverged(error @ Divergence::CommitBeyondLog { .. })) => {
+                self.lose_log(&error.to_string());
             }
+            // The others may have lost their directories and begun again. Then this one is the only copy, and
+            // must not be replaced automatically.
+            Err(Error::Diverged(error @ Divergence::CommittedEntry { .. })) => self.fault(format!(
+                "raft cannot continue: {error}: this member and the leader have different histories. If the data of the others is right, move this data directory away, and start with --replace-lost-member; if not, stop them, and see `mainstay recover plan`"
+            )),
+            Err(error @ Error::Store(_)) => self.fault(format!("raft cannot continue: {error}")),
             Err(error @ (Error::Malformed { .. } | Error::ConfChange(_))) => {
                 log!(Warn, "dropped a message that no correct member sends", "error" => error.to_string());
             }

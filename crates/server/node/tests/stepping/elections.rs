@@ -99,17 +99,24 @@ fn a_member_that_lost_its_disk_cannot_start_with_its_old_id() {
     }
 }
 
-/// A cluster is replaced in place: its members still run at the same addresses, and know each other by other
-/// ids.
+/// After a restore or a recovery, the others have other ids than those that follow from the flags.
 #[test]
-fn a_new_cluster_may_use_the_addresses_of_a_running_one() {
-    let old = PeerAddress { id: MemberId(77), urls: vec!["http://a:2380".into()] };
-    let running = RunningCluster { id: ClusterId(5), members: vec![old], started: vec![MemberId(77)] };
-    let config = Config { running_cluster: Some(running), ..config() };
-    let disk = Arc::new(SimDisk::new());
-    let begun =
-        Stepped::start(config, disk, ManualClock::default(), |_| Ok(Box::new(FakePeers::default()))).unwrap();
-    assert_ne!(begun.handle().summary().cluster_id, ClusterId(5));
+fn no_cluster_is_created_while_a_peer_answers_for_another() {
+    for (url, started, remedy) in [
+        ("http://a:2380", vec![MemberId(77)], "start it with --replace-lost-member"),
+        ("http://a:2380", Vec::new(), "start with --replace-lost-member"),
+        ("http://b:2380", vec![MemberId(77)], "start with --join http://b:2380"),
+    ] {
+        let members = vec![PeerAddress { id: MemberId(77), urls: vec![url.into()] }];
+        let running = RunningCluster { id: ClusterId(5), members, started };
+        let config = Config { running_cluster: Some(running), ..config() };
+        let (disk, data_dir) = (Arc::new(SimDisk::new()), config.data_dir.clone());
+        let peers = |_| Ok(Box::new(FakePeers::default()) as _);
+        let refused = Stepped::start(config, disk.clone(), ManualClock::default(), peers).err().unwrap();
+        assert!(refused.to_string().contains(remedy), "{refused}");
+        assert_eq!(refused.needs_replacement(), url == "http://a:2380");
+        assert!(!vfs::Disk::exists(&*disk, &data_dir).unwrap(), "a refused start has written");
+    }
 }
 
 /// The flags still describe the original cluster, in which the member had another id.

@@ -17,12 +17,13 @@ use tokio::{
     runtime::{self, Runtime},
     time::{sleep, timeout},
 };
-use types::raft::Entry;
+use types::{MemberId, raft::Entry};
 use vfs::{Disk, OpenMode};
 
 use super::{ANSWER_DATA_MAX, ANSWER_SLACK, DATABASE, ENTRIES, NAMES_MAX, answered, question};
 use crate::{
-    compat::{CLUSTER_ID, CLUSTER_VERSION_MIN, MIN_CLUSTER_VERSION, SERVER_FROM, SERVER_VERSION},
+    Stream,
+    compat::{CLUSTER_ID, CLUSTER_VERSION_MIN, MIN_CLUSTER_VERSION, SERVER_FROM, SERVER_VERSION, SUCCESSOR},
     config::Way,
     dial::{Dialer, Link, refusal},
     incoming::compare,
@@ -68,6 +69,33 @@ enum Asked<T> {
 }
 
 impl Donors for RepairSource {
+    fn voters(&self, request: &RepairRequest) -> Vec<MemberId> {
+        let answers = join::survey(&request.urls, self.way.clone(), self.dial_timeout).unwrap_or_default();
+        let listings = answers.into_iter().filter_map(join::Presence::listing);
+        let voters = |listing: join::Listing| {
+            let ids = listing.cluster.members.into_iter().map(|member| member.id);
+            ids.filter(move |id| !listing.learners.contains(id))
+        };
+        listings.filter(|listing| listing.cluster.id == request.cluster).flat_map(voters).collect()
+    }
+
+    fn successor(&self, request: &RepairRequest) -> Option<String> {
+        let (member, cluster, release) = (request.member, request.cluster, self.release);
+        // A member of the same cluster opens no stream, because the request names no receiver.
+        let ask = move |dialer: Dialer, url: Url| async move {
+            let dial = Request::get(format!("{}/{member}", Stream::Message.path()))
+                .header(SERVER_FROM, member.to_string())
+                .header(SERVER_VERSION, release.text())
+                .header(MIN_CLUSTER_VERSION, CLUSTER_VERSION_MIN)
+                .header(CLUSTER_ID, cluster.to_string());
+            let dial = dial.body(body_of("")).map_err(io::Error::other)?;
+            Ok(dialer.request(&mut None, &url, dial).await?.headers().contains_key(SUCCESSOR))
+        };
+        let answers = join::ask_each(&request.urls, self.way.clone(), self.dial_timeout, ask).ok()?;
+        let found = request.urls.iter().zip(answers).find(|(_, answer)| matches!(answer, Ok(true)));
+        found.map(|(url, _)| url.clone())
+    }
+
     fn entries(&self, request: &RepairRequest, named: &[EntryName]) -> Result<Vec<Entry>, String> {
         let mut missing: BTreeSet<EntryName> = named.iter().copied().collect();
         let mut found = BTreeMap::new();

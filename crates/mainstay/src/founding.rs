@@ -1,0 +1,158 @@
+//! Asks the other initial members before a member without a log creates a cluster. The same flags describe a
+//! first start and the start after a lost disk; only the others know the difference.
+//!
+//! Usually silent members are ignored, because a new cluster must start with any majority. If there is a sign of
+//! a loss, each of them must confirm that it has no data.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result};
+use cluster::InitialCluster;
+use config::Settings;
+use node::{BootError, RunningCluster};
+use peer::Presence;
+use serve::{Routes, Streamed, Traffic};
+use telemetry::log;
+use vfs::RealDisk;
+
+use crate::{peers, plan, spelling};
+
+/// How long a new member waits for the answers of the others. A busy member with data must not count as absent.
+const LOOK_AROUND: Duration = Duration::from_secs(3);
+/// Pause between two rounds of requests.
+const PAUSE: Duration = Duration::from_millis(200);
+/// Interval between two warnings.
+const REMINDER: Duration = Duration::from_secs(10);
+/// How long a member with a token of its own waits for another cluster to leave. etcd allows a new cluster to
+/// take over the addresses of an old one member by member.
+const TAKEOVER_PATIENCE: Duration = Duration::from_secs(30);
+
+/// The answer of the others that the start must consider: one that forbids a new cluster, if there is any.
+///
+/// # Errors
+/// Fails if no request can be made at all.
+pub(crate) fn look_around(config: &node::Config, way: &peer::Way) -> Result<Option<RunningCluster>> {
+    let answers = peer::survey(&config.urls_of_others(), way.clone(), LOOK_AROUND)?;
+    let clusters = answers.into_iter().filter_map(Presence::listing).map(|listing| listing.cluster);
+    Ok(clusters.min_by_key(|running| match node::check_founding(config, running) {
+        Err(error) if error.needs_replacement() => 0,
+        Err(BootError::OtherCluster { .. }) => 1,
+        Ok(()) if !running.started.is_empty() => 2,
+        Ok(()) => 3,
+        // The list of a member that is catching up is incomplete.
+        Err(_) => 4,
+    }))
+}
+
+/// Why a member must ask all others before it creates a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Doubt {
+    /// `--replace-lost-member` says that its directory may be lost.
+    MayBeLost,
+    /// Another cluster runs, and may be about to leave.
+    Takeover,
+}
+
+impl Doubt {
+    /// The doubt behind the error of a start, if waiting can remove it.
+    pub(crate) fn of(error: &anyhow::Error, settings: &Settings) -> Option<Doubt> {
+        let may_take_over =
+            settings.is_given("initial-cluster-token") && !settings.cluster.replace_lost_member;
+        match error.downcast_ref::<BootError>()? {
+            BootError::Unconfirmed => Some(Doubt::MayBeLost),
+            BootError::OtherCluster { .. } if may_take_over => Some(Doubt::Takeover),
+            _ => None,
+        }
+    }
+}
+
+/// The result of [`confirm`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Confirmed {
+    /// No member has data.
+    New,
+    /// A member has data, or may have.
+    NotNew,
+    /// The process must stop.
+    Stopped,
+}
+
+/// Waits until every other initial member has answered that it has no data. Meanwhile, this one gives the same
+/// answer.
+///
+/// # Errors
+/// Fails if the listeners for members cannot be opened, or if the directory is unreadable.
+pub(crate) fn confirm(
+    config: &node::Config,
+    settings: &Settings,
+    doubt: Doubt,
+    pause: impl Fn(Duration) -> bool,
+) -> Result<Confirmed> {
+    let mut config = config.clone();
+    spelling::make_alike(&mut config, &[]);
+    let way = peers::plan(settings).way;
+    let members = InitialCluster::parse(&config.initial_cluster)?.members(&config.initial_cluster_token)?;
+    let others = members.into_iter().filter(|member| member.name != config.name);
+    let (names, urls): (Vec<String>, Vec<String>) = others
+        .flat_map(|member| member.peer_urls.into_iter().map(move |url| (member.name.clone(), url)))
+        .unzip();
+    // For each member that has not confirmed yet, the reason.
+    let mut open: BTreeMap<&str, String> = names.iter().map(|name| (name.as_str(), String::new())).collect();
+    let _server = answer_others(settings)?;
+    let was_new = node::is_new(&config, &RealDisk)?;
+    let begun = Instant::now();
+    let mut reminder = Duration::ZERO;
+    loop {
+        for (name, presence) in names.iter().zip(peer::survey(&urls, way.clone(), LOOK_AROUND)?) {
+            match presence {
+                Presence::Waiting => _ = open.remove(name.as_str()),
+                Presence::Silent(why) => _ = open.entry(name).and_modify(|reason| *reason = why),
+                Presence::Member(listing) => match node::check_founding(&config, &listing.cluster) {
+                    Ok(()) if listing.cluster.started.is_empty() => _ = open.remove(name.as_str()),
+                    // The cluster works already, and has never seen this member.
+                    Ok(()) => return Ok(Confirmed::New),
+                    Err(_) if doubt == Doubt::MayBeLost => return Ok(Confirmed::NotNew),
+                    Err(error) => _ = open.insert(name, error.to_string()),
+                },
+            }
+        }
+        if open.is_empty() {
+            return Ok(Confirmed::New);
+        }
+        // The disk may have been mounted meanwhile.
+        let has_log_now = was_new && !node::is_new(&config, &RealDisk)?;
+        if has_log_now || doubt == Doubt::Takeover && begun.elapsed() >= TAKEOVER_PATIENCE {
+            return Ok(Confirmed::NotNew);
+        }
+        if begun.elapsed() >= reminder {
+            reminder += REMINDER;
+            let reasons: Vec<String> = open.iter().map(|(name, why)| format!("{name}: {why}")).collect();
+            let advice = match doubt {
+                Doubt::MayBeLost => {
+                    "start them; to create a new cluster without them, leave out --replace-lost-member"
+                }
+                Doubt::Takeover => {
+                    "start with --replace-lost-member if this member has lost its data directory"
+                }
+            };
+            log!(Warn, "this member has no data, and creates no cluster while other members may have some; waiting for them",
+                "members" => reasons, "advice" => advice);
+        }
+        if pause(PAUSE) {
+            return Ok(Confirmed::Stopped);
+        }
+    }
+}
+
+/// Tells other members that this one has no data, until the server is dropped.
+fn answer_others(settings: &Settings) -> Result<serve::Server> {
+    let mut listen = plan::plan(settings)?.network.listen;
+    listen.listeners.retain(|listener| listener.traffic == Traffic::Peer);
+    let routes = Routes::default().page(&[Traffic::Peer], "/members", |_, _| async {
+        peer::waiting_page().map(|body| Box::pin(body) as Streamed).into()
+    });
+    routes.serve(serve::Config::default(), serve::open(&listen)?).context("the network threads do not start")
+}

@@ -1,0 +1,134 @@
+//! Notices when another cluster answers at the addresses of this member's peers, and decides whether this
+//! member is the one that must give way.
+//!
+//! Another cluster alone is no reason to stop: a server may have been started by mistake at the address of a
+//! member that is down.
+
+use std::{
+    cell::Cell,
+    time::{Duration, Instant},
+};
+
+use node::{Caller, NodeHandle};
+use peer::{Questions, Stranger};
+use proto::etcdserverpb as pb;
+use telemetry::log;
+
+use crate::replace::Lost;
+
+/// Interval between two warnings.
+const REMINDER: Duration = Duration::from_secs(30);
+
+/// How far the start of the member has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Phase {
+    Starting,
+    Serving,
+}
+
+/// Watches the answers of the other members.
+pub(crate) struct Lookout {
+    handle: NodeHandle,
+    questions: Questions,
+    /// The time of the last warning.
+    warned: Cell<Option<Instant>>,
+}
+
+/// This member's own view of its cluster.
+struct View {
+    members: Vec<pb::Member>,
+    /// Whether no key was ever written.
+    is_empty: bool,
+}
+
+impl Lookout {
+    pub(crate) fn new(handle: NodeHandle, questions: Questions) -> Lookout {
+        Lookout { handle, questions, warned: Cell::default() }
+    }
+
+    /// Why this member must stop, if it must.
+    pub(crate) fn check(&self, phase: Phase) -> Option<Lost> {
+        let strangers = self.questions.strangers();
+        let first = strangers.first()?;
+        let view = self.view()?;
+        let own = self.handle.summary().cluster_id;
+        let lost = strangers.iter().find_map(|stranger| {
+            let Stranger { url, cluster, .. } = stranger;
+            Some(Lost(format!(
+                "this member belongs to cluster {own}, but the member at {url} answers for cluster {cluster}, {}. Start with --replace-lost-member if that cluster lists this member; else move the data directory away, and start with --join {url}. If this directory has the right data, stop the other cluster first",
+                reason(stranger, &view, phase)?
+            )))
+        });
+        if lost.is_none() && self.warned.get().is_none_or(|at| at.elapsed() >= REMINDER) {
+            self.warned.set(Some(Instant::now()));
+            log!(Error, "another cluster answers at the address of a member",
+                "address" => first.url.clone(), "remote-peer-cluster-id" => first.cluster.to_string(),
+                "local-member-cluster-id" => own.to_string(),
+                "advice" => "stop the members that have the wrong data, move their data directories away, and start them with --replace-lost-member");
+        }
+        lost
+    }
+
+    /// `None` if the member has stopped.
+    fn view(&self) -> Option<View> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
+        let port = self.handle.port();
+        let asked = async {
+            let list = pb::MemberListRequest { linearizable: false };
+            let members = port.member_list(Caller::internal(), list).await.ok()?.members;
+            let status = port.status(Caller::internal(), pb::StatusRequest {}).await.ok()?;
+            Some(View { members, is_empty: status.header?.revision <= 1 })
+        };
+        runtime.block_on(async {
+            tokio::select! {
+                view = asked => view,
+                () = port.drive() => None,
+            }
+        })
+    }
+}
+
+/// Why this member gives way to the cluster of `stranger`.
+fn reason(stranger: &Stranger, view: &View, phase: Phase) -> Option<&'static str> {
+    // Only the initial members have a name before they have started.
+    let is_absent = |member: &pb::Member| {
+        member.id == stranger.expected.0 && !member.name.is_empty() && member.client_ur_ls.is_empty()
+    };
+    let founded_without_it = view.members.iter().any(is_absent);
+    // A cluster that serves clients keeps doing so, unless it was created while the data was elsewhere.
+    if stranger.is_successor && (phase == Phase::Starting || founded_without_it) {
+        Some("which was restored or recovered from it, and has replaced it")
+    } else if founded_without_it && view.is_empty {
+        Some("while this one is empty, and was created without that member")
+    } else {
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use types::{ClusterId, MemberId};
+
+    use super::*;
+
+    #[test]
+    fn only_a_replaced_or_empty_cluster_gives_way() {
+        use Phase::{Serving, Starting};
+        // Whether the other cluster is a successor, the expected member has run, and this cluster is empty.
+        for (is_successor, has_run, is_empty, phase, stops) in [
+            (true, true, false, Starting, true),
+            (true, true, false, Serving, false),
+            (true, false, false, Serving, true),
+            (false, false, true, Serving, true),
+            (false, false, false, Starting, false),
+            (false, true, true, Starting, false),
+        ] {
+            let client_ur_ls = if has_run { vec!["http://a:2379".to_owned()] } else { Vec::new() };
+            let member = pb::Member { id: 7, name: "a".into(), client_ur_ls, ..pb::Member::default() };
+            let stranger =
+                Stranger { expected: MemberId(7), url: String::new(), cluster: ClusterId(1), is_successor };
+            let found = reason(&stranger, &View { members: vec![member], is_empty }, phase);
+            assert_eq!(found.is_some(), stops, "{is_successor} {has_run} {is_empty} {phase:?}");
+        }
+    }
+}

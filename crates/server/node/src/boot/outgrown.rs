@@ -1,0 +1,53 @@
+//! Refuses a directory from the time when its member was the only voter, if the cluster has grown or was
+//! restored since.
+//!
+//! Other rolled-back directories are revealed by the leader. This one would elect itself, and serve its old
+//! data as a second cluster.
+
+use prost::Message;
+use proto::raftpb;
+use state::State;
+use types::raft::EntryKind;
+use wal::Recovered;
+
+use super::BootError;
+use crate::{config::Config, donors::RepairRequest};
+
+/// Asks the other members in the flags, if this one is the only voter according to its whole log. No voter
+/// can be added without an entry in that log.
+///
+/// # Errors
+/// `LogLost`.
+pub(super) fn check(config: &Config, state: &State, log: &Recovered) -> Result<(), BootError> {
+    let urls = config.urls_of_others();
+    let Some(donors) = config.donors.as_deref().filter(|_| !urls.is_empty() && !config.force_new_cluster)
+    else {
+        return Ok(());
+    };
+    let mut cluster = state.cluster().clone();
+    let unapplied = log.entries.iter().filter(|entry| entry.index > state.applied());
+    for entry in unapplied.filter(|entry| entry.kind == EntryKind::ConfChange) {
+        if let Ok(wire) = raftpb::ConfChange::decode(entry.data.clone()) {
+            // A change that fails here also fails when it is applied.
+            let _ = cluster.change(&wire);
+        }
+    }
+    let own = log.metadata.node_id;
+    if !cluster.voters().map(|member| member.id).eq([own]) {
+        return Ok(());
+    }
+    let request = RepairRequest { cluster: log.metadata.cluster_id, member: own, urls };
+    if let Some(url) = donors.successor(&request) {
+        return Err(BootError::LogLost(format!(
+            "the member at {url} belongs to a cluster that was restored or recovered from the one in {}, and has replaced it. Start with --replace-lost-member if that cluster lists this member; else move the data directory away, and start with --join {url}. If this directory has the right data, stop the other cluster first",
+            config.data_dir.display()
+        )));
+    }
+    match donors.voters(&request).into_iter().find(|id| *id != own && !cluster.is_removed(*id)) {
+        None => Ok(()),
+        Some(voter) => Err(BootError::LogLost(format!(
+            "according to {} this member is the only voter, but member {voter} votes in its cluster, too: the directory is an old copy, and would be served as a second cluster. Start with --replace-lost-member",
+            config.data_dir.display()
+        ))),
+    }
+}
