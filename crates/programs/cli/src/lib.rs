@@ -55,6 +55,17 @@ pub fn usual_flags() -> Vec<(String, String)> {
     flags
 }
 
+/// Parses the words after the name of the program, without running the command.
+///
+/// # Errors
+/// Why they would be refused.
+pub fn check_words(words: &[String]) -> Result<(), String> {
+    match tree::PROGRAM.parse(words) {
+        Outcome::Failed(failure) => Err(failure.error),
+        Outcome::Run(_) | Outcome::Print { .. } => Ok(()),
+    }
+}
+
 fn parse(words: &[String]) -> Result<Call<tree::Run>, ExitCode> {
     match tree::PROGRAM.parse(words) {
         Outcome::Run(call) => Ok(call),

@@ -60,6 +60,17 @@ pub fn run(words: &[String], usual: Vec<(String, String)>) -> ExitCode {
     end(done)
 }
 
+/// Parses the words after the name of the program, without running the command.
+///
+/// # Errors
+/// Why they would be refused.
+pub fn check_words(words: &[String]) -> Result<(), String> {
+    match tree::PROGRAM.parse(words) {
+        Outcome::Failed(failure) => Err(failure.error),
+        Outcome::Run(_) | Outcome::Print { .. } => Ok(()),
+    }
+}
+
 fn end(done: fail::Done) -> ExitCode {
     telemetry::log::flush();
     match done {

@@ -57,6 +57,22 @@ pub fn run(words: &[String]) -> u8 {
     }
 }
 
+/// Parses a command line without running it. `program` is `etcdutl`, `migrate` or `repair`.
+///
+/// # Errors
+/// Why the program would refuse the words.
+pub fn check_words(program: &str, words: &[String]) -> Result<(), String> {
+    let program = match program {
+        "migrate" => &check::PROGRAM,
+        "repair" => &repair::PROGRAM,
+        _ => &PROGRAM,
+    };
+    match program.parse(words) {
+        Outcome::Failed(failure) => Err(failure.error),
+        Outcome::Run(_) | Outcome::Print { .. } => Ok(()),
+    }
+}
+
 /// The exit code of our own commands for an invalid command line.
 const MISUSED: u8 = 2;
 
@@ -203,6 +219,7 @@ pub fn snapshot_restore_with(flags: &Flags, args: &[String]) -> Result<(), Failu
         memory_map_bytes: flags.uint("initial-memory-map-size"),
         bump_revision: flags.uint("bump-revision"),
         mark_compacted: flags.bool("mark-compacted"),
+        keep_old_ids: false,
     };
     restore.run(Log::Stderr)
 }

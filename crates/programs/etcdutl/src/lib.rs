@@ -34,7 +34,7 @@ mod survivor;
 mod whole;
 
 pub use cli::{
-    migrate_check, repair, run, run_bbolt, snapshot_restore_flags, snapshot_restore_with,
+    check_words, migrate_check, repair, run, run_bbolt, snapshot_restore_flags, snapshot_restore_with,
     snapshot_status_with,
 };
 pub use failure::{Code, Failure};

@@ -43,6 +43,8 @@ pub(crate) struct Restore {
     /// 0 leaves revisions unchanged.
     pub(crate) bump_revision: u64,
     pub(crate) mark_compacted: bool,
+    /// Keep the ids of the old members as removed ones. etcdutl has no flag for this.
+    pub(crate) keep_old_ids: bool,
 }
 
 impl Restore {

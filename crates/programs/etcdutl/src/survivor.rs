@@ -6,7 +6,9 @@
 //! survivor has.
 
 mod files;
+mod identity;
 mod renew;
+mod salvage;
 
 use std::path::Path;
 
@@ -31,7 +33,7 @@ pub struct Survivor {
     pub id: String,
     /// The cluster's id in hexadecimal.
     pub cluster: String,
-    /// All members of the cluster, including this one.
+    /// All members of the cluster, and this one even if it is none.
     pub members: Vec<Peer>,
     /// For each term in the log, in order: the term and the index of its last entry.
     pub terms: Vec<(u64, u64)>,
@@ -45,6 +47,12 @@ pub struct Survivor {
     pub keys: u64,
     /// Identifies the content of the directory. It changes whenever the content does.
     pub state: String,
+    /// When the log was last written, in seconds since 1970; 0 if that is unknown.
+    #[serde(default)]
+    pub written: u64,
+    /// Why only a part of the log can be used; empty if it is whole.
+    #[serde(default)]
+    pub damage: String,
 }
 
 /// A member of the cluster in the member list.
@@ -56,6 +64,9 @@ pub struct Peer {
     pub name: String,
     /// Whether the member is a learner.
     pub learner: bool,
+    /// Whether it is no member: it was removed, or has not finished joining. Only set for the survivor itself.
+    #[serde(default)]
+    pub outside: bool,
     /// URLs for other members.
     pub peer_urls: Vec<String>,
     /// URLs for clients.
@@ -66,7 +77,7 @@ impl Survivor {
     /// Reads a data directory. Writes nothing.
     ///
     /// # Errors
-    /// When the directory is in use, or no member could start with it.
+    /// When the directory is in use, or has no usable database or no log.
     pub fn read(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Survivor, Failure> {
         let (files, state) = Files::open(data_dir, wal_dir)?;
         files.survivor(state)

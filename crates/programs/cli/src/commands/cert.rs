@@ -140,7 +140,7 @@ pub(crate) async fn user(context: Context) -> Done {
     }
     let ca = folder.certificate_of(AUTHORITY);
     let next = format!(
-        "use it with\n  mainstay --cacert {} --cert {} --key {} ...\n",
+        "use it with\n  mainstay --cacert {} --cert {} --key {} status\n",
         ca.display(),
         pair.certificate.display(),
         pair.key.display()

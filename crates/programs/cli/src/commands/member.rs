@@ -128,7 +128,7 @@ pub(crate) async fn remove(context: Context) -> Done {
     let left = voters - usize::from(!member.is_learner);
     if left == 0 {
         return Err(Failed::new("this is the only voting member, which cannot be removed")
-            .next("`mainstay member add` another one first; or stop the server to end the cluster"));
+            .next("add another one first, with `mainstay member add NAME PEER_URL`; or stop the server to end the cluster"));
     }
     let plan = format!(
         "this removes member {:x} ({}); {} will remain, and {} of them may fail",

@@ -1,5 +1,6 @@
 //! `recover`: continues a cluster that has lost most of its members, with the data of a survivor.
 
+mod first;
 mod judge;
 mod place;
 mod steps;
@@ -58,6 +59,9 @@ fn check_one_log(places: &[String], wal_dir: Option<&Path>) -> Done {
 }
 
 pub(crate) async fn plan(context: Context) -> Done {
+    if context.args.is_empty() {
+        return first::advise(&context).await;
+    }
     let wal_dir = wal_dir(&context);
     check_one_log(&context.args, wal_dir.as_deref())?;
     let (mut left, mut live) = (Vec::new(), Vec::new());
@@ -77,6 +81,7 @@ pub(crate) async fn plan(context: Context) -> Done {
     {
         output::tell(&format!("Warning: {}\n", unclear.what));
     }
+    chosen.into_iter().for_each(|chosen| warn_of_age(&left[chosen]));
     let mut rows: Vec<Row> =
         left.iter().enumerate().map(|(at, survivor)| row(survivor, chosen == Some(at))).collect();
     rows.extend(live.iter().map(Live::row));
@@ -88,6 +93,13 @@ pub(crate) async fn plan(context: Context) -> Done {
         output::say(format!("\n{}", steps::text(&verdict, &left, &live)))?;
     }
     Ok(())
+}
+
+fn warn_of_age(survivor: &Survivor) {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    if let Some(warning) = steps::age_warning(survivor, now.as_secs()) {
+        output::tell(&format!("Warning: {warning}\n"));
+    }
 }
 
 fn row(survivor: &Survivor, chosen: bool) -> Row {
@@ -124,7 +136,7 @@ fn differences(left: &[Survivor], chosen: usize) -> Vec<String> {
         match are_alike(best, other) {
             Ok(Some(false)) => Some(format!(
                 "Warning: {name} and {best_name} hold different data where they should be equal, so one of them is damaged. \
-                 Look for a backup (`mainstay backup list`) before you go on."
+                 Look for a backup (`mainstay backup list --to BACKUP`) before you go on."
             )),
             Ok(_) => None,
             Err(error) => Some(format!("Warning: {name} cannot be compared with {best_name}: {error}")),
@@ -143,6 +155,7 @@ pub(crate) async fn apply(context: Context) -> Done {
     if let Some(unclear) = check_silence(&context, &survivor).await? {
         return Err(unclear);
     }
+    warn_of_age(&survivor);
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let raised_by = if context.flags.bool("keep-revisions") { 0 } else { RAISED_BY };
     let aside = renewal.run(&format!("recovered-{}", since.as_nanos()), raised_by)?;

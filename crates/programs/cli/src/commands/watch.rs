@@ -51,7 +51,7 @@ pub(crate) async fn run(context: Context) -> Done {
                 revision => format!("changes before revision {revision} have been compacted"),
             };
             return Err(Failed::new(what)
-                .next("read the keys with `mainstay get`, then watch with --rev from the next revision on"));
+                .next("read the keys with `mainstay get --prefix PREFIX`, then watch with --rev from the next revision on"));
         }
     }
 }

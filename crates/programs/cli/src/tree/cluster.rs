@@ -47,10 +47,10 @@ pub(super) static MEMBER: Command<Run> = Command {
     group: CLUSTER,
     commands: &[&MEMBERS, &ADD, &REMOVE, &UPDATE, &PROMOTE, &LEAD],
     instead: &[
-        ("delete", "mainstay member remove"),
+        ("delete", "mainstay member remove MEMBER"),
         ("ls", "mainstay member list"),
-        ("rm", "mainstay member remove"),
-        ("move-leader", "mainstay member lead"),
+        ("rm", "mainstay member remove MEMBER"),
+        ("move-leader", "mainstay member lead MEMBER"),
     ],
     ..Command::NEW
 };

@@ -110,7 +110,7 @@ static IMPORT: Command<Run> = Command {
     name: "import",
     usage: "[FILE | -]",
     short: "Write keys and values from JSON lines",
-    long: "Write keys and values from JSON lines, as export writes them; what `mainstay get -o json` and `etcdctl get -w \
+    long: "Write keys and values from JSON lines, as export writes them; what `mainstay get KEY -o json` and `etcdctl get -w \
            json` print is read as well. Before existing values are overwritten it asks (--yes). Keys that another client \
            changes at the same time are left alone. Leases are not imported.",
     flags: &[
@@ -130,9 +130,9 @@ pub(super) static LEASE: Command<Run> = Command {
     commands: &[&GRANT, &LEASES, &LEASE_GET, &KEEP_ALIVE, &REVOKE],
     instead: &[
         ("ls", "mainstay lease list"),
-        ("show", "mainstay lease get"),
-        ("timetolive", "mainstay lease get"),
-        ("create", "mainstay lease grant"),
+        ("show", "mainstay lease get LEASE"),
+        ("timetolive", "mainstay lease get LEASE"),
+        ("create", "mainstay lease grant TTL"),
     ],
     ..Command::NEW
 };

@@ -19,14 +19,14 @@ pub(super) static RECOVER: Command<Run> = Command {
 
 static PLAN: Command<Run> = Command {
     name: "plan",
-    usage: "SURVIVOR...",
+    usage: "[SURVIVOR...]",
     short: "Compare survivors, choose one, and print what to do on each machine",
     long: "Compare survivors, choose one, and print what to do on each machine. It writes nothing. A survivor is the data directory \
            of a member that is stopped, the endpoint of one that runs, or a file: what this command has printed with `-o json` on \
-           another machine.",
-    example: "  mainstay recover plan /var/lib/etcd\n  mainstay recover plan /var/lib/etcd -o json > m2.json     # on another machine\n  mainstay recover plan /var/lib/etcd m2.json",
+           another machine. Without survivors, it asks the members at --endpoints, and says what to do next.",
+    example: "  mainstay recover plan\n  mainstay recover plan /var/lib/etcd\n  mainstay recover plan /var/lib/etcd -o json > m2.json     # on another machine\n  mainstay recover plan /var/lib/etcd m2.json",
     flags: &[WAL_DIR],
-    positional: Positional::AtLeast(1),
+    positional: Positional::Any,
     action: run!(recover::plan),
     ..Command::NEW
 };

@@ -22,7 +22,7 @@ const CHECK: Command<Run> = Command {
     ..Command::NEW
 };
 
-static PROGRAM: Program<Run> = Program {
+pub(super) static PROGRAM: Program<Run> = Program {
     root: &Command {
         plain: true,
         name: "mainstay migrate",

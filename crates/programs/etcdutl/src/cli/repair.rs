@@ -5,7 +5,7 @@ use cmdline::{Action, Call, Command, Flag, Kind, Positional, Program};
 use super::{Run, answer, print};
 use crate::{Failure, loss};
 
-static PROGRAM: Program<Run> = Program {
+pub(super) static PROGRAM: Program<Run> = Program {
     root: &Command {
         plain: true,
         name: "mainstay repair",

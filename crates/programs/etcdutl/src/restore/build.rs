@@ -8,8 +8,10 @@ use std::{
 
 use bolt::Db;
 use bytes::Bytes;
-use cluster::{Member, Rows, cluster_id, conf_state_row, reset_rows};
-use types::{Revision, Write, bucket, bucket::meta, raft::ConfState};
+use cluster::{Member, Rows, cluster_id, conf_state_row, reset_rows, succession_rows};
+use prost::Message;
+use proto::etcdserverpb::AlarmMember;
+use types::{MemberId, Revision, Write, bucket, bucket::meta, raft::ConfState};
 use vfs::{Disk, OpenMode};
 use wal::SnapshotRecord;
 
@@ -94,7 +96,12 @@ fn edit(
     let failed = |e: bolt::BoltError| Failure::new(text_of(&e));
     let mut db = dbfile::open(path, For::Writing, None)?;
     log.info("Trimming membership information from the backend...", &[]);
-    let mut writes = reset_rows(&membership(&db)?, members);
+    let rows = membership(&db)?;
+    let mut writes = reset_rows(&rows, members);
+    if restore.keep_old_ids {
+        writes.extend(succession_rows(&rows, members));
+    }
+    writes.extend(disarmed(&db, members, log)?);
     if restore.bump_revision > 0 {
         writes.extend(bumped(&db, restore.bump_revision, log)?);
     }
@@ -122,6 +129,23 @@ fn membership(db: &Db) -> Result<Rows, Failure> {
         removed: rows(bucket::MEMBERS_REMOVED)?,
         cluster: rows(bucket::CLUSTER)?,
     })
+}
+
+/// Removes the alarms of ids that are not among `members`. They would block the writes of the new cluster.
+fn disarmed(db: &Db, members: &[Member], log: Log) -> Result<Vec<Write>, Failure> {
+    let mut writes = Vec::new();
+    for (key, _) in crate::report::rows_of(&db.snapshot(), bucket::ALARM).map_err(Failure::new)? {
+        let Ok(alarm) = AlarmMember::decode(key.clone()) else { continue };
+        let id = MemberId(alarm.member_id);
+        if members.iter().all(|member| member.id != id) {
+            log.warn(
+                "dropped the alarm of a member of the old cluster",
+                &[("member-id", id.to_string().into()), ("alarm", alarm.alarm().as_str_name().into())],
+            );
+            writes.push(Write::delete(bucket::ALARM, key));
+        }
+    }
+    Ok(writes)
 }
 
 /// Adds an invisible row with a much higher revision, and a compaction up to it. Clients then never see

@@ -68,6 +68,7 @@ impl NewMember {
             memory_map_bytes: 0,
             bump_revision,
             mark_compacted: bump_revision > 0,
+            keep_old_ids: true,
         }
     }
 }

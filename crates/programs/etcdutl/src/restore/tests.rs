@@ -106,6 +106,7 @@ impl Bench {
             memory_map_bytes: 0,
             bump_revision: 0,
             mark_compacted: false,
+            keep_old_ids: false,
         }
     }
 }

@@ -4,16 +4,17 @@ use std::{
     ffi::OsStr,
     fs,
     path::{Path, PathBuf},
-    time::Duration,
+    time::{Duration, UNIX_EPOCH},
 };
 
 use bolt::Db;
+use cluster::Member;
 use node::{BootError, DbFacts};
 use state::{Settings, State};
 use types::raft::Entry;
 use wal::{Recovered, WalError};
 
-use super::{Peer, Survivor};
+use super::{Peer, Survivor, identity, salvage};
 use crate::{
     dbfile::{self, For},
     failure::Failure,
@@ -29,6 +30,8 @@ pub(super) struct Files {
     /// The database that a start would use: the member's own, or one that was received from a leader.
     pub(super) database: PathBuf,
     pub(super) log: Recovered,
+    /// See [`Survivor::damage`].
+    damage: String,
 }
 
 impl Files {
@@ -50,40 +53,45 @@ impl Files {
         let wal_dir = separate_log(data_dir, wal_dir)?;
         // All other members are removed later, so an outdated member list is harmless.
         let member = node::Config { force_new_cluster: true, ..dbfile::member(data_dir, wal_dir.as_deref()) };
-        let log = dbfile::read_log(data_dir, &member.wal_dir()).map_err(|error| {
-            let old = old_log(&member);
-            match error {
-                WalError::NotFound { .. } if old.is_none() => Failure::new(format!(
+        let state = state_in(&own)?;
+        let pair = dbfile::read_log(data_dir, &member.wal_dir()).map_err(BootError::Wal).and_then(|log| {
+            // The same check as that of a start, which also finds the database that it would use.
+            judge_pair(&member, &state, &log).map(|goes_on| (log, goes_on))
+        });
+        let error = match pair {
+            Ok((log, goes_on)) => {
+                let (database, state) = if goes_on <= state.applied() {
+                    (own, state)
+                } else {
+                    let received = member.snap_dir().join(format!("{:016x}.snap.db", log.start.index));
+                    let state = state_in(&received)?;
+                    (received, state)
+                };
+                return Ok((Files { member, _lock: lock, database, log, damage: String::new() }, state));
+            }
+            Err(error) => error,
+        };
+        let old = old_log(&member);
+        let damage = match &error {
+            _ if old.is_some() => None,
+            BootError::Wal(WalError::NotFound { .. }) => {
+                return Err(Failure::new(format!(
                     "there is no log in {}: name its folder with --wal-dir. If it is lost, `etcdutl snapshot restore --skip-hash-check {}` makes a new member of the database alone",
                     member.wal_dir().display(),
                     own.display()
-                )),
-                error => unusable(&member, &own, &error.to_string(), old),
+                )));
             }
-        })?;
-        let mut files = Files { member, _lock: lock, database: own, log };
-        let state = files.check_pair()?;
-        Ok((files, state))
-    }
-
-    /// Checks that the log and the database match, as a start would. Finds the database that a start would
-    /// use, and returns its state.
-    fn check_pair(&mut self) -> Result<State, Failure> {
-        let state = self.open_state()?;
-        let goes_on = judge_pair(&self.member, &state, &self.log).map_err(|error| {
-            unusable(&self.member, &self.database, &error.to_string(), old_log(&self.member))
-        })?;
-        if goes_on <= state.applied() {
-            return Ok(state);
+            BootError::Wal(WalError::Damaged { .. } | WalError::Unusable { .. }) => {
+                Some("its log is damaged")
+            }
+            BootError::LogLost(_) => Some("its log ends before its database"),
+            BootError::Database(_) => Some("its database is older than the start of its log"),
+            _ => None,
+        };
+        match damage.and_then(|damage| Some((damage.to_owned(), salvage::log_after(&member, &state)?))) {
+            Some((damage, log)) => Ok((Files { member, _lock: lock, database: own, log, damage }, state)),
+            None => Err(unusable(&member, &own, &error.to_string(), old)),
         }
-        let start = self.log.start.index;
-        self.database = self.member.snap_dir().join(format!("{start:016x}.snap.db"));
-        self.open_state()
-    }
-
-    fn open_state(&self) -> Result<State, Failure> {
-        let db = dbfile::open(&self.database, For::ReadingCopy, None)?;
-        open_state(&db)
     }
 
     /// Describes the contents of these files. `state` is that of the database.
@@ -92,15 +100,13 @@ impl Files {
     /// As [`replay`].
     pub(super) fn survivor(&self, mut state: State) -> Result<Survivor, Failure> {
         let Recovered { metadata, start, hard_state, entries, .. } = &self.log;
+        let stored = state.cluster().member(metadata.node_id).cloned();
         replay(&mut state, entries, u64::MAX, |_| Ok(()))?;
-        let members = state.cluster().members().map(|member| Peer {
-            id: member.id.to_string(),
-            name: member.name.clone(),
-            learner: member.is_learner,
-            peer_urls: member.peer_urls.clone(),
-            client_urls: member.client_urls.clone(),
-        });
-        let members: Vec<Peer> = members.collect();
+        let mut members: Vec<Peer> = state.cluster().members().map(peer).collect();
+        if state.cluster().member(metadata.node_id).is_none() {
+            let own = identity::last_known(&self.member, metadata.node_id, stored);
+            members.push(Peer { outside: true, ..peer(&own) });
+        }
         let id = metadata.node_id.to_string();
         let name = members.iter().find(|member| member.id == id).map(|member| member.name.clone());
         let terms = terms((start.term, start.index), entries);
@@ -117,10 +123,36 @@ impl Files {
             // The row that increases the revision after a restore has an empty key.
             keys: state.store().key_count() - u64::from(state.store().current(b"").is_some()),
             state: state_name(&id, &metadata.cluster_id.to_string(), hard_state.term, last),
+            written: last_written(&self.member.wal_dir()).unwrap_or_default(),
+            damage: self.damage.clone(),
             terms,
             id,
         })
     }
+}
+
+fn peer(member: &Member) -> Peer {
+    Peer {
+        id: member.id.to_string(),
+        name: member.name.clone(),
+        learner: member.is_learner,
+        outside: false,
+        peer_urls: member.peer_urls.clone(),
+        client_urls: member.client_urls.clone(),
+    }
+}
+
+/// See [`Survivor::written`].
+fn last_written(wal_dir: &Path) -> Option<u64> {
+    let files = fs::read_dir(wal_dir).ok()?.flatten();
+    let segments = files.filter(|file| file.path().extension() == Some(OsStr::new("wal")));
+    let newest = segments.filter_map(|file| file.metadata().ok()?.modified().ok()).max()?;
+    Some(newest.duration_since(UNIX_EPOCH).ok()?.as_secs())
+}
+
+/// The state in a database file.
+fn state_in(database: &Path) -> Result<State, Failure> {
+    open_state(&dbfile::open(database, For::ReadingCopy, None)?)
 }
 
 /// The directory of a log outside of its usual place. `None` if it is in that place, even if the user has
@@ -177,8 +209,7 @@ fn unusable(member: &node::Config, database: &Path, why: &str, old: Option<PathB
 /// before the member, and a power loss can come between the two.
 fn old_log(member: &node::Config) -> Option<PathBuf> {
     let wal_dir = member.wal_dir.as_ref()?;
-    let db = dbfile::open(&member.snap_dir().join("db"), For::ReadingCopy, None).ok()?;
-    let state = open_state(&db).ok()?;
+    let state = state_in(&member.snap_dir().join("db")).ok()?;
     let names = (1..).map(|number| saved_name(wal_dir, number));
     names.take_while(|path| path.exists()).find(|path| {
         let with = node::Config { wal_dir: Some(path.clone()), ..member.clone() };

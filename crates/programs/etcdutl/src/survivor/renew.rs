@@ -44,7 +44,7 @@ impl Renewal {
     /// it.
     ///
     /// # Errors
-    /// When the directory is in use, no member could start with it, or its content has changed.
+    /// When the directory is in use, cannot be read, or its content has changed.
     pub fn of(data_dir: &Path, wal_dir: Option<&Path>, state: &str) -> Result<Renewal, Failure> {
         let (files, state_now) = Files::open(data_dir, wal_dir)?;
         let survivor = files.survivor(state_now)?;
@@ -159,7 +159,7 @@ fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
 
 /// Applies the entries that the database does not contain. The whole log counts as committed, since there is
 /// no other member that could contradict it.
-fn catch_up(database: &Path, files: &Files) -> Result<(), Failure> {
+pub(super) fn catch_up(database: &Path, files: &Files) -> Result<(), Failure> {
     let mut db = dbfile::open(database, For::Writing, None)?;
     let mut state = open_state(&db)?;
     replay(&mut state, &files.log.entries, u64::MAX, |state| {

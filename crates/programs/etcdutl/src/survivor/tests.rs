@@ -6,10 +6,10 @@ use std::{fs, path::PathBuf};
 
 use bolt::{Db, Options};
 use prost::Message;
-use proto::etcdserverpb::{InternalRaftRequest, PutRequest};
+use proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest, PutRequest};
 use types::{
-    bucket,
-    raft::{Entry, HardState},
+    MemberId, bucket,
+    raft::{Entry, EntryKind, HardState},
 };
 use wal::{Wal, WalOptions};
 
@@ -118,6 +118,95 @@ fn a_new_cluster_has_all_that_the_survivor_had() {
     assert_eq!(new.itself().unwrap().peer_urls, ["http://127.0.0.1:1"]);
     assert_ne!(new.cluster, old.cluster, "those who come back late find another cluster");
     assert!(!m1.join("recover.tmp").exists());
+}
+
+/// Appends entries with this data to a log.
+fn append(data_dir: &Path, committed: bool, data: &[(EntryKind, Vec<u8>)]) {
+    let (mut wal, log) = Wal::open(disk(), &data_dir.join("member/wal"), WalOptions::default()).unwrap();
+    let last = log.entries.last().map_or(log.start.index, |entry| entry.index);
+    let entry = |((kind, data), index): (&(EntryKind, Vec<u8>), u64)| Entry {
+        term: 2,
+        index,
+        kind: *kind,
+        data: data.clone().into(),
+    };
+    let entries: Vec<Entry> = data.iter().zip(last + 1..).map(entry).collect();
+    let commit = if committed { last + entries.len() as u64 } else { last };
+    wal.append(&entries, HardState { term: 2, vote: 0, commit }).unwrap();
+    wal.sync().unwrap();
+    wal.close().unwrap();
+}
+
+/// Applies the whole log to the database.
+fn apply_log(data_dir: &Path) {
+    let (files, _) = Files::open(data_dir, None).unwrap();
+    let copy = data_dir.join("copy");
+    fs::copy(&files.database, &copy).unwrap();
+    renew::catch_up(&copy, &files).unwrap();
+    fs::rename(copy, &files.database).unwrap();
+}
+
+#[test]
+fn a_removed_member_is_recovered_under_its_name() {
+    for (committed, applied) in [(false, false), (true, false), (true, true)] {
+        let dir = tempfile::tempdir().unwrap();
+        let m2 = member(dir.path(), "m2");
+        write(&m2, 2, 4, &[("a", "1")]);
+        let id = MemberId(u64::from_str_radix(&Survivor::read(&m2, None).unwrap().id, 16).unwrap());
+        let removal = cluster::Change::Remove(id).to_wire(1).encode_to_vec();
+        append(&m2, committed, &[(EntryKind::ConfChange, removal)]);
+        if applied {
+            apply_log(&m2);
+        }
+        let old = Survivor::read(&m2, None).unwrap();
+        assert!(old.itself().unwrap().outside && old.written > 0, "{old:?}");
+        Renewal::of(&m2, None, &old.state).unwrap().run("new", 0).unwrap();
+        let new = Survivor::read(&m2, None).unwrap();
+        assert_eq!((new.keys, new.members.len(), new.name.as_str()), (1, 1, "m2"));
+        let own = new.itself().unwrap();
+        assert_eq!((own.outside, own.peer_urls.join(",").as_str()), (false, "http://127.0.0.1:2"));
+    }
+}
+
+#[test]
+fn a_database_that_is_ahead_of_its_log_is_recovered() {
+    let dir = tempfile::tempdir().unwrap();
+    let [m1, stranger] = ["m1", "m2"].map(|name| member(dir.path(), name));
+    let log = m1.join("member/wal");
+    let segment = fs::read_dir(&log).unwrap().flatten().map(|file| file.path());
+    let segment = segment.filter(|path| path.extension().is_some_and(|end| end == "wal")).min().unwrap();
+    let before = fs::read(&segment).unwrap();
+    write(&m1, 2, 5, &[("a", "1"), ("b", "1")]);
+    apply_log(&m1);
+    assert_eq!(Survivor::read(&m1, None).unwrap().damage, "");
+    fs::write(&segment, before).unwrap();
+    let old = Survivor::read(&m1, None).unwrap();
+    assert_eq!((old.keys, old.last(), old.damage.as_str()), (2, (2, 5), "its log ends before its database"));
+    Renewal::of(&m1, None, &old.state).unwrap().run("new", 0).unwrap();
+    assert_eq!(Survivor::read(&m1, None).unwrap().keys, 2);
+    // Nothing tells to which member this database belongs.
+    fs::remove_dir_all(stranger.join("member/wal")).unwrap();
+    assert!(Survivor::read(&stranger, None).unwrap_err().text.contains("there is no log"));
+}
+
+#[test]
+fn a_new_cluster_has_no_alarms_of_old_members_and_knows_their_ids() {
+    let dir = tempfile::tempdir().unwrap();
+    let m1 = member(dir.path(), "m1");
+    let ids = Survivor::read(&m1, None).unwrap().members.into_iter().map(|member| member.id);
+    let ids: Vec<MemberId> = ids.map(|id| MemberId(u64::from_str_radix(&id, 16).unwrap())).collect();
+    let alarm = Some(AlarmRequest { action: 1, member_id: ids[0].0, alarm: AlarmType::Nospace as i32 });
+    let request = InternalRaftRequest { alarm, ..InternalRaftRequest::default() };
+    append(&m1, true, &[(EntryKind::Normal, request.encode_to_vec())]);
+    apply_log(&m1);
+    let state = || Files::open(&m1, None).unwrap().1;
+    assert_eq!(state().alarms(AlarmType::None).count(), 1);
+    for token in ["new", "newer"] {
+        let old = Survivor::read(&m1, None).unwrap();
+        Renewal::of(&m1, None, &old.state).unwrap().run(token, 0).unwrap();
+        assert_eq!(state().alarms(AlarmType::None).count(), 0);
+        assert!(ids.iter().all(|id| state().cluster().is_removed(*id)));
+    }
 }
 
 #[test]

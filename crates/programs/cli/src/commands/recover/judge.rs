@@ -30,12 +30,14 @@ pub(super) fn label(name: &str, id: &str) -> String {
 pub(super) fn voters(left: &[Survivor], live: &[Live]) -> (BTreeSet<String>, BTreeSet<String>) {
     let newest = left.iter().max_by_key(|survivor| survivor.last());
     let of_files = newest.map(|newest| {
-        let voters = newest.members.iter().filter(|member| !member.learner);
+        let voters = newest.members.iter().filter(|member| !member.learner && !member.outside);
         voters.map(|member| member.id.clone()).collect::<BTreeSet<_>>()
     });
     let all = of_files.or_else(|| live.first().map(|live| live.voters.iter().cloned().collect()));
     let all = all.unwrap_or_default();
-    let present = left.iter().map(|survivor| &survivor.id).chain(live.iter().map(|live| &live.id));
+    // A member cannot start with a damaged log.
+    let whole = left.iter().filter(|survivor| survivor.damage.is_empty());
+    let present = whole.map(|survivor| &survivor.id).chain(live.iter().map(|live| &live.id));
     let left = present.filter(|id| all.contains(*id)).cloned().collect();
     (all, left)
 }
@@ -113,6 +115,12 @@ mod tests {
         assert_eq!(judge(&left, &[]).unwrap(), Verdict::Start);
         let twice = [1, 1, 2].map(|number| survivor(number, (5, 20)));
         assert!(matches!(judge(&twice, &[]).unwrap(), Verdict::Renew { .. }), "a copy has no vote");
+        let mut damaged = left.clone();
+        damaged[2].damage = "its log is damaged".into();
+        assert!(matches!(judge(&damaged, &[]).unwrap(), Verdict::Renew { .. }), "it cannot start");
+        let mut removed = left;
+        removed.iter_mut().for_each(|survivor| survivor.members[2].outside = true);
+        assert!(matches!(judge(&removed, &[]).unwrap(), Verdict::Renew { .. }), "two of four");
     }
 
     #[test]

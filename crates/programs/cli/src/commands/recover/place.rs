@@ -110,7 +110,7 @@ fn survivors(document: Value) -> Result<Vec<Survivor>, String> {
     if found.is_empty() { Err("it names no data directory of a member".to_owned()) } else { Ok(found) }
 }
 
-async fn ask(endpoint: &str, context: &Context) -> Done<Live> {
+pub(super) async fn ask(endpoint: &str, context: &Context) -> Done<Live> {
     let settings = context.settings()?.only(&client::with_usual_port(endpoint));
     let client = Client::open(&settings).await?;
     let failed = |error: client::Error| {

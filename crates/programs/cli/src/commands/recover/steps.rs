@@ -42,6 +42,32 @@ pub(super) fn text(verdict: &Verdict, left: &[Survivor], live: &[Live]) -> Strin
     }
 }
 
+/// A warning if the survivor may lack much more than the last writes. `now` is in seconds since 1970.
+pub(super) fn age_warning(survivor: &Survivor, now: u64) -> Option<String> {
+    let name = label(&survivor.name, &survivor.id);
+    let why = if survivor.itself().is_some_and(|own| own.outside) {
+        format!(
+            "{name} was removed from the cluster, or had not finished joining it, and has no later writes"
+        )
+    } else if !survivor.damage.is_empty() {
+        format!("{name} lacks the latest writes, because {}", survivor.damage)
+    } else {
+        return None;
+    };
+    let seconds = i64::try_from(now.saturating_sub(survivor.written)).unwrap_or(i64::MAX);
+    let age = match seconds {
+        _ if survivor.written == 0 => "at an unknown time".to_owned(),
+        ..120 => format!("{} ago", count(seconds, "second")),
+        120..7_200 => format!("{} ago", count(seconds / 60, "minute")),
+        7_200..172_800 => format!("{} ago", count(seconds / 3_600, "hour")),
+        _ => format!("{} ago", count(seconds / 86_400, "day")),
+    };
+    Some(format!(
+        "{why}. Its data ends at revision {}, and its log was last written {age}. A backup may be newer: `mainstay backup show --to BACKUP`",
+        survivor.revision
+    ))
+}
+
 /// Describes which survivor was chosen, why, and what is lost.
 fn choice(left: &[Survivor], chosen: usize) -> String {
     let best = &left[chosen];
@@ -163,6 +189,20 @@ mod tests {
         assert!(!after_apply(&survivor).contains(note));
         survivor.members[0].client_urls = vec!["http://localhost:2379".into()];
         assert!(after_apply(&survivor).contains(&format!("\nhttp://localhost:2379 {note}.")));
+    }
+
+    #[test]
+    fn the_age_of_a_removed_or_damaged_survivor_is_given() {
+        let mut survivor = Survivor { written: 1_000, revision: 9, ..survivor(1, (5, 20)) };
+        assert_eq!(age_warning(&survivor, 12_000), None);
+        survivor.damage = "its log is damaged".into();
+        assert!(age_warning(&survivor, 1_001).unwrap().contains("damaged. Its data ends at revision 9"));
+        survivor.members[0].outside = true;
+        let warning = age_warning(&survivor, 12_000).unwrap();
+        assert!(
+            warning.starts_with("m1 was removed") && warning.contains("written 3 hours ago"),
+            "{warning}"
+        );
     }
 
     #[test]

@@ -1,0 +1,42 @@
+//! Uses the database of a survivor whose log is damaged, or ends before it. No member could start with such a
+//! log, but the database is a state that the cluster has had.
+
+use state::State;
+use types::raft::{Entry, HardState};
+use wal::{Record, Recovered, Report, SnapshotRecord};
+
+use crate::dbfile;
+
+/// A log that begins at the database, with the readable entries after it that are known to be committed. `None`
+/// if the log does not belong to a member of the database.
+pub(super) fn log_after(config: &node::Config, state: &State) -> Option<Recovered> {
+    let applied = state.applied();
+    let (mut metadata, mut hard_state) = (None, HardState::default());
+    let mut entries: Vec<Entry> = Vec::new();
+    // The scan ends at the damage.
+    let _ = wal::scan(&*dbfile::disk(), &config.wal_dir(), None, |located| match located.record {
+        Record::Metadata(found, _) => metadata = Some(found),
+        Record::HardState(found) => hard_state = found,
+        Record::Entry(entry) => {
+            entries.truncate(entries.partition_point(|earlier| earlier.index < entry.index));
+            if entry.index == applied + 1 + entries.len() as u64 {
+                entries.push(entry);
+            }
+        }
+        Record::Crc(_) | Record::Snapshot(_) => {}
+    });
+    let cluster = state.cluster();
+    let metadata =
+        metadata.filter(|own| cluster.member(own.node_id).is_some() || cluster.is_removed(own.node_id))?;
+    // The lost records may have replaced entries that were not committed.
+    entries.retain(|entry| entry.index <= hard_state.commit);
+    let commit = entries.last().map_or(applied, |entry| entry.index);
+    Some(Recovered {
+        metadata,
+        start: SnapshotRecord { index: applied, term: state.term(), conf_state: cluster.conf_state() },
+        snapshots: Vec::new(),
+        hard_state: HardState { commit, ..hard_state },
+        entries,
+        report: Report::default(),
+    })
+}
