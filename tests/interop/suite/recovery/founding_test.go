@@ -1,0 +1,152 @@
+package recovery
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"mainstay.dev/tests/interop/suite/harness"
+)
+
+// TestEmptyMembers starts members with empty or old directories beside a cluster that has data.
+func TestEmptyMembers(t *testing.T) {
+	t.Parallel()
+	target(t)
+	if !harness.Inside(t) {
+		return
+	}
+	var runs sync.WaitGroup
+	for name, test := range map[string]func(*testing.T){
+		"etcd with TLS, restored": besideRestoredEtcd,
+		"peers that come later":   beforeThePeers,
+		"the first member":        firstOfAGrownCluster,
+		"old copies":              oldCopies,
+		"a new cluster":           takeover,
+	} {
+		runs.Go(func() { t.Run(name, test) })
+	}
+	runs.Wait()
+}
+
+// restoreSnapshot stops the cluster, and restores it by etcdutl under another token.
+func (w *world) restoreSnapshot() {
+	file := filepath.Join(w.dir, "snapshot")
+	mainstay(w, "etcdctl", "--endpoints", w.address(1, 2379), "snapshot", "save", file)
+	w.wipe(w.members...)
+	w.retire()
+	for _, n := range w.members {
+		mainstay(w, "etcdutl", "snapshot", "restore", file, "--data-dir", w.data(n), fmt.Sprintf("--name=m%d", n),
+			"--initial-cluster", w.list(w.listed), "--initial-advertise-peer-urls", w.peerURL(n), "--initial-cluster-token=restored")
+		w.start(n)
+	}
+	w.settle()
+}
+
+func besideRestoredEtcd(t *testing.T) {
+	w := newWorld(t, 3, "--peer-auto-tls", "--strict-reconfig-check=false")
+	etcd := harness.MustEtcd(t, "3.7")
+	w.peerScheme, w.etcd = "https", map[int]harness.Binary{1: etcd, 2: etcd}
+	w.found()
+	w.alarm(3)
+	w.restoreSnapshot()
+	w.wipe(3)
+	w.start(3)
+	w.ends(3, replace)
+	w.start(3, replace)
+	w.settle()
+}
+
+// beforeThePeers starts an empty member while no other one runs. It cannot know that it is not new.
+func beforeThePeers(t *testing.T) {
+	w := newWorld(t, 3, "--strict-reconfig-check=false")
+	w.found()
+	w.restoreSnapshot()
+	w.kill(1, 2)
+	w.wipe(3)
+	early := w.start(3)
+	w.until("a first log", func(context.Context) bool { return early.said("serving peer traffic") })
+	w.start(1)
+	w.start(2)
+	w.ends(3, replace)
+	w.start(3, replace)
+	w.settle()
+}
+
+// firstOfAGrownCluster loses the member whose flags name only itself, as kubeadm writes them. They
+// make it a cluster of one with the old ids, until the leader reaches it.
+func firstOfAGrownCluster(t *testing.T) {
+	w := newWorld(t, 1, "--strict-reconfig-check=false")
+	w.start(1)
+	for _, n := range []int{2, 3} {
+		w.settle()
+		w.start(n, "--join="+w.address(1, 2379))
+		w.members = append(w.members, n)
+	}
+	w.settle()
+	w.wipe(1)
+	w.write()
+	w.start(1)
+	w.ends(1, replace)
+	w.start(1, replace, "--join="+w.address(2, 2379))
+	w.settle()
+	if _, stderr, _ := try(w, "recover", "plan", w.endpoints()); !strings.Contains(stderr, "the cluster works") {
+		t.Errorf("recover plan says %q", stderr)
+	}
+	w.kill(2, 3)
+	w.until("the next command", func(context.Context) bool {
+		said, _, err := try(w, "recover", "plan", w.endpoints())
+		return err == nil && strings.Contains(said, "Without a leader: m1. 2 of the 3") && strings.Contains(said, "\n  mainstay recover plan ")
+	})
+}
+
+// oldCopies puts back the directory of a follower, and one from the time when its member was alone.
+func oldCopies(t *testing.T) {
+	h := &history{world: newWorld(t, 1, "--strict-reconfig-check=false"), copies: map[int]oldCopy{}}
+	h.found()
+	h.keepCopy(1)
+	for _, n := range []int{2, 3} {
+		h.start(n, "--join="+h.address(1, 2379))
+		h.members = append(h.members, n)
+		h.settle()
+	}
+	h.listed = h.members
+	// A leader that was elected after the loss cannot reveal it, so this may take another attempt.
+	for range 5 {
+		if h.keepCopy(3); h.putBack(3) {
+			break
+		}
+	}
+	if !h.running[3].said("tocommit(") {
+		t.Fatal("the leader has not revealed the loss")
+	}
+	h.ends(3, replace)
+	h.start(3, replace)
+	h.settle()
+	h.putBack(1)
+	h.ends(1, "the directory is an old copy")
+	h.start(1, replace)
+	h.settle()
+}
+
+// takeover replaces a cluster member by member by a new one with another token, as etcd allows. The
+// new one begins when the last old member has gone.
+func takeover(t *testing.T) {
+	w := newWorld(t, 3)
+	for _, n := range w.members {
+		w.start(n)
+	}
+	w.settle()
+	for _, n := range w.members {
+		w.wipe(n)
+		m := w.start(n, "--initial-cluster-token=new")
+		if n < 3 {
+			w.until("a member that waits", func(context.Context) bool { return m.said("waiting for them") })
+		}
+	}
+	w.retire()
+	w.acknowledged.Store(0)
+	w.settle()
+}
