@@ -31,8 +31,13 @@ const INCOMPLETE: &[(&str, &str)] = &[
 ];
 
 /// Texts that only look like commands, or whose flags are put together elsewhere.
-const NO_COMMANDS: &[&str] =
-    &["etcdctl version: ", "etcdutl version: ", "etcdctl or etcdutl", "mainstay server{name}"];
+const NO_COMMANDS: &[&str] = &[
+    "etcdctl version: ",
+    "etcdutl version: ",
+    "etcdctl or etcdutl",
+    "mainstay server{name}",
+    "mainstay g\"",
+];
 
 #[test]
 fn suggested_commands_are_accepted() {
