@@ -152,7 +152,7 @@ fn hear(known: &Known, event: Event) {
         Event::Ends => known.set_writes(false),
         Event::Inspected(inspection) => known.set_inspection(inspection),
         Event::CaughtUp { revision } => {
-            log!(Info, "stored the last changes without a quorum", "revision" => revision)
+            log!(Info, "stored the last changes without a quorum", "revision" => revision);
         }
         Event::Begins { lineage, revision, anew } => {
             known.set_writes(true);

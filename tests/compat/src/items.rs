@@ -213,13 +213,13 @@ fn implementation(block: &ItemImpl, is_private: &dyn Fn(&str) -> bool) -> Vec<St
     for member in &block.items {
         match member {
             ImplItem::Fn(member) if is_public(&member.vis, &member.attrs) => {
-                facts.push(format!("{within}{}", signature(&member.sig)))
+                facts.push(format!("{within}{}", signature(&member.sig)));
             }
             ImplItem::Const(member) if is_public(&member.vis, &member.attrs) => {
                 facts.push(format!("{within}const {}: {}", member.ident, text(&member.ty)));
             }
             ImplItem::Type(member) => {
-                facts.push(format!("{within}type {} = {}", member.ident, text(&member.ty)))
+                facts.push(format!("{within}type {} = {}", member.ident, text(&member.ty)));
             }
             // A table of methods, whose rows end with semicolons. Documentation is `#` and a group.
             ImplItem::Macro(member) => {

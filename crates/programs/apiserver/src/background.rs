@@ -40,7 +40,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             tokio::time::sleep(PAUSE).await;
             is_ready = begin(&shared, &mut position).await;
         }
-        std::future::pending().await
+        std::future::pending::<()>().await;
     };
     tokio::select! {
         () = retry => {}

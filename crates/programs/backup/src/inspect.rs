@@ -243,7 +243,7 @@ impl Inspector {
                 Reading::Gone => (*finding, is_settled) = (Finding::Gone, false),
                 Reading::Failed(error) if failures == FAILURES_MAX => return Err(error),
                 Reading::Failed(error) => {
-                    (*finding, failures) = (Finding::Failed(error.reason()), failures + 1)
+                    (*finding, failures) = (Finding::Failed(error.reason()), failures + 1);
                 }
                 Reading::Done(found) => *finding = found,
             }
@@ -258,7 +258,7 @@ impl Inspector {
         for (name, (_, finding)) in &self.findings {
             match (finding, name) {
                 (Finding::Damaged(reason) | Finding::Failed(reason), _) => {
-                    damaged.push((name.clone(), reason.clone()))
+                    damaged.push((name.clone(), reason.clone()));
                 }
                 (Finding::Intact(found), Name::Delta(delta)) => match archive.check_origin(*delta, found) {
                     Ok(()) => drop(contents.insert(*delta, *found)),

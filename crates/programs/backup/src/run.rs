@@ -166,7 +166,7 @@ async fn keep(
             Ok(Held::Stopped) => return Ok(()),
             Ok(Held::Retry) => pause = PAUSE_MIN,
             Ok(Held::CutOff) => {
-                report(Event::Trouble("the lock was lost: this writer was cut off".to_owned()))
+                report(Event::Trouble("the lock was lost: this writer was cut off".to_owned()));
             }
             Err(error @ Error::Misused(_)) => return Err(error),
             Err(error) => report(Event::Trouble(error.to_string())),

@@ -94,7 +94,7 @@ impl Told {
                 self.hash = self.hash.filter(|known| known.revision > hash.revision).or(Some(hash));
             }
             Record::Moments(moments) if moments.revision == last => {
-                self.time = self.time.max(Some(moments.until))
+                self.time = self.time.max(Some(moments.until));
             }
             _ => {}
         }

@@ -203,7 +203,7 @@ fn backup(look: &Look, troubles: &mut Vec<Trouble>) -> Option<Summary> {
     match worst.verdict {
         Verdict::Current => {}
         Verdict::Incomplete | Verdict::Empty | Verdict::Foreign => {
-            troubles.push(Trouble::red(what, &worst.next))
+            troubles.push(Trouble::red(what, &worst.next));
         }
         Verdict::DrillFailed | Verdict::Damaged | Verdict::Late | Verdict::Unknown => {
             troubles.push(Trouble::amber(what, &worst.next));

@@ -38,7 +38,7 @@ impl Keyboard {
             return;
         }
         self.quit = None;
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 }
 
