@@ -23,7 +23,7 @@ const BEHIND_SOME = 100;
 export async function overview(main, _path, signal) {
   const headline = h('section', { class: 'headline', 'aria-label': 'State' });
   const members = h('section', { 'aria-label': 'Members' });
-  const backup = h('section', { 'aria-label': 'Backup' });
+  const backup = h('section', { class: 'sections', 'aria-label': 'Backup' });
   const charts = h('section', { class: 'charts', 'aria-label': 'The last half hour' });
   show(main, headline, members, backup, charts);
 
