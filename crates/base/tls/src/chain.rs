@@ -1,12 +1,27 @@
 //! Checks whether a certificate leads to a trusted authority, with the same results as Go (upstream: Go's
 //! crypto/x509/verify.go).
 //!
-//! `webpki` does most of the work, but it is too strict for some common certificates in three points: it
-//! accepts only the exact purpose, no authorities at the end of a chain, and no directly trusted
-//! certificates. Of trusted certificates it uses only the name and the key, so the other checks are done
-//! here.
+//! `webpki` builds the chains and checks signatures, revocations and name constraints. It is too strict for some
+//! common certificates: it accepts only the exact purpose, no authority as a leaf, and no directly trusted
+//! certificates. It is also too lenient: it ignores key usages and policies, and uses only the name, the key and
+//! the name constraints of a trusted certificate. Both are corrected here.
+//!
+//! Some chains that Go accepts are still refused, because `webpki` or `ring` cannot check them. They are listed in
+//! `contract/deviations.tsv`:
+//! - RSA keys below 2048 bits, signatures by P-224 keys, and those with SHA-512 by P-256 or P-384 keys;
+//! - more than 6 intermediate certificates, or one whose name and key also occur below it;
+//! - below the trusted certificate: X.509 version 1, a start before 1970, a path length above 255, an empty list
+//!   of purposes, or a critical policy extension;
+//! - name constraints that apply to malformed host names, or to names other than hosts and addresses.
+//!
+//! The search ends at the first valid path. Go searches for all, and refuses a chain that has too many.
+//!
+//! `tests/handshakes/generated.rs` compares the verdicts on generated chains with those of Go.
 
-use std::{fmt, sync::Arc};
+mod policy;
+mod syntax;
+
+use std::{cell::OnceCell, fmt, sync::Arc, time::Duration};
 
 use rustls::{CertRevocationListError, CertificateError, ExtendedKeyPurpose, OtherError, RootCertStore};
 use rustls_pki_types::{
@@ -17,8 +32,14 @@ use webpki::{
     KeyUsage, RevocationOptionsBuilder, UnknownStatusPolicy, VerifiedPath,
 };
 
-use crate::{der, pem, provider::ALGORITHMS};
+use crate::{
+    der::{self, Certificate},
+    pem,
+    provider::ALGORITHMS,
+};
 
+/// `keyCertSign`, in the first byte of the key usage (RFC 5280, 4.2.1.3).
+const KEY_CERT_SIGN: u8 = 0x04;
 /// 2.5.29.37.0, which means any purpose.
 const ANY_USAGE: &[u8] = &[0x55, 0x1d, 0x25, 0x00];
 /// 1.3.6.1.5.5.7.3.1
@@ -65,13 +86,13 @@ impl ExtendedKeyUsageValidator for Purpose {
 }
 
 impl Purpose {
-    /// Checks the purposes of an authority's certificate, which `webpki` refuses before.
-    fn check(self, certificate: &[u8]) -> Result<(), Error> {
-        match der::extended_usages(certificate) {
-            Some(usages) if !usages.iter().any(|usage| [self.id(), ANY_USAGE].contains(usage)) => {
-                Err(self.missing(Vec::new()))
-            }
-            _ => Ok(()),
+    /// Checks the purposes of a trusted certificate, which `webpki` does not see.
+    fn check(self, certificate: &Certificate<'_>) -> Result<(), Error> {
+        let usages = certificate.items(der::EXTENDED_KEY_USAGE).ok_or(Error::BadDer)?;
+        if usages.is_empty() || usages.iter().any(|(_, usage)| [self.id(), ANY_USAGE].contains(usage)) {
+            Ok(())
+        } else {
+            Err(self.missing(Vec::new()))
         }
     }
 
@@ -110,90 +131,100 @@ impl Trust {
         purpose: Purpose,
     ) -> Result<(), rustls::Error> {
         if let Some(what) = unusable(certificate) {
-            return Err(CertificateError::Other(OtherError(Arc::new(Unusable(what)))).into());
+            return Err(refusal(what));
         }
-        let checked = EndEntityCert::try_from(certificate).and_then(|end| {
-            if self.certificates.iter().any(|trusted| trusted == certificate) {
-                return self.check_trusted(&end, certificate, now, purpose);
-            }
-            match self.check_chain(&end, others, now, purpose, None) {
-                Err(Error::CaUsedAsEndEntity) => {
-                    self.check_authority(&end, certificate, others, now, purpose)
-                }
-                checked => checked,
-            }
-        });
-        checked.map_err(rejection)
-    }
-
-    fn check_chain(
-        &self,
-        end: &EndEntityCert<'_>,
-        others: &[CertificateDer<'_>],
-        now: UnixTime,
-        purpose: Purpose,
-        below: Option<&Below>,
-    ) -> Result<(), Error> {
+        let leaf = syntax::parse(certificate).map_err(|fault| refusal(format!("the certificate {fault}")))?;
+        for other in others {
+            syntax::parse(other).map_err(|fault| refusal(format!("a certificate of its chain {fault}")))?;
+        }
+        let copy = without_ca_flag(certificate, &leaf);
+        let end = EndEntityCert::try_from(&copy).map_err(rejection)?;
+        if self.certificates.iter().any(|trusted| trusted == certificate) {
+            check_critical_extensions(&leaf)?;
+            return self.check_trusted(&end, now, purpose).map_err(rejection);
+        }
+        let copied = Certificate::parse(&copy).ok_or(CertificateError::BadEncoding)?.signed;
+        let algorithms =
+            ALGORITHMS.all.iter().map(|inner| OfOriginal { inner: *inner, copied, signed: leaf.signed });
+        let algorithms: Vec<_> = algorithms.collect();
+        let algorithms: Vec<_> =
+            algorithms.iter().map(|one| one as &dyn SignatureVerificationAlgorithm).collect();
         let lists: Vec<&CertRevocationList<'_>> = self.revocations.iter().collect();
         // Certificates of authorities without a revocation list count as valid.
         let revocation = RevocationOptionsBuilder::new(&lists)
             .ok()
             .map(|options| options.with_status_policy(UnknownStatusPolicy::Allow).build());
-        let mut algorithms: Vec<&dyn SignatureVerificationAlgorithm> = ALGORITHMS.all.to_vec();
-        algorithms.extend(below.map(|below| below as &dyn SignatureVerificationAlgorithm));
+        // After a refused path `webpki` tries others. Its errors cannot carry our reason.
+        let reason = OnceCell::new();
         let check_path = |path: &VerifiedPath<'_>| {
-            // An authority at the end of the chain is not an intermediate one.
-            let between = path.intermediate_certificates().count() - usize::from(below.is_some());
-            self.check_anchor(path, now, purpose, between)?;
-            below.map_or(Ok(()), |below| below.check_path(path))
+            self.check_path(&leaf, path, now, purpose).map_err(|error| {
+                reason.get_or_init(|| error);
+                Error::UnknownIssuer
+            })
         };
         let roots = &self.roots.roots;
-        end.verify_for_usage(&algorithms, roots, others, now, purpose, revocation, Some(&check_path))?;
-        Ok(())
+        match end.verify_for_usage(&algorithms, roots, others, now, purpose, revocation, Some(&check_path)) {
+            Ok(_) => Ok(()),
+            Err(error) => Err(reason.get().cloned().unwrap_or_else(|| rejection(error))),
+        }
     }
 
-    /// Checks the trusted certificate of a chain: it must be an authority for this purpose, allow this number
-    /// of intermediate authorities, and be valid now. If any trusted certificate could sign others, a client
-    /// with one could create certificates with the names of other users.
-    fn check_anchor(
+    /// Checks what `webpki` leaves out, for a path whose signatures are valid.
+    fn check_path(
         &self,
+        leaf: &Certificate<'_>,
         path: &VerifiedPath<'_>,
         now: UnixTime,
         purpose: Purpose,
-        between: usize,
-    ) -> Result<(), Error> {
+    ) -> Result<(), rustls::Error> {
         let place = self.roots.roots.iter().position(|root| std::ptr::eq(root, path.anchor()));
-        let trusted = place.and_then(|place| self.certificates.get(place)).ok_or(Error::UnknownIssuer)?;
-        if !der::may_sign(trusted) {
-            return Err(Error::EndEntityUsedAsCa);
+        let root =
+            place.and_then(|place| self.certificates.get(place)).ok_or(CertificateError::UnknownIssuer)?;
+        let root =
+            syntax::parse(root).map_err(|fault| refusal(format!("the trusted certificate {fault}")))?;
+        let between: Vec<_> = path.intermediate_certificates().map(|between| between.der()).collect();
+        let mut chain = vec![leaf.clone()];
+        for certificate in &between {
+            chain.push(Certificate::parse(certificate).ok_or(CertificateError::BadEncoding)?);
         }
-        if der::path_length(trusted).is_some_and(|most| between > most) {
-            return Err(Error::PathLenConstraintViolated);
+        // If any trusted certificate could sign others, a client with one could create those of other users.
+        if !chain[1..].iter().chain([&root]).all(may_sign) {
+            return Err(rejection(Error::EndEntityUsedAsCa));
         }
-        purpose.check(trusted)?;
-        // Certificates of X.509 version 1 cannot be parsed here.
-        let Ok(trusted) = EndEntityCert::try_from(trusted) else { return Ok(()) };
-        // The validity period is checked first. All other results are ignored.
-        let checked = trusted.verify_for_usage(&[], &[], &[], now, Purpose::Server, None, None);
-        match checked.err() {
-            Some(error @ (Error::CertExpired { .. } | Error::CertNotValidYet { .. })) => Err(error),
-            _ => Ok(()),
+        if path_length(&root).is_some_and(|most| between.len() > most) {
+            return Err(rejection(Error::PathLenConstraintViolated));
         }
+        purpose.check(&root).and_then(|()| check_validity(&root, now)).map_err(rejection)?;
+        chain.iter().chain([&root]).try_for_each(check_critical_extensions)?;
+        // Another issue of the trusted certificate is not trusted, and does not count as signed by it.
+        let names =
+            |certificate: &Certificate<'_>| certificate.extension(der::ALTERNATIVE_NAMES).map(<[u8]>::to_vec);
+        let is_root = |below: &Certificate<'_>| {
+            (below.subject, below.public_key) == (root.subject, root.public_key)
+                && names(below) == names(&root)
+        };
+        if chain.iter().any(is_root) {
+            return Err(CertificateError::UnknownIssuer.into());
+        }
+        let is_constrained = |above: &Certificate<'_>| above.extension(der::NAME_CONSTRAINTS).is_some();
+        let top =
+            if is_constrained(&root) { Some(chain.len()) } else { chain.iter().rposition(is_constrained) };
+        if !chain[..top.unwrap_or(0)].iter().all(syntax::has_comparable_names) {
+            return Err(refusal(
+                "an authority above it has name constraints, and a name below them is malformed",
+            ));
+        }
+        if !policy::allows(&chain) {
+            return Err(refusal("its chain does not satisfy the certificate policies that it requires"));
+        }
+        Ok(())
     }
 
     /// Checks a directly trusted certificate: its validity period, its purposes, and whether it was revoked.
-    fn check_trusted(
-        &self,
-        end: &EndEntityCert<'_>,
-        certificate: &CertificateDer<'_>,
-        now: UnixTime,
-        purpose: Purpose,
-    ) -> Result<(), Error> {
+    fn check_trusted(&self, end: &EndEntityCert<'_>, now: UnixTime, purpose: Purpose) -> Result<(), Error> {
         // Without authorities, the only remaining error is that there is none.
         match end.verify_for_usage(&[], &[], &[], now, purpose, None, None) {
             Ok(_) | Err(Error::UnknownIssuer) => {}
-            // This error occurs before purposes are checked.
-            Err(Error::CaUsedAsEndEntity) => purpose.check(certificate)?,
             Err(error) => return Err(error),
         }
         for list in self.revocations.iter().filter(|list| list.issuer() == end.issuer()) {
@@ -203,112 +234,108 @@ impl Trust {
         }
         Ok(())
     }
+}
 
-    /// Checks an authority at the end of a chain in its role as an authority, using a certificate below it.
-    fn check_authority(
-        &self,
-        authority: &EndEntityCert<'_>,
-        certificate: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
-        now: UnixTime,
-        purpose: Purpose,
-    ) -> Result<(), Error> {
-        let below = Below::new(authority, certificate).ok_or(Error::CaUsedAsEndEntity)?;
-        let chain: Vec<_> = [certificate].into_iter().chain(others).map(|der| der.as_ref().into()).collect();
-        let end = EndEntityCert::try_from(&below.certificate)?;
-        self.check_chain(&end, &chain, now, purpose, Some(&below))
+/// The byte that marks a certificate as an authority, if it is one.
+fn ca_flag<'a>(certificate: &Certificate<'a>) -> Option<&'a u8> {
+    match certificate.items(der::BASIC_CONSTRAINTS)?[..] {
+        [(der::BOOLEAN, [flag @ 0xff]), ..] => Some(flag),
+        _ => None,
     }
 }
 
-/// A certificate that is created here below an authority at the end of a chain. It is not signed. Instead it
-/// is used as a signature algorithm that accepts only itself as signed by that authority's key.
-#[derive(Debug)]
-struct Below {
-    certificate: CertificateDer<'static>,
-    /// The signed content.
-    content: Vec<u8>,
-    authority: CertificateDer<'static>,
-    /// The public key of the authority, without its algorithm.
-    public_key: Vec<u8>,
-    algorithm: AlgorithmIdentifier,
-}
-
-/// An integer of 21 bytes. Authorities use at most 20 (RFC 5280, 4.1.2.2), so it cannot be revoked.
-const SERIAL: &[u8] = &[2, 21, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
-
-/// 2.25.1, which no other algorithm uses.
-const NO_SIGNATURE: &[u8] = &[0x06, 0x02, 0x69, 0x01];
-
-impl Below {
-    /// Returns `None` if the key of the authority is not supported.
-    fn new(authority: &EndEntityCert<'_>, certificate: &CertificateDer<'_>) -> Option<Below> {
-        let info = authority.subject_public_key_info();
-        let (_, info, _) = der::element(&info)?;
-        let (_, algorithm, rest) = der::element(info)?;
-        let (_, [0, public_key @ ..], _) = der::element(rest)? else {
-            return None;
-        };
-        let known = ALGORITHMS.all.iter().map(|known| known.public_key_alg_id());
-        let algorithm = known.into_iter().find(|known| known.as_ref() == algorithm)?;
-        let sequence = |parts: &[&[u8]]| der::wrap(der::SEQUENCE, &parts.concat());
-        let no_signature = sequence(&[NO_SIGNATURE]);
-        let content = sequence(&[
-            // X.509 version 3.
-            &[0xa0, 0x03, 0x02, 0x01, 0x02],
-            SERIAL,
-            &no_signature,
-            &sequence(&[authority.subject()]),
-            &sequence(&[b"\x17\x0d700101000000Z", b"\x18\x0f99991231235959Z"]),
-            // An empty name and an empty key.
-            &sequence(&[]),
-            &sequence(&[&no_signature, &[0x03, 0x02, 0x00, 0x00]]),
-        ]);
-        Some(Below {
-            certificate: sequence(&[&content, &no_signature, &[0x03, 0x02, 0x00, 0x00]]).into(),
-            content,
-            authority: certificate.clone().into_owned(),
-            public_key: public_key.to_vec(),
-            algorithm,
-        })
-    }
-
-    /// The authority itself must be in the path. Otherwise only its key was checked.
-    fn check_path(&self, path: &VerifiedPath<'_>) -> Result<(), Error> {
-        let above = path.intermediate_certificates().next();
-        if above.is_some_and(|above| above.der() == self.authority) {
-            Ok(())
-        } else {
-            Err(Error::UnknownIssuer)
+/// Whether a certificate may sign others. Those of X.509 version 1 always may, because they cannot specify it.
+fn may_sign(certificate: &Certificate<'_>) -> bool {
+    let allows_signing = match certificate.extension(der::KEY_USAGE).map(der::element) {
+        None => true,
+        // A key usage without any bit restricts nothing.
+        Some(Some((_, [_, uses @ ..], _))) => {
+            uses.iter().all(|bits| *bits == 0) || uses.first().is_some_and(|bits| bits & KEY_CERT_SIGN != 0)
         }
+        Some(_) => false,
+    };
+    certificate.is_version_1 || ca_flag(certificate).is_some() && allows_signing
+}
+
+/// Maximum number of authorities between this one and the leaf; `None` without a limit.
+fn path_length(certificate: &Certificate<'_>) -> Option<usize> {
+    match certificate.items(der::BASIC_CONSTRAINTS)?[..] {
+        [_, (der::INTEGER, digits), ..] => der::unsigned(digits),
+        _ => None,
     }
 }
 
-impl SignatureVerificationAlgorithm for Below {
-    fn verify_signature(&self, key: &[u8], message: &[u8], _: &[u8]) -> Result<(), InvalidSignature> {
-        if key == self.public_key && message == self.content { Ok(()) } else { Err(InvalidSignature) }
+fn check_validity(certificate: &Certificate<'_>, time: UnixTime) -> Result<(), Error> {
+    let unix = |seconds: Option<i64>| {
+        let seconds = u64::try_from(seconds.ok_or(Error::BadDerTime)?).unwrap_or(0);
+        Ok(UnixTime::since_unix_epoch(Duration::from_secs(seconds)))
+    };
+    match (unix(certificate.not_before())?, unix(certificate.not_after())?) {
+        (not_before, _) if time < not_before => Err(Error::CertNotValidYet { time, not_before }),
+        (_, not_after) if time > not_after => Err(Error::CertExpired { time, not_after }),
+        _ => Ok(()),
+    }
+}
+
+fn check_critical_extensions(certificate: &Certificate<'_>) -> Result<(), rustls::Error> {
+    if syntax::has_unknown_critical_extension(certificate) {
+        return Err(rejection(Error::UnsupportedCriticalExtension));
+    }
+    Ok(())
+}
+
+/// Copies the certificate that `leaf` was parsed from, and clears its CA flag: `webpki` accepts no authority as a leaf.
+fn without_ca_flag(certificate: &[u8], leaf: &Certificate<'_>) -> CertificateDer<'static> {
+    let flag = ca_flag(leaf);
+    let is_flag = |byte| flag.is_some_and(|flag| std::ptr::eq(flag, byte));
+    certificate.iter().map(|byte| if is_flag(byte) { 0 } else { *byte }).collect::<Vec<u8>>().into()
+}
+
+/// A signature algorithm that checks the signature of the original leaf when it is given the copy of
+/// [`without_ca_flag`]. The copy is not an authority, so it cannot stand for another certificate of the chain.
+#[derive(Debug)]
+struct OfOriginal<'a> {
+    inner: &'static dyn SignatureVerificationAlgorithm,
+    /// The signed parts of the copy and of the original.
+    copied: &'a [u8],
+    signed: &'a [u8],
+}
+
+impl SignatureVerificationAlgorithm for OfOriginal<'_> {
+    fn verify_signature(&self, key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
+        self.inner.verify_signature(
+            key,
+            if message == self.copied { self.signed } else { message },
+            signature,
+        )
     }
 
     fn public_key_alg_id(&self) -> AlgorithmIdentifier {
-        self.algorithm
+        self.inner.public_key_alg_id()
     }
 
     fn signature_alg_id(&self) -> AlgorithmIdentifier {
-        const { AlgorithmIdentifier::from_slice(NO_SIGNATURE) }
+        self.inner.signature_alg_id()
     }
 }
 
 /// The reason why a certificate can never be used, whatever its issuer is; usually `None`.
 pub fn unusable(certificate: &[u8]) -> Option<String> {
-    if der::is_version_1(certificate) {
+    let certificate = Certificate::parse(certificate)?;
+    if certificate.is_version_1 {
         return Some("the certificate is of X.509 version 1, and version 3 is needed".to_owned());
     }
-    der::rsa_bits(certificate).filter(|bits| *bits < pem::RSA_BITS_MIN).map(pem::short_rsa)
+    der::rsa_bits(&certificate).filter(|bits| *bits < pem::RSA_BITS_MIN).map(pem::short_rsa)
 }
 
-/// The error in [`unusable`].
+/// A reason for which `rustls` has no error.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-struct Unusable(String);
+struct Refusal(String);
+
+fn refusal(reason: impl Into<String>) -> rustls::Error {
+    CertificateError::Other(OtherError(Arc::new(Refusal(reason.into())))).into()
+}
 
 /// Converts the error to that of `rustls`, which sends it to the other side.
 fn rejection(error: Error) -> rustls::Error {
@@ -328,12 +355,13 @@ fn rejection(error: Error) -> rustls::Error {
         Error::InvalidCrlSignatureForPublicKey => return CertRevocationListError::BadSignature.into(),
         Error::IssuerNotCrlSigner => return CertRevocationListError::IssuerInvalidForCrl.into(),
         Error::EndEntityUsedAsCa => {
-            let what = "the certificate that signed it is not an authority (CA:TRUE, keyCertSign)";
-            CertificateError::Other(OtherError(Arc::new(Unusable(what.to_owned()))))
+            return refusal("the certificate that signed it is not an authority (CA:TRUE, keyCertSign)");
         }
         Error::PathLenConstraintViolated => {
-            let what = "an authority above it does not allow this many authorities below it (pathlen)";
-            CertificateError::Other(OtherError(Arc::new(Unusable(what.to_owned()))))
+            return refusal("an authority above it does not allow this many authorities below it (pathlen)");
+        }
+        Error::UnsupportedCriticalExtension => {
+            return refusal("it or an authority above it has a critical extension that is not supported");
         }
         other => CertificateError::Other(OtherError(Arc::new(other))),
     };
@@ -346,4 +374,15 @@ fn purpose_of(id: Vec<usize>) -> ExtendedKeyPurpose {
         KeyUsage::CLIENT_AUTH_REPR => ExtendedKeyPurpose::ClientAuth,
         _ => ExtendedKeyPurpose::Other(id),
     }
+}
+
+/// Decodes everything that the checks above read from a certificate.
+#[cfg(feature = "fuzzing")]
+pub(crate) fn decode(bytes: &[u8]) {
+    let _ = syntax::parse(bytes);
+    let Some(certificate) = Certificate::parse(bytes) else { return };
+    let _ = (may_sign(&certificate), path_length(&certificate), without_ca_flag(bytes, &certificate));
+    let _ = (certificate.not_before(), certificate.not_after(), check_critical_extensions(&certificate));
+    let _ = syntax::has_comparable_names(&certificate);
+    let _ = policy::allows(&[certificate.clone(), certificate]);
 }

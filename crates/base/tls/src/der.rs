@@ -1,37 +1,57 @@
 //! A minimal DER parser for the contents of certificates and keys.
 
+mod certificate;
+
 use std::net::IpAddr;
 
 use rustls_pki_types::PrivateKeyDer;
 use sha2::{Digest, Sha256};
 
+pub use self::certificate::Certificate;
+pub(crate) use self::certificate::Extension;
+
 /// Tags (X.690, 8.1.2).
 pub(crate) const SEQUENCE: u8 = 0x30;
 const SET: u8 = 0x31;
-const BOOLEAN: u8 = 0x01;
-const INTEGER: u8 = 0x02;
+pub(crate) const BOOLEAN: u8 = 0x01;
+pub(crate) const INTEGER: u8 = 0x02;
 const BIT_STRING: u8 = 0x03;
-const OID: u8 = 0x06;
+pub(crate) const OID: u8 = 0x06;
 const OCTET_STRING: u8 = 0x04;
 const VERSION: u8 = 0xa0;
 const EXTENSIONS: u8 = 0xa3;
-/// The tag of host names in the alternative names (RFC 5280, 4.2.1.6).
-const DNS_NAME: u8 = 0x82;
-const IP_ADDRESS: u8 = 0x87;
+const UTF8_STRING: u8 = 0x0c;
+const NUMERIC_STRING: u8 = 0x12;
+const PRINTABLE_STRING: u8 = 0x13;
+const T61_STRING: u8 = 0x14;
+const IA5_STRING: u8 = 0x16;
+const BMP_STRING: u8 = 0x1e;
+/// Tags of alternative names (RFC 5280, 4.2.1.6).
+pub(crate) const EMAIL: u8 = 0x81;
+pub(crate) const URI: u8 = 0x86;
+pub(crate) const DNS_NAME: u8 = 0x82;
+pub(crate) const IP_ADDRESS: u8 = 0x87;
 /// 2.5.4.3
 const COMMON_NAME: &[u8] = &[0x55, 0x04, 0x03];
 /// 2.5.4.10
 const ORGANIZATION: &[u8] = &[0x55, 0x04, 0x0a];
+/// The extension that identifies the key: 2.5.29.14
+pub const SUBJECT_KEY_ID: &[u8] = &[0x55, 0x1d, 0x0e];
 /// 2.5.29.15
-const KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x0f];
-/// `keyCertSign`, in the first byte of the key usage (RFC 5280, 4.2.1.3).
-const KEY_CERT_SIGN: u8 = 0x04;
+pub(crate) const KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x0f];
 /// The extension with the alternative names: 2.5.29.17
 pub const ALTERNATIVE_NAMES: &[u8] = &[0x55, 0x1d, 0x11];
 /// 2.5.29.19
-const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 0x13];
+pub(crate) const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 0x13];
 /// The extension with the purposes: 2.5.29.37
 pub const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x25];
+/// More extensions below 2.5.29.
+pub(crate) const NAME_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 30];
+pub(crate) const CRL_DISTRIBUTION_POINTS: &[u8] = &[0x55, 0x1d, 31];
+pub(crate) const POLICIES: &[u8] = &[0x55, 0x1d, 32];
+pub(crate) const POLICY_MAPPINGS: &[u8] = &[0x55, 0x1d, 33];
+pub(crate) const POLICY_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 36];
+pub(crate) const INHIBIT_ANY_POLICY: &[u8] = &[0x55, 0x1d, 54];
 /// 1.2.840.113549.1.1.1
 const RSA_ENCRYPTION: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, 0x01];
 
@@ -84,104 +104,26 @@ pub fn from_subject(certificate: &[u8]) -> Option<&[u8]> {
 
 /// The alternative names. Empty if there are none, and `None` if the certificate is invalid.
 pub(crate) fn alternative_names(certificate: &[u8]) -> Option<AlternativeNames> {
-    match extension(certificate, ALTERNATIVE_NAMES)? {
-        Some(list) => names_of_list(list),
-        None => Some(AlternativeNames::default()),
+    let mut names = AlternativeNames::default();
+    for (tag, content) in Certificate::parse(certificate)?.items(ALTERNATIVE_NAMES)? {
+        match tag {
+            DNS_NAME => names.hosts.push(std::str::from_utf8(content).ok()?.to_owned()),
+            IP_ADDRESS => names.addresses.push(address(content)?.to_canonical()),
+            _ => {}
+        }
     }
-}
-
-/// The purposes of a certificate as object identifiers; `None` if it has no restriction or is invalid.
-pub(crate) fn extended_usages(certificate: &[u8]) -> Option<Vec<&[u8]>> {
-    let (SEQUENCE, mut rest, _) = element(extension(certificate, EXTENDED_KEY_USAGE)??)? else {
-        return None;
-    };
-    let mut usages = Vec::new();
-    while !rest.is_empty() {
-        let (_, usage, after) = element(rest)?;
-        usages.push(usage);
-        rest = after;
-    }
-    Some(usages)
-}
-
-/// Whether a certificate may sign others (upstream: Go's crypto/x509, CheckSignatureFrom). Certificates of
-/// X.509 version 1 always may, because they cannot specify it.
-pub(crate) fn may_sign(certificate: &[u8]) -> bool {
-    let value = |kind| element(extension(certificate, kind)??);
-    let constraint = value(BASIC_CONSTRAINTS).and_then(|(_, constraints, _)| element(constraints));
-    let is_authority = matches!(constraint, Some((BOOLEAN, [0xff], _)));
-    let has_other_uses = matches!(value(KEY_USAGE), Some((_, [_, uses, ..], _)) if uses & KEY_CERT_SIGN == 0);
-    is_version_1(certificate) || is_authority && !has_other_uses
-}
-
-/// Maximum number of authorities between this one and the end of a chain; `None` without a limit.
-pub(crate) fn path_length(certificate: &[u8]) -> Option<usize> {
-    let (_, constraints, _) = element(extension(certificate, BASIC_CONSTRAINTS)??)?;
-    let (BOOLEAN, _, rest) = element(constraints)? else {
-        return None;
-    };
-    let (INTEGER, digits, _) = element(rest)? else {
-        return None;
-    };
-    let push = |number: usize, digit: &u8| number.saturating_mul(256).saturating_add(usize::from(*digit));
-    Some(digits.iter().fold(0, push))
+    Some(names)
 }
 
 /// The value of an extension: `None` if the certificate is invalid, and `Some(None)` if it does not have the
 /// extension.
 pub fn extension<'a>(certificate: &'a [u8], wanted: &[u8]) -> Option<Option<&'a [u8]>> {
-    // Skips the subject, the key, and rare optional fields.
-    let mut rest = from_subject(certificate)?;
-    while !rest.is_empty() {
-        let (tag, content, after) = element(rest)?;
-        rest = after;
-        if tag == EXTENSIONS {
-            return find_extension(content, wanted);
-        }
-    }
-    Some(None)
-}
-
-fn find_extension<'a>(extensions: &'a [u8], wanted: &[u8]) -> Option<Option<&'a [u8]>> {
-    let (SEQUENCE, mut rest, _) = element(extensions)? else {
-        return None;
-    };
-    while !rest.is_empty() {
-        let (SEQUENCE, extension, after) = element(rest)? else {
-            return None;
-        };
-        rest = after;
-        let (OID, kind, mut value) = element(extension)? else {
-            return None;
-        };
-        if kind != wanted {
-            continue;
-        }
-        // A flag for critical extensions may precede the value.
-        loop {
-            let (tag, content, after) = element(value)?;
-            if tag == OCTET_STRING {
-                return Some(Some(content));
-            }
-            value = after;
-        }
-    }
-    Some(None)
-}
-
-/// Whether a certificate contains no version, which means X.509 version 1.
-pub(crate) fn is_version_1(certificate: &[u8]) -> bool {
-    let tbs = element(certificate).and_then(|(_, certificate, _)| element(certificate));
-    let first = tbs.and_then(|(_, tbs, _)| element(tbs));
-    first.is_some_and(|(tag, ..)| tag == INTEGER)
+    Some(Certificate::parse(certificate)?.extension(wanted))
 }
 
 /// The length of an RSA key in a certificate, in bits.
-pub(crate) fn rsa_bits(certificate: &[u8]) -> Option<usize> {
-    // The key follows the subject.
-    let (_, _, rest) = element(from_subject(certificate)?)?;
-    let (_, info, _) = element(rest)?;
-    let (_, algorithm, rest) = element(info)?;
+pub(crate) fn rsa_bits(certificate: &Certificate<'_>) -> Option<usize> {
+    let (_, algorithm, rest) = element(certificate.public_key)?;
     let (BIT_STRING, [0, key @ ..], _) = element(rest)? else {
         return None;
     };
@@ -214,21 +156,10 @@ fn bits(integer: &[u8]) -> Option<usize> {
     Some((integer.len() - first) * 8 - integer[first].leading_zeros() as usize)
 }
 
-fn names_of_list(list: &[u8]) -> Option<AlternativeNames> {
-    let (SEQUENCE, mut rest, _) = element(list)? else {
-        return None;
-    };
-    let mut names = AlternativeNames::default();
-    while !rest.is_empty() {
-        let (tag, content, after) = element(rest)?;
-        rest = after;
-        match tag {
-            DNS_NAME => names.hosts.push(std::str::from_utf8(content).ok()?.to_owned()),
-            IP_ADDRESS => names.addresses.push(address(content)?.to_canonical()),
-            _ => {}
-        }
-    }
-    Some(names)
+/// The value of an integer, at most `usize::MAX`; `None` if it is negative.
+pub(crate) fn unsigned(digits: &[u8]) -> Option<usize> {
+    let push = |number: usize, digit: &u8| number.saturating_mul(256).saturating_add(usize::from(*digit));
+    (*digits.first()? < 0x80).then(|| digits.iter().fold(0, push))
 }
 
 fn address(bytes: &[u8]) -> Option<IpAddr> {
@@ -246,45 +177,66 @@ pub fn common_name(certificate: &[u8]) -> Option<String> {
 
 /// All values of one type in the subject, in order; `None` if it is invalid.
 fn subject_texts(certificate: &[u8], wanted: &[u8]) -> Option<Vec<String>> {
-    let (SEQUENCE, mut names, _) = element(from_subject(certificate)?)? else {
-        return None;
-    };
-    let mut found = Vec::new();
-    while !names.is_empty() {
-        let (SET, mut set, after) = element(names)? else {
-            return None;
+    let attributes = attributes(Certificate::parse(certificate)?.subject)?;
+    attributes.iter().filter(|attribute| attribute.kind == wanted).map(Attribute::text).collect()
+}
+
+/// A part of a subject or an issuer, such as the common name.
+pub(crate) struct Attribute<'a> {
+    kind: &'a [u8],
+    tag: u8,
+    value: &'a [u8],
+}
+
+impl Attribute<'_> {
+    /// Decodes the value by its type of string; `None` if Go does not accept it. The type matters: the bytes of
+    /// "root" are two Chinese characters in a BMP string, which an authority may sign for anybody.
+    pub(crate) fn text(&self) -> Option<String> {
+        let latin1 = |is_valid: fn(&u8) -> bool| {
+            self.value.iter().map(|byte| is_valid(byte).then_some(char::from(*byte))).collect()
         };
-        names = after;
-        while !set.is_empty() {
-            let (SEQUENCE, attribute, after) = element(set)? else {
-                return None;
-            };
-            set = after;
-            let (OID, kind, value) = element(attribute)? else {
-                return None;
-            };
-            if kind == wanted {
-                let (_, text, _) = element(value)?;
-                found.push(std::str::from_utf8(text).ok()?.to_owned());
+        match self.tag {
+            UTF8_STRING => String::from_utf8(self.value.to_vec()).ok(),
+            NUMERIC_STRING => latin1(|byte| byte.is_ascii_digit() || *byte == b' '),
+            PRINTABLE_STRING => {
+                latin1(|byte| byte.is_ascii_alphanumeric() || b" '()+,-./:=?*&".contains(byte))
             }
+            T61_STRING => latin1(|_| true),
+            IA5_STRING => latin1(u8::is_ascii),
+            BMP_STRING => {
+                let units = self.value.strip_suffix(&[0, 0]).unwrap_or(self.value).chunks(2);
+                let decode = |unit: &[u8]| char::from_u32(u16::from_be_bytes(unit.try_into().ok()?).into());
+                let is_character = |unit: &char| !matches!(unit, '\u{fdd0}'..='\u{fdef}' | '\u{fffe}'..);
+                units.map(|unit| decode(unit).filter(is_character)).collect()
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The parts of a subject or an issuer, in order; `None` if it is invalid.
+pub(crate) fn attributes(name: &[u8]) -> Option<Vec<Attribute<'_>>> {
+    let mut found = Vec::new();
+    for set in elements(name)? {
+        let (SET, set) = set else { return None };
+        for attribute in elements(set)? {
+            let (SEQUENCE, attribute) = attribute else { return None };
+            let [(OID, kind), (tag, value), ..] = elements(attribute)?[..] else { return None };
+            found.push(Attribute { kind, tag, value });
         }
     }
     Some(found)
 }
 
-/// Creates an element with this content.
-pub(crate) fn wrap(tag: u8, content: &[u8]) -> Vec<u8> {
-    let len = content.len();
-    let digits: Vec<u8> = len.to_be_bytes().into_iter().skip_while(|digit| *digit == 0).collect();
-    let mut bytes = vec![tag];
-    if len < 0x80 {
-        bytes.push(len as u8);
-    } else {
-        bytes.push(0x80 | digits.len() as u8);
-        bytes.extend(digits);
+/// The tags and contents of consecutive elements; `None` if one is incomplete.
+pub(crate) fn elements(mut bytes: &[u8]) -> Option<Vec<(u8, &[u8])>> {
+    let mut found = Vec::new();
+    while !bytes.is_empty() {
+        let (tag, content, after) = element(bytes)?;
+        found.push((tag, content));
+        bytes = after;
     }
-    bytes.extend_from_slice(content);
-    bytes
+    Some(found)
 }
 
 /// The first element: its tag, its content, and the data after it.

@@ -9,8 +9,7 @@ use crate::{chain, curve, der, names::CertNames, pem, provider::provider, verifi
 pub fn certificate(bytes: &[u8]) {
     let _ = der::names(bytes);
     let _ = der::from_subject(bytes);
-    let _ = der::extended_usages(bytes);
-    let _ = der::may_sign(bytes);
+    chain::decode(bytes);
     let _ = chain::unusable(bytes);
 }
 

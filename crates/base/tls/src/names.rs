@@ -1,5 +1,7 @@
 //! Names of which a certificate of the other side must have at least one.
 
+use std::net::IpAddr;
+
 use rustls::{client::verify_server_name, server::ParsedCertificate};
 use rustls_pki_types::{CertificateDer, ServerName};
 
@@ -33,12 +35,18 @@ impl CertNames {
         if !self.common_names.is_empty() && !der::common_name(leaf).is_some_and(named) {
             return false;
         }
-        if self.hostnames.is_empty() {
-            return true;
-        }
-        let Ok(parsed) = ParsedCertificate::try_from(leaf) else {
-            return false;
-        };
-        self.hostnames.iter().any(|name| verify_server_name(&parsed, name).is_ok())
+        self.hostnames.is_empty() || self.hostnames.iter().any(|name| check_host(leaf, name).is_ok())
     }
+}
+
+/// Checks that a certificate is valid for a host. As in Go, an IPv4 address equals its IPv6 form (`::ffff:192.0.2.7`).
+pub(crate) fn check_host(leaf: &CertificateDer<'_>, host: &ServerName<'_>) -> Result<(), rustls::Error> {
+    let parsed = ParsedCertificate::try_from(leaf)?;
+    if let ServerName::IpAddress(address) = host
+        && let Some(names) = der::alternative_names(leaf)
+        && names.addresses.contains(&IpAddr::from(*address).to_canonical())
+    {
+        return Ok(());
+    }
+    verify_server_name(&parsed, host)
 }

@@ -5,22 +5,16 @@ use std::{io, sync::Arc};
 use rustls::{
     AlertDescription, CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError,
     RootCertStore, SignatureScheme,
-    client::{
-        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-        verify_server_name,
-    },
+    client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     crypto::{verify_tls12_signature, verify_tls13_signature},
-    server::{
-        ParsedCertificate,
-        danger::{ClientCertVerified, ClientCertVerifier},
-    },
+    server::danger::{ClientCertVerified, ClientCertVerifier},
 };
 use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, ServerName, UnixTime};
 use webpki::{BorrowedCertRevocationList, CertRevocationList};
 
 use crate::{
     chain::{Purpose, Trust},
-    names::CertNames,
+    names::{CertNames, check_host},
     provider::ALGORITHMS,
 };
 
@@ -105,7 +99,7 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         self.trust.check(certificate, others, now, Purpose::Server)?;
-        verify_server_name(&ParsedCertificate::try_from(certificate)?, name)?;
+        check_host(certificate, name)?;
         self.check_names(certificate)?;
         Ok(ServerCertVerified::assertion())
     }

@@ -4,6 +4,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed test panics")]
 
+mod chains;
+mod generated;
+
 use std::{fs, io, path::PathBuf, sync::Arc};
 
 use rcgen::{
