@@ -22,11 +22,8 @@ const INCOMPLETE: &[(&str, &str)] = &[
     ("backup/src/archive.rs", "mainstay backup list"),
     ("backup/src/archive.rs", "mainstay restore"),
     ("backup/src/run.rs", "mainstay backup prune"),
-    ("commands/backup.rs", "mainstay backup now"),
-    ("commands/backup.rs", "mainstay backup verify"),
     ("commands/backup/undo.rs", "mainstay backup show"),
     ("commands/doctor.rs", "mainstay member remove"),
-    ("commands/doctor/pages.rs", "mainstay backup now"),
     ("commands/fleet/judge.rs", "mainstay member remove"),
 ];
 

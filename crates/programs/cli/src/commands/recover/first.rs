@@ -30,7 +30,7 @@ pub(super) async fn advise(context: &Context) -> Done {
         match place::ask(&endpoint, context).await {
             Ok(member) if live.iter().any(|known| known.id == member.id) => {}
             Ok(member) => live.push(member),
-            Err(_) => output::tell(&format!("No member answers at {endpoint}.\n")),
+            Err(failed) => output::tell(&format!("Warning: {endpoint} cannot be asked: {}\n", failed.what)),
         }
     }
     if !live.is_empty() {

@@ -80,7 +80,12 @@ pub(super) async fn read(word: &str, wal_dir: Option<&Path>, context: &Context) 
     if word.starts_with(['/', '.']) {
         return Err(Failed::new(format!("there is no data directory {word}")));
     }
-    ask(word, context).await.map(Place::Live)
+    ask(word, context).await.map(Place::Live).map_err(|mut failed| {
+        let what = format!("{word} is not a directory, and no member answers there: {}", failed.what);
+        // Prevents the general advice about a lost quorum, which does not help here.
+        failed.unanswered = false;
+        failed.about(what)
+    })
 }
 
 /// Reads the output of `plan -o json`, in any usual text encoding.
@@ -113,16 +118,9 @@ fn survivors(document: Value) -> Result<Vec<Survivor>, String> {
 pub(super) async fn ask(endpoint: &str, context: &Context) -> Done<Live> {
     let settings = context.settings()?.only(&client::with_usual_port(endpoint));
     let client = Client::open(&settings).await?;
-    let failed = |error: client::Error| {
-        let mut failed = Failed::from(error);
-        let what = format!("{endpoint} is not a directory, and no member answers there: {}", failed.what);
-        // Prevents the general advice about a lost quorum, which does not help here.
-        failed.unanswered = false;
-        failed.about(what)
-    };
-    let status = client.status(pb::StatusRequest {}).await.map_err(failed)?;
+    let status = client.status(pb::StatusRequest {}).await?;
     // A linearizable list would need a quorum.
-    let list = client.member_list(pb::MemberListRequest { linearizable: false }).await.map_err(failed)?;
+    let list = client.member_list(pb::MemberListRequest { linearizable: false }).await?;
     let header = status.header.unwrap_or_default();
     let own = list.members.iter().find(|member| member.id == header.member_id);
     let voters = list.members.iter().filter(|member| !member.is_learner);
