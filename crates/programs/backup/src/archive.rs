@@ -224,7 +224,7 @@ impl Archive {
         }
         let broken = match self.catalogue.broken.len() {
             0 => String::new(),
-            some => format!("; {some} are incomplete or damaged, see `mainstay backup list`"),
+            some => format!("; {some} are incomplete or damaged"),
         };
         Error::Missing(format!("there is no full backup at {}{broken}", self.target.url()))
     }
@@ -268,7 +268,8 @@ impl Archive {
         let found = fulls.find(|full| revision.is_none_or(|revision| full.revision() == revision));
         let full = found.cloned().ok_or_else(|| match revision {
             Some(revision) if self.catalogue.fulls().next().is_some() => Error::Missing(format!(
-                "there is no full of revision {revision}, see `mainstay backup list`; `mainstay restore` restores any revision"
+                "there is no full backup of revision {revision}, only of {}; a restore can give any revision",
+                self.catalogue.fulls().map(|full| full.revision().to_string()).collect::<Vec<_>>().join(", ")
             )),
             _ => self.nothing(),
         })?;
@@ -319,7 +320,7 @@ mod tests {
         };
         target.write(&Name::Full(full, Form::default()).to_string(), b"123").unwrap();
         write_document(target, &Name::Seal(full), &seal).unwrap();
-        let state = State { format: FORMAT, time: Time(4_600_000), revision: 7 };
+        let state = State { format: FORMAT, time: Time(4_600_000), revision: 7, since: None };
         write_document(target, &Name::State(lineage), &state).unwrap();
         lineage
     }

@@ -153,8 +153,9 @@ impl Store for Bucket {
         self.change(|inside| drop(inside.objects.remove(name)))
     }
 
-    fn fetch(&self, _: &str, _: &Path) -> io::Result<()> {
-        Err(io::ErrorKind::Unsupported.into())
+    /// Large full backups are verified as temporary files.
+    fn fetch(&self, name: &str, to: &Path) -> io::Result<()> {
+        std::fs::write(to, self.read(name)?)
     }
 
     fn take(&self, _: &str, _: &Path) -> io::Result<()> {

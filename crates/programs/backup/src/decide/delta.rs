@@ -18,6 +18,9 @@ const RECORD_HEAD: usize = 9;
 /// Size of the flag and length before each row.
 const ROW_HEAD: usize = 5;
 
+/// Maximum size of a buffer that is used again.
+const REUSED_MAX: usize = 8 << 20;
+
 const REVISION: u8 = 1;
 const MOMENTS: u8 = 2;
 const HASH: u8 = 3;
@@ -148,6 +151,15 @@ impl Builder {
     /// Size in bytes so far.
     pub(crate) fn len(&self) -> usize {
         self.records.len()
+    }
+
+    /// An empty builder with the memory of this one, unless that is much more than it has needed.
+    pub(crate) fn emptied(self) -> Builder {
+        let mut records = self.records;
+        let kept = (4 * records.len()).min(REUSED_MAX);
+        records.clear();
+        records.shrink_to(kept);
+        Builder { records, ..Builder::default() }
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -116,9 +116,13 @@ pub struct Writer {
     begins: i64,
     /// The first revision that has not been received.
     next: i64,
+    /// See [`State::since`]; `None` before the first full backup.
+    since: Option<i64>,
     /// The last revision that is durable.
     stored: i64,
     open: Builder,
+    /// The memory of a delta that is stored, for the next one: new pages cost more than filling them.
+    spare: Builder,
     queue: Queue,
     is_storing: bool,
     /// Times that are not stored yet. The last one may belong to a revision that has not been received.
@@ -149,13 +153,20 @@ impl Writer {
     pub fn new(begin: Begin, now: Millis) -> Writer {
         let Begin { lineage, next, full, repairs, state, schedule, check_every, time } = begin;
         let seen = |state: State| Moments { from: state.time, until: state.time, revision: state.revision };
+        // A writer resumes after the newest full backup, so there can be a gap before that.
+        let since = full.as_ref().map(|full| {
+            let reached = state.filter(|state| state.revision >= full.revision());
+            reached.and_then(|state| state.since).unwrap_or(full.revision())
+        });
         Writer {
             lineage,
             schedule,
             check_every,
             begins: next,
             next,
+            since,
             stored: next - 1,
+            spare: Builder::default(),
             open: Builder::default(),
             queue: Queue::default(),
             is_storing: false,
@@ -272,7 +283,7 @@ impl Writer {
             self.hear_users(users, revision, time);
         }
         if self.fulls.begin(&self.schedule, time, now) {
-            let follows = self.expected().map(|expected| (expected.full.0, expected.revision));
+            let follows = self.since.map(|since| (since, self.stored));
             self.work.push_back(Work::Full(follows));
         }
         if !self.is_hashing && now >= self.hash_due && self.next > self.begins {
@@ -307,14 +318,14 @@ impl Writer {
         if !is_durable {
             return;
         }
-        let done = self.queue.done();
-        if let Some(Content::Delta { name, .. }) = &done {
+        if let Some(Content::Delta { name, delta, safe }) = self.queue.done() {
             self.stored = name.last;
-        }
-        if let Some(Content::Delta { safe: Some((time, revision)), .. }) = done {
-            self.tell_safe(time, revision);
-            // Without it, nothing would show that this delta is lost.
-            self.note_state(Moments { from: time, until: time, revision }, now);
+            self.spare = Arc::into_inner(delta).map(Builder::emptied).unwrap_or_default();
+            if let Some((time, revision)) = safe {
+                self.tell_safe(time, revision);
+                // Without it, nothing would show that this delta is lost.
+                self.note_state(Moments { from: time, until: time, revision }, now);
+            }
         }
         self.store();
     }
@@ -325,6 +336,7 @@ impl Writer {
             self.work.push_back(Work::Prune);
         }
         self.fulls.end(full, self.begins - 1, now);
+        self.since = self.since.or(self.fulls.founded().map(Full::revision));
     }
 
     /// Must be called when a member has computed a hash, or has failed. `took` is the duration.
@@ -361,7 +373,7 @@ impl Writer {
             self.open.moments(moments);
             safe = Some((moments.until, moments.revision));
         }
-        let delta = std::mem::take(&mut self.open);
+        let delta = std::mem::replace(&mut self.open, std::mem::take(&mut self.spare));
         let (first, last) = delta.span.unwrap_or((come + 1, come));
         let time = delta.time.unwrap_or(self.heard);
         self.fulls.grow(delta.len());
@@ -371,7 +383,7 @@ impl Writer {
 
     fn note_state(&mut self, at: Moments, now: Millis) {
         self.state_due = now + STATE_EVERY;
-        let state = State { format: FORMAT, time: at.until, revision: at.revision };
+        let state = State { format: FORMAT, time: at.until, revision: at.revision, since: self.since };
         self.queue.push(Content::State { lineage: self.lineage, state });
     }
 

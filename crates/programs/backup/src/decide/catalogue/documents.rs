@@ -38,8 +38,8 @@ pub struct Seal {
     pub hash: Option<HashRecord>,
     /// Checksums of the last revisions that no compaction has changed. Masked if the snapshot is encrypted.
     pub told: Vec<Told>,
-    /// The first and last revision that could be restored from the full backup before this one, when this one began. It shows
-    /// that they are lost if all their objects are gone.
+    /// The first and last of the revisions before it that were stored without a gap when it began. It shows that they are lost
+    /// if all their objects are gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follows: Option<(i64, i64)>,
     /// Whether the member had no quorum, so that other members may have had newer revisions.
@@ -56,6 +56,9 @@ pub struct State {
     pub time: Time,
     /// The newest revision at that time. Everything up to it is stored.
     pub revision: i64,
+    /// The revision from which on every change was stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<i64>,
 }
 
 /// The result of the last restore drill.

@@ -222,7 +222,8 @@ mod tests {
         }
         assert_eq!(found.prunable(one, Time(3 * DAY)), names);
         // The clock jumps ahead.
-        found.lineages[0].state = Some(State { format: FORMAT, time: Time(31 * DAY), revision: 30 });
+        found.lineages[0].state =
+            Some(State { format: FORMAT, time: Time(31 * DAY), revision: 30, since: None });
         assert_eq!(found.prunable(one, Time(400 * DAY)), names);
         // The plan was made with a wrong clock.
         if let Some(plan) = found.plans.get_mut("a") {

@@ -125,6 +125,7 @@ impl Claims {
         all.extend(&history.claimed_by_fulls);
         // The first release removed the changes of old lineages without noting it.
         let state = history.state.filter(|_| is_newest || history.origin.is_some());
+        all.extend(state.and_then(|state| Some((state.since?, state.revision))));
         let expected = given.expected.filter(|expected| expected.lineage == history.lineage);
         let newest = state.map(|state| state.revision).max(expected.map(|expected| expected.revision));
         all.extend(newest.filter(|newest| *newest > last).map(|newest| (newest, newest)));
