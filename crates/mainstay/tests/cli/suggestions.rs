@@ -17,16 +17,6 @@ const MENTIONS: &[&str] = &[
     "mainstay repair\",",
 ];
 
-/// Suggestions that still lack their arguments, by file. Only their names are checked.
-const INCOMPLETE: &[(&str, &str)] = &[
-    ("backup/src/archive.rs", "mainstay backup list"),
-    ("backup/src/archive.rs", "mainstay restore"),
-    ("backup/src/run.rs", "mainstay backup prune"),
-    ("commands/backup/undo.rs", "mainstay backup show"),
-    ("commands/doctor.rs", "mainstay member remove"),
-    ("commands/fleet/judge.rs", "mainstay member remove"),
-];
-
 /// Texts that only look like commands, or whose flags are put together elsewhere.
 const NO_COMMANDS: &[&str] = &[
     "etcdctl version: ",
@@ -51,9 +41,7 @@ fn suggested_commands_are_accepted() {
             checked += 1;
             // Help pages name other commands, which only have to exist.
             let is_name = is_help && rest[command.len()..].starts_with('`') && !command.contains(" -");
-            let is_mention = is_name
-                || INCOMPLETE.iter().any(|(end, name)| file.ends_with(end) && command == *name)
-                || MENTIONS.iter().any(|mention| rest.starts_with(mention));
+            let is_mention = is_name || MENTIONS.iter().any(|mention| rest.starts_with(mention));
             let command = if is_mention { format!("{command} --help") } else { command.to_owned() };
             if let Err(why) = check(&words(&command)) {
                 refused.push(format!("{}: {command}: {why}", file.display()));

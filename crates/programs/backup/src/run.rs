@@ -58,7 +58,7 @@ impl Settings {
         }
         Err(Error::Misused(
             "old changes can only be reduced with the private key: encrypt to the file that has it, or leave points=... out here, \
-             and run `mainstay backup prune` with it and --key-file"
+             and run `mainstay backup prune --to LOCATION --keep RETENTION --key-file FILE` elsewhere"
                 .to_owned(),
         ))
     }

@@ -134,9 +134,11 @@ fn members(seen: &[Seen], found: &mut Vec<Finding>) {
             what: format!("{} does not answer: {reason}", one.title()),
             at: Vec::new(),
             why: "the cluster can lose one member less",
-            next: "read its log and start it again. If its data directory is lost, start it with \
-                   --replace-lost-member; if the machine is lost, mainstay member remove, then add"
-                .into(),
+            next: format!(
+                "read its log and start it again. If its data directory is lost, start it with \
+                 --replace-lost-member; if the machine is lost, `mainstay member remove {:x}`, and join a new one",
+                one.id
+            ),
         });
     }
     let is_local = |one: &&Seen| {
@@ -214,11 +216,14 @@ fn space(seen: &[Seen], alarms: &[pb::AlarmMember], found: &mut Vec<Finding>) {
         let (why, next) = match alarm.alarm() {
             pb::AlarmType::Nospace => (
                 "the database has reached its quota; writes are refused while the alarm lasts",
-                "mainstay compact; it removes old revisions, frees their space and ends the alarm",
+                "mainstay compact; it removes old revisions, frees their space and ends the alarm".to_owned(),
             ),
             _ => (
                 "this member holds other data than the rest; requests are refused while the alarm lasts",
-                "mainstay member remove, then add it with an empty data directory; mainstay etcdctl alarm disarm",
+                format!(
+                    "`mainstay member remove {:x}`, then let it join with an empty data directory",
+                    alarm.member_id
+                ),
             ),
         };
         let name = seen.iter().find(|one| one.id == alarm.member_id);
@@ -227,7 +232,7 @@ fn space(seen: &[Seen], alarms: &[pb::AlarmMember], found: &mut Vec<Finding>) {
             what: format!("alarm {}", alarm.alarm().as_str_name()),
             at: vec![name.map_or_else(|| format!("{:x}", alarm.member_id), Seen::label)],
             why,
-            next: next.into(),
+            next,
         });
     }
     for (one, status) in states(seen) {

@@ -71,7 +71,10 @@ fn settings(context: &Context) -> Done<Undo> {
     }
     let until = until(context)?;
     if until == Until::Newest && !flags.bool("resume") {
-        let next = "--at \"10m ago\", or --revision N; `mainstay backup show` tells what the backup has";
+        let from = super::quoted(super::location(context)?);
+        let next = format!(
+            "--at \"10m ago\", or --revision N; `mainstay backup show --from {from}` tells what the backup has"
+        );
         return Err(Failed::misused("the state to go back to is missing").next(next));
     }
     let action = |word: &String| match word.trim() {

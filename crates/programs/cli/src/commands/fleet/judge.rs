@@ -122,7 +122,7 @@ fn quorum(seen: &[Seen], troubles: &mut Vec<Trouble>) {
     };
     troubles.push(Trouble::amber(
         format!("{} does not answer: {what}", down.join(", ")),
-        "read its log and start it again; if its machine is lost, mainstay member remove, then add",
+        "read its log and start it again; if its machine is lost, `mainstay member remove NAME`, and join a new one",
     ));
 }
 
