@@ -106,7 +106,7 @@ try {
   await new Promise((done) => { setTimeout(done, LOAD_MS); });
 
   const at = (path) => `${cluster.members[0].url}/ui/#/${path}`;
-  await take('overview', at(''));
+  await take('overview', at(''), undefined, { height: 860 });
   await take('keys', at(`keys/${link('/registry/pods/shop/db-0')}`), async (page) => {
     await page.getByText(/^Revision/).first().click();
     await page.locator('.diff').waitFor();
