@@ -11,7 +11,7 @@ use etcdutl::NewMember;
 
 use self::{build::Built, plan::Chosen};
 use crate::{
-    Coverage, HashRecord, Plan, Time,
+    Coverage, HashRecord, Lineage, Plan, Time,
     archive::Archive,
     decide::{catalogue::Choice, names::Name},
     error::{Error, Result, file},
@@ -142,16 +142,18 @@ pub(crate) fn database(
 /// damaged, as long as others restore the same state.
 fn gather(restore: &Restore, workshop: &Path, tell: &dyn Fn(&str)) -> Result<(Chosen, Built)> {
     let (mut tries, mut damaged) = (1, Vec::new());
-    // The revision that was chosen before the first damage was found, and that damage.
-    let (mut wanted, mut first_damage) = (None, None::<String>);
+    // The revision that was chosen before any damage was found, and the damage that was found last.
+    let (mut wanted, mut last_damage) = (None, None::<String>);
     loop {
         let attempt = Archive::read(&restore.target).and_then(|archive| {
             let archive = archive.without(damaged.clone());
             let chosen = plan::choose(restore, &archive);
             let state =
                 chosen.as_ref().ok().map(|chosen| (chosen.choice.full.name.lineage, chosen.choice.revision));
-            match &first_damage {
-                Some(damage) if state.is_none() || state < wanted => return Err(instead(&archive, damage)),
+            match &last_damage {
+                Some(damage) if state.is_none() || state < wanted => {
+                    return Err(instead(&archive, wanted, damage));
+                }
                 Some(_) => {}
                 None => wanted = state,
             }
@@ -164,21 +166,27 @@ fn gather(restore: &Restore, workshop: &Path, tell: &dyn Fn(&str)) -> Result<(Ch
                 let known = Name::parse(&name).filter(|name| damaged.iter().all(|(other, _)| other != name));
                 damaged.push((known.ok_or_else(|| Error::Damaged(text.clone()))?, reason));
                 tell(&format!("Warning: {text}; trying without it"));
-                first_damage.get_or_insert(text);
+                last_damage = Some(text);
             }
             done => return done,
         }
     }
 }
 
-/// The error for a state that cannot be restored because of damage, with the newest one that may be.
-fn instead(archive: &Archive, damage: &str) -> Error {
-    Error::Damaged(match archive.catalogue.newest() {
-        Some(Choice { full, revision, .. }) => format!(
-            "{damage}; --lineage {} --revision {revision} restores the newest state that does not need it",
-            full.name.lineage
+/// The error for a state that cannot be restored because of damage, with the newest one before it that may be.
+fn instead(archive: &Archive, wanted: Option<(Lineage, i64)>, damage: &str) -> Error {
+    let spans = archive.catalogue.lineages.iter().flat_map(|history| {
+        history.spans().into_iter().map(|(first, last)| ((history.lineage, first), (history.lineage, last)))
+    });
+    let before = spans.filter_map(|(first, last)| match wanted {
+        Some(wanted) => (first <= wanted).then(|| last.min(wanted)),
+        None => Some(last),
+    });
+    Error::Damaged(match before.max() {
+        Some((lineage, revision)) => format!(
+            "{damage}; --lineage {lineage} --revision {revision} restores the newest state before that which does not need it"
         ),
-        None => format!("{damage}; nothing can be restored without it"),
+        None => format!("{damage}; no earlier state can be restored without it"),
     })
 }
 
