@@ -88,7 +88,7 @@ pub struct Catalogue {
     pub broken: Vec<String>,
     /// All objects that cannot be used, with the reasons. They are not in `lineages`.
     pub(crate) damaged: BTreeMap<Name, String>,
-    /// Lineages after those of the owner, which another cluster has written. They are not in `lineages`.
+    /// Lineages of other clusters that are not older than the last one of the owner. They are not in `lineages`.
     pub(crate) foreign: Vec<Lineage>,
     /// Snapshots without a seal.
     stray: Vec<(Name, Time)>,

@@ -24,11 +24,13 @@ impl Catalogue {
         }
         let origins: Vec<Option<Origin>> =
             by_lineage.keys().map(|lineage| origin(*lineage, documents)).collect();
-        let is_owned = |origin: &Option<Origin>| origin.is_some() && *origin == documents.owner;
-        let last_owned = origins.iter().rposition(is_owned);
-        for (at, ((lineage, objects), origin)) in by_lineage.into_iter().zip(origins).enumerate() {
-            // Earlier lineages can be those of a previous owner.
-            if origin.is_some() && last_owned.is_some_and(|last| at > last) {
+        let is_owned = |origin: Option<Origin>| origin.is_some() && origin == documents.owner;
+        let owned = by_lineage.keys().zip(&origins).filter(|(_, origin)| is_owned(**origin));
+        let last_owned = owned.map(|(lineage, _)| lineage.number).max();
+        for ((lineage, objects), origin) in by_lineage.into_iter().zip(origins) {
+            // Lineages with lower numbers can be those of a previous owner.
+            if origin.is_some() && !is_owned(origin) && last_owned.is_some_and(|last| lineage.number >= last)
+            {
                 found.foreign.push(lineage);
                 continue;
             }
@@ -133,4 +135,35 @@ fn origin(lineage: Lineage, documents: &Documents) -> Option<Origin> {
     }
     let best = counts.into_iter().max_by_key(|(origin, count)| (Some(*origin) == documents.owner, *count));
     best.map(|(origin, _)| origin)
+}
+
+#[cfg(test)]
+mod tests {
+    use types::ClusterId;
+
+    use super::*;
+    use crate::decide::stamp::Stamp;
+
+    #[test]
+    fn only_lineages_before_those_of_the_owner_may_be_of_another_cluster() {
+        let lineage = |number, cluster| Lineage { number, cluster: ClusterId(cluster) };
+        let all = [
+            (lineage(1, 9), 1),
+            (lineage(2, 4), 1),
+            (lineage(2, 5), 2),
+            (lineage(2, 6), 1),
+            (lineage(3, 1), 1),
+        ];
+        let mut documents = Documents { owner: Some(Origin(2)), ..Documents::default() };
+        let objects = all.map(|(lineage, origin)| {
+            let name = Name::State(lineage);
+            documents.stamps.insert(name.clone(), Stamp::new(Some(Origin(origin)), &name));
+            (name, 1)
+        });
+        let found = Catalogue::new(&objects, &documents);
+        assert_eq!(found.foreign, [lineage(2, 4), lineage(2, 6), lineage(3, 1)]);
+        assert_eq!((found.lineages.len(), found.damaged.len()), (2, 0));
+        documents.owner = Some(Origin(3));
+        assert!(Catalogue::new(&objects, &documents).damaged.contains_key(&Name::Owner));
+    }
 }
