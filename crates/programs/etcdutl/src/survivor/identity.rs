@@ -30,7 +30,7 @@ pub(super) fn last_known(config: &node::Config, id: MemberId, stored: Option<Mem
             {
                 own.peer_urls = update.peer_urls().to_vec();
             }
-        } else if let Ok(request) = InternalRaftRequest::decode(entry.data)
+        } else if let Ok(request) = proto::decode::<InternalRaftRequest>(entry.data)
             && let Some(published) = request.cluster_member_attr_set.filter(|set| set.member_id == id.0)
             && let Some(attributes) = published.member_attributes
         {
