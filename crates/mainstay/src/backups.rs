@@ -5,7 +5,7 @@ mod known;
 use std::{
     path::Path,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex, OnceLock, PoisonError,
         mpsc::{Receiver, channel},
     },
     thread,
@@ -33,6 +33,14 @@ const AGAIN: Duration = Duration::from_secs(60);
 /// Maximum size of a file with a login, in bytes.
 const LOGIN_BYTES_MAX: u64 = 4096;
 
+/// Like the metrics it is global: a process keeps at most one backup, however often its member starts again.
+static KNOWN: OnceLock<Arc<Known>> = OnceLock::new();
+
+/// The state of the backup; `None` unless [`plan`] has found one in the settings.
+pub(crate) fn known() -> Option<Arc<Known>> {
+    KNOWN.get().cloned()
+}
+
 /// The thread that writes backups.
 pub(crate) struct Backup {
     stop: oneshot::Sender<()>,
@@ -44,7 +52,7 @@ pub(crate) struct Backup {
 #[derive(Clone)]
 pub(crate) struct Plan {
     settings: backup::Settings,
-    pub(crate) known: Arc<Known>,
+    known: Arc<Known>,
 }
 
 /// Converts the settings. Returns `None` if backups are disabled.
@@ -72,7 +80,8 @@ pub(crate) fn plan(settings: &Settings) -> Result<Option<Plan>> {
         check_every: CHECK_EVERY,
     };
     planned.check()?;
-    Ok(Some(Plan { known: Known::new(planned.target.url(), wanted), settings: planned }))
+    let known = KNOWN.get_or_init(|| Known::new(planned.target.url(), wanted)).clone();
+    Ok(Some(Plan { settings: planned, known }))
 }
 
 fn read_login(path: &Path) -> Result<(String, String)> {

@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use serve::Routes;
 use telemetry::log;
 
-use crate::{backups::Known, scrape::Scraper};
+use crate::scrape::Scraper;
 
 /// The part of the servers' configuration that depends on the settings.
 pub struct Network {
@@ -43,8 +43,6 @@ pub struct Network {
     pub slow: rpc::Slow,
     /// `--ui`.
     pub ui: bool,
-    /// The state of the backup, with `--backup-to`.
-    pub(crate) backups: Option<Arc<Known>>,
 }
 
 /// Starts a server. As in etcd, an error is logged with the id of the member.

@@ -214,7 +214,6 @@ fn network(settings: &Settings) -> Network {
             read: settings.monitoring.warning_apply,
         },
         ui: settings.monitoring.ui,
-        backups: None,
     }
 }
 
@@ -236,7 +235,6 @@ pub(crate) fn network_defaults() -> Network {
         tracing: None,
         slow: rpc::Slow::default(),
         ui: false,
-        backups: None,
     }
 }
 

@@ -87,7 +87,7 @@ impl Running {
         let handle = member.handle();
         let counters = Arc::new(OnceLock::new());
         let site =
-            site::start(&handle, questions.clone(), names, Arc::clone(&counters), network.backups.clone())?;
+            site::start(&handle, questions.clone(), names, Arc::clone(&counters), crate::backups::known())?;
         let routes = site.mount_for_members(routes);
         let mut config = rpc_config(&network, election_timeout, &handle, Arc::clone(&counters));
         config.routes = routes;

@@ -45,7 +45,6 @@ pub fn run_server(mut settings: Settings) -> Result<ExitCode> {
     self_signed::make(&mut settings)?;
     let mut plan = plan::plan(&settings)?;
     let backup = backups::plan(&settings)?;
-    plan.network.backups = backup.as_ref().map(|backup| backup.known.clone());
     directory::look(&plan.node);
     // This can take forever, but a signal stops it.
     discover::find_members(&mut plan.node, &settings)?;
