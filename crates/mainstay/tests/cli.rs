@@ -66,7 +66,8 @@ fn help() {
         assert_eq!(output.status.code(), Some(0));
         assert!(stderr(&output).starts_with(&format!("Usage:\n\n  {name} [flags]\n")));
         let lines = stdout(&output).lines().chain(stderr(&output).lines());
-        assert_eq!(lines.filter(|line| line.chars().count() > 80).collect::<Vec<_>>(), [""; 0]);
+        let texts = lines.filter(|line| !line.starts_with("  --"));
+        assert_eq!(texts.filter(|line| line.chars().count() > 80).collect::<Vec<_>>(), [""; 0]);
         assert!(stdout(&output).contains("\nMember:\n  --name 'default'\n"));
     }
     for args in [&["help"][..], &[], &["--help"]] {

@@ -51,12 +51,13 @@ impl Screen {
     }
 }
 
-/// Wraps the lines of a help page at 80 columns. Each keeps its indentation.
+/// Wraps the lines of a help page at 80 columns. Each keeps its indentation. A flag stays in one line with its default.
 #[must_use]
 pub fn wrap_help(page: &str) -> String {
     let wrap = |line: &str| {
         let (indent, text) = line.split_at(line.len() - line.trim_start().len());
-        Screen { width: Some(80), ..Screen::NONE }.hang(indent, text) + "\n"
+        Screen { width: Some(80).filter(|_| !line.starts_with("  --")), ..Screen::NONE }.hang(indent, text)
+            + "\n"
     };
     page.lines().map(wrap).collect()
 }

@@ -565,7 +565,8 @@ fn directories() {
             .env("PWD", here.path()),
     );
     assert_eq!(exit.code, Some(1), "{exit:?}");
-    assert_accepted(&start_nowhere(&["--wal-dir=/dev/null/wal"], &[]), "wal-dir");
+    let unused = format!("--wal-dir={}", here.path().join("wal").display());
+    assert_accepted(&start_nowhere(&[&unused], &[]), "wal-dir");
 }
 
 fn logs() {
