@@ -1,8 +1,8 @@
 //! `cargo xtask bench`: compares our performance with etcd 3.7, and writes tables, figures and a plot to
-//! `docs/performance`.
+//! `docs/performance`. `cargo xtask bench failover` measures only what `docs/failover.md` shows.
 
 use std::{
-    fs,
+    env, fs,
     process::{Command, Stdio},
 };
 
@@ -78,6 +78,27 @@ pub(crate) fn run() -> Result<bool> {
     }
     fs::write(folder.join("figures.json"), format!("[\n{}\n]\n", figures.join(",\n")))?;
     report::replace(&root.join("docs/performance.md"), (BEGIN, END), &tables.join("\n"))?;
+    failover(&[])
+}
+
+/// Measures how long clients wait when a member is in trouble, and writes `docs/failover.md`. `flags` are
+/// those of `tests/interop/suite/cmd/failover`.
+///
+/// # Errors
+/// Returns an error if a build or a measurement fails.
+pub(crate) fn failover(flags: &[String]) -> Result<bool> {
+    let root = root()?;
+    let (mainstay, suite) = (dist::build(&root)?, root.join("tests/interop/suite"));
+    done(Command::new("go").args(["run", "./cmd/build", "etcd-3.7"]).current_dir(&suite))?;
+    let rows = if env::var_os("KUBE_APISERVER").is_some() {
+        "all"
+    } else {
+        eprintln!("KUBE_APISERVER is not set, so the rows with kube-apiserver keep their old figures");
+        "table,plot,elections"
+    };
+    let mut measure = Command::new("go");
+    measure.args(["run", "./cmd/failover", "-write", "-rows", rows]).args(flags);
+    done(measure.env("MAINSTAY_BIN", mainstay).env_remove("TARGET_BIN").current_dir(suite))?;
     Ok(true)
 }
 

@@ -39,7 +39,11 @@ usage: cargo xtask instructions [--write]
 
 usage: cargo xtask bench
 
-  measures us beside etcd 3.7 for 15 to 60 minutes and writes docs/performance.md; the machine should do nothing else
+  measures us beside etcd 3.7 for 15 to 60 minutes and writes docs/performance.md and docs/failover.md; the machine should do nothing else
+
+usage: cargo xtask bench failover [FLAGS]
+
+  only docs/failover.md, which describes the flags
 
 usage: cargo xtask dist [--out FOLDER] [--binary FILE]
 
@@ -58,6 +62,9 @@ fn main() -> ExitCode {
         Some((command, rest)) if command == "sim" => Some(sim::run(rest)),
         Some((command, rest)) if command == "dist" => dist::Options::parse(rest).map(dist::run),
         Some((command, [])) if command == "bench" => Some(bench::run()),
+        Some((command, [part, flags @ ..])) if command == "bench" && part == "failover" => {
+            Some(bench::failover(flags))
+        }
         Some((command, [])) if command == "instructions" => Some(instructions::run(false)),
         Some((command, [write])) if command == "instructions" && write == "--write" => {
             Some(instructions::run(true))

@@ -1,0 +1,198 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+)
+
+// size is the number of members.
+const size = 3
+
+// clusters counts the clusters so far. Each has addresses of its own.
+var clusters atomic.Int32
+
+// equipment defines which faults a cluster can have. Each costs some latency, so rows ask only for what
+// they use.
+type equipment struct{ network, disks bool }
+
+// cluster is three members with default flags.
+type cluster struct {
+	server
+	number  int
+	dir     string
+	members [size]*process
+	// network and disks are nil unless they were requested.
+	network *network
+	disks   *[size]disk
+}
+
+// startCluster returns when each member has acknowledged a write.
+func startCluster(s server, with equipment) (_ *cluster, err error) {
+	c := &cluster{server: s, number: int(clusters.Add(1))}
+	if c.dir, err = os.MkdirTemp("", "failover"); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			c.close()
+		}
+	}()
+	if with.disks {
+		c.disks = new([size]disk)
+	}
+	if with.network {
+		if c.network, err = newNetwork(c.number); err != nil {
+			return nil, err
+		}
+	}
+	return c, c.revive()
+}
+
+func (c *cluster) url(member, port int) string {
+	if c.network != nil {
+		return fmt.Sprintf("http://%s:%d", c.network.address(member), port)
+	}
+	return fmt.Sprintf("http://127.%d.%d.%d:%d", c.number>>8, c.number&255, member+1, port)
+}
+
+func (c *cluster) endpoint(member int) string { return c.url(member, 2379) }
+
+func (c *cluster) log(name any) string {
+	dir := c.dir
+	if *logs != "" {
+		dir = *logs
+	}
+	return filepath.Join(dir, fmt.Sprintf("%s-%d-%v.log", c.name, c.number, name))
+}
+
+func (c *cluster) start(member int) (err error) {
+	var command, initial []string
+	for i := range size {
+		initial = append(initial, fmt.Sprintf("m%d=%s", i, c.url(i, 2380)))
+	}
+	if c.network != nil {
+		command = c.network.enter(member)
+	}
+	name := fmt.Sprintf("m%d", member)
+	command = slices.Concat(command, []string{c.bin.Path}, c.bin.Prefix, []string{
+		"--name=" + name, "--data-dir=" + filepath.Join(c.dir, name), "--initial-cluster=" + strings.Join(initial, ","),
+		"--listen-client-urls=" + c.endpoint(member), "--advertise-client-urls=" + c.endpoint(member),
+		"--listen-peer-urls=" + c.url(member, 2380), "--initial-advertise-peer-urls=" + c.url(member, 2380),
+	})
+	var prepare func() error
+	if c.disks != nil {
+		prepare = c.disks[member].attach
+	}
+	c.members[member], err = logged(c.log(member), command, prepare)
+	return err
+}
+
+// revive starts the members that do not run, and waits until each member has acknowledged a write.
+func (c *cluster) revive() error {
+	for i, p := range c.members {
+		if p == nil || !p.running() {
+			if err := c.start(i); err != nil {
+				return err
+			}
+		}
+	}
+	return parallel(size, func(i int) error {
+		err := until(func() error {
+			if err := listens(c.endpoint(i)); err != nil {
+				return err
+			}
+			return c.ask(i, func(ctx context.Context, client *clientv3.Client) error {
+				_, err := client.Put(ctx, "ready", "")
+				return err
+			})
+		})
+		if err != nil {
+			return fmt.Errorf("member %d does not serve: %w\n%s", i, err, tail(c.log(i)))
+		}
+		return nil
+	})
+}
+
+// listens checks that a connection is accepted. gRPC would wait a second after a refusal.
+func listens(url string) error {
+	conn, err := net.DialTimeout("tcp", strings.TrimPrefix(url, "http://"), time.Second)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}
+
+// client connects to one member. It does not repeat calls, so that each error is seen when it arrives.
+func (c *cluster) client(member int) (*clientv3.Client, error) {
+	return clientv3.New(clientv3.Config{Endpoints: []string{c.endpoint(member)}, MaxUnaryRetries: 1, Logger: zap.NewNop()})
+}
+
+// ask makes a call with a short timeout over a new connection.
+func (c *cluster) ask(member int, call func(context.Context, *clientv3.Client) error) error {
+	client, err := c.client(member)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	return call(ctx, client)
+}
+
+// view is what all members agree on.
+type view struct {
+	leader int
+	term   uint64
+	ids    [size]uint64
+}
+
+// agree waits until all members report the same leader and term.
+func (c *cluster) agree() (v view, err error) {
+	err = until(func() error {
+		var all [size]*clientv3.StatusResponse
+		for i := range size {
+			err := c.ask(i, func(ctx context.Context, client *clientv3.Client) (err error) {
+				all[i], err = client.Status(ctx, c.endpoint(i))
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			if all[i].Leader != all[0].Leader || all[i].RaftTerm != all[0].RaftTerm {
+				return errors.New("the members disagree about the leader")
+			}
+			v.ids[i] = all[i].Header.MemberId
+		}
+		if v.leader, v.term = slices.Index(v.ids[:], all[0].Leader), all[0].RaftTerm; v.leader < 0 {
+			return errors.New("there is no leader")
+		}
+		return nil
+	})
+	return v, err
+}
+
+func (c *cluster) close() {
+	for _, p := range c.members {
+		if p != nil {
+			p.kill()
+		}
+	}
+	if c.network != nil {
+		c.network.close()
+	}
+	_ = os.RemoveAll(c.dir)
+}
+
+// others returns all members but one.
+func others(member int) []int { return []int{(member + 1) % size, (member + 2) % size} }

@@ -1,0 +1,173 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"syscall"
+	"time"
+)
+
+// The names of figures. Those that end with ", ms" are times.
+const (
+	writerWait  = "longest wait of a writer at the other members, ms"
+	readerWait  = "the same of a reader, ms"
+	failedPuts  = "their puts that fail"
+	ownMedian   = "put p50 of its own clients, ms"
+	otherMedian = "put p50 at the other members, ms"
+	firstError  = "until its writer and its reader get an error, ms"
+	nextError   = "their next calls fail after, ms"
+)
+
+// row is one kind of trouble.
+type row struct {
+	name, group, title string
+	// figures are the names of its figures, in the order of the table.
+	figures []string
+	measure func(server) (result, error)
+}
+
+var (
+	ofLeader = []string{writerWait, readerWait, failedPuts}
+	ofDisk   = []string{ownMedian, otherMedian}
+	ofCut    = []string{firstError, nextError}
+
+	withDisks   = equipment{disks: true}
+	withNetwork = equipment{network: true}
+)
+
+var rows = []row{
+	{"kill", "table", "the leader's process is killed", ofLeader, medians(equipment{}, kill)},
+	{"kills", "table", "the same, many times", ofLeader, worstKill},
+	{"sigstop", "table", "the leader is frozen by SIGSTOP", ofLeader, medians(equipment{}, freeze)},
+	{"sigterm", "table", "the leader stops by SIGTERM", ofLeader, medians(equipment{}, terminate)},
+	{"hang", "table", "the leader's disk hangs", ofLeader, medians(withDisks, hang)},
+	{"slow-follower", "table", "a follower's syncs take 200 ms", ofDisk, medians(withDisks, slowDisk(1))},
+	{"slow-leader", "table", "the leader's syncs take 200 ms", ofDisk, medians(withDisks, slowDisk(0))},
+	{"cut", "table", "a follower is cut off from all", ofCut, medians(withNetwork, cutOff(1, true))},
+	{"cut-link", "table", "a follower is cut off from the leader alone", ofCut, medians(withNetwork, cutOff(1, false))},
+	{"cut-leader", "table", "the leader is cut off from all", append(ofCut, writerWait), medians(withNetwork, cutOff(0, true))},
+	{"txn", "table", "a Txn with 16 compares over all keys", ofTxn, largeTxn},
+	{"plot", "plot", "write latency across a kill", nil, plotKill},
+	{"kube", "kubernetes", "it knows one member, which survives", ofKube, kube(false)},
+	{"kube-all", "kubernetes", "it knows all members", ofKube, kube(true)},
+	{"loss", "elections", "5 % of the packets are lost", ofElections, elections(withNetwork, loss)},
+	{"jitter", "elections", "packets are up to 200 ms late", ofElections, elections(withNetwork, jitter)},
+	{"flap", "elections", "a follower's network comes and goes", ofElections, elections(withNetwork, flap)},
+	{"crash-loop", "elections", "a follower is killed and started in turn", ofElections, elections(equipment{}, crashLoop)},
+	{"starve", "elections", "all members are starved of CPU time", ofElections, elections(equipment{}, starve)},
+}
+
+func kill(t *trial) (figures, error) {
+	t.members[t.leader].kill()
+	return t.survivors(0)
+}
+
+func worstKill(s server) (result, error) {
+	all, err := repeat(s, equipment{}, *kills, kill)
+	if err != nil {
+		return result{}, err
+	}
+	return result{Figures: summarize(all, slices.Max), Extent: fmt.Sprintf("worst of %d", *kills)}, nil
+}
+
+func freeze(t *trial) (figures, error) {
+	leader := t.members[t.leader]
+	defer leader.kill()
+	if err := leader.Process.Signal(syscall.SIGSTOP); err != nil {
+		return nil, err
+	}
+	return t.survivors(0)
+}
+
+func terminate(t *trial) (figures, error) {
+	leader := t.members[t.leader]
+	if err := leader.Process.Signal(syscall.SIGTERM); err != nil {
+		return nil, err
+	}
+	select {
+	case <-leader.ended:
+		return t.survivors(0)
+	case <-time.After(time.Minute):
+		return nil, errors.New("the leader does not stop")
+	}
+}
+
+func hang(t *trial) (figures, error) {
+	t.disks[t.leader].delay.Store(int64(forever))
+	// That includes the moment at which a leader gives up its leadership.
+	measured, err := t.survivors(2500 * time.Millisecond)
+	return measured, errors.Join(err, t.disks[t.leader].used())
+}
+
+// survivors observes the clients of the followers for some time, and then until they are served.
+func (t *trial) survivors(observe time.Duration) (figures, error) {
+	writers, readers := pick(t.writers, others(t.leader)...), pick(t.readers, others(t.leader)...)
+	t.yieldWhenStuck(writers)
+	time.Sleep(observe + 50*time.Millisecond)
+	if err := served(slices.Concat(writers, readers), time.Now()); err != nil {
+		return nil, err
+	}
+	return figures{
+		writerWait: longestWait(writers, t.begun),
+		readerWait: longestWait(readers, t.begun),
+		failedPuts: failures(writers, t.begun),
+	}, nil
+}
+
+// slowDisk slows the disk of the leader if offset is 0, otherwise that of a follower.
+func slowDisk(offset int) func(*trial) (figures, error) {
+	return func(t *trial) (figures, error) {
+		member := (t.leader + offset) % size
+		t.disks[member].delay.Store(int64(200 * time.Millisecond))
+		time.Sleep(1500 * time.Millisecond)
+		if err := errors.Join(served(t.writers, t.begun), t.disks[member].used()); err != nil {
+			return nil, err
+		}
+		return figures{
+			ownMedian:   median(waitsOf(pick(t.writers, member), t.begun)),
+			otherMedian: median(waitsOf(pick(t.writers, others(member)...), t.begun)),
+		}, nil
+	}
+}
+
+// used fails if the fault has had no effect, because the figures would then mean nothing.
+func (d *disk) used() error {
+	if d.delayed.Load() == 0 {
+		return errors.New("no sync of the member was delayed")
+	}
+	return nil
+}
+
+// cutOff cuts the leader off if offset is 0, otherwise a follower.
+func cutOff(offset int, fromAll bool) func(*trial) (figures, error) {
+	return func(t *trial) (figures, error) {
+		member := (t.leader + offset) % size
+		t.network.set(faults{cut: func(a, b int) bool { return a == member && (fromAll || b == t.leader) }})
+		own := []*caller{t.writers[member], t.readers[member]}
+		t.yieldWhenStuck(own)
+		measured := figures{}
+		for _, c := range own {
+			var failed []call
+			err := until(func() error {
+				failed = slices.DeleteFunc(slices.Clone(c.since(t.begun)), func(c call) bool { return c.err == nil })
+				if len(failed) < 2 {
+					return errors.New("a client of the member that is cut off gets no errors")
+				}
+				return nil
+			})
+			if err != nil {
+				return nil, err
+			}
+			measured[firstError] = max(measured[firstError], milliseconds(failed[0].ended.Sub(t.begun)))
+			measured[nextError] = max(measured[nextError], failed[1].milliseconds())
+		}
+		failures(own, t.begun)
+		if member == t.leader {
+			survivors, err := t.survivors(0)
+			measured[writerWait] = survivors[writerWait]
+			return measured, err
+		}
+		return measured, nil
+	}
+}
