@@ -8,6 +8,8 @@
 // With -proxies, Mainstay's grpc-proxy runs in front of each member, as in upstream's tests of its
 // own proxy. With -servers etcd, the proxies run in front of etcd's servers.
 //
+// With -robustness N, it runs N rounds of tests/robustness instead.
+//
 // The tests use fixed ports, so each runs in a network namespace. This needs root or user
 // namespaces.
 package main
@@ -34,6 +36,7 @@ var (
 	servers  = flag.String("servers", "mainstay", `whose servers stand behind our proxies and etcdctl: "mainstay" or "etcd"`)
 	limit    = flag.Duration("limit", 5*time.Minute, "longest time for a test")
 	jobs     = flag.Int("jobs", 1, "tests at once")
+	rounds   = flag.Int("robustness", 0, "run this many rounds of tests/robustness instead")
 )
 
 // exceptionsFile lists the tests that are expected to fail, with reasons.
@@ -54,6 +57,9 @@ func main() {
 }
 
 func run(wanted []string) (unexpected int, err error) {
+	if *rounds > 0 {
+		return runRobustness(*rounds)
+	}
 	exceptions, err := readExceptions()
 	if err != nil {
 		return 0, err

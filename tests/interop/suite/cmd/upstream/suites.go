@@ -21,15 +21,9 @@ type suite struct {
 // if proxies is set. Only their go.mod is changed, because it refers to directories of etcd's
 // repository.
 func buildSuites(dir string, proxies bool) ([]suite, error) {
-	version, err := modules.Output(".", "go", "list", "-m", "-f", "{{.Version}}", "go.etcd.io/etcd/server/v3")
+	source, err := sources(dir)
 	if err != nil {
 		return nil, err
-	}
-	source := filepath.Join(dir, "tests-"+version)
-	if _, err := os.Stat(source); err != nil {
-		if err := unpack(source, version); err != nil {
-			return nil, err
-		}
 	}
 	packages, tags := []string{"common", "e2e"}, "e2e"
 	if proxies {
@@ -49,6 +43,21 @@ func buildSuites(dir string, proxies bool) ([]suite, error) {
 		suites = append(suites, s)
 	}
 	return suites, nil
+}
+
+// sources returns the directory with the copy of upstream's tests, and creates it if necessary.
+func sources(dir string) (string, error) {
+	version, err := modules.Output(".", "go", "list", "-m", "-f", "{{.Version}}", "go.etcd.io/etcd/server/v3")
+	if err != nil {
+		return "", err
+	}
+	source := filepath.Join(dir, "tests-"+version)
+	if _, err := os.Stat(source); err != nil {
+		if err := unpack(source, version); err != nil {
+			return "", err
+		}
+	}
+	return source, nil
 }
 
 func unpack(source, version string) error {
