@@ -11,7 +11,7 @@ use std::{
 /// own folder, and on all crates of lower folders.
 const FLOORS: [(&str, &[&str]); 9] = [
     ("crates/base", &["types", "prefetch", "vfs", "telemetry", "http2", "tls", "proto", "config", "cmdline"]),
-    ("crates/storage", &["wal", "bolt"]),
+    ("crates/storage", &["cipher", "wal", "bolt"]),
     ("crates/core", &["mvcc", "lease", "auth", "cluster", "consensus", "watch", "state"]),
     (
         "crates/clients",

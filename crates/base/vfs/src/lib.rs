@@ -8,7 +8,7 @@
 mod real;
 mod sim;
 
-use std::{io, path::Path, sync::Arc};
+use std::{any::Any, io, path::Path, sync::Arc};
 
 pub use real::RealDisk;
 use rustix::io::Errno;
@@ -78,6 +78,10 @@ pub trait Disk: Send + Sync {
     /// The size of the file system of `path`, which must exist, in bytes; `u64::MAX` if it is unlimited.
     fn total_bytes(&self, _path: &Path) -> io::Result<u64> {
         Ok(u64::MAX)
+    }
+    /// The encryption keys that the crate `cipher` has attached. A disk that wraps another must forward this.
+    fn keys(&self) -> Option<Arc<dyn Any + Send + Sync>> {
+        None
     }
 }
 

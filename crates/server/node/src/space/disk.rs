@@ -1,6 +1,6 @@
 //! A disk whose writes wait for space instead of failing, while the member runs: see [`Space`].
 
-use std::{io, path::Path, sync::Arc};
+use std::{any::Any, io, path::Path, sync::Arc};
 
 use vfs::{DirEntry, Disk, File, LockKind, OpenMode, is_full};
 
@@ -80,6 +80,10 @@ impl Disk for RoomyDisk {
 
     fn free_bytes(&self, path: &Path) -> io::Result<u64> {
         self.0.disk.free_bytes(path)
+    }
+
+    fn keys(&self) -> Option<Arc<dyn Any + Send + Sync>> {
+        self.0.disk.keys()
     }
 }
 

@@ -1,0 +1,36 @@
+//! Encryption at rest, with AES-256-GCM and HKDF from `ring` (docs/format/encryption.md has every byte).
+//!
+//! A data directory has a key ring: data keys, each wrapped by a key-encryption key that is kept elsewhere
+//! ([`KeyWrapper`]). [`Keys`] holds them unwrapped, and [`with_keys`] attaches them to a [`vfs::Disk`]. `bolt`
+//! and `wal` look for them there: with keys they open only encrypted files, and without keys only clear ones.
+//!
+//! - `keys`, `key_ring`: the data keys in memory and on disk, and their rotation.
+//! - `file`: databases and scratch files, encrypted in blocks.
+//! - `records`: the keys with which the log encrypts its records.
+//!
+//! No nonce depends on anything that is stored. Each time a file or a log is opened for writing, it draws a
+//! random starting point or a random key, so a crash, a restore or a copy of the directory cannot repeat one.
+//!
+//! Outside of this crate: where key-encryption keys come from, clocks, and the rewriting of old data.
+
+mod aead;
+mod disk;
+mod error;
+mod file;
+mod key_ring;
+mod keys;
+mod random;
+mod records;
+#[cfg(test)]
+mod tests;
+mod wrapper;
+
+pub use aead::TAG_BYTES;
+pub use disk::{keys_of, open, scratch, with_keys};
+pub use error::{KeyError, Unauthentic};
+pub use file::{BLOCK_BYTES, EncryptedFile, Nonces, is_encrypted_file};
+pub use key_ring::{has_ring, remove_ring};
+pub use keys::{KeySource, Keys, Rotation, Status, stored_status};
+pub use random::{NonceUse, Randomness, system_randomness};
+pub use records::{RecordKey, RecordKeyName};
+pub use wrapper::{KeyBytes, KeyWrapper, LocalKeys, WrapError, WrappedKey};
