@@ -2,8 +2,8 @@
 //! `mainstay-client`, which this crate is based on. It handles connections, failover, logins and repeated
 //! calls.
 //!
-//! A [`Client`] has several endpoints of a cluster. The response of a server is final, unless a learner
-//! refuses the call. After a broken connection, reads and other repeatable calls are sent again, but writes
+//! A [`Client`] has several endpoints of a cluster. The response of a server is final, unless it is a learner
+//! or has no leader. After a broken connection, reads and other repeatable calls are sent again, but writes
 //! with an unknown result are not.
 //!
 //! [`Watches`] continue at the same revision after a broken stream, and [`Session`] keeps a lease alive.
@@ -33,7 +33,7 @@ pub use fetch::fetch;
 pub use interrupt::Interrupt;
 pub use keepalive::KeepAlive;
 pub use lock::Mutex;
-pub use mainstay_client::raw::with_usual_port;
+pub use mainstay_client::raw::{CHECK_INTERVAL, Health, Roster, with_usual_port};
 pub use relay::{Relay, RelayedReplies};
 pub use session::Session;
 pub use settings::{Settings, Tls};

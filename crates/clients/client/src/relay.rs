@@ -82,6 +82,14 @@ impl Client {
         opened.map(RelayedReplies).map_err(status_of)
     }
 
+    /// Asks the first endpoint whether it can serve.
+    ///
+    /// # Errors
+    /// Returns the reason if the connection is refused, or the handshake fails.
+    pub async fn health(&self) -> Result<raw::Health, String> {
+        self.raw.health().await
+    }
+
     /// Connects to all remaining endpoints, so that calls can be distributed.
     pub async fn connect_all(&self) {
         self.raw.connect_all().await;

@@ -2,6 +2,7 @@
 //! moment.
 
 pub(crate) mod follow;
+pub(crate) mod health;
 pub(crate) mod pages;
 pub(crate) mod renewal;
 pub(crate) mod retry;

@@ -192,6 +192,7 @@ impl Engine {
             while !left.is_empty() {
                 let (at, connection) = match pool.connection(&mut left).await {
                     Ok(connected) => connected,
+                    Err(_) if last.explains_others() => break,
                     Err(reason) => {
                         self.set_trouble(Some(reason.clone()));
                         notes.reason = Some(reason.clone());
@@ -212,6 +213,7 @@ impl Engine {
                 };
                 (notes.asked, notes.sent) = (None, false);
                 tally.add(&failure);
+                pool.note_failure(at, &failure);
                 match failure.next(method.class, self.asker(method, &token), patience.manner) {
                     Next::LogIn if !logged_in => {
                         logged_in = true;
@@ -272,6 +274,9 @@ impl Engine {
                 shape: method.shape,
             })
         };
+        if method.class != Class::Read {
+            self.pool.check_if_idle(at, connection).await?;
+        }
         if method.class != Class::Read && method.foreign.is_none() && self.pool.is_shaken() {
             let look = Method { needs_leader: method.needs_leader, ..Method::new(MEMBERS, Class::Read) };
             self.find_leader(connection, head(look)?).await?;

@@ -21,7 +21,8 @@
 //! ```
 //!
 //! Features:
-//! - **Endpoints**: a call goes to the endpoint that responded last. If it fails, the next one is tried.
+//! - **Endpoints**: a call goes to the endpoint that responded last. If it fails, the next one is tried. Members that are
+//!   frozen, cut off or without a leader are passed over as long as another one can serve.
 //! - **Writes** are only sent again if they were certainly not executed. Otherwise the caller gets
 //!   [`Error::OutcomeUnknown`] and decides.
 //! - **Watches** deliver complete revisions, and continue automatically after a broken connection.

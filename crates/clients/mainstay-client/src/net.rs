@@ -1,10 +1,12 @@
 //! Connections, TLS and gRPC. [`crate::decide`] determines how to continue after a failure.
 
+mod check;
 mod connection;
 mod dial;
 mod ending;
 mod endpoint;
 mod frame;
+mod monitor;
 mod pool;
 mod race;
 mod reason;

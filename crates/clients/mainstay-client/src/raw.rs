@@ -21,6 +21,7 @@ use crate::{
 };
 pub use crate::{
     decide::{
+        health::{CHECK_INTERVAL, Health, Roster},
         renewal::{Renewal, Step},
         retry::Pause,
         together::{NO_WATCH, Reply, Together},
@@ -282,6 +283,17 @@ impl Client {
     /// Connects to all endpoints that have no connection yet, so that calls can be distributed.
     pub async fn connect_all(&self) {
         self.engine.pool.connect_all().await;
+    }
+
+    /// Asks the first endpoint whether it can serve.
+    ///
+    /// # Errors
+    /// Returns the reason if the connection is refused, or the handshake fails.
+    pub async fn health(&self) -> Result<Health, String> {
+        match self.engine.pool.len() {
+            0 => Err("there are no endpoints".to_owned()),
+            _ => self.engine.pool.check(0).await,
+        }
     }
 
     async fn open(&self, method: Method<'_>, request: Bytes) -> Result<(Option<Bytes>, Talk), Refusal> {

@@ -244,6 +244,13 @@ pub(crate) enum WatchOrder {
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Nothing {}
 
+/// The reply of `grpc.health.v1`.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct Health {
+    #[prost(int32, tag = "1")]
+    pub(crate) status: i32,
+}
+
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct WatchCreate {
     #[prost(bytes = "bytes", tag = "1")]

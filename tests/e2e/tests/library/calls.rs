@@ -165,6 +165,22 @@ fn a_leader_that_falls_silent_is_replaced() {
     a_leader_is_replaced("STOP");
 }
 
+/// The client has no call under way that could notice the freeze, and its write must not be lost to it.
+#[test]
+fn a_member_that_froze_while_the_client_was_idle_gets_no_write() {
+    let cluster = Cluster::start(3, &[]);
+    let (leader, others) = cluster.leader();
+    let endpoints = [others[0], leader].map(|member| cluster.members[member].address().to_string()).join(",");
+    run(async {
+        let client = connect(&endpoints).await.timeout(Duration::from_secs(60));
+        cluster.members[others[0]].signal("STOP");
+        // The idle time after which a member is checked first.
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        client.put("a", "1").await.unwrap();
+        assert_eq!(client.get("a").await.unwrap().unwrap().version, 1);
+    });
+}
+
 fn a_leader_is_replaced(signal: &str) {
     let cluster = Cluster::start(3, &[]);
     let (leader, others) = cluster.leader();

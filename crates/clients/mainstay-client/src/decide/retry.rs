@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::health::is_inability;
 use crate::Error;
 
 /// Whether a request may be sent again although the previous attempt may have been executed.
@@ -22,7 +23,7 @@ pub(crate) enum Manner {
     /// Requests that were certainly not executed are sent again, whatever the server replied.
     Persistent,
     /// The reply of a server is final, except for a read if the server is unavailable. Go's client does the
-    /// same, and tools print the reply.
+    /// same, and tools print the reply. A write also goes to the next member if this one has no leader.
     Plain,
 }
 
@@ -70,7 +71,7 @@ pub(crate) enum Next {
     Fail,
 }
 
-const UNAVAILABLE: u32 = 14;
+pub(crate) const UNAVAILABLE: u32 = 14;
 /// The codes for "canceled" and "deadline exceeded". The server, or a proxy in front of it, stopped waiting
 /// for the result.
 const GIVEN_UP: [u32; 2] = [1, 4];
@@ -78,9 +79,10 @@ const OUTDATED: &str = "etcdserver: revision of auth store is old";
 const NO_TOKEN: [&str; 3] = ["etcdserver: invalid auth token", OUTDATED, "etcdserver: user name is empty"];
 /// A learner refuses nearly all requests with this message, before it executes anything.
 pub(crate) const LEARNER: &str = "etcdserver: rpc not supported for learner";
-/// Messages of members that have not started to execute the request.
-const NOT_BEGUN: [&str; 3] =
-    ["etcdserver: no leader", "etcdserver: too many requests", "raft proposal dropped"];
+/// A member without a leader refuses requests with this message, before it proposes anything.
+pub(crate) const NO_LEADER: &str = "etcdserver: no leader";
+/// Other messages of members that have not started to execute the request.
+const NOT_BEGUN: [&str; 2] = ["etcdserver: too many requests", "raft proposal dropped"];
 
 impl Failure {
     pub(crate) fn reason(&self) -> String {
@@ -106,7 +108,7 @@ impl Failure {
         if asker == Asker::Nameless && message == OUTDATED {
             return Next::Again;
         }
-        let not_begun = message == LEARNER || (manner == Manner::Persistent && NOT_BEGUN.contains(&message));
+        let not_begun = is_inability(self) || (manner == Manner::Persistent && NOT_BEGUN.contains(&message));
         let passing = match manner {
             Manner::Persistent => code == UNAVAILABLE || GIVEN_UP.contains(&code),
             Manner::Plain => code == UNAVAILABLE && class != Class::Write,
@@ -129,6 +131,12 @@ impl Failure {
             Failure::Refused { code, message } if message != LEARNER => Failure::NotReady { code, message },
             failure => failure,
         }
+    }
+
+    /// Whether this remains the result of a round although the remaining members cannot be reached. They are
+    /// probably the reason why there is no leader.
+    pub(crate) fn explains_others(&self) -> bool {
+        matches!(self, Failure::Refused { message, .. } if message == NO_LEADER)
     }
 
     /// Whether a server replied, as opposed to a broken connection.

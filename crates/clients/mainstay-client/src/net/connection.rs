@@ -141,6 +141,11 @@ impl Connection {
         self.load.calls() >= most - SPARE_STREAMS.min(most / 2)
     }
 
+    /// Closes the connection although it has owners. Their calls fail.
+    pub(crate) fn close(&self) {
+        self.driver.0.abort();
+    }
+
     /// Whether the connection is known to be closed.
     pub(crate) fn has_ended(&self) -> bool {
         self.driver.0.is_finished()

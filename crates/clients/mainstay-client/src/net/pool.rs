@@ -1,8 +1,11 @@
 //! The endpoints of a cluster and their connections.
 
-use std::sync::{
-    Arc, Mutex, MutexGuard, PoisonError,
-    atomic::{AtomicBool, AtomicUsize, Ordering},
+use std::{
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
+    time::Duration,
 };
 
 use http::uri::{Authority, PathAndQuery, Scheme, Uri};
@@ -10,16 +13,26 @@ use tokio::task::JoinSet;
 
 use super::{
     Endpoint,
-    connection::{Connection, Silence},
+    check::check,
+    connection::{Connection, Load, SILENT, Silence},
     endpoint::without_login,
+    monitor::Monitor,
     race::first,
     tls::Files,
 };
-use crate::Tls;
+use crate::{
+    Tls,
+    decide::{
+        health::{Health, is_inability},
+        retry::{Failure, NO_LEADER, UNAVAILABLE},
+    },
+};
 
 /// Maximum number of connections to a member. Another one is opened when all streams that the server allows
 /// are in use. When there are this many, calls wait for a free stream.
 const CONNECTIONS_MAX: usize = 64;
+/// After this time without data from a member, it is checked before it gets a write.
+const IDLE: Duration = Duration::from_secs(3);
 
 /// The endpoints of a cluster, and how to connect to them.
 #[derive(Clone, Debug)]
@@ -56,10 +69,12 @@ pub(crate) struct Pool {
     /// Set when a member was lost or stopped responding. Cleared when a member confirms that there is a
     /// leader.
     shaken: Arc<AtomicBool>,
+    /// `None` if there is only one member, which gets all calls anyway.
+    monitor: Option<Monitor>,
 }
 
 #[derive(Debug)]
-struct Member {
+pub(super) struct Member {
     endpoint: Endpoint,
     /// Scheme and authority of its URLs.
     target: (Scheme, Authority),
@@ -94,8 +109,9 @@ impl Pool {
                 shaken: Arc::clone(&shaken),
             }))
         };
-        let members = places.endpoints.iter().map(member).collect::<Result<_, _>>()?;
-        Ok(Pool { members, preferred: AtomicUsize::new(0), shaken })
+        let members: Vec<_> = places.endpoints.iter().map(member).collect::<Result<_, _>>()?;
+        let monitor = (members.len() > 1).then(|| Monitor::new(members.len()));
+        Ok(Pool { members, preferred: AtomicUsize::new(0), shaken, monitor })
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -113,9 +129,7 @@ impl Pool {
     /// # Errors
     /// Fails if `path` is not a valid path.
     pub(crate) fn url(&self, member: usize, path: &str) -> Result<Uri, http::Error> {
-        let (scheme, authority) = self.members[member].target.clone();
-        let path = PathAndQuery::try_from(path)?;
-        Uri::builder().scheme(scheme).authority(authority).path_and_query(path).build()
+        self.members[member].url(path)
     }
 
     pub(crate) fn name(&self, member: usize) -> String {
@@ -156,28 +170,75 @@ impl Pool {
         self.shaken.store(false, Ordering::Relaxed);
     }
 
-    /// Chooses a member from `left`, removes it from the list, and returns its connection. Members with an
-    /// open connection are preferred; otherwise the first successful new connection is used.
+    /// Records what the failure of a call reveals about a member.
+    pub(crate) fn note_failure(&self, member: usize, failure: &Failure) {
+        if let Some(monitor) = self.monitor.as_ref().filter(|_| is_inability(failure)) {
+            monitor.note(member, Health::NotServing);
+        }
+    }
+
+    /// Asks a member whether it can serve.
+    ///
+    /// # Errors
+    /// Returns the reason if the connection is refused, or the handshake fails.
+    pub(crate) async fn check(&self, member: usize) -> Result<Health, String> {
+        check(&self.members[member]).await
+    }
+
+    /// Checks a member before a write, if it has not been heard for a while. A write to a member that has
+    /// frozen in that time would have an unknown result.
+    ///
+    /// # Errors
+    /// Returns why the write must go to another member.
+    pub(crate) async fn check_if_idle(&self, member: usize, connection: &Connection) -> Result<(), Failure> {
+        let Some(monitor) = self.monitor.as_ref().filter(|_| connection.load.silence() >= IDLE) else {
+            return Ok(());
+        };
+        let health = self.check(member).await.map_err(Failure::NotSent)?;
+        monitor.note(member, health);
+        match health {
+            Health::Serving | Health::Unknown => Ok(()),
+            Health::NotServing => Err(Failure::NotReady { code: UNAVAILABLE, message: NO_LEADER.to_owned() }),
+            Health::Silent => Err(Failure::NotSent(SILENT.to_owned())),
+        }
+    }
+
+    /// Chooses a member from `left`, removes it from the list, and returns its connection. Members that can
+    /// serve are preferred, and among them those with an open connection. Otherwise the first successful new
+    /// connection is used.
     ///
     /// # Errors
     /// Returns the last error if no member in `left` can be reached.
     pub(crate) async fn connection(&self, left: &mut Vec<usize>) -> Result<(usize, Connection), String> {
-        let connected = left.iter().find_map(|at| Some((*at, self.members[*at].connection()?)));
-        if let Some((at, connection)) = connected {
-            left.retain(|other| *other != at);
-            return Ok((at, connection));
+        let mut best = left.len();
+        if let Some(monitor) = &self.monitor {
+            monitor.start(&self.members);
+            best = monitor.sort(left);
         }
-        let tries = left.clone().into_iter().map(|at| {
-            let member = Arc::clone(&self.members[at]);
-            async move { member.connect().await.map(|connection| (at, connection)) }
-        });
-        let (at, connection) = first(tries, "there are no endpoints".to_owned()).await?;
+        let connected = left[..best].iter().find_map(|at| Some((*at, self.members[*at].connection()?)));
+        let (at, connection) = match connected {
+            Some(connected) => connected,
+            None => {
+                let tries = left.clone().into_iter().map(|at| {
+                    let member = Arc::clone(&self.members[at]);
+                    async move { member.connect().await.map(|connection| (at, connection)) }
+                });
+                first(tries, "there are no endpoints".to_owned()).await?
+            }
+        };
         left.retain(|other| *other != at);
+        if let Some(monitor) = &self.monitor {
+            monitor.note_call(at);
+        }
         Ok((at, connection))
     }
 
-    /// Connects to all members that have no connection yet.
+    /// Connects to all members that have no connection yet, and from now on checks them all.
     pub(crate) async fn connect_all(&self) {
+        if let Some(monitor) = &self.monitor {
+            monitor.check_all();
+            monitor.start(&self.members);
+        }
         let mut tries = JoinSet::new();
         for member in self.members.iter().filter(|member| member.connection().is_none()) {
             let member = Arc::clone(member);
@@ -189,6 +250,27 @@ impl Pool {
 }
 
 impl Member {
+    pub(super) fn url(&self, path: &str) -> Result<Uri, http::Error> {
+        let (scheme, authority) = self.target.clone();
+        let path = PathAndQuery::try_from(path)?;
+        Uri::builder().scheme(scheme).authority(authority).path_and_query(path).build()
+    }
+
+    /// Whether it has calls that wait for a reply, and whether it has open streams.
+    pub(super) fn activity(&self) -> (bool, bool) {
+        let kept = self.kept();
+        let any = |count: fn(&Load) -> &AtomicUsize| {
+            kept.iter().any(|connection| count(&connection.load).load(Ordering::Relaxed) > 0)
+        };
+        (any(|load| &load.waiting), any(|load| &load.open))
+    }
+
+    /// Closes all connections. Their calls fail as if the member had ended.
+    pub(super) fn disconnect(&self) {
+        self.shaken.store(true, Ordering::Relaxed);
+        self.kept().drain(..).for_each(|connection| connection.close());
+    }
+
     fn kept(&self) -> MutexGuard<'_, Vec<Connection>> {
         self.connections.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -209,7 +291,7 @@ impl Member {
         }
     }
 
-    async fn connect(&self) -> Result<Connection, String> {
+    pub(super) async fn connect(&self) -> Result<Connection, String> {
         let _connecting = self.connecting.lock().await;
         if let Some(connection) = self.connection() {
             return Ok(connection);

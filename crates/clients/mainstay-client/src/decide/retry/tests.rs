@@ -39,7 +39,12 @@ fn a_servers_reply_is_final_for_tools() {
     for (failure, read, write) in [
         (Failure::NotSent("x".into()), retry(true, false), retry(true, false)),
         (refused(9, LEARNER), retry(false, false), retry(false, false)),
-        (refused(14, "etcdserver: no leader"), retry(false, false), Next::Fail),
+        (refused(14, "etcdserver: no leader"), retry(false, false), retry(false, false)),
+        (
+            refused(14, "etcdserver: request timed out, possibly due to connection lost"),
+            retry(false, false),
+            Next::Fail,
+        ),
         (refused(8, "etcdserver: too many requests"), Next::Fail, Next::Fail),
         (refused(4, "context deadline exceeded"), Next::Fail, Next::Fail),
     ] {
