@@ -1,6 +1,7 @@
 //! `etcd gateway start`: forwards TCP connections to the members of a cluster in rotation.
 
 mod forward;
+mod probe;
 mod remotes;
 
 use std::{

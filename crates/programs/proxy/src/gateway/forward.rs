@@ -5,20 +5,27 @@ use std::{
     pin::pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     thread,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
+use client::{CHECK_INTERVAL, Health, Roster};
 use socket2::{SockRef, TcpKeepalive};
 use telemetry::log;
 use tokio::{
-    io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, copy_buf, split},
+    io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, split},
     net::{TcpListener, TcpStream},
-    sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel},
+    sync::{
+        Notify,
+        mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel},
+    },
     task::LocalSet,
     time::{sleep, timeout},
 };
 
-use super::remotes::Remotes;
+use super::{
+    probe::{Probe, Traffic},
+    remotes::Remotes,
+};
 use crate::endpoints::Target;
 
 /// Maximum number of threads that copy bytes.
@@ -42,11 +49,35 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 struct Shared {
     remotes: Mutex<Remotes>,
     retry_delay: Duration,
+    roster: Mutex<Roster>,
+    /// The start of the roster's clock.
+    begun: Instant,
+    /// By the index of the endpoint.
+    links: Vec<Link>,
+}
+
+/// What the connections to one endpoint have in common.
+#[derive(Default)]
+struct Link {
+    traffic: Traffic,
+    /// Closes them all, so that their clients connect again and reach a member that can serve.
+    close: Notify,
 }
 
 /// Forwards connections. Returns only if a thread cannot be started, with the error.
 pub(super) async fn run(listener: TcpListener, targets: Vec<Target>, retry_delay: Duration) -> io::Error {
-    let shared = Arc::new(Shared { remotes: Mutex::new(Remotes::new(targets)), retry_delay });
+    let count = targets.len();
+    let shared = Arc::new(Shared {
+        remotes: Mutex::new(Remotes::new(targets)),
+        retry_delay,
+        roster: Mutex::new(Roster::new(count)),
+        begun: Instant::now(),
+        links: (0..count).map(|_| Link::default()).collect(),
+    });
+    // A single endpoint gets all connections anyway.
+    if count > 1 {
+        (0..count).for_each(|at| _ = tokio::spawn(Arc::clone(&shared).monitor(at)));
+    }
     let workers = thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX);
     let workers: io::Result<Vec<_>> = (0..workers).map(|_| start_worker(&shared)).collect();
     let workers = match workers {
@@ -99,19 +130,23 @@ impl Shared {
 
     async fn forward(&self, client: std::net::TcpStream) -> io::Result<()> {
         let client = TcpStream::from_std(client)?;
-        let Some(server) = self.connect().await else { return Ok(()) };
+        let Some((at, server)) = self.connect().await else { return Ok(()) };
         prepare(&client, &server)?;
-        join(client, server, LAST_WORDS).await
+        let link = &self.links[at];
+        tokio::select! {
+            ended = join(client, server, &link.traffic, LAST_WORDS) => ended,
+            () = link.close.notified() => Ok(()),
+        }
     }
 
     /// Connects to the next endpoint in rotation. Unreachable ones are marked as out of service. If all
     /// endpoints are out of service, each is tried once more before the client is refused.
-    async fn connect(&self) -> Option<TcpStream> {
+    async fn connect(&self) -> Option<(usize, TcpStream)> {
         loop {
             let next = self.remotes().next();
             let Some(at) = next else { break };
             match self.dial(at).await {
-                Ok(server) => return Some(server),
+                Ok(server) => return Some((at, server)),
                 Err(error) => {
                     if self.remotes().set_in_service(at, false) {
                         log!(Warn, "deactivated endpoint", "address" => self.address(at),
@@ -124,7 +159,7 @@ impl Shared {
         for at in all {
             if let Ok(server) = self.dial(at).await {
                 self.activate(at);
-                return Some(server);
+                return Some((at, server));
             }
         }
         None
@@ -145,6 +180,29 @@ impl Shared {
     fn activate(&self, at: usize) {
         if self.remotes().set_in_service(at, true) {
             log!(Info, "activated", "address" => self.address(at));
+        }
+    }
+
+    /// Checks regularly whether an endpoint can serve.
+    async fn monitor(self: Arc<Self>, at: usize) {
+        let (link, mut probe) = (&self.links[at], Probe::new(self.address(at)));
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            let health = probe.check(&link.traffic).await;
+            let before = self.remotes().set_health(at, health);
+            match health {
+                _ if health.rank() == before.rank() => {}
+                Health::Silent => log!(Warn, "endpoint does not respond", "address" => self.address(at)),
+                Health::NotServing => log!(Warn, "endpoint cannot serve", "address" => self.address(at)),
+                Health::Serving => log!(Info, "endpoint serves again", "address" => self.address(at)),
+                Health::Unknown => {}
+            }
+            let mut roster = self.roster.lock().unwrap_or_else(PoisonError::into_inner);
+            let now = self.begun.elapsed();
+            roster.note(at, health, now);
+            if roster.must_leave(at, now) {
+                link.close.notify_waiters();
+            }
         }
     }
 
@@ -182,11 +240,16 @@ fn prepare(client: &TcpStream, server: &TcpStream) -> io::Result<()> {
 
 /// Copies bytes in both directions until both sides have ended. If only one side ends, the other has
 /// `patience` to end as well. Otherwise the connection of a client that is gone could stay open forever.
-async fn join<S: AsyncRead + AsyncWrite>(client: S, server: S, patience: Duration) -> io::Result<()> {
+async fn join<S: AsyncRead + AsyncWrite>(
+    client: S,
+    server: S,
+    traffic: &Traffic,
+    patience: Duration,
+) -> io::Result<()> {
     let (from_client, to_client) = split(client);
     let (from_server, to_server) = split(server);
-    let mut there = pin!(pass(from_client, to_server));
-    let mut back = pin!(pass(from_server, to_client));
+    let mut there = pin!(pass(from_client, to_server, || traffic.note_request()));
+    let mut back = pin!(pass(from_server, to_client, || traffic.note_reply()));
     tokio::select! {
         ended = &mut there => {
             ended?;
@@ -199,9 +262,22 @@ async fn join<S: AsyncRead + AsyncWrite>(client: S, server: S, patience: Duratio
     }
 }
 
-async fn pass(from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) -> io::Result<()> {
-    copy_buf(&mut BufReader::with_capacity(BUFFER_BYTES, from), &mut to).await?;
-    to.shutdown().await
+async fn pass(
+    from: impl AsyncRead + Unpin,
+    mut to: impl AsyncWrite + Unpin,
+    note: impl Fn(),
+) -> io::Result<()> {
+    let mut from = BufReader::with_capacity(BUFFER_BYTES, from);
+    loop {
+        let data = from.fill_buf().await?;
+        if data.is_empty() {
+            return to.shutdown().await;
+        }
+        note();
+        let length = data.len();
+        to.write_all(data).await?;
+        from.consume(length);
+    }
 }
 
 #[cfg(test)]
@@ -234,7 +310,8 @@ mod tests {
     fn a_reply_still_arrives_after_the_client_closes_its_direction() {
         run(async {
             let ((mut client, near), (far, mut server)) = (duplex(64), duplex(64));
-            let joined = tokio::spawn(join(near, far, Duration::from_secs(60)));
+            let joined =
+                tokio::spawn(async { join(near, far, &Traffic::default(), Duration::from_secs(60)).await });
             client.write_all(b"question").await.expect("it is taken");
             client.shutdown().await.expect("it is taken");
             let mut text = String::new();
@@ -252,7 +329,7 @@ mod tests {
         run(async {
             let ((client, near), (far, _server)) = (duplex(64), duplex(64));
             drop(client);
-            let ended = join(near, far, Duration::from_millis(1)).await;
+            let ended = join(near, far, &Traffic::default(), Duration::from_millis(1)).await;
             assert_eq!(ended.map_err(|error| error.kind()), Err(io::ErrorKind::TimedOut));
         });
     }

@@ -1,9 +1,11 @@
 //! Selects the endpoint for the next connection.
 
+use client::Health;
+
 use crate::endpoints::Target;
 
-/// Endpoints in weighted rotation. Only those with the best priority are used, which is the lowest number with
-/// a reachable endpoint.
+/// Endpoints in weighted rotation. Only the healthiest reachable ones are used, and of them those with the
+/// best priority, which is the lowest number.
 #[derive(Debug)]
 pub(crate) struct Remotes {
     remotes: Vec<Remote>,
@@ -13,6 +15,7 @@ pub(crate) struct Remotes {
 struct Remote {
     target: Target,
     in_service: bool,
+    health: Health,
     /// Grows by the weight with each choice, and decreases by the sum of all weights when the endpoint is
     /// chosen. This distributes the choices evenly.
     credit: i64,
@@ -24,17 +27,18 @@ const FACTOR: i64 = 100;
 
 impl Remotes {
     pub(crate) fn new(targets: Vec<Target>) -> Remotes {
-        let remote = |target| Remote { target, in_service: true, credit: 0 };
+        let remote = |target| Remote { target, in_service: true, health: Health::Unknown, credit: 0 };
         Remotes { remotes: targets.into_iter().map(remote).collect() }
     }
 
     /// Returns the index of the next endpoint, or `None` if none is in service.
     pub(crate) fn next(&mut self) -> Option<usize> {
         let in_service = || self.remotes.iter().filter(|remote| remote.in_service);
-        let best = in_service().map(|remote| remote.target.priority).min()?;
+        let rank = |remote: &Remote| (remote.health.rank(), remote.target.priority);
+        let best = in_service().map(rank).min()?;
         let (mut total, mut chosen) = (0, None::<(i64, usize)>);
         for (at, remote) in self.remotes.iter_mut().enumerate() {
-            if !remote.in_service || remote.target.priority != best {
+            if !remote.in_service || rank(remote) != best {
                 continue;
             }
             let weight = (i64::from(remote.target.weight) * FACTOR).max(1);
@@ -58,6 +62,11 @@ impl Remotes {
         let remote = &mut self.remotes[at];
         remote.credit = 0;
         std::mem::replace(&mut remote.in_service, in_service) != in_service
+    }
+
+    /// Records the result of a check. Returns the previous one.
+    pub(crate) fn set_health(&mut self, at: usize, health: Health) -> Health {
+        std::mem::replace(&mut self.remotes[at].health, health)
     }
 
     /// Indexes of the endpoints that could not be reached.
@@ -104,6 +113,19 @@ mod tests {
         let turns = turns(&mut weighted, 401);
         let count = |at| turns.iter().filter(|turn| **turn == at).count();
         assert_eq!((count(0), count(1), count(2)), (300, 100, 1));
+    }
+
+    #[test]
+    fn health_comes_before_priority_and_some_endpoint_is_always_used() {
+        let mut classes = remotes(&[(20, 0), (10, 0), (10, 0)]);
+        classes.set_health(1, Health::Silent);
+        assert_eq!(turns(&mut classes, 2), [2, 2]);
+        classes.set_health(2, Health::NotServing);
+        assert_eq!(turns(&mut classes, 2), [0, 0]);
+        classes.set_health(0, Health::NotServing);
+        assert_eq!(turns(&mut classes, 2), [2, 2]);
+        classes.set_health(1, Health::Serving);
+        assert_eq!(turns(&mut classes, 2), [1, 1]);
     }
 
     #[test]
