@@ -11,6 +11,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cipher::Nonces;
 
 use types::mutant::{self, Mutant};
 
@@ -21,6 +22,7 @@ use crate::{
     meta::{Meta, Stamp},
     node::Item,
     page::Page,
+    page_file::page_versions,
     settle::settle,
     side::CommitId,
     snapshot::Snapshot,
@@ -54,10 +56,13 @@ impl Db {
         let (meta, mut pages) = self.spill(meta)?;
         pages.sort_unstable_by_key(|page| page.run);
 
-        let stamp = self.write_side(&meta, &pages)?;
+        let count = pages.iter().map(|page| page.run.len).sum();
+        let mut nonces = self.store.file.nonces(count, self.store.page_size)?;
+        let stamp = self.write_side(&meta, &pages, nonces.as_ref())?;
+        self.erase_free_pages()?;
         let pages_freed = self.space.fresh_pages();
         let mut stats = CommitStats { txid: meta.txid, pages_freed, ..CommitStats::default() };
-        self.write_pages(&pages, &mut stats)?;
+        self.write_pages(&pages, nonces.as_mut(), &mut stats)?;
         self.extend_file(&meta)?;
         if !mutant::is_on(Mutant::MetaBeforePages) {
             self.store.file.sync_data().map_err(BoltError::io("syncing pages"))?;
@@ -109,13 +114,22 @@ impl Db {
         Ok((meta, pages))
     }
 
-    fn write_side(&mut self, meta: &Meta, pages: &[NewPage]) -> Result<Option<Stamp>, BoltError> {
+    fn write_side(
+        &mut self,
+        meta: &Meta,
+        pages: &[NewPage],
+        nonces: Option<&Nonces>,
+    ) -> Result<Option<Stamp>, BoltError> {
         let (Some(side), Some(table)) = (&mut self.side, &self.store.sums) else { return Ok(None) };
         table.reserve(meta.high_water);
         let mut sums = Vec::new();
+        let mut versions = nonces.map(|nonces| page_versions(nonces.versions(), self.store.page_size));
         for NewPage { run, bytes } in pages {
             side.touch(run.start, run.len);
-            sums.extend((run.start..).zip(bytes.chunks_exact(self.store.page_size).map(sum_of)));
+            match &mut versions {
+                Some(versions) => sums.extend((run.start..run.end()).zip(versions)),
+                None => sums.extend((run.start..).zip(bytes.chunks_exact(self.store.page_size).map(sum_of))),
+            }
         }
         sums.iter().for_each(|(page, sum)| table.set(*page, *sum));
         let nonce = side.nonce(meta, sums.into_iter());
@@ -124,12 +138,20 @@ impl Db {
     }
 
     /// `pages` are in the order of their positions. Neighbours are written together.
-    fn write_pages(&self, pages: &[NewPage], stats: &mut CommitStats) -> Result<(), BoltError> {
+    fn write_pages(
+        &self,
+        pages: &[NewPage],
+        mut nonces: Option<&mut Nonces>,
+        stats: &mut CommitStats,
+    ) -> Result<(), BoltError> {
         let page_size = self.store.page_size as u64;
         for neighbours in pages.chunk_by(|a, b| a.run.end() == b.run.start) {
             let parts: Vec<&[u8]> = neighbours.iter().map(|page| &page.bytes[..]).collect();
             let offset = neighbours[0].run.start * page_size;
-            self.store.file.write_parts_at(&parts, offset).map_err(BoltError::io("writing pages"))?;
+            self.store
+                .file
+                .write_pages(nonces.as_deref_mut(), &parts, offset)
+                .map_err(BoltError::io("writing pages"))?;
         }
         stats.pages_written += pages.iter().map(|page| page.run.len).sum::<u64>();
         stats.bytes_written += stats.pages_written * page_size;
@@ -142,7 +164,7 @@ impl Db {
         let len = self.store.file.len().map_err(BoltError::io("reading the length of the database"))?;
         self.file_len = len.max(meta.file_len());
         if self.file_len > len {
-            self.store.file.set_len(self.file_len).map_err(BoltError::io("extending the database"))?;
+            self.store.file.resize(self.file_len).map_err(BoltError::io("extending the database"))?;
         }
         Ok(())
     }
@@ -190,7 +212,7 @@ impl Db {
             .max(self.store.readers_high_water());
         let cut = (self.file_len / page_size).saturating_sub(needed);
         if cut > 0 {
-            self.store.file.set_len(needed * page_size).map_err(BoltError::io("truncating the database"))?;
+            self.store.file.resize(needed * page_size).map_err(BoltError::io("truncating the database"))?;
             self.file_len = needed * page_size;
         }
         self.space.cut(needed);

@@ -103,6 +103,7 @@ pub struct Db {
     /// Whether the next commit should fill the lowest gaps, see [`Db::shrink_step`].
     pub(crate) packing: bool,
     pub(crate) shrink: crate::shrink::Progress,
+    pub(crate) sweep: crate::reencrypt::Sweep,
     pub(crate) poisoned: bool,
     pub(crate) read_only: bool,
 }

@@ -2,7 +2,11 @@
 
 use std::{io, path::PathBuf};
 
+use cipher::{KeyError, Unauthentic};
+
 use crate::format::PageId;
+
+pub(crate) const UNAUTHENTIC: &str = "its authentication tag differs";
 
 /// Why a call failed.
 #[derive(Debug, thiserror::Error)]
@@ -46,6 +50,10 @@ pub enum BoltError {
         /// How the damage was found.
         what: &'static str,
     },
+    /// The file is encrypted with other keys than the disk carries, or only one of the two is. This is not
+    /// damage.
+    #[error(transparent)]
+    Keys(#[from] KeyError),
     /// An earlier write or sync of this process has failed. Nothing more is written, and a sync is never
     /// retried.
     #[error("an earlier write to the database failed; it takes no more changes")]
@@ -74,9 +82,13 @@ pub enum BoltError {
 }
 
 impl BoltError {
-    /// Adds the operation to an error of the operating system.
+    /// Adds the operation to an error of the operating system, and converts those of an encrypted file.
     pub(crate) fn io(action: &'static str) -> impl FnOnce(io::Error) -> BoltError {
-        move |source| BoltError::Io { action, source }
+        move |source| match Unauthentic::of(&source) {
+            Some(Unauthentic::Header) => BoltError::Damaged { page: 0, what: "the file has no valid header" },
+            Some(Unauthentic::Block(page)) => BoltError::Damaged { page, what: UNAUTHENTIC },
+            None => source.downcast().map_or_else(|source| BoltError::Io { action, source }, BoltError::Keys),
+        }
     }
 
     pub(crate) fn corrupt(page: PageId, what: &'static str) -> BoltError {

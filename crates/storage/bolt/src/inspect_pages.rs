@@ -1,9 +1,9 @@
 //! Reads single pages of a file, for tools that examine files, including damaged ones. The file is not
 //! locked, and no field is trusted. Running databases use [`crate::page`] instead.
 
-use std::{path::Path, sync::Arc};
+use std::path::Path;
 
-use vfs::{Disk, File, OpenMode};
+use vfs::{Disk, OpenMode};
 
 use crate::{
     error::BoltError,
@@ -12,6 +12,7 @@ use crate::{
         PAGE_HEADER_LEN, PAGE_SIZE_MAX, PAGE_SIZE_MIN, PageHeader, PageId, u32_at, u64_at,
     },
     meta::META_LEN,
+    page_file::PageFile,
 };
 
 /// In the count field of a freelist page: the first element contains the actual count.
@@ -75,7 +76,7 @@ pub struct BranchItem<'a> {
 
 /// A file, page by page.
 pub struct Pages {
-    file: Arc<dyn File>,
+    file: PageFile,
     page_size: u64,
     high_water: PageId,
 }
@@ -100,12 +101,15 @@ impl Pages {
     /// `Io`; `Invalid` when the file does not begin with a meta page.
     pub fn open(disk: &dyn Disk, path: &Path) -> Result<Pages, BoltError> {
         let file = disk.open(path, OpenMode::Read).map_err(BoltError::io("opening the database"))?;
+        let file = PageFile::new(disk, file, path, false)?;
         let mut head = [0; META_LEN];
         file.read_exact_at(&mut head, 0).map_err(BoltError::io("reading the first meta page"))?;
         let meta = meta_fields(&head);
         let page_size = meta.page_size as usize;
         if u32_at(&head, 16) != MAGIC {
-            return Err(BoltError::Invalid { what: "the Meta Page has wrong (unexpected) magic" });
+            return Err(
+                file.explain(BoltError::Invalid { what: "the Meta Page has wrong (unexpected) magic" }, path)
+            );
         }
         if !page_size.is_power_of_two() || !(PAGE_SIZE_MIN..=PAGE_SIZE_MAX).contains(&page_size) {
             return Err(BoltError::Invalid { what: "page size is not a power of two from 1 KiB to 64 KiB" });

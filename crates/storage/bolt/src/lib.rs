@@ -17,6 +17,8 @@
 //! - `settle`, `spill`, `commit`: writing. `space` tracks which pages may be reused, and `shrink` makes the
 //!   file smaller.
 //! - `sums`, `side`: a checksum for every page, in a separate file, because bbolt has none.
+//! - `page_file`: the file itself, which is encrypted if the disk carries keys. `reencrypt` moves it to a new
+//!   key.
 //! - `inspect`, `inspect_pages`: tools for examining any bbolt file, including nested buckets and single
 //!   pages.
 //! - `open`, `walk`: finding the state and the free pages of any file. `check` verifies a whole file.
@@ -42,6 +44,8 @@ mod meta;
 mod node;
 mod open;
 mod page;
+mod page_file;
+mod reencrypt;
 mod settle;
 mod shrink;
 mod side;
@@ -62,6 +66,7 @@ pub use group::{GROUP_KEYS_MAX, Group};
 pub use image::Image;
 pub use inspect::{Bucket, BucketStats, Element, Elements, UnusedPages};
 pub use inspect_pages::{BranchItem, LeafItem, MetaFields, PageKind, Pages, RawPage};
+pub use reencrypt::Reencryption;
 pub use shrink::Shrink;
 pub use side::FILE_NAME as SUMS_FILE_NAME;
 pub use snapshot::Snapshot;

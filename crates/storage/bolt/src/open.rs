@@ -2,6 +2,7 @@
 
 use std::{path::Path, sync::Arc};
 
+use cipher::Unauthentic;
 use vfs::{Disk, File, LockKind, OpenMode};
 
 use crate::{
@@ -10,16 +11,18 @@ use crate::{
     error::BoltError,
     format::{
         FIRST_DATA_PAGE, FREELIST_FLAG, LEAF_FLAG, PAGE_HEADER_LEN, PAGE_SIZE_MAX, PAGE_SIZE_MIN, PageHeader,
-        PageId, Run,
+        PageId,
     },
     meta::{META_LEN, Meta, Stamp, stamp_of},
     node::Child,
+    page_file::PageFile,
+    reencrypt::Sweep,
     shrink::Progress,
     side::{Found, SideFile, nonce_after},
     snapshot::{BucketRoot, Snapshot},
     space::Space,
     store::Store,
-    sums::{SumTable, sum_of},
+    sums::SumTable,
     tree::Tree,
     walk::{Depth, freelist_run, usage},
 };
@@ -28,32 +31,34 @@ use crate::{
 const INITIAL_PAGES: usize = 4;
 
 impl Db {
-    /// Opens or creates the file at `path`, and locks it like bbolt.
+    /// Opens or creates the file at `path`, and locks it like bbolt. It is encrypted if `disk` carries keys.
     ///
     /// A crashed process may have left data that was not synced. It is synced first, so that the state is
     /// durable before it is used. Free pages are found by walking over the trees. If the side file belongs to
     /// the file, only branch pages (and leaves next to gaps) are read; otherwise every page.
     ///
     /// # Errors
-    /// `Locked`, `Io`; `Invalid` when it is not a bbolt file; `Corrupt` or `Damaged` when a page is invalid,
+    /// `Locked`, `Io`, `Keys`; `Invalid` when it is not a bbolt file; `Corrupt` or `Damaged` when a page is invalid,
     /// the file is shorter than its meta page says, or its newest state is older than the one in the side
     /// file. A complete older copy of the file is not an error, but the caller must be able to restore later
     /// changes.
     pub fn open(disk: Arc<dyn Disk>, path: &Path, options: Options) -> Result<Db, BoltError> {
         let file = open_locked(&*disk, path, &options)?;
+        let file = PageFile::new(&*disk, file, path, !options.read_only)?;
         if !options.read_only {
-            initialize(&*disk, path, &*file, &options)?;
+            initialize(&*disk, path, &file, &options)?;
         }
-        let newest = newest_meta(&*file)?;
+        let newest = newest_meta(&file).map_err(|error| file.explain(error, path))?;
+        file.check_page_size(newest.meta.page_size as usize)?;
         if !options.read_only {
-            write_again(&*file, &newest)?;
+            write_again(&file, &newest)?;
         }
         let file_len = file.len().map_err(BoltError::io("reading the length of the database"))?;
         if file_len < newest.meta.file_len() {
             let page = file_len / u64::from(newest.meta.page_size);
             return Err(BoltError::Damaged { page, what: "the file is shorter than its meta page says" });
         }
-        let (side, table, found) = load_side(&*disk, &*file, &newest, &options)?;
+        let (side, table, found) = load_side(&*disk, &file, &newest, &options)?;
         let page_size = newest.meta.page_size as usize;
         let mut store = Store::new(file, page_size, options.cache_bytes, table);
         if matches!(found, Found::Older) {
@@ -88,6 +93,7 @@ impl Db {
             changed: false,
             packing: false,
             shrink: Progress::default(),
+            sweep: Sweep::default(),
             poisoned: false,
             read_only: options.read_only,
         })
@@ -111,12 +117,13 @@ fn open_locked(disk: &dyn Disk, path: &Path, options: &Options) -> Result<Arc<dy
 
 /// Writes the first pages to an empty file, or to one in which a crash left them incomplete. The latter is
 /// only possible if there is no side file yet.
-fn initialize(disk: &dyn Disk, path: &Path, file: &dyn File, options: &Options) -> Result<(), BoltError> {
+fn initialize(disk: &dyn Disk, path: &Path, file: &PageFile, options: &Options) -> Result<(), BoltError> {
     let page_size = options.page_size;
     let len = file.len().map_err(BoltError::io("reading the length of the database"))?;
     if !page_size.is_power_of_two() || !(PAGE_SIZE_MIN..=PAGE_SIZE_MAX).contains(&page_size) {
         return Err(BoltError::Invalid { what: "page size is not a power of two from 1 KiB to 64 KiB" });
     }
+    file.check_page_size(page_size)?;
     let image = initial_image(page_size);
     if len > 0 && (SideFile::exists(disk, options.side_dir.as_deref())? || !is_torn_image(file, len, &image)?)
     {
@@ -131,12 +138,14 @@ fn initialize(disk: &dyn Disk, path: &Path, file: &dyn File, options: &Options) 
 }
 
 /// Whether the file contains only an incomplete set of the first pages. Then it has never contained data.
-fn is_torn_image(file: &dyn File, len: u64, image: &[u8]) -> Result<bool, BoltError> {
+fn is_torn_image(file: &PageFile, len: u64, image: &[u8]) -> Result<bool, BoltError> {
     if len > image.len() as u64 {
         return Ok(false);
     }
-    let found = file.read_vec_at(len as usize, 0).map_err(BoltError::io("reading the first pages"))?;
-    Ok(found != image && found.iter().zip(image).all(|(found, wanted)| found == wanted || *found == 0))
+    let (found, is_authentic) =
+        file.read_start(len as usize).map_err(BoltError::io("reading the first pages"))?;
+    Ok((found != image || !is_authentic)
+        && found.iter().zip(image).all(|(found, wanted)| found == wanted || *found == 0))
 }
 
 fn initial_image(page_size: usize) -> Vec<u8> {
@@ -168,10 +177,8 @@ struct Newest {
 
 /// The valid meta page with the higher txid. The page size is taken from page 0. If that one is invalid, page
 /// 1 is searched at every possible position, as in bbolt.
-fn newest_meta(file: &dyn File) -> Result<Newest, BoltError> {
-    let mut head = vec![0; PAGE_SIZE_MAX + PAGE_SIZE_MIN];
-    let filled = read_head(file, &mut head)?;
-    head.truncate(filled);
+fn newest_meta(file: &PageFile) -> Result<Newest, BoltError> {
+    let head = read_head(file)?;
     let at = |offset: usize| {
         let page = head.get(offset..).filter(|page| page.len() >= META_LEN)?;
         Some((Meta::decode(page), stamp_of(page)))
@@ -197,27 +204,35 @@ fn newest_meta(file: &dyn File) -> Result<Newest, BoltError> {
 
 /// Makes the found state durable. After a failed sync, the operating system considers a meta page written: it
 /// is readable but may still be lost, and then the pages of the previous state would already be overwritten.
-fn write_again(file: &dyn File, newest: &Newest) -> Result<(), BoltError> {
+fn write_again(file: &PageFile, newest: &Newest) -> Result<(), BoltError> {
     let size = newest.meta.page_size as usize;
     let (mut page, offset) = (vec![0; size], newest.slot * size as u64);
-    file.read_exact_at(&mut page, offset).map_err(BoltError::io("reading the newest meta page"))?;
-    file.write_all_at(&page, offset).map_err(BoltError::io("writing the newest meta page again"))?;
+    let written = match file.encrypted() {
+        // The first block has all fields; the others of a large page are zeros.
+        Some(encrypted) => encrypted.write_again(offset / cipher::BLOCK_BYTES as u64, 1),
+        None => {
+            file.read_exact_at(&mut page, offset).map_err(BoltError::io("reading the newest meta page"))?;
+            file.write_all_at(&page, offset)
+        }
+    };
+    written.map_err(BoltError::io("writing the newest meta page again"))?;
     file.sync_data().map_err(BoltError::io("syncing the database after opening"))
 }
 
-fn read_head(file: &dyn File, head: &mut [u8]) -> Result<usize, BoltError> {
-    let mut filled = 0;
-    while filled < head.len() {
-        match file.read_at(&mut head[filled..], filled as u64) {
-            Ok(0) => break,
-            Ok(n) => filled += n,
-            Err(e) if vfs::is_unreadable(&e) => {
-                return Err(BoltError::Damaged { page: 0, what: "the disk cannot read the first pages" });
-            }
-            Err(e) => return Err(BoltError::io("reading the meta pages")(e)),
+/// The part of the file in which the meta pages can begin.
+fn read_head(file: &PageFile) -> Result<Vec<u8>, BoltError> {
+    match file.read_start(PAGE_SIZE_MAX + PAGE_SIZE_MIN) {
+        Ok((head, _)) => Ok(head),
+        Err(e) if vfs::is_unreadable(&e) => {
+            Err(BoltError::Damaged { page: 0, what: "the disk cannot read the first pages" })
         }
+        Err(e) => Err(BoltError::io("reading the meta pages")(e)),
     }
-    Ok(filled)
+}
+
+/// Whether `file` is a database that is not encrypted.
+pub(crate) fn has_meta(file: &PageFile) -> bool {
+    newest_meta(file).is_ok()
 }
 
 /// Checks that an older file is a complete copy, for example one that an operator has restored. Otherwise, it
@@ -246,7 +261,7 @@ fn check_whole(store: &Store, newest: &Newest) -> Result<(), BoltError> {
     for id in FIRST_DATA_PAGE..meta.high_water {
         let place = id as usize;
         if used[place] && !used_before.get(place).is_some_and(|used| *used) {
-            sums.push((id, sum_of(&store.read_verified(Run { start: id, len: 1 }, meta.high_water)?)));
+            sums.push((id, store.file.stored_sum(id, store.page_size)?.ok_or_else(|| damaged(id))?));
         }
     }
     let is_whole = nonce_after(nonce, stamp.store_id, meta, sums.into_iter()) == stamp.nonce;
@@ -259,7 +274,7 @@ fn state_before(file: &dyn File, newest: &Newest) -> Result<Option<(Meta, u64)>,
     let size = newest.meta.page_size as usize;
     let mut page = vec![0; size];
     match file.read_exact_at(&mut page, (1 - newest.slot) * size as u64) {
-        Err(e) if vfs::is_unreadable(&e) => return Ok(None),
+        Err(e) if vfs::is_unreadable(&e) || Unauthentic::of(&e).is_some() => return Ok(None),
         read => read.map_err(BoltError::io("reading the older meta page"))?,
     }
     let file_len = file.len().map_err(BoltError::io("reading the length of the database"))?;
@@ -271,7 +286,7 @@ fn state_before(file: &dyn File, newest: &Newest) -> Result<Option<(Meta, u64)>,
 type Side = (Option<SideFile>, Option<SumTable>, Found);
 
 /// The side file, the checksums, and the result of comparing them with the file.
-fn load_side(disk: &dyn Disk, db: &dyn File, newest: &Newest, options: &Options) -> Result<Side, BoltError> {
+fn load_side(disk: &dyn Disk, db: &PageFile, newest: &Newest, options: &Options) -> Result<Side, BoltError> {
     let Some(dir) = &options.side_dir else { return Ok((None, None, Found::Nothing)) };
     let table = SumTable::default();
     table.reserve(newest.meta.high_water.max(FIRST_DATA_PAGE));

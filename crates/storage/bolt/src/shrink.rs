@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Maximum number of page headers that are read to find the start of a run of overflow pages.
-const HEAD_SEARCH_MAX: u64 = 1 << 16;
+pub(crate) const HEAD_SEARCH_MAX: u64 = 1 << 16;
 /// Maximum number of free pages that must remain for branches that are split while pages are moved. Small
 /// files need fewer, because they have fewer branches.
 const SPARE_PAGES_MAX: u64 = 8;
@@ -188,17 +188,20 @@ impl Db {
 
     /// Marks a page in its bucket as changed.
     fn touch(&mut self, page: &Page) -> Result<Option<u64>, BoltError> {
-        if page.count() == 0 {
-            return Ok(None);
-        }
-        let dirtied = self.top.touch(&self.current, page.key(0), page.id())?;
+        if page.count() == 0 { Ok(None) } else { self.touch_on_path(page.key(0), page.id()) }
+    }
+
+    /// Marks the page `id` as changed if a bucket has it on the path to `key`. Returns how many pages became
+    /// dirty.
+    pub(crate) fn touch_on_path(&mut self, key: &[u8], id: PageId) -> Result<Option<u64>, BoltError> {
+        let dirtied = self.top.touch(&self.current, key, id)?;
         if dirtied > 0 {
             return Ok(Some(dirtied));
         }
         for name in self.current.buckets()? {
             let Some(at) = self.open_bucket(name.as_bytes())? else { continue };
             let bucket = &mut self.buckets[at];
-            let dirtied = bucket.tree.touch(&self.current, page.key(0), page.id())?;
+            let dirtied = bucket.tree.touch(&self.current, key, id)?;
             if dirtied > 0 {
                 bucket.changed = true;
                 return Ok(Some(dirtied));

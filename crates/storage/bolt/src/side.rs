@@ -16,7 +16,8 @@ use crate::{
     error::BoltError,
     format::{PageId, Txid, fnv1a, put_u32, put_u64, u32_at, u64_at},
     meta::{Meta, Stamp},
-    sums::{PAGES_PER_BLOCK, SumTable, block_count, place, sum_of},
+    page_file::PageFile,
+    sums::{PAGES_PER_BLOCK, SumTable, block_count, place},
 };
 
 /// Name of the file in the side directory.
@@ -120,7 +121,7 @@ impl SideFile {
     /// overwritten. `Io` when it cannot be read.
     pub(crate) fn load(
         file: Arc<dyn File>,
-        db: &dyn File,
+        db: &PageFile,
         (meta, stamp): (&Meta, Option<Stamp>),
         seed: u64,
         table: &SumTable,
@@ -208,12 +209,12 @@ impl SideFile {
     /// trace. Equal pages prove nothing, because a page may get the same content again.
     fn is_copy_from_before(
         &self,
-        db: &dyn File,
+        db: &PageFile,
         meta: &Meta,
         store_id: u64,
         last: Txid,
     ) -> Result<bool, BoltError> {
-        let page_size = u64::from(meta.page_size);
+        let page_size = meta.page_size as usize;
         for index in 1.. {
             let slots = [self.read_slot(index, 0, store_id)?, self.read_slot(index, 1, store_id)?];
             let [Some(a), Some(b)] = slots else { break };
@@ -226,9 +227,7 @@ impl SideFile {
                 let sum_in = |slot: &[u8]| u32_at(slot, BLOCK_HEAD_LEN + entry * 4);
                 let page = (index - 1) * PAGES_PER_BLOCK as u64 + entry as u64;
                 let written = sum_in(&new) != 0 && (is_first || sum_in(&new) != sum_in(&old));
-                if written
-                    && read_page(db, page * page_size, page_size)?.is_none_or(|p| sum_of(&p) != sum_in(&new))
-                {
+                if written && db.stored_sum(page, page_size)? != Some(sum_in(&new)) {
                     return Ok(true);
                 }
             }
@@ -328,16 +327,6 @@ pub(crate) fn nonce_after(
     }
     let crc = u64::from(crc32c::crc32c(&bytes));
     fnv1a(&[&bytes[..head.len() * 8], &crc.to_le_bytes()])
-}
-
-/// A page of the database file; `None` when it does not exist or cannot be read.
-fn read_page(db: &dyn File, offset: u64, page_size: u64) -> Result<Option<Vec<u8>>, BoltError> {
-    let mut page = vec![0; page_size as usize];
-    match db.read_exact_at(&mut page, offset) {
-        Ok(()) => Ok(Some(page)),
-        Err(e) if e.kind() == std::io::ErrorKind::UnexpectedEof || vfs::is_unreadable(&e) => Ok(None),
-        Err(e) => Err(BoltError::io("reading the database")(e)),
-    }
 }
 
 fn slot_offset(index: u64, slot: u64) -> u64 {

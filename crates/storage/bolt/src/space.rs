@@ -163,6 +163,16 @@ impl Space {
         self.free.pages() + self.waiting_pages + self.spared.map_or(0, |run| run.len)
     }
 
+    /// Whether a commit may write to `page`.
+    pub(crate) fn is_free(&self, page: PageId) -> bool {
+        page >= self.end || self.free.contains(page)
+    }
+
+    /// Number of pages that will be free when a reader or a commit has ended.
+    pub(crate) fn waiting_pages(&self) -> u64 {
+        self.waiting_pages
+    }
+
     /// Number of pages freed by the current commit, or by the newest one.
     pub(crate) fn fresh_pages(&self) -> u64 {
         self.fresh.iter().map(|freed| freed.run.len).sum()

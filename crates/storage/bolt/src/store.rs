@@ -6,21 +6,22 @@ use std::{
 };
 
 use bytes::Bytes;
-use vfs::File;
+use cipher::Unauthentic;
 
 use types::mutant::{self, Mutant};
 
 use crate::{
     cache::Cache,
-    error::BoltError,
+    error::{BoltError, UNAUTHENTIC},
     format::{FIRST_DATA_PAGE, PAGE_HEADER_LEN, PageHeader, PageId, Run, Txid},
     page::{Page, plausible_pages},
+    page_file::PageFile,
     sums::{SumTable, Verdict},
 };
 
 /// Reads verified pages, on any thread. Never waits for the writer.
 pub(crate) struct Store {
-    pub(crate) file: Arc<dyn File>,
+    pub(crate) file: PageFile,
     pub(crate) page_size: usize,
     pub(crate) cache: Cache,
     /// `None` without a side directory; then pages are not verified.
@@ -38,12 +39,7 @@ struct Readers {
 }
 
 impl Store {
-    pub(crate) fn new(
-        file: Arc<dyn File>,
-        page_size: usize,
-        cache_bytes: usize,
-        sums: Option<SumTable>,
-    ) -> Store {
+    pub(crate) fn new(file: PageFile, page_size: usize, cache_bytes: usize, sums: Option<SumTable>) -> Store {
         Store {
             file,
             page_size,
@@ -128,25 +124,37 @@ impl Store {
         if run.start < FIRST_DATA_PAGE || run.end() > high_water {
             return Err(BoltError::corrupt(run.start, "page lies out of bounds"));
         }
-        let (len, offset) = (run.len as usize * self.page_size, run.start * self.page_size as u64);
-        let read = match self.file.read_vec_at(len, offset) {
+        let read = match self.file.read_run(run, self.page_size) {
             // Read again, because the transfer from the disk may have failed.
-            Err(error) if vfs::is_unreadable(&error) => self.file.read_vec_at(len, offset),
+            Err(error) if vfs::is_unreadable(&error) => self.file.read_run(run, self.page_size),
             read => read,
         };
-        let bytes = match read {
-            Ok(bytes) => bytes,
+        let (bytes, versions) = match read {
+            Ok(read) => read,
             Err(e) if vfs::is_unreadable(&e) => {
                 return Err(BoltError::Damaged { page: run.start, what: "the disk cannot read it" });
             }
             Err(e) if e.kind() == std::io::ErrorKind::UnexpectedEof => {
                 return Err(BoltError::Damaged { page: run.start, what: "the file ends before this page" });
             }
-            Err(e) => return Err(BoltError::io("reading the database")(e)),
+            Err(e) => {
+                return Err(match Unauthentic::of(&e) {
+                    Some(Unauthentic::Block(block)) => {
+                        let page = block / (self.page_size / cipher::BLOCK_BYTES) as u64;
+                        BoltError::Damaged { page, what: UNAUTHENTIC }
+                    }
+                    Some(Unauthentic::Header) | None => BoltError::io("reading the database")(e),
+                });
+            }
         };
         if let Some(sums) = &self.sums {
-            for (page, id) in bytes.chunks_exact(self.page_size).zip(run.start..) {
-                if sums.verify(id, page) == Verdict::Differs && !mutant::is_on(Mutant::SumsIgnored) {
+            for (position, (page, id)) in bytes.chunks_exact(self.page_size).zip(run.start..).enumerate() {
+                let verdict = match versions.get(position) {
+                    // The page is authentic, so its version can be recorded without a look at its content.
+                    Some(version) => sums.verify_or_learn(id, *version),
+                    None => sums.verify(id, page),
+                };
+                if verdict == Verdict::Differs && !mutant::is_on(Mutant::SumsIgnored) {
                     return Err(BoltError::Damaged { page: id, what: "checksum differs" });
                 }
             }
@@ -162,12 +170,14 @@ impl Store {
         }
     }
 
-    /// Reads only the header of page `id`, without verification. Used in the search for movable pages.
+    /// Reads only the header of page `id`, without verification. Used in the search for movable pages. It is
+    /// all zeros for an encrypted page that is not authentic, as a free one may be.
     pub(crate) fn peek_header(&self, id: PageId) -> Result<PageHeader, BoltError> {
         let mut head = [0; PAGE_HEADER_LEN];
-        self.file
-            .read_exact_at(&mut head, id * self.page_size as u64)
-            .map_err(BoltError::io("reading a page header"))?;
+        match self.file.read_exact_at(&mut head, id * self.page_size as u64) {
+            Err(error) if Unauthentic::of(&error).is_some() => {}
+            read => read.map_err(BoltError::io("reading a page header"))?,
+        }
         Ok(PageHeader::read(&head))
     }
 

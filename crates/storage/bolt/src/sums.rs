@@ -1,7 +1,7 @@
 //! The checksum (CRC-32C) of every page, in memory.
 //!
 //! Each checksum takes four bytes, a thousandth of the file's size. [`SideFile`](crate::side::SideFile)
-//! stores them on disk.
+//! stores them on disk. For an encrypted page, its version takes the place of the checksum (see `page_file`).
 
 use std::sync::{
     RwLock, RwLockReadGuard,
@@ -56,6 +56,18 @@ impl SumTable {
     pub(crate) fn learn(&self, id: PageId, page: &[u8]) {
         if self.load(id) == UNKNOWN {
             self.set(id, sum_of(page));
+        }
+    }
+
+    /// Compares the version of an encrypted page with the table, and records it if that has none.
+    pub(crate) fn verify_or_learn(&self, id: PageId, version: u32) -> Verdict {
+        match self.load(id) {
+            UNKNOWN => {
+                self.set(id, version);
+                Verdict::Unknown
+            }
+            known if known == version => Verdict::Same,
+            _ => Verdict::Differs,
         }
     }
 

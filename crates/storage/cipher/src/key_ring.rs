@@ -51,6 +51,17 @@ pub fn has_ring(disk: &dyn Disk, member_dir: &Path) -> Result<bool, KeyError> {
     Ok(first? || second?)
 }
 
+/// Durably copies the key ring of the member directory `from` to `to`.
+///
+/// # Errors
+/// `Ring`, `Io`.
+pub fn copy_ring(disk: &dyn Disk, from: &Path, to: &Path) -> Result<(), KeyError> {
+    match KeyRing::read(disk, from)? {
+        Some((ring, _)) => ring.write(disk, to),
+        None => Err(KeyError::Ring { path: from.to_owned(), what: "the key ring is missing".into() }),
+    }
+}
+
 /// Durably removes both copies of the key ring. No file may need it any more.
 ///
 /// # Errors

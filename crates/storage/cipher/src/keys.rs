@@ -246,6 +246,10 @@ impl Keys {
         self.held_mut().progress.old_segments = old_segments;
     }
 
+    pub(crate) fn oldest(&self) -> u32 {
+        self.held().ring.keys[0].number
+    }
+
     pub(crate) fn ring_id(&self) -> [u8; 8] {
         self.held().ring.id
     }

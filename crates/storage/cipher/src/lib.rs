@@ -29,7 +29,7 @@ pub use aead::TAG_BYTES;
 pub use disk::{keys_of, open, scratch, with_keys};
 pub use error::{KeyError, Unauthentic};
 pub use file::{BLOCK_BYTES, EncryptedFile, Nonces, is_encrypted_file};
-pub use key_ring::{has_ring, remove_ring};
+pub use key_ring::{copy_ring, has_ring, remove_ring};
 pub use keys::{KeySource, Keys, Rotation, Status, stored_status};
 pub use random::{NonceUse, Randomness, system_randomness};
 pub use records::{RecordKey, RecordKeyName};

@@ -36,6 +36,11 @@ impl Keys {
         RecordKeyName { ring: self.ring_id(), data_key, salt }
     }
 
+    /// Whether `name` is derived from a key that has left this ring.
+    pub fn has_retired(&self, name: RecordKeyName) -> bool {
+        name.ring == self.ring_id() && name.data_key < self.oldest()
+    }
+
     /// A key that was never used, for the segment with the number `sequence`.
     ///
     /// # Errors

@@ -91,6 +91,11 @@ impl FreeRuns {
         below.filter(|run| run.end() <= limit).rev().max_by_key(|run| run.len)
     }
 
+    /// Whether `page` is in a run.
+    pub(crate) fn contains(&self, page: PageId) -> bool {
+        self.len_by_start.range(..=page).next_back().is_some_and(|(start, len)| page < start + len)
+    }
+
     /// Removes a run from the set.
     pub(crate) fn remove(&mut self, run: Run) {
         assert_eq!(self.len_by_start.get(&run.start), Some(&run.len), "no such free run");

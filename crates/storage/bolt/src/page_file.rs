@@ -1,0 +1,164 @@
+//! The file of a database, clear or encrypted (docs/format/encryption.md).
+//!
+//! An encrypted file has the same content, in blocks that are authenticated one by one. A checksum of a clear
+//! page would reveal something about it, so the side file has the page's *version* instead. That is derived
+//! from its nonces, and exposes an authentic page that is older than the one last written there.
+
+use std::{io, ops::Deref, path::Path, sync::Arc};
+
+use cipher::{BLOCK_BYTES, EncryptedFile, KeyError, Nonces, Unauthentic};
+use vfs::{Disk, File};
+
+use crate::{
+    error::BoltError,
+    format::{PageId, Run},
+    open::has_meta,
+    sums::sum_of,
+};
+
+const BLOCK: u64 = BLOCK_BYTES as u64;
+
+/// Dereferences to the clear content.
+pub(crate) enum PageFile {
+    Clear(Arc<dyn File>),
+    Encrypted(Box<EncryptedFile>),
+}
+
+impl Deref for PageFile {
+    type Target = dyn File;
+
+    fn deref(&self) -> &Self::Target {
+        match self {
+            PageFile::Clear(file) => &**file,
+            PageFile::Encrypted(file) => &**file,
+        }
+    }
+}
+
+impl PageFile {
+    /// `raw` must be encrypted if `disk` carries keys.
+    pub(crate) fn new(
+        disk: &dyn Disk,
+        raw: Arc<dyn File>,
+        path: &Path,
+        writable: bool,
+    ) -> Result<PageFile, BoltError> {
+        let Some(keys) = cipher::keys_of(disk) else { return Ok(PageFile::Clear(raw)) };
+        match EncryptedFile::new(Arc::clone(&raw), path, keys, writable) {
+            Ok(file) => Ok(PageFile::Encrypted(Box::new(file))),
+            Err(error) if Unauthentic::of(&error).is_some() && has_meta(&PageFile::Clear(raw)) => {
+                Err(KeyError::NotEncrypted { path: path.to_owned() }.into())
+            }
+            Err(error) => Err(BoltError::io("opening the encrypted database")(error)),
+        }
+    }
+
+    /// Replaces `error`, about missing meta pages, if the reason is that there are no keys.
+    pub(crate) fn explain(&self, error: BoltError, path: &Path) -> BoltError {
+        match self {
+            PageFile::Clear(raw) if cipher::is_encrypted_file(&**raw).unwrap_or(false) => {
+                KeyError::KeyRequired { path: path.to_owned() }.into()
+            }
+            PageFile::Clear(_) | PageFile::Encrypted(_) => error,
+        }
+    }
+
+    pub(crate) fn encrypted(&self) -> Option<&EncryptedFile> {
+        match self {
+            PageFile::Clear(_) => None,
+            PageFile::Encrypted(file) => Some(file),
+        }
+    }
+
+    /// Refuses pages that would share a block: an interrupted write of one would destroy the other.
+    pub(crate) fn check_page_size(&self, page_size: usize) -> Result<(), BoltError> {
+        if self.encrypted().is_some() && page_size < BLOCK_BYTES {
+            return Err(BoltError::Invalid { what: "an encrypted file needs pages of at least 4 KiB" });
+        }
+        Ok(())
+    }
+
+    /// Reads pages. For an encrypted file, also returns their versions.
+    pub(crate) fn read_run(&self, run: Run, page_size: usize) -> io::Result<(Vec<u8>, Vec<u32>)> {
+        let (len, offset) = (run.len as usize * page_size, run.start * page_size as u64);
+        let Some(file) = self.encrypted() else { return Ok((self.read_vec_at(len, offset)?, Vec::new())) };
+        let mut versions = Vec::with_capacity(len / BLOCK_BYTES);
+        let bytes = file.read_blocks(offset / BLOCK, len / BLOCK_BYTES, |version| versions.push(version))?;
+        Ok((bytes, page_versions(versions.into_iter(), page_size).collect()))
+    }
+
+    /// What the side file would have for the stored page `id`; `None` when that is missing or unreadable.
+    pub(crate) fn stored_sum(&self, id: PageId, page_size: usize) -> Result<Option<u32>, BoltError> {
+        let is_lost = |error: &io::Error| {
+            error.kind() == io::ErrorKind::UnexpectedEof
+                || vfs::is_unreadable(error)
+                || Unauthentic::of(error).is_some()
+        };
+        match self.read_run(Run { start: id, len: 1 }, page_size) {
+            Ok((page, versions)) => Ok(Some(versions.first().copied().unwrap_or_else(|| sum_of(&page)))),
+            Err(error) if is_lost(&error) => Ok(None),
+            Err(error) => Err(BoltError::io("reading the database")(error)),
+        }
+    }
+
+    /// Up to `len` bytes from the start, with zeros for blocks that are not authentic, and whether all are.
+    pub(crate) fn read_start(&self, len: usize) -> io::Result<(Vec<u8>, bool)> {
+        let (mut bytes, mut filled, mut is_authentic) = (vec![0; len], 0, true);
+        let piece = if self.encrypted().is_some() { BLOCK_BYTES } else { len };
+        while filled < len {
+            match self.read_at(&mut bytes[filled..len.min(filled + piece)], filled as u64) {
+                Ok(0) => break,
+                Ok(count) => filled += count,
+                Err(error) if Unauthentic::of(&error).is_some() => {
+                    is_authentic = false;
+                    filled = len.min(filled + piece);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        bytes.truncate(filled);
+        Ok((bytes, is_authentic))
+    }
+
+    /// The nonces for `pages` that are about to be written; `None` for a clear file.
+    pub(crate) fn nonces(&self, pages: u64, page_size: usize) -> Result<Option<Nonces>, BoltError> {
+        let nonces = self.encrypted().map(|file| file.nonces(pages * page_size as u64 / BLOCK));
+        nonces.transpose().map_err(BoltError::io("encrypting pages"))
+    }
+
+    /// Writes consecutive pages, with the next of `nonces`.
+    pub(crate) fn write_pages(
+        &self,
+        nonces: Option<&mut Nonces>,
+        pages: &[&[u8]],
+        offset: u64,
+    ) -> io::Result<()> {
+        match self.encrypted().zip(nonces) {
+            Some((file, nonces)) => file.write_blocks(
+                nonces,
+                offset / BLOCK,
+                pages.iter().flat_map(|page| page.chunks(BLOCK_BYTES)),
+            ),
+            None => self.write_parts_at(pages, offset),
+        }
+    }
+
+    /// Sets the length to a whole number of pages. New pages may be unreadable until they are written.
+    pub(crate) fn resize(&self, len: u64) -> io::Result<()> {
+        match self {
+            PageFile::Clear(file) => file.set_len(len),
+            PageFile::Encrypted(file) => file.set_blocks(len / BLOCK),
+        }
+    }
+}
+
+/// The versions of pages, from those of their blocks. None is 0, which the side file uses for "unknown".
+pub(crate) fn page_versions(
+    mut blocks: impl Iterator<Item = u32>,
+    page_size: usize,
+) -> impl Iterator<Item = u32> {
+    std::iter::from_fn(move || {
+        let of_page = blocks.by_ref().take(page_size / BLOCK_BYTES);
+        of_page.reduce(|sum, next| sum.wrapping_mul(31).wrapping_add(next)).map(|version| version.max(1))
+    })
+}

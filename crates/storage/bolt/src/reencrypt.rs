@@ -1,0 +1,204 @@
+//! Moves an encrypted file to a new data key, a few pages with each commit.
+//!
+//! No page is encrypted again in place, where a power loss could destroy it. The first pass over the file
+//! marks used pages of old keys as changed, so that commits write them elsewhere. The second pass overwrites
+//! what is left of old keys in free pages, and waits at a page that a reader still has. Every write uses the
+//! new key, so nothing behind the second pass has an old one. Progress is not stored: each block names its key.
+
+use cipher::BLOCK_BYTES;
+use vfs::ZEROS;
+
+use crate::{
+    db::Db,
+    error::BoltError,
+    format::{BRANCH_FLAG, FIRST_DATA_PAGE, LEAF_FLAG, PageHeader, PageId, Run},
+    shrink::HEAD_SEARCH_MAX,
+};
+
+/// A step examines at most this many times the pages that it may rewrite.
+const EXAMINED_PER_REWRITTEN: u64 = 8;
+/// Number of pages whose keys are read at once.
+const READ_PAGES: u64 = 32;
+/// While readers keep more replaced pages than this many steps produce, and more than a sixteenth of the file,
+/// the first pass waits. Otherwise a slow reader would make the file twice as large.
+const KEPT_STEPS_MAX: u64 = 8;
+/// The share of the work that the first pass accounts for, in thousandths.
+const FIRST_PASS_THOUSANDTHS: u64 = 800;
+
+/// The result of [`Db::reencrypt_step`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reencryption {
+    /// Commit, and call again.
+    Continues,
+    /// Readers keep old pages. Commit, and call again later.
+    Waits,
+    /// No block of the file has a key before this one.
+    Done {
+        /// The number of the data key.
+        data_key: u32,
+    },
+}
+
+/// The position of a re-encryption.
+#[derive(Debug, Default)]
+pub(crate) struct Sweep {
+    /// Blocks with lower numbers are old.
+    data_key: u32,
+    is_second_pass: bool,
+    next: PageId,
+    /// Free pages that the next commit overwrites.
+    to_erase: Vec<PageId>,
+}
+
+impl Db {
+    /// Prepares about `pages_max` pages to be written with the current data key by the next [`Db::commit`], and
+    /// reports the progress to the keys. A clear file has nothing to do.
+    ///
+    /// # Errors
+    /// `ReadOnly`, `Poisoned`; `Damaged`, `Corrupt` or `Io` when a page that must be rewritten cannot be read.
+    pub fn reencrypt_step(&mut self, pages_max: u64) -> Result<Reencryption, BoltError> {
+        self.check_writable()?;
+        let store = std::sync::Arc::clone(&self.store);
+        let Some(file) = store.file.encrypted() else { return Ok(Reencryption::Done { data_key: 0 }) };
+        let data_key = file.keys().current();
+        if self.sweep.data_key != data_key {
+            self.sweep = Sweep { data_key, ..Sweep::default() };
+        }
+        let end = self.file_len / store.page_size as u64;
+        if self.sweep.next >= end && !self.sweep.is_second_pass {
+            (self.sweep.is_second_pass, self.sweep.next) = (true, 0);
+        }
+        if self.sweep.next >= end && self.sweep.to_erase.is_empty() {
+            file.keys().report_database(1000);
+            return Ok(Reencryption::Done { data_key });
+        }
+        self.space.finish_batch();
+        self.space.begin(&store.live_txids());
+        let result =
+            self.sweep_to(end.min(self.sweep.next + pages_max * EXAMINED_PER_REWRITTEN), pages_max)?;
+        let (before, share) = match self.sweep.is_second_pass {
+            true => (FIRST_PASS_THOUSANDTHS, 1000 - FIRST_PASS_THOUSANDTHS),
+            false => (0, FIRST_PASS_THOUSANDTHS),
+        };
+        file.keys().report_database((before + share * self.sweep.next.min(end) / end) as u32);
+        Ok(result)
+    }
+
+    fn sweep_to(&mut self, end: PageId, pages_max: u64) -> Result<Reencryption, BoltError> {
+        let kept_max = (pages_max * KEPT_STEPS_MAX).max(self.space.end() / 16);
+        if !self.sweep.is_second_pass && self.space.waiting_pages() > kept_max {
+            return Ok(Reencryption::Waits);
+        }
+        let mut rewritten = 0;
+        while self.sweep.next < end {
+            let run = Run { start: self.sweep.next, len: READ_PAGES.min(end - self.sweep.next) };
+            for page in self.old_pages(run)? {
+                if page < self.sweep.next {
+                    // An overflow page of the run before.
+                    continue;
+                }
+                self.sweep.next = page;
+                if rewritten >= pages_max {
+                    return Ok(Reencryption::Continues);
+                }
+                if self.sweep.is_second_pass {
+                    if let Some(result) = self.erase_or_stop(page)? {
+                        return Ok(result);
+                    }
+                    rewritten += 1;
+                } else if self.is_in_tree(page) {
+                    let moved = self.move_run_of(page)?.unwrap_or(Run { start: page, len: 1 });
+                    rewritten += moved.len;
+                    self.sweep.next = moved.end();
+                }
+            }
+            self.sweep.next = self.sweep.next.max(run.end());
+        }
+        Ok(Reencryption::Continues)
+    }
+
+    /// Handles an old page in the second pass. Returns a result if the pass must stay at this page.
+    fn erase_or_stop(&mut self, page: PageId) -> Result<Option<Reencryption>, BoltError> {
+        if page >= FIRST_DATA_PAGE && self.space.is_free(page) {
+            self.sweep.to_erase.push(page);
+            self.changed = true;
+            return Ok(None);
+        }
+        // Commits replace these anyway.
+        let is_replaced = page < FIRST_DATA_PAGE
+            || self.foreign_freelist.is_some_and(|run| (run.start..run.end()).contains(&page));
+        if is_replaced || self.is_in_tree(page) && self.move_run_of(page)?.is_some() {
+            self.changed = true;
+            return Ok(Some(Reencryption::Continues));
+        }
+        Ok(Some(Reencryption::Waits))
+    }
+
+    fn is_in_tree(&self, page: PageId) -> bool {
+        (FIRST_DATA_PAGE..self.current.meta().high_water).contains(&page)
+            && self.space.end_of_unused(page) == page
+            && self.foreign_freelist.is_none_or(|run| !(run.start..run.end()).contains(&page))
+    }
+
+    /// The pages of `run` that have a block with an old key.
+    fn old_pages(&self, run: Run) -> Result<Vec<PageId>, BoltError> {
+        let Some(file) = self.store.file.encrypted() else { return Ok(Vec::new()) };
+        let blocks = self.store.page_size / BLOCK_BYTES;
+        let keys = file.data_keys(run.start * blocks as u64, run.len as usize * blocks);
+        let keys = keys.map_err(BoltError::io("reading the keys of pages"))?;
+        let mut old = Vec::new();
+        for (keys, page) in keys.chunks(blocks).zip(run.start..) {
+            // A used page without a readable key is loaded too: it is damaged, or the read has failed.
+            let is_old =
+                |key: &Option<u32>| key.map_or(self.is_in_tree(page), |key| key < self.sweep.data_key);
+            if keys.iter().any(is_old) {
+                old.push(page);
+            }
+        }
+        Ok(old)
+    }
+
+    /// Marks the run that contains the used `page` as changed, and returns it. `None` when it was changed
+    /// before.
+    fn move_run_of(&mut self, page: PageId) -> Result<Option<Run>, BoltError> {
+        let (high_water, page_size) = (self.current.meta().high_water, self.store.page_size);
+        // Nearly always `page` begins its run. Only a file that was received during a rotation has runs whose
+        // pages differ in their keys.
+        for start in (FIRST_DATA_PAGE.max(page.saturating_sub(HEAD_SEARCH_MAX))..=page).rev() {
+            if !self.is_in_tree(start) {
+                break;
+            }
+            let header = PageHeader::read(&self.store.read_verified(Run { start, len: 1 }, high_water)?);
+            if header.id != start || header.flags != LEAF_FLAG && header.flags != BRANCH_FLAG {
+                continue;
+            }
+            let head = match self.store.page(start, high_water) {
+                // The middle of a long value may look like the beginning of a page.
+                Err(BoltError::Corrupt { .. }) => continue,
+                head => head?,
+            };
+            // Only a root can be empty, and it is on the path to any key.
+            let key = if head.count() == 0 { &[0] } else { head.key(0) };
+            let run = head.run(page_size);
+            let is_moved = run.end() > page && self.touch_on_path(key, start)?.is_some();
+            self.changed |= is_moved;
+            return Ok(is_moved.then_some(run));
+        }
+        Ok(None)
+    }
+
+    /// Overwrites the free pages of old keys. A commit calls this when it has placed its own pages, and the
+    /// side file knows that it has begun.
+    pub(crate) fn erase_free_pages(&mut self) -> Result<(), BoltError> {
+        let mut pages = std::mem::take(&mut self.sweep.to_erase);
+        pages.retain(|page| self.space.is_free(*page));
+        let (file, page_size) = (&self.store.file, self.store.page_size);
+        for neighbours in pages.chunk_by(|a, b| a + 1 == *b) {
+            let mut nonces = file.nonces(neighbours.len() as u64, page_size)?;
+            let zeros = vec![&ZEROS[..page_size]; neighbours.len()];
+            let written = file.write_pages(nonces.as_mut(), &zeros, neighbours[0] * page_size as u64);
+            written.map_err(BoltError::io("erasing free pages"))?;
+        }
+        Ok(())
+    }
+}
