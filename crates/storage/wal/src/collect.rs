@@ -103,7 +103,7 @@ impl Collector {
                 }
                 self.snapshots.push(snapshot);
             }
-            Record::Crc(_) => {}
+            Record::Crc(_) | Record::Key(_) => {}
         }
     }
 

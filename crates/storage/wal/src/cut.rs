@@ -1,19 +1,19 @@
 //! Begins a segment: the first one of a new log, or the next one.
 
-use std::{io, path::Path, sync::Arc};
+use std::{collections::BTreeMap, io, path::Path, sync::Arc};
 
-use bytes::Bytes;
-use types::raft::HardState;
 use vfs::{Disk, File, sync_dir_above};
 
 use crate::{
     ahead::Ahead,
+    encryption::decode_unverified,
     error::{Context, WalError},
     frame::{Encoder, RecordKind, WORD_BYTES, Word, frame_parts},
+    guard::{GUARD, set_guard},
     name::{CUT, SegmentName, list_segments},
     options::WalOptions,
     prepare::{SegmentPreparer, create_locked},
-    record::{Metadata, Record, SnapshotRecord, encode_hard_state},
+    record::{Metadata, SnapshotRecord, encode_hard_state},
     side::{self, Row, SideWriter},
     wal::{LiveSegment, Side, Wal, parent},
 };
@@ -49,6 +49,8 @@ impl Wal {
         let file = create_locked(&*disk, &first)?;
         let mut wal = Wal {
             preparer: SegmentPreparer::new(disk.clone(), dir, &options),
+            keys: cipher::keys_of(&*disk),
+            data_keys: BTreeMap::new(),
             disk,
             dir: dir.to_owned(),
             options,
@@ -74,17 +76,30 @@ impl Wal {
             disk.sync_dir(&building).doing("sync", &building)?;
         }
         rename_durably(&*disk, &building, &target)?;
+        set_guard(&*disk, dir, wal.keys.is_some())?;
         wal.open_side(0, true);
         wal.name_head();
         Ok(wal)
     }
 
     fn write_first(&mut self, file: &dyn File, path: &Path) -> Result<(), WalError> {
-        encode_head(&mut self.encoder, &self.metadata_bytes, None);
-        self.encoder.record(RecordKind::Snapshot, [&SnapshotRecord::default().encode(), &[]]);
+        self.encode_head(0)?;
+        self.encoder.content(0, RecordKind::Snapshot, [&SnapshotRecord::default().encode(), &[]]);
         file.write_all_at(&self.encoder.buffer, 0).doing("write", path)?;
         file.sync_data().doing("sync", path)?;
         self.end = self.encoder.buffer.len() as u64;
+        Ok(())
+    }
+
+    /// Fills the buffer with the records that each segment begins with (contract/semantics.md 14.9).
+    fn encode_head(&mut self, sequence: u64) -> Result<(), WalError> {
+        self.encoder.buffer.clear();
+        self.encoder.record(RecordKind::Crc, [&[], &[]]);
+        self.encoder.record(RecordKind::Metadata, [&self.metadata_bytes, &[]]);
+        self.encode_new_key(sequence)?;
+        if let Some(state) = self.hard_state {
+            self.encoder.content(0, RecordKind::HardState, [&encode_hard_state(state), &[]]);
+        }
         Ok(())
     }
 
@@ -92,7 +107,7 @@ impl Wal {
     fn name_head(&mut self) {
         let head = std::mem::take(&mut self.encoder.buffer);
         let mut at = 0;
-        while let Some((row, end)) = named_frame(&head, at) {
+        while let Some((row, end)) = named_frame(&head, at, self.keys.is_some()) {
             self.with_side(|side| {
                 side.push(&row);
                 Ok(())
@@ -129,13 +144,13 @@ impl Wal {
 
 /// The row of a frame that was encoded at `at` in the first bytes of a segment, and the position of the next
 /// frame.
-fn named_frame(bytes: &[u8], at: usize) -> Option<(Row, usize)> {
+fn named_frame(bytes: &[u8], at: usize, is_encrypted: bool) -> Option<(Row, usize)> {
     let word =
         bytes.get(at..at + WORD_BYTES)?.try_into().ok().map(u64::from_le_bytes).and_then(Word::parse)?;
     let end = at + word.frame() as usize;
     let frame = bytes.get(at..end)?;
     let (head, data) = frame_parts(frame)?;
-    let (index, term) = Record::decode(head.kind, head.crc, data)?.place();
+    let (index, term) = decode_unverified(&head, data, is_encrypted)?.place();
     let (length, crc) = (frame.len() as u32, crc32c::crc32c(frame));
     Some((Row { offset: at as u64, kind: head.kind, length, crc, index, term }, end))
 }
@@ -163,13 +178,12 @@ pub(crate) fn cut(wal: &mut Wal) -> Result<(), WalError> {
     let file = new_segment_file(wal, &building)?;
     let len = file.len().doing("measure", &building)?;
     let head_crc = wal.encoder.crc;
-    wal.encoder.buffer.clear();
-    encode_head(&mut wal.encoder, &wal.metadata_bytes, wal.hard_state);
+    let name = SegmentName { sequence: wal.last_segment().name.sequence + 1, index: wal.last_index + 1 };
+    wal.encode_head(name.sequence)?;
     let bytes = wal.encoder.buffer.len() as u64;
     file.write_all_at(&wal.encoder.buffer, 0).doing("write", &building)?;
     file.sync_data().doing("sync", &building)?;
 
-    let name = SegmentName { sequence: wal.last_segment().name.sequence + 1, index: wal.last_index + 1 };
     let path = name.path(&wal.dir);
     rename_durably(&*wal.disk, &building, &path)?;
     if let Some(last) = wal.segments.last_mut() {
@@ -209,15 +223,6 @@ fn new_segment_file(wal: &Wal, building: &Path) -> Result<Arc<dyn File>, WalErro
     create_locked(&*wal.disk, building)
 }
 
-/// The records that each segment begins with (contract/semantics.md 14.9).
-fn encode_head(encoder: &mut Encoder, metadata: &Bytes, hard_state: Option<HardState>) {
-    encoder.record(RecordKind::Crc, [&[], &[]]);
-    encoder.record(RecordKind::Metadata, [metadata, &[]]);
-    if let Some(state) = hard_state {
-        encoder.record(RecordKind::HardState, [&encode_hard_state(state), &[]]);
-    }
-}
-
 /// Prepares the directory for a new log; returns whether it exists. A directory with a log is refused.
 /// Temporary files are removed, and all others are kept, such as `lost+found` on a mounted file system.
 fn make_vacant(disk: &dyn Disk, dir: &Path) -> Result<bool, WalError> {
@@ -225,7 +230,7 @@ fn make_vacant(disk: &dyn Disk, dir: &Path) -> Result<bool, WalError> {
         return Ok(false);
     }
     let entries = disk.list(dir).doing("list", dir)?;
-    if entries.iter().any(|entry| entry.name.ends_with(".wal")) {
+    if entries.iter().any(|entry| entry.name.ends_with(".wal") && entry.name != GUARD) {
         return Err(WalError::Exists { dir: dir.to_owned() });
     }
     for entry in entries.iter().filter(|entry| !entry.is_dir && entry.name.ends_with(".tmp")) {

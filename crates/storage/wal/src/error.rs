@@ -65,6 +65,10 @@ pub enum WalError {
         /// The reason: etcd's text, and an explanation.
         reason: String,
     },
+    /// The log is encrypted with other keys than the disk carries, or only one of the two is. This is not
+    /// damage.
+    #[error(transparent)]
+    Keys(#[from] cipher::KeyError),
     /// The caller's batch does not continue the log. Nothing was written.
     #[error("WAL: entry {got} does not continue a log that ends at {last}")]
     OutOfOrder {

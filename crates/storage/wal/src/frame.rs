@@ -4,6 +4,7 @@
 //! exact form that etcd writes is accepted. A strict reader thus also finds damage in bytes that no checksum
 //! covers.
 
+use cipher::RecordKey;
 use proto::ShortBytes;
 
 use crate::limits::RECORD_BYTES_MAX;
@@ -27,6 +28,8 @@ pub enum RecordKind {
     Crc = 4,
     /// A `walpb.Snapshot`.
     Snapshot = 5,
+    /// Names the key of the following records of its segment. Only in an encrypted log.
+    Key = 6,
 }
 
 impl RecordKind {
@@ -38,6 +41,7 @@ impl RecordKind {
             RecordKind::HardState,
             RecordKind::Crc,
             RecordKind::Snapshot,
+            RecordKind::Key,
         ]
         .into_iter()
         .find(|kind| *kind as u8 == number)
@@ -142,11 +146,15 @@ pub(crate) struct Encoder {
     pub(crate) buffer: Vec<u8>,
     /// CRC32C of the data of all records so far, one after the other.
     pub(crate) crc: u32,
+    /// The key of [`Encoder::content`]; `None` in a clear log, and before the first key record.
+    pub(crate) key: Option<RecordKey>,
+    /// Reused for the encrypted part of a record.
+    pub(crate) encrypted: Vec<u8>,
 }
 
 impl Encoder {
     pub(crate) fn new(crc: u32) -> Encoder {
-        Encoder { buffer: Vec::new(), crc }
+        Encoder { buffer: Vec::new(), crc, key: None, encrypted: Vec::new() }
     }
 
     /// Appends a frame. Its data consists of two parts, which may be empty. Returns the position of the frame
@@ -228,7 +236,7 @@ mod tests {
         for bad in [
             &[][..],
             &[0x08, 2],
-            &[0x08, 6, 0x10, 0, 0x1a, 0],
+            &[0x08, 7, 0x10, 0, 0x1a, 0],
             &[0x10, 0, 0x08, 2, 0x1a, 0],
             &[0x08, 2, 0x10, 0x80, 0x00, 0x1a, 0],
             &[0x08, 2, 0x10, 0xff, 0xff, 0xff, 0xff, 0x1f, 0x1a, 0],

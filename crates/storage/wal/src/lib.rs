@@ -26,14 +26,19 @@
 //! If the side file still lists the lost records of a damaged log, it can be repaired byte by byte with the
 //! same entries from other members ([`mend`]).
 //!
+//! If the disk carries keys, the payload of entries is encrypted, and all content is authenticated
+//! (`encryption`, `rotate`, `guard`; docs/format/encryption.md).
+//!
 //! Outside of this crate: threads (the [`SegmentPreparer`] runs on one of the caller's), clocks, retries of
 //! failed syncs, and fetching entries from other members.
 
 mod ahead;
 mod collect;
 mod cut;
+mod encryption;
 mod error;
 mod frame;
+mod guard;
 pub mod limits;
 mod mend;
 mod name;
@@ -43,6 +48,7 @@ mod options;
 mod prepare;
 mod purge;
 mod record;
+mod rotate;
 mod side;
 pub mod snap;
 mod tail;
@@ -54,6 +60,7 @@ pub use collect::{Recovered, Report, TornTail};
 pub use cut::exists;
 pub use error::{DamageCause, LostRecord, WalError};
 pub use frame::RecordKind;
+pub use guard::set_guard;
 pub use mend::{Spare, mend};
 pub use name::SegmentName;
 pub use open::{read, scan};
@@ -61,6 +68,7 @@ pub use options::WalOptions;
 pub use prepare::SegmentPreparer;
 pub use purge::Retired;
 pub use record::{Metadata, Record, SnapshotRecord};
+pub use rotate::OldSegments;
 pub use wal::Wal;
 pub use walk::Located;
 

@@ -9,11 +9,13 @@
 use std::{collections::BTreeMap, path::Path};
 
 use bytes::Bytes;
+use cipher::RecordKey;
 use proto::raft::entry_head;
 use types::raft::{Entry, HardState};
 use vfs::{Disk, OpenMode};
 
 use crate::{
+    encryption::{SegmentKeys, decode_unverified},
     error::{Context, DamageCause, LostRecord, WalError},
     frame::{Encoder, RecordKind, frame_parts},
     limits::LOST_RECORDS_MAX,
@@ -46,7 +48,7 @@ pub struct Spare<'a> {
 /// the log.
 ///
 /// # Errors
-/// `Locked`, `Io`; `Damaged` when a record cannot be restored from `spare`. Earlier ones were restored.
+/// `Locked`, `Io`, `Keys`; `Damaged` when a record cannot be restored from `spare`. Earlier ones were restored.
 pub fn mend(disk: &dyn Disk, dir: &Path, side_dir: &Path, spare: Spare<'_>) -> Result<usize, WalError> {
     let segments = open_segments(disk, dir, OpenMode::ReadWrite)?;
     let entries: Entries<'_> = spare.entries.iter().map(|e| ((e.index, e.term), e)).collect();
@@ -78,11 +80,13 @@ type Entries<'a> = BTreeMap<(u64, u64), &'a Entry>;
 /// The checksum and the metadata at the beginning of a segment, if both are readable.
 fn read_head(segment: &Segment) -> Result<Option<(Frame, Bytes)>, WalError> {
     let mut window = Window::new(segment.file.clone()).doing("open", &segment.path)?;
-    let Next::Frame(head) = next(&mut window, 0, None).doing("read", &segment.path)? else { return Ok(None) };
+    let Next::Frame(head) = next(&mut window, 0, None, None).doing("read", &segment.path)? else {
+        return Ok(None);
+    };
     if !matches!(head.record, Record::Crc(_)) {
         return Ok(None);
     }
-    let second = next(&mut window, head.end, Some(head.crc)).doing("read", &segment.path)?;
+    let second = next(&mut window, head.end, Some(head.crc), None).doing("read", &segment.path)?;
     let Next::Frame(second) = second else { return Ok(None) };
     let Record::Metadata(_, metadata) = second.record else { return Ok(None) };
     Ok(Some((head, metadata)))
@@ -93,6 +97,7 @@ struct Mending<'a> {
     rows: Vec<Row>,
     /// The votes of all readable hard states, and 0.
     votes: Vec<u64>,
+    keys: SegmentKeys<'a>,
 }
 
 impl<'a> Mending<'a> {
@@ -111,7 +116,7 @@ impl<'a> Mending<'a> {
         };
         if let Some((head, metadata)) = read_head(segment)? {
             let rows = load(head.crc, &metadata)?.rows;
-            return Ok((Mending { segment, rows, votes: vec![0] }, 0));
+            return Ok((Mending { segment, rows, votes: vec![0], keys: SegmentKeys::new(disk, segment) }, 0));
         }
         for metadata in owners {
             let Some(chain) = chain else { break };
@@ -126,7 +131,10 @@ impl<'a> Mending<'a> {
             };
             if rows.len() >= 2 && rows[..2].iter().all(named) {
                 write_over(&*segment.file, &head, 0).doing("mend", &segment.path)?;
-                return Ok((Mending { segment, rows, votes: vec![0] }, 2));
+                return Ok((
+                    Mending { segment, rows, votes: vec![0], keys: SegmentKeys::new(disk, segment) },
+                    2,
+                ));
             }
         }
         let cause = DamageCause::BadFrame("the head of the segment cannot be mended".to_owned());
@@ -145,11 +153,13 @@ impl<'a> Mending<'a> {
         for row in &rows {
             // There are no rows up to here, so the frames are parsed.
             while offset < row.offset {
-                let Next::Frame(frame) = next(&mut window, offset, chain).doing("read", &segment.path)?
+                let Next::Frame(frame) =
+                    next(&mut window, offset, chain, self.keys.current()).doing("read", &segment.path)?
                 else {
                     let cause = DamageCause::BadFrame("no row lists the record that was here".to_owned());
                     return Err(damaged(segment, offset, cause, vec![row.lost(segment.name.sequence)]));
                 };
+                self.keys.follow(&frame.record)?;
                 (offset, chain) = (frame.end, Some(frame.crc));
             }
             let end = row.offset + u64::from(row.length);
@@ -158,8 +168,9 @@ impl<'a> Mending<'a> {
                     == row.crc;
             if sound
                 && let Next::Frame(frame) =
-                    next(&mut window, row.offset, chain).doing("read", &segment.path)?
+                    next(&mut window, row.offset, chain, self.keys.current()).doing("read", &segment.path)?
             {
+                self.keys.follow(&frame.record)?;
                 (offset, chain) = (frame.end, Some(frame.crc));
                 continue;
             }
@@ -172,12 +183,18 @@ impl<'a> Mending<'a> {
                 return Err(damaged(segment, row.offset, cause, lost));
             };
             write_over(&*file, &frame, row.offset).doing("mend", &segment.path)?;
+            if let Some(name) = self.keys.name_in(row) {
+                self.keys.follow(&Record::Key(name))?;
+            }
             mended += 1;
             (offset, chain) = (end, Some(crc));
             // The buffered data is outdated.
             window = Window::new(file.clone()).doing("open", &segment.path)?;
         }
-        while let Next::Frame(frame) = next(&mut window, offset, chain).doing("read", &segment.path)? {
+        while let Next::Frame(frame) =
+            next(&mut window, offset, chain, self.keys.current()).doing("read", &segment.path)?
+        {
+            self.keys.follow(&frame.record)?;
             (offset, chain) = (frame.end, Some(frame.crc));
         }
         Ok((mended, chain.unwrap_or(0)))
@@ -192,7 +209,7 @@ impl<'a> Mending<'a> {
             // The checksum of the whole frame proves that it is correct, so the running checksum does not
             // matter here.
             let Some((head, data)) = frame_parts(frame) else { continue };
-            if let Some(Record::HardState(state)) = Record::decode(head.kind, head.crc, data)
+            if let Some(Record::HardState(state)) = decode_unverified(&head, data, self.keys.is_encrypted())
                 && !self.votes.contains(&state.vote)
             {
                 self.votes.push(state.vote);
@@ -214,28 +231,32 @@ impl<'a> Mending<'a> {
                 encoder.buffer.len() == row.length as usize && crc32c::crc32c(&encoder.buffer) == row.crc;
             same.then_some((encoder.buffer, encoder.crc))
         };
+        // The nonce is that of the lost record. Only the candidate that gives the same bytes is stored.
+        let content = |data: [&[u8]; 2]| {
+            let mut encoder = Encoder::new(chain);
+            encoder.key = self.keys.current().map(RecordKey::for_trials);
+            encoder.content(row.offset, row.kind, data);
+            fits(encoder)
+        };
         match row.kind {
             RecordKind::Entry => {
                 let entry = entries.get(&(row.index, row.term))?;
-                let mut encoder = Encoder::new(chain);
-                encoder.record(RecordKind::Entry, [&entry_head(entry), &entry.data]);
-                fits(encoder)
+                content([&entry_head(entry), &entry.data])
             }
             RecordKind::HardState => self.votes.iter().find_map(|vote| {
                 let state = HardState { term: row.term, vote: *vote, commit: row.index };
-                let mut encoder = Encoder::new(chain);
-                encoder.record(RecordKind::HardState, [&encode_hard_state(state), &[]]);
-                fits(encoder)
+                content([&encode_hard_state(state), &[]])
             }),
             RecordKind::Snapshot => {
                 let first = SnapshotRecord::default();
                 let known = snapshots.iter().chain([&first]);
                 let named = known.filter(|record| (record.index, record.term) == (row.index, row.term));
-                named.map(SnapshotRecord::encode).find_map(|data| {
-                    let mut encoder = Encoder::new(chain);
-                    encoder.record(RecordKind::Snapshot, [&data, &[]]);
-                    fits(encoder)
-                })
+                named.map(SnapshotRecord::encode).find_map(|data| content([&data, &[]]))
+            }
+            RecordKind::Key => {
+                let mut encoder = Encoder::new(chain);
+                encoder.key_record(self.keys.name_in(row)?);
+                fits(encoder)
             }
             RecordKind::Metadata | RecordKind::Crc => None,
         }

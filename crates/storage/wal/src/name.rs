@@ -4,7 +4,10 @@ use std::path::{Path, PathBuf};
 
 use vfs::Disk;
 
-use crate::error::{Context, WalError};
+use crate::{
+    error::{Context, WalError},
+    guard::GUARD,
+};
 
 /// Suffix of segments.
 const WAL: &str = ".wal";
@@ -53,7 +56,8 @@ pub(crate) fn list_segments(disk: &dyn Disk, dir: &Path) -> Result<Vec<SegmentNa
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => Vec::new(),
         listed => listed.doing("list", dir)?,
     };
-    let mut names: Vec<_> = entries.iter().filter_map(|e| SegmentName::parse(&e.name)).collect();
+    let mut names: Vec<_> =
+        entries.iter().filter(|e| e.name != GUARD).filter_map(|e| SegmentName::parse(&e.name)).collect();
     if names.is_empty() {
         return Err(WalError::NotFound { dir: dir.to_owned() });
     }

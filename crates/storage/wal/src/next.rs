@@ -2,7 +2,10 @@
 
 use std::io;
 
+use cipher::RecordKey;
+
 use crate::{
+    encryption::decrypt,
     frame::{Head, RecordKind, Word, frame_parts},
     record::{Record, decode_entry},
     side::Row,
@@ -26,9 +29,15 @@ pub(crate) struct Frame {
     frame_crc: u32,
 }
 
-/// Reads and verifies the frame at `offset`. `chain` is the running checksum before it.
-pub(crate) fn next(window: &mut Window, offset: u64, chain: Option<u32>) -> io::Result<Next> {
-    next_after(window, offset, chain, None, 0)
+/// Reads and verifies the frame at `offset`. `chain` is the running checksum before it, and `key` that of the
+/// last key record.
+pub(crate) fn next(
+    window: &mut Window,
+    offset: u64,
+    chain: Option<u32>,
+    key: Option<&RecordKey>,
+) -> io::Result<Next> {
+    next_after(window, offset, (chain, key), None, 0)
 }
 
 /// Like [`next`], for a frame that `row` may describe. If it does, the checksum of the frame proves that it
@@ -37,7 +46,7 @@ pub(crate) fn next(window: &mut Window, offset: u64, chain: Option<u32>) -> io::
 pub(crate) fn next_after(
     window: &mut Window,
     offset: u64,
-    chain: Option<u32>,
+    (chain, key): (Option<u32>, Option<&RecordKey>),
     row: Option<&Row>,
     known: u64,
 ) -> io::Result<Next> {
@@ -65,9 +74,13 @@ pub(crate) fn next_after(
     if !is_named && let Some(what) = mismatch(&head, data, chain) {
         return Ok(Next::Bad(what));
     }
-    let record = match head.kind {
-        RecordKind::Entry => decode_entry(data, known).map(Record::Entry),
-        kind => Record::decode(kind, head.crc, data),
+    let record = match (head.kind, key) {
+        (kind, Some(key)) if kind.is_content() => match decrypt(key, offset, kind, data, known) {
+            None => return Ok(Next::Bad(format!("the authentication tag of the {kind:?} differs"))),
+            record => record,
+        },
+        (RecordKind::Entry, _) => decode_entry(data, known).map(Record::Entry),
+        (kind, _) => Record::decode(kind, head.crc, data),
     };
     let Some(record) = record else {
         return Ok(Next::Bad(format!("the record is not a valid {:?}", head.kind)));

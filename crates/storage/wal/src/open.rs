@@ -8,8 +8,10 @@ use crate::{
     ahead::Ahead,
     collect::{Collector, Recovered, Report, TornTail},
     cut::make_side_dir,
+    encryption::has_retired_key,
     error::{Context, WalError},
     frame::Encoder,
+    guard::set_guard,
     limits::PIECE_BYTES,
     name::{CUT, PREPARED, list_segments},
     options::WalOptions,
@@ -30,7 +32,7 @@ impl Wal {
     /// is changed. All returned data is durable. Damage is an error: see [`WalError::Damaged`].
     ///
     /// # Errors
-    /// `NotFound`, `Locked`, `Damaged`, `Unusable`, `Io`.
+    /// `NotFound`, `Locked`, `Damaged`, `Unusable`, `Keys`, `Io`.
     pub fn open(disk: Arc<dyn Disk>, dir: &Path, options: WalOptions) -> Result<(Wal, Recovered), WalError> {
         Wal::open_from(disk, dir, options, 0)
     }
@@ -63,6 +65,8 @@ impl Wal {
         disk.sync_dir(dir).doing("sync", dir)?;
         sync_dir_above(&*disk, parent(dir)).doing("sync", parent(dir))?;
         remove_leftovers(&*disk, dir)?;
+        let keys = cipher::keys_of(&*disk);
+        set_guard(&*disk, dir, keys.is_some())?;
 
         let live = |(segment, bytes): (&Segment, u64)| LiveSegment {
             name: segment.name,
@@ -82,6 +86,8 @@ impl Wal {
             end: walked.end,
             ahead: Ahead::default(),
             encoder: Encoder::new(walked.crc),
+            keys,
+            data_keys: walked.data_keys,
             hard_state: (recovered.hard_state != Default::default()).then_some(recovered.hard_state),
             last_index: recovered.entries.last().map_or(recovered.start.index, |entry| entry.index),
             snapshots,
@@ -137,7 +143,7 @@ impl Wal {
 /// the log is being written, its end may look incomplete.
 ///
 /// # Errors
-/// `NotFound`, `Damaged`, `Unusable`, `Io`.
+/// `NotFound`, `Damaged`, `Unusable`, `Keys`, `Io`.
 pub fn read(disk: &dyn Disk, dir: &Path, side_dir: Option<&Path>) -> Result<Recovered, WalError> {
     let all = open_segments(disk, dir, OpenMode::Read)?;
     let (_, segments) = part_leftovers(disk, dir, all, side_dir);
@@ -149,7 +155,7 @@ pub fn read(disk: &dyn Disk, dir: &Path, side_dir: Option<&Path>) -> Result<Reco
 /// Reads and verifies a log record by record, without locks and without changing anything.
 ///
 /// # Errors
-/// `NotFound`, `Damaged`, `Io`. `visit` was then called for the earlier records.
+/// `NotFound`, `Damaged`, `Keys`, `Io`. `visit` was then called for the earlier records.
 pub fn scan(
     disk: &dyn Disk,
     dir: &Path,
@@ -191,7 +197,7 @@ fn is_gone(error: &WalError) -> bool {
 
 /// Separates the segments before the last gap from those after it, if a member can start from the latter
 /// alone. etcd begins with the segment of its snapshot, and ignores older ones. After a power loss, a removed
-/// segment may reappear without those that were removed after it.
+/// segment may reappear without those that were removed after it, and its key may be gone.
 fn part_leftovers(
     disk: &dyn Disk,
     dir: &Path,
@@ -199,7 +205,8 @@ fn part_leftovers(
     side_dir: Option<&Path>,
 ) -> (Vec<Segment>, Vec<Segment>) {
     let is_hole = |pair: &[Segment]| pair[0].name.sequence + 1 != pair[1].name.sequence;
-    let Some(hole) = segments.windows(2).rposition(is_hole) else { return (Vec::new(), segments) };
+    let ends_leftovers = |pair: &[Segment]| is_hole(pair) || has_retired_key(disk, &pair[0]);
+    let Some(hole) = segments.windows(2).rposition(ends_leftovers) else { return (Vec::new(), segments) };
     let rest = segments.split_off(hole + 1);
     if recover(disk, dir, &rest, side_dir, 0).is_ok() {
         return (segments, rest);

@@ -1,6 +1,7 @@
 //! The contents of records.
 
 use bytes::Bytes;
+use cipher::RecordKeyName;
 use prost::Message;
 use proto::{etcdserverpb, raftpb, walpb};
 use types::{
@@ -8,7 +9,10 @@ use types::{
     raft::{ConfState, Entry, EntryKind, HardState},
 };
 
-use crate::frame::{RecordKind, varint};
+use crate::{
+    encryption::{decode_key, key_place},
+    frame::{RecordKind, varint},
+};
 
 /// The member that the log belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,6 +86,8 @@ pub enum Record {
     Crc(u32),
     /// A point from which raft can start.
     Snapshot(SnapshotRecord),
+    /// The key of the following records of the segment.
+    Key(RecordKeyName),
 }
 
 impl Record {
@@ -93,6 +99,7 @@ impl Record {
             RecordKind::HardState => Record::HardState(decode_hard_state(data)?),
             RecordKind::Crc => Record::Crc(crc),
             RecordKind::Snapshot => Record::Snapshot(SnapshotRecord::decode(data)?),
+            RecordKind::Key => Record::Key(decode_key(data)?),
         })
     }
 
@@ -104,6 +111,7 @@ impl Record {
             Record::HardState(_) => RecordKind::HardState,
             Record::Crc(_) => RecordKind::Crc,
             Record::Snapshot(_) => RecordKind::Snapshot,
+            Record::Key(_) => RecordKind::Key,
         }
     }
 
@@ -113,6 +121,7 @@ impl Record {
             Record::Entry(entry) => (entry.index, entry.term),
             Record::HardState(state) => (state.commit, state.term),
             Record::Snapshot(snapshot) => (snapshot.index, snapshot.term),
+            Record::Key(name) => key_place(*name),
             Record::Metadata(..) | Record::Crc(_) => (0, 0),
         }
     }

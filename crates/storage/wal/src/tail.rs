@@ -25,6 +25,7 @@ use types::{
 };
 
 use crate::{
+    encryption::decode_unverified,
     error::DamageCause,
     frame::{HEAD_BYTES_MAX, Head, RecordKind, WORD_BYTES, Word},
     limits::{SEARCH_CANDIDATE_BYTES, SEARCH_FACTOR_MAX},
@@ -43,11 +44,12 @@ pub(crate) fn judge(
     offset: u64,
     what: String,
     last: Option<HardState>,
+    is_encrypted: bool,
 ) -> io::Result<Option<DamageCause>> {
     if mutant::is_on(Mutant::TailTruncated) {
         return Ok(None);
     }
-    let Some(later) = later_records(window, offset)? else {
+    let Some(later) = later_records(window, offset, is_encrypted)? else {
         return Ok(Some(DamageCause::BadFrame(format!("{what}, what follows is too costly to search"))));
     };
     if proves_sync(&later, last) {
@@ -86,7 +88,7 @@ struct Candidate {
 
 /// All records from `offset` on whose checksum continues that of the frame before them, with that frame.
 /// `None` when the search would take too long.
-fn later_records(window: &mut Window, offset: u64) -> io::Result<Option<Vec<Later>>> {
+fn later_records(window: &mut Window, offset: u64, is_encrypted: bool) -> io::Result<Option<Vec<Later>>> {
     let mut found = Vec::new();
     let mut budget =
         Budget((window.len() - offset + SEARCH_CANDIDATE_BYTES).saturating_mul(SEARCH_FACTOR_MAX));
@@ -106,7 +108,7 @@ fn later_records(window: &mut Window, offset: u64) -> io::Result<Option<Vec<Late
             if !budget.take(next.word.frame()) {
                 return Ok(None);
             }
-            let Some(record) = chained_record(window, &previous, &next)? else { break };
+            let Some(record) = chained_record(window, &previous, &next, is_encrypted)? else { break };
             if !chained {
                 found.push(Later { kind: previous.head.kind, hard_state: None });
             }
@@ -142,13 +144,18 @@ fn candidate(window: &mut Window, at: u64) -> io::Result<Option<Candidate>> {
 }
 
 /// The record in `next`, if its checksum continues that of `previous`.
-fn chained_record(window: &mut Window, previous: &Candidate, next: &Candidate) -> io::Result<Option<Later>> {
+fn chained_record(
+    window: &mut Window,
+    previous: &Candidate,
+    next: &Candidate,
+    is_encrypted: bool,
+) -> io::Result<Option<Later>> {
     let data_at = previous.end + (WORD_BYTES + next.head.data_start) as u64;
     let data = window.bytes(data_at, next.head.data_len)?;
     if crc32c::crc32c_append(previous.head.crc, data) != next.head.crc {
         return Ok(None);
     }
-    let hard_state = match Record::decode(next.head.kind, next.head.crc, data) {
+    let hard_state = match decode_unverified(&next.head, data, is_encrypted) {
         Some(Record::HardState(state)) => Some(state),
         _ => None,
     };

@@ -1,11 +1,13 @@
 //! A log that is open for writing.
 
 use std::{
+    collections::BTreeMap,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
 use bytes::Bytes;
+use cipher::Keys;
 use proto::raft::{entry_head, entry_len};
 use types::raft::{Entry, HardState};
 use vfs::{Disk, File};
@@ -46,6 +48,10 @@ pub struct Wal {
     pub(crate) end: u64,
     pub(crate) ahead: Ahead,
     pub(crate) encoder: Encoder,
+    /// Those of the disk.
+    pub(crate) keys: Option<Arc<Keys>>,
+    /// For each data key, the sequence number of the last segment that uses it.
+    pub(crate) data_keys: BTreeMap<u32, u64>,
     /// The last hard state that was written; `None` in a new log.
     pub(crate) hard_state: Option<HardState>,
     /// Index of the last entry or snapshot record.
@@ -227,7 +233,7 @@ impl Wal {
             }
             last = entry.index;
             // A little less than the longest accepted record, to leave room for the heads of record and
-            // entry.
+            // entry, and for a tag.
             if entry.data.len() as u64 > RECORD_BYTES_MAX - 64 {
                 return Err(WalError::TooLong { bytes: entry_len(entry) as u64 });
             }
@@ -257,15 +263,16 @@ impl Wal {
         hard_state: HardState,
     ) -> Result<(), WalError> {
         self.encoder.buffer.clear();
+        self.encode_key_if_due()?;
         if let Some(snapshot) = snapshot {
-            let start = self.encoder.record(RecordKind::Snapshot, [&snapshot.encode(), &[]]);
+            let start = self.encoder.content(self.end, RecordKind::Snapshot, [&snapshot.encode(), &[]]);
             self.name_record(start, RecordKind::Snapshot, (snapshot.index, snapshot.term));
         }
         for (position, entry) in entries.iter().enumerate() {
             if let Some(later) = entries.get(position + 2) {
                 prefetch::value(&*later.data);
             }
-            let start = self.encoder.record(RecordKind::Entry, [&entry_head(entry), &entry.data]);
+            let start = self.encoder.content(self.end, RecordKind::Entry, [&entry_head(entry), &entry.data]);
             self.name_record(start, RecordKind::Entry, (entry.index, entry.term));
         }
         self.encode_hard_state(hard_state);
@@ -282,7 +289,7 @@ impl Wal {
     }
 
     pub(crate) fn encode_hard_state(&mut self, state: HardState) {
-        let start = self.encoder.record(RecordKind::HardState, [&encode_hard_state(state), &[]]);
+        let start = self.encoder.content(self.end, RecordKind::HardState, [&encode_hard_state(state), &[]]);
         self.name_record(start, RecordKind::HardState, Record::HardState(state).place());
     }
 
@@ -308,7 +315,7 @@ impl Wal {
         self.end += bytes;
         self.preparer.observe(self.end);
         if self.encoder.buffer.capacity() > BUFFER_KEPT_BYTES {
-            self.encoder.buffer = Vec::new();
+            (self.encoder.buffer, self.encoder.encrypted) = (Vec::new(), Vec::new());
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! Reads all segments from the oldest on, record by record, and verifies them.
 
 use std::{
+    collections::BTreeMap,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -13,6 +14,7 @@ use types::{
 use vfs::{Disk, File};
 
 use crate::{
+    encryption::SegmentKeys,
     error::{Context, DamageCause, LostRecord, WalError},
     frame::RecordKind,
     limits::LOST_RECORDS_MAX,
@@ -68,6 +70,8 @@ pub(crate) struct Walked {
     pub(crate) unnamed: Vec<(u32, Vec<Row>)>,
     pub(crate) side_bytes_unreadable: u64,
     pub(crate) side_files_foreign: u64,
+    /// For each data key, the sequence number of the last segment that uses it.
+    pub(crate) data_keys: BTreeMap<u32, u64>,
 }
 
 /// Reads `segments`. `side_dir` contains their side files, if they are enabled. Normal entries up to index
@@ -147,9 +151,10 @@ impl Walk<'_> {
         let mut rows = RowCursor { rows, next: 0 };
         let mut unnamed = Vec::new();
         (self.done.unproven, self.batch) = (Vec::new(), Batch::default());
+        let mut keys = SegmentKeys::new(self.disk, segment);
         let mut offset = 0;
         let bad = loop {
-            match next_after(&mut window, offset, self.chain, rows.expected(), self.known)
+            match next_after(&mut window, offset, (self.chain, keys.current()), rows.expected(), self.known)
                 .doing("read", &segment.path)?
             {
                 Next::End => break None,
@@ -168,6 +173,7 @@ impl Walk<'_> {
                             return Err(self.damaged(segment, offset, DamageCause::SideFile(what), lost));
                         }
                     };
+                    keys.follow(&frame.record)?;
                     if !named {
                         unnamed.push(row);
                     }
@@ -210,7 +216,7 @@ impl Walk<'_> {
                 Vec::new(),
             ))
         };
-        let (head_crc, second) = match next(window, 0, None).doing("read", &segment.path)? {
+        let (head_crc, second) = match next(window, 0, None, None).doing("read", &segment.path)? {
             Next::Frame(Frame { record: Record::Crc(crc), end, .. }) => (crc, end),
             Next::Bad(what) => return bad_head(self, 0, &what),
             Next::End | Next::Frame(_) => return bad_head(self, 0, "the first record is not a checksum"),
@@ -224,7 +230,7 @@ impl Walk<'_> {
             );
             return Err(self.damaged(before, end, DamageCause::Chain(what), Vec::new()));
         }
-        let metadata = match next(window, second, Some(head_crc)).doing("read", &segment.path)? {
+        let metadata = match next(window, second, Some(head_crc), None).doing("read", &segment.path)? {
             Next::Frame(Frame { record: Record::Metadata(_, bytes), .. }) => bytes,
             Next::Bad(what) => return bad_head(self, second, &what),
             Next::End | Next::Frame(_) => return bad_head(self, second, "the second record is not metadata"),
@@ -249,6 +255,9 @@ impl Walk<'_> {
             Record::Entry(entry) => self.last_index = entry.index,
             Record::Snapshot(snapshot) => self.last_index = self.last_index.max(snapshot.index),
             Record::HardState(state) => self.last = Some(*state),
+            Record::Key(name) => {
+                self.done.data_keys.insert(name.data_key, segment.name.sequence);
+            }
             Record::Metadata(..) | Record::Crc(_) => {}
         }
         self.done.records += 1;
@@ -268,7 +277,7 @@ impl Walk<'_> {
                 self.batch.closed =
                     self.batch.has_entry || (state.term, state.vote) != (last.term, last.vote);
             }
-            Record::Metadata(..) | Record::Crc(_) | Record::Snapshot(_) => {}
+            Record::Metadata(..) | Record::Crc(_) | Record::Snapshot(_) | Record::Key(_) => {}
         }
     }
 
@@ -288,7 +297,8 @@ impl Walk<'_> {
             None => "a zero length word with data after it".to_owned(),
             Some(what) => what,
         };
-        match tail::judge(window, end, what.clone(), self.last).doing("read", &segment.path)? {
+        let is_encrypted = self.disk.keys().is_some();
+        match tail::judge(window, end, what.clone(), self.last, is_encrypted).doing("read", &segment.path)? {
             None => self.done.torn = Some(what),
             Some(cause) => return Err(self.damaged(segment, end, cause, Vec::new())),
         }

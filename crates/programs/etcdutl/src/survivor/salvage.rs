@@ -23,7 +23,7 @@ pub(super) fn log_after(config: &node::Config, state: &State) -> Option<Recovere
                 entries.push(entry);
             }
         }
-        Record::Crc(_) | Record::Snapshot(_) => {}
+        Record::Crc(_) | Record::Snapshot(_) | Record::Key(_) => {}
     });
     let cluster = state.cluster();
     let metadata =
