@@ -1,5 +1,7 @@
 //! The backend thread owns the bbolt file. It commits each sealed batch of operations as one transaction.
 
+mod reencryptor;
+
 use std::{
     io,
     sync::Arc,
@@ -11,6 +13,7 @@ use state::State;
 use telemetry::metrics;
 use types::Write;
 
+pub(crate) use self::reencryptor::Reencryptor;
 use crate::{
     file_size::FileSize,
     inbox::Inbox,
@@ -47,6 +50,9 @@ pub(crate) enum BackendJob {
     /// one step after the other, so that commits can run in between and the core's own snapshot does not keep
     /// old pages.
     Defragment,
+    /// Rewrite some pages with the current data key. The core requests these steps like those of a
+    /// defragmentation.
+    Reencrypt,
     /// Replace the file by the database that a leader sent for `index`. The core sends no batch until this is
     /// reported as done.
     Install { index: u64 },
@@ -61,6 +67,7 @@ pub(crate) type Install = Box<dyn Fn(u64) -> Result<(Db, State), String> + Send>
 pub(crate) struct BackendThread {
     db: Db,
     install: Install,
+    reencryptor: Reencryptor,
     core: Arc<Inbox<Input>>,
 }
 
@@ -72,6 +79,7 @@ impl JobHandler for BackendThread {
             let done = match job {
                 BackendJob::Commit { ops, batch } => self.commit(ops, batch),
                 BackendJob::Defragment => self.defragment(),
+                BackendJob::Reencrypt => self.reencrypt(),
                 BackendJob::Install { index } => self.install(index),
                 BackendJob::Stop => return false,
             };
@@ -127,8 +135,13 @@ impl Drop for BackendThread {
 }
 
 impl BackendThread {
-    pub(crate) fn new(db: Db, install: Install, core: Arc<Inbox<Input>>) -> BackendThread {
-        BackendThread { db, install, core }
+    pub(crate) fn new(
+        db: Db,
+        install: Install,
+        reencryptor: Reencryptor,
+        core: Arc<Inbox<Input>>,
+    ) -> BackendThread {
+        BackendThread { db, install, reencryptor, core }
     }
 
     fn commit(&mut self, mut list: Vec<Write>, batch: u64) -> Result<BackendDone, Failure> {
@@ -151,6 +164,7 @@ impl BackendThread {
         }
         drop(ops);
         let applied = Instant::now();
+        self.reencryptor.join_batch(&mut self.db)?;
         if self.db.size() >= SHRINK_FROM_BYTES && self.db.size_in_use() < self.db.size() / 2 {
             self.db.shrink_step(SHRINK_PAGES_PER_COMMIT)?;
         }
@@ -181,6 +195,11 @@ impl BackendThread {
             snapshot: self.db.snapshot(),
             size: FileSize::of(&self.db),
         })
+    }
+
+    fn reencrypt(&mut self) -> Result<BackendDone, Failure> {
+        let result = self.reencryptor.step(&mut self.db)?;
+        Ok(BackendDone::Reencrypted { result, snapshot: self.db.snapshot(), size: FileSize::of(&self.db) })
     }
 
     fn install(&mut self, index: u64) -> Result<BackendDone, Failure> {

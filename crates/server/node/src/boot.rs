@@ -4,10 +4,12 @@
 //! read and checked before a thread starts or a byte is changed. Entries that may have been acknowledged are
 //! never removed: an inconsistent directory is refused, with the reason and a remedy.
 
+mod convert;
 mod defragment;
 mod forced;
 mod founding;
 mod judge;
+mod keys;
 mod lock;
 mod membership;
 mod outgrown;
@@ -25,6 +27,7 @@ use std::{
 };
 
 use bolt::{BoltError, Db};
+use cipher::KeyError;
 use cluster::ClusterError;
 use consensus::{MemLog, RawNode};
 use state::{OpenError, State};
@@ -38,7 +41,7 @@ use wal::{Metadata, Recovered, SnapshotRecord, Wal, WalError, WalOptions, snap};
 
 use crate::{
     api::{NodeHandle, Summary},
-    backend_thread::{BackendThread, Install},
+    backend_thread::{BackendThread, Install, Reencryptor},
     clock::Clock,
     config::{Config, QUOTA_BYTES_DEFAULT},
     core::{Core, Parts, SnapshotBase},
@@ -55,9 +58,11 @@ use crate::{
     space::{Keeper, RoomyDisk, Space},
     worker::Worker,
 };
+pub use convert::{Conversion, disable_encryption, enable_encryption};
 use founding::Founding;
 pub(crate) use founding::HasPeers;
 pub use founding::check_founding;
+pub use keys::open_disk;
 pub use repair::Repairs;
 
 /// Why a member does not start.
@@ -73,7 +78,11 @@ pub enum BootError {
     },
     /// The write-ahead log is unusable.
     #[error(transparent)]
-    Wal(#[from] WalError),
+    Wal(WalError),
+    /// The keys of an encrypted directory are not at hand, or keys were given for a clear one. This is never
+    /// damage.
+    #[error(transparent)]
+    Keys(#[from] KeyError),
     /// The backend file is unusable.
     #[error("{}", of_database(path, &source.to_string()))]
     Backend {
@@ -149,7 +158,24 @@ impl From<PathError> for BootError {
     }
 }
 
+impl From<WalError> for BootError {
+    fn from(error: WalError) -> BootError {
+        match error {
+            WalError::Keys(error) => BootError::Keys(error),
+            error => BootError::Wal(error),
+        }
+    }
+}
+
 impl BootError {
+    /// An error of the database at `path`.
+    fn backend(path: &Path, source: BoltError) -> BootError {
+        match source {
+            BoltError::Keys(error) => BootError::Keys(error),
+            source => BootError::Backend { path: path.to_owned(), source },
+        }
+    }
+
     /// Whether another process has the directory open.
     pub fn is_locked(&self) -> bool {
         matches!(
@@ -253,9 +279,10 @@ pub fn start_among(
 /// Whether the directory of `config` has no log yet, so that a start would create one.
 ///
 /// # Errors
-/// When the directory cannot be read, or a recovery of it was interrupted.
+/// When the directory cannot be read, or a recovery or conversion of it was interrupted.
 pub fn is_new(config: &Config, disk: &dyn Disk) -> Result<bool, BootError> {
     judge::check_not_half_renewed(config, disk)?;
+    convert::check_finished(config, disk)?;
     Ok(!wal::exists(disk, &config.wal_dir())?)
 }
 
@@ -309,6 +336,7 @@ struct Opened {
 }
 
 fn open(config: &Config, disk: &Arc<dyn Disk>, has_peers: HasPeers) -> Result<Opened, BootError> {
+    keys::check(config, &**disk)?;
     // A refused first start must leave no files.
     if is_new(config, &**disk)? && disk.exists(&config.db_path()).is_ok_and(|exists| !exists) {
         Founding::of(config, has_peers)?;
@@ -320,8 +348,12 @@ fn open(config: &Config, disk: &Arc<dyn Disk>, has_peers: HasPeers) -> Result<Op
     if wal::exists(&**disk, &config.wal_dir())? {
         judge::check_db_present(config, &**disk)?;
     }
+    keys::save_or_adopt(config, &**disk)?;
     let begun = Instant::now();
     let db = open_backend(config, disk)?;
+    // The lock may have been held by a conversion.
+    keys::check(config, &**disk)?;
+    convert::remove_unfinished(config, &**disk)?;
     // While the lock is held, no other process can create a log.
     let has_log = wal::exists(&**disk, &config.wal_dir())?;
     log!(Info, "opened backend db",
@@ -404,7 +436,7 @@ fn sync_directories(config: &Config, disk: &dyn Disk) -> Result<(), BootError> {
 
 fn open_backend(config: &Config, disk: &Arc<dyn Disk>) -> Result<Db, BootError> {
     let path = config.db_path();
-    let failed = |source| BootError::Backend { path: path.clone(), source };
+    let failed = |source| BootError::backend(&path, source);
     let options = bolt::Options {
         cache_bytes: config.backend_cache_bytes,
         side_dir: Some(config.side_dir()),
@@ -607,7 +639,10 @@ fn assemble(
     let peers = connect(handle.clone()).map_err(BootError::Peers)?;
     let (published, published_receiver) = sync_channel(1);
     let snap_dir = config.snap_dir();
+    let keys = cipher::keys_of(&*disk);
+    let reencryptor = Reencryptor::new(&disk, snap_dir.clone(), space.gauge());
     let parts = Parts {
+        keys,
         member_id,
         cluster_id,
         raft,
@@ -631,7 +666,7 @@ fn assemble(
         repairs,
         parts,
         log: LogThread::new(wal, disk, snap_dir, Arc::clone(&inbox)),
-        backend: BackendThread::new(db, install, Arc::clone(&inbox)),
+        backend: BackendThread::new(db, install, reencryptor, Arc::clone(&inbox)),
         reader: Reader::new(inbox),
         space,
         handle,

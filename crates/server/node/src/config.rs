@@ -229,6 +229,11 @@ impl Config {
         urls.filter(|url| !self.advertise_peer_urls.contains(url)).collect()
     }
 
+    /// The directory with the files of the member.
+    pub(crate) fn member_dir(&self) -> PathBuf {
+        self.data_dir.join("member")
+    }
+
     /// `member/snap`: the directory of the database, `.snap` files and received databases.
     pub fn snap_dir(&self) -> PathBuf {
         self.data_dir.join("member/snap")

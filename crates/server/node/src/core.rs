@@ -48,6 +48,7 @@ mod read;
 mod replies;
 mod request_id;
 mod revoked_watches;
+mod rotation;
 mod sent_databases;
 mod stall;
 mod stopping;
@@ -118,6 +119,7 @@ pub(crate) struct Core {
     compaction: Compaction,
     membership: Membership,
     meters: Meters,
+    rotation: rotation::Rotation,
     /// Why the core is stopping; `None` while it runs.
     stopping: Option<Stop>,
 }

@@ -80,6 +80,8 @@ pub(crate) enum LogDone {
     ReceivedFound { message: Box<Message>, exists: bool },
     /// The database received for this index is removed.
     ReceivedRemoved { index: u64 },
+    /// The segments that still have old data keys.
+    OldSegments(Option<wal::OldSegments>),
     /// The WAL is no longer reliable, so the member must stop.
     Failed(String),
 }
@@ -100,6 +102,8 @@ pub(crate) enum BackendDone {
     Committed { batch: u64, snapshot: Snapshot, size: FileSize, secs: f64, ops: Vec<types::Write> },
     /// A step of a defragmentation is finished; `done` tells whether it was the last.
     Defragmented { done: bool, snapshot: Snapshot, size: FileSize },
+    /// A step of a rotation of the data key is finished.
+    Reencrypted { result: bolt::Reencryption, snapshot: Snapshot, size: FileSize },
     /// The file was replaced. `state` contains its content.
     Installed { state: Box<State>, snapshot: Snapshot, size: FileSize },
     /// The file is no longer reliable, so the member must stop. `damaged` tells whether its content differs

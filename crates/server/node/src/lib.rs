@@ -39,7 +39,10 @@ pub use api::{
     WatchOutput,
 };
 pub use auth::Rejection as AuthRejection;
-pub use boot::{BootError, Repairs, RunningMember, check_founding, is_new, start, start_among};
+pub use boot::{
+    BootError, Conversion, Repairs, RunningMember, check_founding, disable_encryption, enable_encryption,
+    is_new, open_disk, start, start_among,
+};
 pub use cluster::{DowngradeRejection, Rejection as ClusterRejection};
 pub use config::{AutoCompaction, Config, QUOTA_BYTES_DEFAULT, RunningCluster, TokenKind};
 pub use database_facts::DbFacts;

@@ -52,6 +52,9 @@ pub(crate) enum LogJob {
     FindReceived(Box<Message>),
     /// Remove the database received for `index`.
     RemoveReceived { index: u64 },
+    /// Remove the segments with a key before `data_key`, but none that contains entries from `below` on. If none
+    /// is left and no other file needs those keys (`may_retire`), remove them from the key ring.
+    LeaveOldKeys { data_key: u32, below: u64, may_retire: bool },
     /// Make the side file durable.
     SyncSide,
     /// Stop after all earlier jobs.
@@ -183,6 +186,11 @@ impl Journal {
     /// Removes the database received for `index`.
     pub(crate) fn remove_received(&self, index: u64) {
         self.thread.send(LogJob::RemoveReceived { index });
+    }
+
+    /// See [`LogJob::LeaveOldKeys`].
+    pub(crate) fn leave_old_keys(&self, data_key: u32, below: u64, may_retire: bool) {
+        self.thread.send(LogJob::LeaveOldKeys { data_key, below, may_retire });
     }
 
     /// Makes the side file durable.

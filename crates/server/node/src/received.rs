@@ -45,6 +45,11 @@ pub(crate) fn put_in_place(config: &Config, disk: &dyn Disk, index: u64) -> Resu
     remove_below(&config.snap_dir(), disk, index + 1)
 }
 
+/// Whether `name` is that of a database that was received, or is being received.
+pub(crate) fn is_received(name: &str) -> bool {
+    name.ends_with(ENDING) || name.starts_with("tmp")
+}
+
 /// Whether there is an undamaged received database for `index`. A damaged one is left in place.
 pub(crate) fn is_whole(config: &Config, disk: &Arc<dyn Disk>, index: u64) -> Result<bool, PathError> {
     let path = path_of(&config.snap_dir(), index);

@@ -216,7 +216,9 @@ fn unused(disk: &dyn Disk, name: impl Fn(u32) -> PathBuf) -> io::Result<PathBuf>
 /// when it was empty.
 fn empty(dir: &Path, disk: &dyn Disk) -> io::Result<Option<PathBuf>> {
     let stays = |name: &str| name == "lost+found" || name.starts_with("lost-");
-    let entries: Vec<_> = disk.list(dir)?.into_iter().filter(|entry| !stays(&entry.name)).collect();
+    let mut entries: Vec<_> = disk.list(dir)?.into_iter().filter(|entry| !stays(&entry.name)).collect();
+    // After a crash, whatever is left must still have its keys.
+    entries.sort_by_key(|entry| entry.name == "keyring");
     if entries.is_empty() {
         return Ok(None);
     }

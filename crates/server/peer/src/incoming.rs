@@ -98,7 +98,7 @@ impl Unfinished {
     /// Writes pieces until an empty one marks the end.
     fn write(mut self, index: u64, mut pieces: mpsc::Receiver<Bytes>) -> io::Result<u64> {
         let path = self.dir.join(&self.name);
-        let file = self.disk.open(&path, OpenMode::CreateNew)?;
+        let file = cipher::open(&*self.disk, &path, OpenMode::CreateNew)?;
         let mut len = 0;
         let mut first = true;
         loop {

@@ -34,7 +34,7 @@ const REPAIRS_MAX: usize = 8;
 /// Name of a database that is being received. The next start removes files with this prefix.
 const ARRIVING: &str = "tmp-repair.db";
 /// Name of the damaged database in `member/mainstay`. The next damaged one replaces it.
-const SET_ASIDE: &str = "db.damaged";
+pub(super) const SET_ASIDE: &str = "db.damaged";
 
 /// Counts of repairs during a start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

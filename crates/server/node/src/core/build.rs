@@ -27,6 +27,7 @@ use super::{
     proposals::Proposals,
     publish::Publisher,
     request_id::RequestIds,
+    rotation::Rotation,
     tokens::Tokens,
     watches::Watches,
 };
@@ -65,6 +66,8 @@ pub(crate) struct Parts {
     pub(crate) summary: Arc<Summary>,
     pub(crate) clock: Clock,
     pub(crate) gauge: Gauge,
+    /// Those of an encrypted directory.
+    pub(crate) keys: Option<Arc<cipher::Keys>>,
     pub(crate) published: SyncSender<()>,
 }
 
@@ -96,6 +99,7 @@ impl Core {
             compaction: Compaction::new(auto, &state, now),
             membership: Membership::new(parts.joined, Publisher::new(parts.published)),
             meters: Meters::default(),
+            rotation: Rotation::new(parts.keys),
             local: Local { config, member_id, cluster_id: parts.cluster_id, clock, now, summary },
             raft,
             state,

@@ -60,6 +60,7 @@ impl Core {
             self.propose_as_leader(membership::disarm_removed(&self.state));
         }
         self.hand_over_installing();
+        self.continue_rotation();
     }
 
     /// Adapts the storage version to the cluster version. On the leader, also proposes the next cluster

@@ -164,7 +164,7 @@ impl Persist {
     }
 
     /// Requests a raft snapshot after the batch that contains `index`.
-    fn force_snapshot(&mut self, index: u64) {
+    pub(super) fn force_snapshot(&mut self, index: u64) {
         self.snapshots.force(index);
         self.wanted = true;
     }
@@ -412,9 +412,18 @@ impl Persist {
         let wals_max = local.config.wals_max;
         // On a full disk, segments that are only kept by configuration are removed first. 0 always keeps all.
         let keep_segments = if self.gauge.level() > Level::Ample { wals_max.min(1) } else { wals_max };
+        journal.purge(keep_segments, local.config.snaps_max, self.needs_log_from(), self.base.meta.index);
+    }
+
+    /// The log must keep all entries from this index on.
+    pub(super) fn needs_log_from(&self) -> u64 {
         // If the database loses its newer meta page, the log must contain every entry after the older one.
-        let below = self.snapshots.saved().min(self.meta_indexes.0);
-        journal.purge(keep_segments, local.config.snaps_max, below, self.base.meta.index);
+        self.snapshots.saved().min(self.meta_indexes.0)
+    }
+
+    /// Requests one step of a rotation of the data key.
+    pub(super) fn reencrypt(&self) {
+        self.thread.send(BackendJob::Reencrypt);
     }
 
     /// Seals the last batch before the member stops. Returns `false` when everything applied is in the file. If

@@ -118,6 +118,7 @@ impl Core {
             }
             LogDone::ReceivedFound { message, exists } => self.received_found(*message, exists),
             LogDone::ReceivedRemoved { index } => self.persist.installation.removed(index),
+            LogDone::OldSegments(left) => self.old_segments_found(left),
             LogDone::Failed(error) => self.fault(format!("the write-ahead log failed: {error}")),
         }
     }

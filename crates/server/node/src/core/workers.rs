@@ -70,6 +70,11 @@ impl Core {
                 let defragmentation = &mut self.compaction.defragmentation;
                 defragmentation.stepped(done, &self.persist, &mut self.outbox, &self.local);
             }
+            BackendDone::Reencrypted { result, snapshot, size } => {
+                self.state.refreshed(snapshot.clone());
+                self.persist.refreshed(snapshot, size);
+                self.reencrypted(result);
+            }
             BackendDone::Installed { state, snapshot, size } => self.installed(*state, snapshot, size),
             BackendDone::Failed { error, damaged } => {
                 if damaged {

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use cipher::Keys;
 use telemetry::log;
-use wal::{Retired, SegmentPreparer};
+use wal::{Retired, SegmentPreparer, WalError};
 
 use super::LogThread;
 use crate::{
@@ -25,6 +26,28 @@ impl LogThread {
         let keeper = SegmentKeeper { preparer: self.preparer.clone(), core: Arc::clone(&self.core) };
         (keeper, self.segments.jobs())
     }
+
+    /// See [`LogJob::LeaveOldKeys`](super::LogJob::LeaveOldKeys).
+    pub(super) fn leave_old_keys(
+        &mut self,
+        data_key: u32,
+        below: u64,
+        may_retire: bool,
+    ) -> Result<(), WalError> {
+        while let Some(old) = self.wal.retire_old_keys(data_key, below)? {
+            self.segments.send(SegmentJob::Remove(old));
+        }
+        let left = self.wal.leave_old_keys(data_key)?;
+        if let Some(keys) = cipher::keys_of(&*self.disk) {
+            keys.report_log(left.map_or(0, |left| left.count));
+            if left.is_none() && may_retire {
+                // Queued behind the removals, because the segments must be gone first.
+                self.segments.send(SegmentJob::RetireKeys(keys, data_key));
+            }
+        }
+        self.report(LogDone::OldSegments(left));
+        Ok(())
+    }
 }
 
 /// Work on whole segments.
@@ -34,6 +57,8 @@ pub(crate) enum SegmentJob {
     Prepare,
     /// Remove an unneeded one.
     Remove(Retired),
+    /// Remove the data keys before this one from the key ring.
+    RetireKeys(Arc<Keys>, u32),
     Stop,
 }
 
@@ -64,9 +89,25 @@ impl JobHandler for SegmentKeeper {
                         return false;
                     }
                 },
+                SegmentJob::RetireKeys(keys, data_key) => retire_keys(&keys, data_key),
                 SegmentJob::Prepare | SegmentJob::Stop => {}
             }
         }
         !stops
+    }
+}
+
+/// After a failure the old keys stay in the ring, and the core asks again.
+fn retire_keys(keys: &Keys, data_key: u32) {
+    if keys.rotating_to().is_none() {
+        return;
+    }
+    match keys.retire_before(data_key) {
+        Ok(()) => {
+            log!(Info, "finished the rotation of the data key; older keys are removed", "data-key" => u64::from(data_key));
+        }
+        Err(error) => {
+            log!(Warn, "cannot remove old data keys from the key ring", "error" => error.to_string());
+        }
     }
 }

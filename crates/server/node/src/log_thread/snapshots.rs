@@ -43,6 +43,9 @@ impl LogThread {
                 received::remove(&self.snap_dir, &*self.disk, index).map_err(|e| e.to_string())?;
                 self.report(LogDone::ReceivedRemoved { index });
             }
+            LogJob::LeaveOldKeys { data_key, below, may_retire } => {
+                self.leave_old_keys(data_key, below, may_retire).map_err(|e| e.to_string())?;
+            }
             LogJob::SyncSide => self.wal.sync_side(),
             LogJob::Stop => {
                 self.sync_all()?;

@@ -280,8 +280,8 @@ impl Asker<'_> {
         let mut link = None;
         let mut body = self.send(&mut link, url, Method::GET, DATABASE, String::new())?.into_body();
         let received = self.runtime.block_on(async {
-            let file = disk.open(to, OpenMode::Create)?;
-            file.set_len(0)?;
+            disk.open(to, OpenMode::Create)?.set_len(0)?;
+            let file = cipher::open(disk, to, OpenMode::ReadWrite)?;
             let (mut len, mut sum, mut compared) = (0, 0, false);
             while let Some(frame) =
                 timeout(SILENCE, body.frame()).await.map_err(|_| io::ErrorKind::TimedOut)?

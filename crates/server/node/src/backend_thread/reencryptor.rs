@@ -1,0 +1,68 @@
+//! Paces the rewriting of the database during a rotation of the data key.
+//!
+//! While clients write, each batch takes a few old pages along, which costs no additional sync. Only an idle
+//! database gets commits of its own, one after the other.
+
+use std::{path::PathBuf, sync::Arc};
+
+use bolt::{BoltError, Db, Reencryption};
+use cipher::Keys;
+use vfs::Disk;
+
+use crate::{
+    received,
+    space::{Gauge, Level},
+};
+
+/// Pages that are rewritten with a batch. More would delay the syncs of the log.
+const PAGES_PER_BATCH: u64 = 128;
+/// Pages that are rewritten by a commit without a batch.
+const PAGES_PER_STEP: u64 = 256;
+
+pub(crate) struct Reencryptor {
+    keys: Option<Arc<Keys>>,
+    disk: Arc<dyn Disk>,
+    snap_dir: PathBuf,
+    gauge: Gauge,
+    /// Whether a batch has found work since the last requested step.
+    batches_help: bool,
+}
+
+impl Reencryptor {
+    pub(crate) fn new(disk: &Arc<dyn Disk>, snap_dir: PathBuf, gauge: Gauge) -> Reencryptor {
+        let (keys, disk) = (cipher::keys_of(&**disk), Arc::clone(disk));
+        Reencryptor { keys, disk, snap_dir, gauge, batches_help: false }
+    }
+
+    /// Adds some old pages to the batch that is about to be committed.
+    pub(super) fn join_batch(&mut self, db: &mut Db) -> Result<(), BoltError> {
+        if self.may_run() {
+            self.batches_help = !matches!(db.reencrypt_step(PAGES_PER_BATCH)?, Reencryption::Done { .. });
+        }
+        Ok(())
+    }
+
+    /// Rewrites and commits some old pages, unless batches do that.
+    pub(super) fn step(&mut self, db: &mut Db) -> Result<Reencryption, BoltError> {
+        if std::mem::take(&mut self.batches_help) || !self.may_run() {
+            return Ok(Reencryption::Waits);
+        }
+        let result = db.reencrypt_step(PAGES_PER_STEP)?;
+        db.commit()?;
+        let is_done = matches!(result, Reencryption::Done { .. });
+        // A listing can miss a file that is being renamed, but two cannot: each file is renamed once.
+        Ok(if is_done && (self.has_received() || self.has_received()) { Reencryption::Waits } else { result })
+    }
+
+    /// Rewritten pages need room until the old ones are free, and a full disk has better uses for it.
+    fn may_run(&self) -> bool {
+        self.keys.as_ref().is_some_and(|keys| keys.rotating_to().is_some())
+            && self.gauge.level() == Level::Ample
+    }
+
+    /// Whether a leader's database, which may have old keys, can still replace this one.
+    fn has_received(&self) -> bool {
+        let Ok(entries) = self.disk.list(&self.snap_dir) else { return true };
+        entries.iter().any(|entry| !entry.is_dir && received::is_received(&entry.name))
+    }
+}
