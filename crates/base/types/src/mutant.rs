@@ -77,11 +77,29 @@ pub enum Mutant {
     FullDiskStops,
     /// A failed sync is repeated and then trusted.
     SyncAgain,
+    /// A proposal that was forwarded in an earlier term is accepted, although its sender proposes it again.
+    LateProposalTaken,
+    /// A write is proposed again as soon as there is a new leader, whose log may have it already.
+    RepeatedTooEarly,
+    /// A write is proposed again although an installed snapshot may contain it.
+    RepeatedAfterSnapshot,
+    /// A write is proposed again although the old leader may still pass it on to the new one.
+    RepeatedUnbound,
+    /// A write that may still be applied is refused as if it had not been proposed.
+    RefusedButProposed,
+    /// A leader renews leases as long as it considers itself the leader, though a successor may not wait.
+    RenewalUnconfirmed,
+    /// Followers wait for an election timeout although the leader's process has ended.
+    EvidenceIgnored,
+    /// A follower grants every pre-vote, so one member's false evidence deposes the leader.
+    EvidenceDeposes,
+    /// Entries that were applied before they were durable here reach the database before the log.
+    DatabaseBeforeLog,
 }
 
 impl Mutant {
     /// All mutants.
-    pub const ALL: [Mutant; 33] = [
+    pub const ALL: [Mutant; 42] = [
         Mutant::AckBeforeSync,
         Mutant::IndexApart,
         Mutant::RevisionFromRows,
@@ -115,6 +133,15 @@ impl Mutant {
         Mutant::CommitBeyondMatch,
         Mutant::FullDiskStops,
         Mutant::SyncAgain,
+        Mutant::LateProposalTaken,
+        Mutant::RepeatedTooEarly,
+        Mutant::RepeatedAfterSnapshot,
+        Mutant::RepeatedUnbound,
+        Mutant::RefusedButProposed,
+        Mutant::RenewalUnconfirmed,
+        Mutant::EvidenceIgnored,
+        Mutant::EvidenceDeposes,
+        Mutant::DatabaseBeforeLog,
     ];
 }
 

@@ -26,8 +26,7 @@ pub struct Config {
     /// The last index that the state machine has applied; 0 if it starts from the store's snapshot.
     pub applied: u64,
     /// Whether log writes and applying run concurrently with the node, and are reported with `persisted` and
-    /// `applied`. Otherwise they run between `ready` and `advance`, and entries are applied only after they
-    /// are durable here.
+    /// `applied`. Otherwise they run between `ready` and `advance`.
     pub async_storage_writes: bool,
     /// Maximum size of the encoded entries in one append message. A single larger entry is still sent. 0
     /// means one entry per message.

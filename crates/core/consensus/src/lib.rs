@@ -77,7 +77,9 @@
 //! Messages that no correct member sends cause errors, while upstream panics or accepts them. A leader that
 //! is the only voter also commits an entry of its term before it answers reads, because its commit index may
 //! be older than its last crash. Waiting reads are dropped when the leader steps down; readers retry anyway.
-//! A candidate that is removed while votes are counted does not become leader.
+//! A candidate that is removed while votes are counted does not become leader. The driver may bind proposals to
+//! a term ([`RawNode::propose_in_term`]), and apply entries before its own write has ended
+//! ([`RawNode::apply_unstable`]).
 
 mod conf_change;
 mod config;

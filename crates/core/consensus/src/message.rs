@@ -95,7 +95,7 @@ impl MessageKind {
         matches!(self, MessageKind::AppendResp | MessageKind::VoteResp | MessageKind::PreVoteResp)
     }
 
-    /// Whether it is a forwarded request, which has no term and keeps its original sender.
+    /// Whether it is a forwarded request, which needs no term and keeps its original sender.
     pub(crate) fn is_forwarded_request(self) -> bool {
         matches!(self, MessageKind::Propose | MessageKind::ReadIndex | MessageKind::TransferLeader)
     }
@@ -131,7 +131,8 @@ pub struct Message {
     pub to: u64,
     /// The sender. In forwarded requests, the member that received the request.
     pub from: u64,
-    /// The sender's term, or the term of the planned campaign in pre-votes; 0 in forwarded requests.
+    /// The sender's term, or the term of the planned campaign in pre-votes; 0 in forwarded requests, unless
+    /// they are proposals that are bound to a term.
     pub term: u64,
     /// The term of the entry at `index`. In a rejecting [`MessageKind::AppendResp`], the term at
     /// `reject_hint`.

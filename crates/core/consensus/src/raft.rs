@@ -12,7 +12,10 @@ mod role;
 mod storage;
 mod vote;
 
-use types::raft::HardState;
+use types::{
+    mutant::{self, Mutant},
+    raft::HardState,
+};
 
 use self::role::Next;
 pub(crate) use self::{core::Core, role::Role};
@@ -89,8 +92,16 @@ impl<S: LogStore> Raft<S> {
     }
 
     /// Handles a message from the network.
-    pub(crate) fn step_remote(&mut self, message: Message) -> Result<(), Error> {
+    pub(crate) fn step_remote(&mut self, mut message: Message) -> Result<(), Error> {
         check::remote(&message, self.core.id())?;
+        if message.kind == MessageKind::Propose && message.term != 0 {
+            // Its sender proposes it again in a later term, so it must not be passed on either.
+            let is_due = message.term == self.core.term && matches!(self.role, Role::Leader(_));
+            if !is_due && !mutant::is_on(Mutant::LateProposalTaken) {
+                return Err(Error::ProposalDropped);
+            }
+            message.term = 0;
+        }
         if message.kind.is_response() {
             self.require_peer(&message)?;
         }

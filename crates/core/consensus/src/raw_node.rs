@@ -7,8 +7,8 @@ use bytes::Bytes;
 use types::raft::{ConfState, Entry, HardState};
 
 use crate::{
-    AnyConfChange, BasicStatus, ConfChangeV2, Config, Error, Level, LogLine, LogStore, Message, MessageKind,
-    SoftState, StartError, Status, StoreError,
+    AnyConfChange, BasicStatus, ConfChangeV2, Config, EntryId, Error, Level, LogLine, LogStore, Message,
+    MessageKind, SoftState, StartError, Status, StoreError,
     conf_change::ConfChangeError,
     message::NO_NODE,
     raft::{Raft, Role},
@@ -25,6 +25,7 @@ pub struct RawNode<S> {
     known_soft_state: SoftState,
     known_hard_state: HardState,
     asynchronous: bool,
+    applies_unstable: bool,
     /// The work for `advance`; always empty with asynchronous storage writes.
     on_advance: Option<Advance>,
 }
@@ -42,6 +43,7 @@ impl<S: LogStore> RawNode<S> {
             known_soft_state: SoftState::default(),
             known_hard_state: HardState::default(),
             asynchronous,
+            applies_unstable: !asynchronous,
             on_advance: None,
         };
         node.known_soft_state = node.soft_state();
@@ -119,7 +121,7 @@ impl<S: LogStore> RawNode<S> {
     /// # Errors
     /// Returns `ProposalDropped`. An accepted proposal may still be lost.
     pub fn propose(&mut self, data: Bytes) -> Result<(), Error> {
-        self.propose_entries(vec![Entry { data, ..Entry::default() }])
+        self.propose_entries(vec![Entry { data, ..Entry::default() }], 0)
     }
 
     /// Proposes several entries together: they are sent in one append per follower and keep their order.
@@ -128,11 +130,18 @@ impl<S: LogStore> RawNode<S> {
     /// # Errors
     /// Returns `ProposalDropped`. Accepted proposals may still be lost.
     pub fn propose_batch(&mut self, batch: impl IntoIterator<Item = Bytes>) -> Result<(), Error> {
-        let entries: Vec<Entry> = batch.into_iter().map(|data| Entry { data, ..Entry::default() }).collect();
-        if entries.is_empty() {
-            return Ok(());
-        }
-        self.propose_entries(entries)
+        self.propose_entries(batch.into_iter().map(|data| Entry { data, ..Entry::default() }).collect(), 0)
+    }
+
+    /// Like [`RawNode::propose_batch`], but the entries get the current term or are lost: no member passes
+    /// them on to a later leader. Whoever applies an entry of a later term without having seen them may
+    /// therefore propose them again. The leader must know this rule, which upstream does not have.
+    ///
+    /// # Errors
+    /// Returns `ProposalDropped`. Accepted proposals may still be lost.
+    pub fn propose_in_term(&mut self, batch: impl IntoIterator<Item = Bytes>) -> Result<(), Error> {
+        let entries = batch.into_iter().map(|data| Entry { data, ..Entry::default() }).collect();
+        self.propose_entries(entries, self.current_term())
     }
 
     /// Proposes a conf change. If it does not fit, the leader replaces it with an empty entry.
@@ -140,13 +149,16 @@ impl<S: LogStore> RawNode<S> {
     /// # Errors
     /// Returns `ProposalDropped`. An accepted proposal may still be lost.
     pub fn propose_conf_change(&mut self, change: impl Into<AnyConfChange>) -> Result<(), Error> {
-        self.propose_entries(vec![change.into().to_entry()])
+        self.propose_entries(vec![change.into().to_entry()], 0)
     }
 
-    fn propose_entries(&mut self, entries: Vec<Entry>) -> Result<(), Error> {
+    fn propose_entries(&mut self, entries: Vec<Entry>, term: u64) -> Result<(), Error> {
+        if entries.is_empty() {
+            return Ok(());
+        }
         let from = self.id();
         self.input(|raft| {
-            raft.step(Message { kind: MessageKind::Propose, from, entries, ..Message::default() })
+            raft.step(Message { kind: MessageKind::Propose, from, term, entries, ..Message::default() })
         })
     }
 
@@ -207,6 +219,18 @@ impl<S: LogStore> RawNode<S> {
         self.raft.resign();
     }
 
+    /// Makes a follower give up its leader, or a pre-candidate its campaign, so that it grants the pre-votes of
+    /// others. Its election timeout starts again. Not for lease-based reads, which rely on a follower's patience.
+    pub fn stand_back(&mut self) {
+        self.raft.stand_back();
+    }
+
+    /// Whether committed entries are handed out for applying before they are durable here. They are durable
+    /// on a quorum, so a slow disk then delays nobody. Off at first.
+    pub fn apply_unstable(&mut self, allowed: bool) {
+        self.applies_unstable = allowed || !self.asynchronous;
+    }
+
     /// Makes a follower forget its leader, so that it may campaign, or vote for another member in this term.
     pub fn forget_leader(&mut self) {
         if let Role::Follower(follower) = &mut self.raft.role {
@@ -238,6 +262,11 @@ impl<S: LogStore> RawNode<S> {
         self.raft.leader()
     }
 
+    /// The current term.
+    pub fn current_term(&self) -> u64 {
+        self.raft.core.hard_state().term
+    }
+
     /// The term of an entry, durable or not. Also known for the entry immediately before the first stored
     /// one.
     ///
@@ -245,6 +274,19 @@ impl<S: LogStore> RawNode<S> {
     /// Returns `Compacted` for earlier entries, and `Unavailable` after the last one.
     pub fn term(&self, index: u64) -> Result<u64, StoreError> {
         self.raft.core.log.term(index)
+    }
+
+    /// The entries from `low` to the end of the log, durable or not.
+    ///
+    /// # Errors
+    /// Returns `Compacted` if the log begins after `low`.
+    pub fn entries_from(&self, low: u64) -> Result<Vec<Entry>, StoreError> {
+        self.raft.core.log.entries_from(low, u64::MAX)
+    }
+
+    /// The last entry of the log, durable or not.
+    pub fn last_entry(&self) -> EntryId {
+        self.raft.core.log.last()
     }
 
     /// The state of the node.
@@ -279,7 +321,7 @@ impl<S: LogStore> RawNode<S> {
     }
 
     /// Sets the number of ticks without a leader before this node campaigns. The next change of term chooses
-    /// a new random one. For scripts and simulations that determine which node campaigns first.
+    /// a new random one. For drivers that determine which node campaigns first.
     pub fn set_election_timeout(&mut self, ticks: u32) {
         self.raft.core.set_election_timeout(ticks);
     }

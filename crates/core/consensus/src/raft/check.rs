@@ -25,7 +25,7 @@ pub(super) fn remote(message: &Message, own: u64) -> Result<(), Error> {
     match message.kind {
         MessageKind::Propose | MessageKind::ReadIndex if message.entries.is_empty() => refuse("no entry"),
         // A forwarded request with a term could depose leaders.
-        MessageKind::Propose | MessageKind::ReadIndex if message.term != 0 => refuse("a term"),
+        MessageKind::ReadIndex if message.term != 0 => refuse("a term"),
         MessageKind::Append => match entries_fit(message) {
             true => Ok(()),
             false => refuse("entries that do not follow each other"),

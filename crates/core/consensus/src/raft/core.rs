@@ -60,7 +60,8 @@ impl<S: LogStore> Core<S> {
     }
 
     /// Queues a message. Messages that acknowledge durable state wait for it. Campaign messages and votes
-    /// have their own term, forwarded requests have none, and all others get the current term.
+    /// have their own term, as do proposals that are bound to one. Reads have none, and all others get the
+    /// current term.
     pub(super) fn send(&mut self, mut message: Message) {
         use MessageKind::{PreVote, PreVoteResp, Vote, VoteResp};
         if message.from == NO_NODE {
@@ -68,7 +69,8 @@ impl<S: LogStore> Core<S> {
         }
         match message.kind {
             Vote | VoteResp | PreVote | PreVoteResp => assert_ne!(message.term, 0, "a campaign without term"),
-            kind if kind.is_forwarded_request() && kind != MessageKind::TransferLeader => message.term = 0,
+            MessageKind::Propose => {}
+            MessageKind::ReadIndex => message.term = 0,
             _ => message.term = self.term,
         }
         if message.kind.needs_durable_state() {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::{
     Raft,
     leader::Leader,
-    role::{Campaign, Candidate, Follower, Next, Role},
+    role::{Campaign, Candidate, Follower, Next, Role, RoleKind},
 };
 use crate::{LogStore, Message, MessageKind, journal::note, message::NO_NODE};
 
@@ -124,6 +124,13 @@ impl<S: LogStore> Raft<S> {
     /// Steps down if this node is the leader.
     pub(crate) fn resign(&mut self) {
         if let Role::Leader(_) = self.role {
+            self.become_follower(self.core.term, NO_NODE);
+        }
+    }
+
+    /// Makes a follower or pre-candidate a follower without a leader, whose election timeout starts again.
+    pub(crate) fn stand_back(&mut self) {
+        if matches!(self.role_kind(), RoleKind::Follower | RoleKind::PreCandidate) {
             self.become_follower(self.core.term, NO_NODE);
         }
     }

@@ -12,7 +12,8 @@ impl<S: LogStore> Raft<S> {
         let core = &self.core;
         let leased = core.config.check_quorum
             && self.leader() != NO_NODE
-            && core.election_elapsed < core.config.election_ticks;
+            && core.election_elapsed < core.config.election_ticks
+            && !mutant::is_on(Mutant::EvidenceDeposes);
         if !leased || message.context == TRANSFER_MARK {
             return false;
         }

@@ -18,7 +18,7 @@ impl<S: LogStore> RawNode<S> {
             && (core.has_output()
                 || !core.log.next_unstable().is_empty()
                 || core.log.next_snapshot().is_some()
-                || core.log.has_next_committed(!self.asynchronous)
+                || core.log.has_next_committed(self.applies_unstable)
                 || self.soft_state() != self.known_soft_state
                 || core.hard_state() != self.known_hard_state)
     }
@@ -31,7 +31,7 @@ impl<S: LogStore> RawNode<S> {
             return Ready::default();
         }
         let applying_bytes = self.raft.core.log.applying_bytes();
-        let committed = match self.raft.core.log.take_next_committed(!self.asynchronous) {
+        let committed = match self.raft.core.log.take_next_committed(self.applies_unstable) {
             Ok(entries) => entries,
             Err(error) => {
                 self.raft.core.fail(error);

@@ -170,7 +170,7 @@ fn invalid_messages_are_refused() {
         Message { kind: MessageKind::Vote, term: 0, ..base.clone() },
         Message { kind: MessageKind::Vote, from: u64::MAX, ..base.clone() },
         Message { kind: MessageKind::Propose, term: 0, ..base.clone() },
-        Message { kind: MessageKind::Propose, entries: vec![entry(1)], ..base.clone() },
+        Message { kind: MessageKind::ReadIndex, entries: vec![entry(1)], ..base.clone() },
         Message { kind: MessageKind::ReadIndex, term: 0, ..base.clone() },
         Message { kind: MessageKind::Append, index: 4, entries: vec![entry(6)], ..base.clone() },
         Message { kind: MessageKind::Append, log_term: 2, index: 4, entries: vec![entry(5)], ..base.clone() },
