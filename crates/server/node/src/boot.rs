@@ -603,6 +603,9 @@ fn assemble(
         election_ticks: config.election_ticks,
         applied: state.applied(),
         message_bytes_max: config.append_bytes_max,
+        // A follower whose syncs are slow still gets each entry at once, and can serve from memory.
+        inflight_messages_max: 4096,
+        inflight_bytes_max: 512 << 20,
         pre_vote: config.pre_vote,
         // At low rates, these responses would be a quarter of all messages.
         acknowledge_commits: false,

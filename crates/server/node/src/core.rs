@@ -35,6 +35,7 @@ mod maintenance;
 mod member_changes;
 mod membership;
 mod meters;
+mod outage;
 mod outbox;
 mod persist;
 mod proposals;
@@ -50,8 +51,10 @@ mod request_id;
 mod revoked_watches;
 mod rotation;
 mod sent_databases;
+mod silence;
 mod stall;
 mod stopping;
+mod succession;
 mod timers;
 mod tokens;
 mod transfer;
@@ -67,8 +70,8 @@ use telemetry::log;
 use types::Moment;
 
 use self::{
-    apply_queue::ApplyQueue,
-    barrier::ReadBarrier,
+    apply_queue::{AfterApply, ApplyQueue},
+    barrier::{PendingRead, ReadBarrier},
     compaction::Compaction,
     contact::Contact,
     identity::{Identities, Identity, Unidentified},
@@ -82,6 +85,7 @@ use self::{
     persist::Persist,
     proposals::{Proposals, Refusal},
     quota::Room,
+    read::Read,
     watches::Watches,
 };
 use crate::{
@@ -296,6 +300,7 @@ impl Core {
         loop {
             self.publish_member();
             self.propose_queued();
+            self.raft.apply_unstable(self.journal.has_room());
             self.ask_read_index();
             if self.stopping.is_some() || !self.raft.has_ready() {
                 break;
@@ -336,7 +341,7 @@ impl Core {
             self.watches.next_tick(),
             self.membership.next(),
         ];
-        others.into_iter().flatten().fold(self.leadership.next(), Moment::min)
+        others.into_iter().flatten().fold(self.leadership.next(&self.raft, &self.local), Moment::min)
     }
 
     fn ask_read_index(&mut self) {
@@ -347,10 +352,21 @@ impl Core {
 
     /// Runs the reads whose index is applied, then begins the next round if more are waiting.
     fn serve_reads(&mut self) {
-        if self.can_delete_on() && self.local.config.fast_lease_keep_alive {
+        if self.can_delete_on() {
             // The deletion may take longer than the leases live.
-            for renewal in self.barrier.take_renewals(self.state.leases()) {
-                self.run_read(renewal.reply_to, renewal.caller, renewal.read);
+            for PendingRead { reply_to, caller, read, .. } in self.barrier.take_renewals() {
+                if matches!(&read, Read::LeaseKeepAlive(renew) if leases::needs_entries(renew, &self.state, &self.local))
+                {
+                    let committed = self.raft.basic_status().hard_state.commit;
+                    self.apply_queue.wait(
+                        reply_to,
+                        committed,
+                        self.local.now,
+                        AfterApply::read(caller, read),
+                    );
+                } else {
+                    self.run_read(reply_to, caller, read);
+                }
             }
         }
         loop {

@@ -34,9 +34,9 @@ pub mod stepping;
 mod worker;
 
 pub use api::{
-    AuthCall, AuthReply, Authenticated, Caller, Claims, Credentials, Error, Login, NodeHandle, Port,
-    RangeReply, RangeStream, SlowWatcher, SnapshotImage, Subject, Summary, WatchFrame, WatchInput,
-    WatchOutput,
+    AuthCall, AuthReply, Authenticated, Caller, Claims, Credentials, Error, Login, NodeHandle, Outage,
+    Outages, Port, RangeReply, RangeStream, SlowWatcher, SnapshotImage, Subject, Summary, WatchFrame,
+    WatchInput, WatchOutput,
 };
 pub use auth::Rejection as AuthRejection;
 pub use boot::{

@@ -35,6 +35,10 @@ use crate::{
 
 /// A sync that takes longer is logged (upstream: server/storage/wal/wal.go, `warnSyncDuration`).
 const SYNC_EXPECTED: Duration = Duration::from_secs(1);
+/// Size of the entries that may be applied before the log has them, and the estimated memory of each besides its
+/// data.
+const AHEAD_BYTES_MAX: u64 = 64 << 20;
+const ENTRY_COST: u64 = 256;
 
 /// A job of the log thread. Jobs are done in order.
 #[derive(Debug)]
@@ -72,7 +76,8 @@ pub(crate) struct Journal {
     durable_commit: u64,
     /// When each unfinished append was passed on, in order.
     appends: VecDeque<Moment>,
-    /// The size of their entries in bytes.
+    /// The number of their entries, and their size in bytes.
+    entries: u64,
     bytes: u64,
     /// Bytes of entries since the last raft snapshot was requested. A start must read them all.
     bytes_since_snapshot: u64,
@@ -88,6 +93,7 @@ impl Journal {
             is_held: false,
             durable_commit: hard_state.commit,
             appends: VecDeque::new(),
+            entries: 0,
             bytes: 0,
             bytes_since_snapshot,
             bytes_since_purge: 0,
@@ -107,6 +113,7 @@ impl Journal {
             return;
         }
         let bytes = data_len(&work.entries);
+        self.entries += work.entries.len() as u64;
         self.bytes += bytes;
         self.bytes_since_snapshot += bytes;
         self.bytes_since_purge += bytes;
@@ -134,6 +141,7 @@ impl Journal {
 
     /// Counts entries that are now in the log.
     pub(crate) fn written(&mut self, entries: &[Entry]) {
+        self.entries -= entries.len() as u64;
         self.bytes -= data_len(entries);
     }
 
@@ -150,6 +158,12 @@ impl Journal {
     /// When the oldest unfinished append was passed on.
     pub(crate) fn waits_since(&self) -> Option<Moment> {
         self.appends.front().copied()
+    }
+
+    /// Whether the state may get further ahead of this log. Applied entries and their rows stay in memory until
+    /// the log has them.
+    pub(crate) fn has_room(&self) -> bool {
+        self.bytes + self.entries * ENTRY_COST < AHEAD_BYTES_MAX
     }
 
     /// Bytes of entries in unfinished appends.

@@ -39,6 +39,12 @@ pub trait Peers: Send {
     /// Since when messages have reached that member; `None` while they do not.
     fn active_since(&self, id: MemberId) -> Option<Instant>;
 
+    /// Whether that member said, when it last answered, that it keeps the rules of fast failover: it takes
+    /// proposals that are bound to a term, and renews leases only while a quorum confirms its leadership.
+    fn fails_over(&self, _id: MemberId) -> bool {
+        false
+    }
+
     /// The server version `X.Y.Z` that the member last reported; `None` while it cannot be reached. The
     /// leader derives the cluster version from the lowest one (contract/semantics.md 8.14).
     fn server_version(&self, _id: MemberId) -> Option<String> {
@@ -55,6 +61,9 @@ pub enum PeerInput {
     Batch(Vec<Message>, Turn),
     /// A message for that member was dropped or could not be delivered.
     Unreachable(MemberId),
+    /// That member's connections have ended, and new ones are refused. Probably its process has ended, but a
+    /// firewall or proxy can cause the same.
+    Refused(MemberId),
     /// The transfer of a snapshot has ended.
     SnapshotSent {
         /// The receiver.

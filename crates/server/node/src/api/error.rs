@@ -17,7 +17,7 @@ pub enum Error {
     /// Raft refused the proposal: leadership is being handed over.
     #[error("raft proposal dropped")]
     ProposalDropped,
-    /// There is no leader.
+    /// There is no leader. The request has had no effect, and will have none.
     #[error("no leader")]
     NoLeader,
     /// The leader changed while a read was being confirmed.

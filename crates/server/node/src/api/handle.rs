@@ -11,7 +11,7 @@ use std::{
 use proto::etcdserverpb::AlarmMember;
 use types::{ClusterId, MemberId};
 
-use super::{Port, SlowWatcher, holders::Holders};
+use super::{Outages, Port, SlowWatcher, holders::Holders};
 use crate::{inbox::Inbox, input::Input, peers::PeerInput, release::Release};
 
 /// Facts and figures that every thread may read at any time without asking the core.
@@ -35,6 +35,7 @@ pub struct Summary {
     auth_enabled: AtomicBool,
     /// Milliseconds; 0 = not stalled.
     disk_stalled: AtomicU64,
+    outages: Outages,
     texts: Mutex<Texts>,
     holders: Holders,
 }
@@ -97,6 +98,11 @@ impl Summary {
     pub fn disk_stalled(&self) -> Option<Duration> {
         let millis = self.disk_stalled.load(Ordering::Relaxed);
         (millis > 0).then(|| Duration::from_millis(millis))
+    }
+
+    /// Whether this member can serve writes and linearizable reads.
+    pub fn outages(&self) -> &Outages {
+        &self.outages
     }
 
     /// The cluster version `X.Y.0`; `None` until it is decided.

@@ -3,13 +3,12 @@
 
 use std::{collections::VecDeque, time::Duration};
 
-use lease::Leases;
 use types::{
-    LeaseId, Moment,
+    Moment,
     mutant::{self, Mutant},
 };
 
-use super::{Raft, read::Read, request_id::RequestIds};
+use super::{Raft, local::Local, read::Read, request_id::RequestIds};
 use crate::api::{MaybeCaller, port::ReplyTo};
 
 /// A round without an answer is repeated after this time, with another id.
@@ -49,6 +48,8 @@ pub(super) struct ReadBarrier {
     /// among members, because a leader may match answers by the id alone, and across restarts, because a
     /// leader that waits for its quorum also answers earlier requests.
     names: RequestIds,
+    /// When the last confirmed round began.
+    confirmed_at: Option<Moment>,
 }
 
 #[derive(Debug)]
@@ -56,6 +57,8 @@ struct Round {
     /// The ids of its attempts, newest last. An answer to any of them is valid: from distant members, an
     /// answer always takes longer than [`RETRY_AFTER`].
     names: Vec<u64>,
+    /// The times of the first and the last attempt.
+    begun_at: Moment,
     asked_at: Moment,
     /// Reads that arrived before the first attempt. Later ones wait for the next round.
     reads: Vec<PendingRead>,
@@ -73,6 +76,7 @@ impl ReadBarrier {
             round: None,
             confirmed: VecDeque::new(),
             names: RequestIds::new(member_id, seed.wrapping_mul(SPREAD) >> 24),
+            confirmed_at: None,
         }
     }
 
@@ -99,7 +103,7 @@ impl ReadBarrier {
             None if self.waiting.is_empty() => return None,
             None => {
                 let reads = std::mem::replace(&mut self.waiting, std::mem::take(&mut self.spare));
-                self.round = Some(Round { names: Vec::new(), asked_at: now, reads });
+                self.round = Some(Round { names: Vec::new(), begun_at: now, asked_at: now, reads });
             }
             Some(round) if now.since(round.asked_at) < RETRY_AFTER => return None,
             Some(round) => {
@@ -120,8 +124,22 @@ impl ReadBarrier {
     pub(super) fn confirm(&mut self, context: &[u8], index: u64) {
         let named = |round: &mut Round| round.names.iter().any(|name| context == name.to_be_bytes());
         if let Some(round) = self.round.take_if(named) {
+            self.confirmed_at = Some(round.begun_at);
             self.confirmed.push_back((index, round.reads));
         }
+    }
+
+    /// A time at which no successor of this member, if it leads, had been elected yet.
+    pub(super) fn confirmed_at(&self) -> Option<Moment> {
+        self.confirmed_at
+    }
+
+    /// When the first of the waiting reads arrived.
+    pub(super) fn oldest(&self, local: &Local) -> Option<Moment> {
+        let confirmed = self.confirmed.iter().flat_map(|(_, reads)| reads);
+        let asked = self.round.iter().flat_map(|round| &round.reads);
+        let deadline = confirmed.chain(asked).chain(&self.waiting).next()?.deadline;
+        Some(Moment(deadline.0 - local.config.request_timeout().as_nanos() as u64))
     }
 
     /// Takes the reads of the oldest confirmed round if its index is applied.
@@ -129,17 +147,16 @@ impl ReadBarrier {
         self.confirmed.pop_front_if(|(index, _)| *index <= applied).map(|(_, reads)| reads)
     }
 
-    /// Takes the confirmed renewals of leases that exist already. They only need to know that this member still
-    /// leads, so they need not wait for their index.
-    pub(super) fn take_renewals(&mut self, leases: &Leases) -> Vec<PendingRead> {
-        let mut renewals = Vec::new();
-        for (_, reads) in &mut self.confirmed {
-            renewals.extend(reads.extract_if(.., |read| match &read.read {
-                Read::LeaseKeepAlive(renew) => leases.contains(LeaseId(renew.id)),
-                _ => false,
-            }));
-        }
-        renewals
+    /// Takes the confirmed renewals of leases. They only need to know that this member still leads, so they need
+    /// not wait for their index.
+    pub(super) fn take_renewals(&mut self) -> Vec<PendingRead> {
+        self.confirmed.iter_mut().flat_map(|(_, reads)| reads.extract_if(.., is_renewal)).collect()
+    }
+
+    /// Takes the renewals that wait for a confirmation, which a former leader will not get.
+    pub(super) fn take_unconfirmed_renewals(&mut self) -> Vec<PendingRead> {
+        let asked = self.round.iter_mut().map(|round| &mut round.reads);
+        asked.chain([&mut self.waiting]).flat_map(|reads| reads.extract_if(.., is_renewal)).collect()
     }
 
     /// Takes back the vector of [`ReadBarrier::take_ready`] after its reads have run.
@@ -182,6 +199,10 @@ impl ReadBarrier {
         let confirmed = self.confirmed.drain(..).flat_map(|(_, reads)| reads);
         self.waiting.drain(..).chain(round).chain(confirmed).map(|read| read.reply_to).collect()
     }
+}
+
+fn is_renewal(read: &mut PendingRead) -> bool {
+    matches!(read.read, Read::LeaseKeepAlive(_))
 }
 
 fn drop_late(reads: &mut Vec<PendingRead>, now: Moment, late: &mut Vec<ReplyTo>) {

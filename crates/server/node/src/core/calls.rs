@@ -141,8 +141,7 @@ impl Core {
             }
             Request::LeaseKeepAlive(renew) => {
                 let renew = judged!(renew);
-                let timers = &self.leadership.timers;
-                match leases::renew_after(&renew, &self.raft, timers, &self.state, &self.local) {
+                match leases::renew_after(&renew, &self.raft, &self.barrier, &mut self.state, &self.local) {
                     RenewAfter::Nothing => self.renew_lease(reply_to, &renew),
                     RenewAfter::Applied => {
                         self.after_apply(reply_to, AfterApply::read(caller, Read::LeaseKeepAlive(renew)));

@@ -42,10 +42,10 @@ impl Core {
 
     /// Entries in the in-memory log from `low` to `high`, both inclusive. Missing ones are skipped.
     pub(crate) fn entries(&self, low: u64, high: u64) -> Vec<Entry> {
-        use consensus::LogStore;
-        let store = self.raft.store();
-        let (low, end) = (low.max(store.first_index()), high.min(store.last_index()) + 1);
-        if low >= end { Vec::new() } else { store.entries(low, end, u64::MAX).unwrap_or_default() }
+        let low = low.max(self.raft.basic_status().first_index);
+        let mut entries = self.raft.entries_from(low).unwrap_or_default();
+        entries.retain(|entry| entry.index <= high);
+        entries
     }
 
     /// Begins or ends recording the writes of applied entries.

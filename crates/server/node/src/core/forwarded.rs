@@ -2,7 +2,8 @@
 //! longer leads and does not know the new leader yet.
 //!
 //! Raft would drop such a proposal, and the follower's client would get a timeout. So it is kept until there
-//! is a leader, and then forwarded to that one. No proposal is forwarded twice.
+//! is a leader, and then forwarded to that one. No proposal is forwarded twice. Raft drops those that are bound
+//! to an earlier term then, because their senders propose them again.
 
 use std::{collections::VecDeque, time::Duration};
 

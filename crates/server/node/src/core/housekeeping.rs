@@ -10,6 +10,8 @@ impl Core {
         let now = self.local.now;
         let contact = Contact::new(&self.local, &self.state, &*self.peers);
         self.leadership.tick(&mut self.raft, &self.journal, contact);
+        self.check_outage();
+        self.proposals.give_up_doubtful(now, &mut self.outbox);
         if self.leadership.timers.housekeeping_due(now) {
             self.keep_house();
         }

@@ -55,6 +55,17 @@ pub(super) struct Identities {
     displaced: Vec<Unidentified>,
 }
 
+impl Unidentified {
+    /// Where its answer goes; `None` for a watch stream.
+    fn reply_to(self) -> Option<ReplyTo> {
+        match self {
+            Unidentified::Write(write) => Some(write.0),
+            Unidentified::Call(call) => Some(call.0),
+            Unidentified::Watch(_) => None,
+        }
+    }
+}
+
 impl Identities {
     pub(super) fn new(tokens: Tokens) -> Identities {
         Identities { tokens, waiting: BTreeMap::new(), arrivals: 0, displaced: Vec::new() }
@@ -130,14 +141,17 @@ impl Identities {
         late.map(|(_, waiting)| waiting.caller).collect()
     }
 
+    /// Takes the calls that wait for their token. Watch streams go on waiting.
+    pub(super) fn take_calls(&mut self) -> impl Iterator<Item = ReplyTo> {
+        let calls =
+            self.waiting.extract_if(.., |_, waiting| !matches!(waiting.caller, Unidentified::Watch(_)));
+        calls.filter_map(|(_, waiting)| waiting.caller.reply_to())
+    }
+
     /// Takes all calls that wait.
     pub(super) fn drain(&mut self) -> impl Iterator<Item = ReplyTo> {
         let waiting = std::mem::take(&mut self.waiting).into_values().map(|waiting| waiting.caller);
-        waiting.chain(self.take_displaced()).filter_map(|caller| match caller {
-            Unidentified::Write(write) => Some(write.0),
-            Unidentified::Call(call) => Some(call.0),
-            Unidentified::Watch(_) => None,
-        })
+        waiting.chain(self.take_displaced()).filter_map(Unidentified::reply_to)
     }
 
     /// Issues the token of an applied login. Members with other types of tokens propose logins without a

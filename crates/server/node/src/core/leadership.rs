@@ -1,18 +1,34 @@
-//! This member's part in leader elections: raft's ticks, the first election, stalled disks, transfers.
+//! This member's part in leader elections: raft's ticks, the first election, lost leaders, stalled disks,
+//! transfers.
 
-use types::Moment;
+use consensus::{Message, MessageKind};
+use types::{MemberId, Moment};
 
 use super::{
-    Raft, contact::Contact, first_election::FirstElection, stall::Stall, timers::Timers, transfer::Transfers,
+    Raft,
+    contact::Contact,
+    first_election::FirstElection,
+    local::Local,
+    silence::Silence,
+    stall::{self, Stall},
+    succession::Succession,
+    timers::Timers,
+    transfer::Transfers,
 };
-use crate::{config::Config, log_thread::Journal};
+use crate::{api::Outage, config::Config, log_thread::Journal};
 
 /// See the module.
 pub(super) struct Leadership {
     pub(super) timers: Timers,
     first_election: FirstElection,
+    pub(super) silence: Silence,
+    succession: Succession,
     stall: Stall,
     pub(super) transfers: Transfers,
+    /// Why this member cannot serve.
+    pub(super) outage: Option<Outage>,
+    /// Whether its stalled disk has kept calls waiting while the others went on.
+    pub(super) is_left_behind: bool,
 }
 
 impl Leadership {
@@ -20,25 +36,52 @@ impl Leadership {
         Leadership {
             timers: Timers::new(now, config),
             first_election: FirstElection::new(now, config.initial_election_tick_advance),
+            silence: Silence::default(),
+            succession: Succession::default(),
             stall: Stall::default(),
             transfers: Transfers::default(),
+            outage: None,
+            is_left_behind: false,
         }
     }
 
-    /// Passes due ticks to raft, unless the disk is stalled.
+    /// Passes due ticks to raft, unless the disk is stalled, and replaces a lost leader.
     pub(super) fn tick(&mut self, raft: &mut Raft, journal: &Journal, contact: Contact<'_>) {
+        self.silence.look(contact.local);
         for _ in 0..self.timers.ticks_due(contact.local.now) {
+            self.silence.tick(raft, contact);
+            self.succession.tick(raft, contact);
             if !self.stall.may_tick(raft, journal, contact.local) {
                 break;
             }
             raft.tick();
         }
+        let may_lead = stall::disk_stalled(journal, contact.local).is_none();
+        self.succession.look(raft, &self.silence, may_lead, contact);
         self.first_election.hasten(raft, contact);
     }
 
+    /// Another member campaigns. Raft gets its request afterwards.
+    pub(super) fn rival(&mut self, request: &Message, raft: &mut Raft, contact: Contact<'_>) {
+        match request.kind {
+            MessageKind::PreVote => self.succession.pre_vote(request, raft, contact),
+            _ => self.succession.vote(request, raft, contact),
+        }
+    }
+
+    /// Member `id` refuses connections, so nothing should wait for it.
+    pub(super) fn refused(&mut self, id: MemberId, raft: &mut Raft, contact: Contact<'_>) {
+        if raft.basic_status().transferee == id.0 {
+            // This ends the transfer, during which raft takes no proposals.
+            raft.transfer_leader(raft.id());
+        }
+        self.succession.refused(id, raft, contact);
+    }
+
     /// When this must be called next.
-    pub(super) fn next(&self) -> Moment {
-        let others = [self.first_election.next(), self.transfers.next()].into_iter().flatten();
+    pub(super) fn next(&self, raft: &Raft, local: &Local) -> Moment {
+        let succession = self.succession.next(raft, &self.silence, local);
+        let others = [self.first_election.next(), self.transfers.next(), succession].into_iter().flatten();
         others.fold(self.timers.next(), Moment::min)
     }
 }

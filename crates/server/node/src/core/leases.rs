@@ -20,10 +20,10 @@ use types::{
 
 use super::{
     Raft,
+    barrier::ReadBarrier,
     local::Local,
     outbox::Outbox,
     raft::{lags, leads},
-    timers::Timers,
 };
 use crate::api::{Error, call::Reply, port::ReplyTo};
 
@@ -86,22 +86,34 @@ pub(super) enum RenewAfter {
     Confirmed,
 }
 
-/// Decides what a renewal must wait for. A leader that was delayed, or has begun to transfer leadership,
-/// first asks the other members whether it still leads. Otherwise a client might rely on a lease that another
-/// leader has already let expire.
+/// Decides what a renewal must wait for.
+///
+/// A successor restarts each lease with an election timeout to spare, and none was elected before a quorum last
+/// confirmed this leader. So a renewal soon after that promises nothing that a successor will not keep, however
+/// quickly it was elected. Half of the timeout is left for the errors of clocks.
 pub(super) fn renew_after(
     request: &LeaseKeepAliveRequest,
     raft: &Raft,
-    timers: &Timers,
-    state: &State,
+    barrier: &ReadBarrier,
+    state: &mut State,
     local: &Local,
 ) -> RenewAfter {
-    if leads(raft) && (timers.are_late(local.now) || raft.basic_status().has_offered) {
+    let is_recent = |at: Moment| local.now.since(at) < local.config.election_timeout() / 2;
+    let is_sure = barrier.confirmed_at().is_some_and(is_recent)
+        || raft.known_read_index().is_some()
+        || mutant::is_on(Mutant::RenewalUnconfirmed);
+    if leads(raft) && !is_sure {
+        // The lease must not expire while its answer waits. A failure shows when it is renewed again then.
+        let _ = state.leases_mut().renew(LeaseId(request.id), local.now);
         return RenewAfter::Confirmed;
     }
-    let leases = state.leases();
-    let wait = !local.config.fast_lease_keep_alive || !leases.contains(LeaseId(request.id));
-    if leases.is_primary() && wait && lags(raft, state) { RenewAfter::Applied } else { RenewAfter::Nothing }
+    let waits = state.leases().is_primary() && needs_entries(request, state, local) && lags(raft, state);
+    if waits { RenewAfter::Applied } else { RenewAfter::Nothing }
+}
+
+/// Whether a renewal must wait until the committed entries are applied.
+pub(super) fn needs_entries(request: &LeaseKeepAliveRequest, state: &State, local: &Local) -> bool {
+    !local.config.fast_lease_keep_alive || !state.leases().contains(LeaseId(request.id))
 }
 
 /// Must be called at the end of each turn. A transaction that deletes millions of keys takes seconds. Renewals

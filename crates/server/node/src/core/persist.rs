@@ -9,7 +9,11 @@ use std::{collections::VecDeque, time::Duration};
 use bolt::Snapshot;
 use state::{Sealed, State};
 use telemetry::{log, metrics};
-use types::{Moment, raft::SnapshotMeta};
+use types::{
+    Moment,
+    mutant::{self, Mutant},
+    raft::SnapshotMeta,
+};
 
 use super::{
     Raft, after_flush::AfterFlush, install::Installation, local::Local, raft_log,
@@ -296,7 +300,8 @@ impl Persist {
         if self.running.is_some() {
             return;
         }
-        let durable = journal.durable_commit();
+        let durable =
+            if mutant::is_on(Mutant::DatabaseBeforeLog) { u64::MAX } else { journal.durable_commit() };
         let Some(batch) = self.waiting.take_if(|batch| batch.sealed.index <= durable) else {
             if self.waiting.is_some() && journal.is_idle() {
                 journal.sync_hard_state(now);

@@ -1,5 +1,6 @@
 //! Turns operations into proposals, and keeps the callers that wait for them.
 
+mod fate;
 mod late;
 
 use std::collections::VecDeque;
@@ -10,13 +11,15 @@ use prost::Message;
 use proto::Operation;
 use state::{State, Subject};
 use types::{
-    Moment,
+    MemberId, Moment,
     mutant::{self, Mutant},
 };
 
+use self::fate::{Fates, Stage};
 use super::{
     Raft,
     change_queue::ChangeQueue,
+    contact::Contact,
     forwarded::Forwarded,
     local::Local,
     outbox::Outbox,
@@ -37,6 +40,7 @@ pub(super) struct Waiter {
     pub(super) since: Moment,
     /// The requested change of membership, because the answer cannot be derived from the entry alone.
     pub(super) change: Option<Box<Change>>,
+    stage: Stage,
 }
 
 /// A proposal that raft does not have yet.
@@ -87,6 +91,7 @@ pub(super) struct Proposals {
     waiting: usize,
     /// When raft last learned of a new leader.
     leader_known_since: Moment,
+    fates: Fates,
     pub(super) quota: Quota,
     /// Changes of membership that raft does not have yet.
     pub(super) changes: ChangeQueue,
@@ -105,6 +110,7 @@ impl Proposals {
             first_id: 0,
             waiting: 0,
             leader_known_since: Moment(0),
+            fates: Fates::default(),
             quota: Quota::default(),
             changes: ChangeQueue::default(),
             forwarded: Forwarded::default(),
@@ -154,7 +160,7 @@ impl Proposals {
         if room.unlogged_bytes.is_none_or(|most| self.gathered_bytes > most) {
             return Err(Refusal::Other(Error::TooManyRequests));
         }
-        self.keep(id, Waiter { reply_to, since: local.now, change: None });
+        self.keep(id, Waiter { reply_to, since: local.now, change: None, stage: Stage::Queued });
         self.gather(id, data, Origin::Client);
         Ok(())
     }
@@ -166,7 +172,8 @@ impl Proposals {
         let Ok(conf_change) = consensus::ConfChange::decode(&wire) else {
             unreachable!("an encoded operation can be decoded")
         };
-        self.keep(id, Waiter { reply_to, since: local.now, change: Some(Box::new(change)) });
+        let change = Some(Box::new(change));
+        self.keep(id, Waiter { reply_to, since: local.now, change, stage: Stage::Queued });
         self.changes.push_own(conf_change, id, committed, local.now);
     }
 
@@ -214,7 +221,12 @@ impl Proposals {
     ///
     /// # Errors
     /// When raft cannot continue.
-    pub(super) fn hand_over(&mut self, raft: &mut Raft, outbox: &mut Outbox) -> Result<(), String> {
+    pub(super) fn hand_over(
+        &mut self,
+        raft: &mut Raft,
+        contact: Contact<'_>,
+        outbox: &mut Outbox,
+    ) -> Result<(), String> {
         if self.gathered.is_empty() || !takes_proposals(raft) {
             return Ok(());
         }
@@ -222,15 +234,23 @@ impl Proposals {
         let next = Vec::with_capacity(self.gathered.len());
         let mut gathered = std::mem::replace(&mut self.gathered, next);
         self.gathered_bytes = 0;
+        let is_bound = leads(raft) || contact.peers.fails_over(MemberId(raft.leader()));
+        // The only member never loses its leadership, so it needs no copies.
+        let is_repeatable = (is_bound || mutant::is_on(Mutant::RepeatedUnbound))
+            && contact.cluster.members().nth(1).is_some();
         let leads = leads(raft) || mutant::is_on(Mutant::DemotedExpires);
-        let now = raft.basic_status().hard_state.term;
+        let now = raft.current_term();
         gathered.retain(|proposal| match proposal.origin {
             // Proposals without a waiting client were dropped when the client gave up.
             Origin::Client | Origin::Member => true,
             Origin::Leader { term } => leads && term == now,
         });
         let ids: Vec<u64> = gathered.iter().map(|proposal| proposal.id).collect();
-        let proposed = raft.propose_batch(gathered.into_iter().map(|proposal| proposal.data));
+        for proposal in &gathered {
+            self.sent(proposal.id, now, is_repeatable.then(|| proposal.data.clone()));
+        }
+        let batch = gathered.into_iter().map(|proposal| proposal.data);
+        let proposed = if is_bound { raft.propose_in_term(batch) } else { raft.propose_batch(batch) };
         self.proposed(proposed, &ids, outbox)
     }
 
@@ -289,6 +309,11 @@ impl Proposals {
             self.first_id = RequestIds::after(self.first_id);
         }
         Some(waiter)
+    }
+
+    /// When the request of the first waiting client arrived.
+    pub(super) fn oldest(&self) -> Option<Moment> {
+        self.waiters.front()?.as_ref().map(|waiter| waiter.since)
     }
 
     /// The number of waiting clients.

@@ -3,12 +3,18 @@
 use consensus::{AppendWork, Divergence, Message, MessageKind, Ready, RoleKind, SoftState};
 use state::State;
 use telemetry::{log, metrics};
-use types::{MemberId, raft::EntryKind};
+use types::{
+    MemberId,
+    mutant::{self, Mutant},
+    raft::EntryKind,
+};
 
 use super::{
     Core, Raft,
     after_flush::AfterFlush,
     change_queue::{QueuedChange, asks_for_change},
+    contact::Contact,
+    silence::Heard,
 };
 use crate::{input::LogDone, peers::PeerInput};
 
@@ -53,6 +59,7 @@ impl Core {
         self.send_to_peers(ready.messages);
         if let Some(work) = ready.append {
             if work.snapshot.is_some() {
+                self.proposals.entries_skipped();
                 self.apply_queue.drop_works(&mut self.raft);
             }
             self.journal.append(work, ready.must_sync, self.local.now);
@@ -76,6 +83,7 @@ impl Core {
         if soft.leader != 0 {
             metrics().server_leader_changes_seen_total.inc();
             self.proposals.leader_found(self.local.now);
+            self.leadership.silence.leader_found(self.local.now);
             // Proposals sent to the previous leader may be lost.
             self.membership.publisher.retry();
         }
@@ -90,6 +98,9 @@ impl Core {
     fn demote(&mut self) {
         self.state.leases_mut().demote();
         self.leases.demoted(&mut self.outbox);
+        for renewal in self.barrier.take_unconfirmed_renewals() {
+            self.outbox.reply(renewal.reply_to, Err(crate::Error::NotPrimary));
+        }
     }
 
     pub(super) fn log_done(&mut self, done: LogDone) {
@@ -162,6 +173,10 @@ impl Core {
                 drop(turn);
             }
             PeerInput::Unreachable(id) => self.raft.report_unreachable(id.0),
+            PeerInput::Refused(id) => {
+                let contact = Contact::new(&self.local, &self.state, &*self.peers);
+                self.leadership.refused(id, &mut self.raft, contact);
+            }
             PeerInput::SnapshotSent { to, delivered } => {
                 self.persist.sent.end(to, delivered, self.local.now);
                 self.raft.report_snapshot(to.0, delivered);
@@ -187,6 +202,10 @@ impl Core {
         }
         if message.kind == MessageKind::Snapshot {
             return self.take_snapshot(message);
+        }
+        if matches!(message.kind, MessageKind::PreVote | MessageKind::Vote) {
+            let contact = Contact::new(&self.local, &self.state, &*self.peers);
+            self.leadership.rival(&message, &mut self.raft, contact);
         }
         let (now, proposals) = (self.local.now, &mut self.proposals);
         if asks_for_change(&message) {
@@ -226,7 +245,9 @@ impl Core {
 
     pub(super) fn step(&mut self, message: Message) {
         use consensus::Error;
+        let heard = Heard::of(&message);
         let stepped = self.raft.step(message);
+        self.leadership.silence.heard(heard, &self.raft, self.local.now);
         if !leads(&self.raft) && self.state.leases().is_primary() {
             // Must happen now and not at the next ready, because later inputs of this turn must not renew a
             // lease.
@@ -253,7 +274,11 @@ impl Core {
     /// Passes all proposals to raft that it accepts now: those of this member, those forwarded by followers,
     /// and changes of membership.
     pub(super) fn propose_queued(&mut self) {
-        let handed_over = self.proposals.hand_over(&mut self.raft, &mut self.outbox);
+        let early = mutant::is_on(Mutant::RepeatedTooEarly);
+        let term = if early { self.raft.current_term() } else { self.state.term() };
+        self.proposals.term_applied(term, &self.local);
+        let contact = Contact::new(&self.local, &self.state, &*self.peers);
+        let handed_over = self.proposals.hand_over(&mut self.raft, contact, &mut self.outbox);
         self.check(handed_over);
         while !self.proposals.forwarded.is_empty()
             && takes_proposals(&self.raft)
@@ -269,6 +294,7 @@ impl Core {
             match change {
                 QueuedChange::Forwarded(message) => self.step(message),
                 QueuedChange::Own(change, id) if self.proposals.is_awaited(id) => {
+                    self.proposals.sent(id, self.raft.current_term(), None);
                     let proposed = self.raft.propose_conf_change(change);
                     let proposed = self.proposals.proposed(proposed, &[id], &mut self.outbox);
                     self.check(proposed);

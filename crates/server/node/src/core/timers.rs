@@ -14,7 +14,7 @@ const PURGE: Duration = Duration::from_secs(30);
 const FIRST_PURGE: Duration = Duration::from_secs(2);
 /// Maximum number of missed ticks that are made up after the core was delayed. More would only start an
 /// unnecessary election.
-const TICKS_MADE_UP_MAX: u64 = 3;
+pub(super) const TICKS_MADE_UP_MAX: u32 = 3;
 
 /// The periodic timers.
 #[derive(Debug)]
@@ -23,9 +23,6 @@ pub(super) struct Timers {
     next_tick: Moment,
     next_housekeeping: Moment,
     next_purge: Moment,
-    /// Until this time, messages sent while the core was delayed may still arrive.
-    doubtful_until: Moment,
-    election_timeout: Duration,
 }
 
 impl Timers {
@@ -35,8 +32,6 @@ impl Timers {
             next_tick: now + config.tick,
             next_housekeeping: now,
             next_purge: now + FIRST_PURGE,
-            doubtful_until: Moment(0),
-            election_timeout: config.tick * config.election_ticks,
         }
     }
 
@@ -45,31 +40,17 @@ impl Timers {
         self.next_tick.min(self.next_housekeeping).min(self.next_purge)
     }
 
-    /// Whether the core is delayed, or was until recently. Another member may lead by now, and its message
-    /// may not have arrived yet (upstream: `isActive`).
-    pub(super) fn are_late(&self, now: Moment) -> bool {
-        now < self.doubtful_until || self.missed_ticks(now)
-    }
-
-    fn missed_ticks(&self, now: Moment) -> bool {
-        now.since(self.next_tick) > 2 * self.tick
-    }
-
     /// The number of raft ticks that are due.
-    pub(super) fn ticks_due(&mut self, now: Moment) -> u64 {
+    pub(super) fn ticks_due(&mut self, now: Moment) -> u32 {
         if now < self.next_tick {
             return 0;
-        }
-        if self.missed_ticks(now) {
-            // Until this time, a leader that has lost its followers may not have noticed that.
-            self.doubtful_until = now + 2 * self.election_timeout;
         }
         let tick = self.tick.as_nanos().max(1);
         let late = now.since(self.next_tick).as_nanos();
         // The schedule does not shift: a late tick does not lengthen the election timeout.
         let into = Duration::from_nanos(u64::try_from(late % tick).unwrap_or(0));
         self.next_tick = now + self.tick.saturating_sub(into);
-        (1 + u64::try_from(late / tick).unwrap_or(u64::MAX)).min(TICKS_MADE_UP_MAX)
+        u32::try_from(1 + late / tick).unwrap_or(u32::MAX).min(TICKS_MADE_UP_MAX)
     }
 
     pub(super) fn housekeeping_due(&mut self, now: Moment) -> bool {
@@ -92,25 +73,6 @@ fn due(next: &mut Moment, now: Moment, interval: Duration) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_delayed_core_notices() {
-        let timers = Timers::new(Moment(0), &Config::new("a", "/nowhere"));
-        assert!(!timers.are_late(Moment(0)));
-        assert!(!timers.are_late(Moment(300_000_000)));
-        assert!(timers.are_late(Moment(300_000_001)));
-    }
-
-    #[test]
-    fn a_delayed_core_is_unsure_for_a_while() {
-        let mut timers = Timers::new(Moment(0), &Config::new("a", "/nowhere"));
-        timers.ticks_due(Moment(10_000_000_000));
-        assert!(timers.are_late(Moment(10_000_000_001)));
-        for tick in 101..=120 {
-            timers.ticks_due(Moment(tick * 100_000_000));
-        }
-        assert!(!timers.are_late(Moment(12_000_000_000)));
-    }
 
     #[test]
     fn missed_ticks_are_made_up_within_limits() {

@@ -54,6 +54,7 @@ fn a_large_deletion_lets_other_calls_run_in_between() {
     let (mut world, all) = with_many_keys();
     let port = world.member.handle().port();
     let ttl = world.grant(&port, 5);
+    world.confirm(&port);
     let deletion = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
     let mut delete = pin!(port.delete_range(Caller::default(), deletion));
     let mut put = pin!(port.put(Caller::default(), PutRequest { key: "k".into(), ..PutRequest::default() }));
@@ -107,6 +108,7 @@ fn calls_wait_longer_than_a_second_for_a_large_deletion() {
     let (mut world, _) = with_many_keys();
     let port = world.member.handle().port();
     world.grant(&port, 60);
+    world.confirm(&port);
     let deletion = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
     let mut delete = pin!(port.delete_range(Caller::default(), deletion));
     assert!(poll(&port, &mut delete).is_none());

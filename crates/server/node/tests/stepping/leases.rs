@@ -145,27 +145,21 @@ fn lease_revocations_are_not_forwarded_to_the_next_leader() {
     assert!(sent.iter().all(|message| message.kind != MessageKind::Propose), "{sent:?}");
 }
 
-/// Regression test: the target of a transfer can become leader while the old leader is still active. If the
-/// old leader could send messages but receive none, it did not learn of the new leader, and renewed leases
-/// for up to two more election timeouts.
+/// After a transfer or false evidence there is a successor at once, and the old leader may not learn of it. The
+/// successor adds one election timeout to each lease.
 #[test]
-fn a_leader_renews_nothing_alone_after_it_began_a_transfer() {
+fn a_leader_renews_alone_for_half_an_election_timeout() {
     let mut world = World::new();
     world.lead();
     let port = world.member.handle().port();
-    assert_eq!(world.grant(&port, 60), 60);
-    let target_id = world.peers.0.lock().unwrap().1[0].id.0;
-    let mut transfer = pin!(port.move_leader(Caller::default(), MoveLeaderRequest { target_id }));
-    assert_eq!(poll(&port, &mut transfer), None);
-    world.member.turn();
-    let sent = std::mem::take(&mut world.peers.0.lock().unwrap().0);
-    assert!(sent.iter().any(|message| message.kind == MessageKind::TimeoutNow), "{sent:?}");
-
-    let mut renewal = pin!(port.lease_keep_alive(Caller::default(), LeaseKeepAliveRequest { id: 7 }));
-    assert_eq!(poll(&port, &mut renewal), None);
-    world.member.turn();
-    assert!(world.leads(), "it does not know of another leader");
-    assert_eq!(poll(&port, &mut renewal), None, "it cannot know");
-    world.settle();
-    assert_eq!(poll(&port, &mut renewal).unwrap().unwrap().ttl, 60, "the others still follow it");
+    world.grant(&port, 60);
+    let renew = || port.lease_keep_alive(Caller::default(), LeaseKeepAliveRequest { id: 7 });
+    world.confirm(&port);
+    for (millis, is_answered) in [(250, true), (249, true), (1, false)] {
+        world.wait(millis);
+        let mut renewal = pin!(renew());
+        assert_eq!(poll(&port, &mut renewal), None);
+        world.settle_with(&mut |_| None);
+        assert_eq!((poll(&port, &mut renewal).is_some(), world.leads()), (is_answered, true));
+    }
 }

@@ -5,6 +5,7 @@
 mod apply;
 mod databases;
 mod elections;
+mod failover;
 mod large;
 mod leases;
 mod persistence;
@@ -23,7 +24,7 @@ use node::{
     Caller, Config, PeerAddress, PeerInput, Peers, Port, SnapshotImage,
     stepping::{ManualClock, Part, Stepped},
 };
-use proto::etcdserverpb::LeaseGrantRequest;
+use proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest};
 use types::{MemberId, Moment};
 use vfs::SimDisk;
 
@@ -52,6 +53,10 @@ impl Peers for FakePeers {
 
     fn active_since(&self, _: MemberId) -> Option<Instant> {
         self.1
+    }
+
+    fn fails_over(&self, _: MemberId) -> bool {
+        self.1.is_some()
     }
 }
 
@@ -189,6 +194,14 @@ impl World {
         assert_eq!(poll(port, &mut call), None);
         self.settle();
         poll(port, &mut call).unwrap().unwrap().ttl
+    }
+
+    /// Has the others confirm the leadership, so that the next renewals need not ask them.
+    fn confirm(&mut self, port: &Port) {
+        let mut call = pin!(port.lease_keep_alive(Caller::default(), LeaseKeepAliveRequest { id: 7 }));
+        assert_eq!(poll(port, &mut call), None);
+        self.settle();
+        assert!(poll(port, &mut call).unwrap().unwrap().ttl > 0);
     }
 
     fn leads(&self) -> bool {

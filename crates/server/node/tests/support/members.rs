@@ -92,6 +92,10 @@ struct Link {
 }
 
 impl Peers for Link {
+    fn fails_over(&self, _: MemberId) -> bool {
+        true
+    }
+
     fn send(&mut self, messages: Vec<Message>) {
         let wires = self.network.wires();
         for message in messages {

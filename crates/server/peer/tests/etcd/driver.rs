@@ -218,7 +218,7 @@ impl Raft {
                     }
                 }
             }
-            PeerInput::Unreachable(id) => self.node.report_unreachable(id.0),
+            PeerInput::Unreachable(id) | PeerInput::Refused(id) => self.node.report_unreachable(id.0),
             PeerInput::SnapshotSent { to, delivered } => {
                 self.node.report_snapshot(to.0, delivered);
                 self.seen.lock().unwrap().delivered += usize::from(delivered);

@@ -1,10 +1,8 @@
 //! Proposals that are not applied in time.
 
-use std::collections::HashSet;
-
 use types::{MemberId, Moment};
 
-use super::{Origin, Proposals};
+use super::{Origin, Proposals, Stage};
 use crate::{
     api::{Error, port::ReplyTo},
     core::{Raft, contact::Contact, outbox::Outbox},
@@ -29,8 +27,7 @@ impl Proposals {
     pub(in crate::core) fn expire(&mut self, raft: &Raft, contact: Contact<'_>, outbox: &mut Outbox) {
         let patience = contact.local.config.request_timeout();
         let now = contact.local.now;
-        // Computed once, because many proposals may time out together without a leader.
-        let mut unproposed: Option<HashSet<u64>> = None;
+        let waiting = self.waiting;
         // All timeouts are equal, so the first client is the one that waits longest.
         while let Some(Some(first)) = self.waiters.front()
             && first.since + patience <= now
@@ -38,13 +35,12 @@ impl Proposals {
             let id = self.first_id;
             let Some(waiter) = self.take_waiter(id) else { break };
             telemetry::metrics().server_proposals_failed_total.inc();
-            let gathered = || self.gathered.iter().map(|proposal| proposal.id).collect();
-            let unproposed = unproposed.get_or_insert_with(gathered).contains(&id);
+            let unproposed = matches!(waiter.stage, Stage::Queued) && waiter.change.is_none();
             let error =
                 if unproposed { Error::Unproposed } else { self.why_late(waiter.since, raft, contact) };
             outbox.reply(waiter.reply_to, Err(error));
         }
-        if unproposed.is_some() {
+        if self.waiting < waiting {
             self.drop_abandoned();
         }
         if self.waiters.is_empty() {
@@ -56,7 +52,7 @@ impl Proposals {
     }
 
     /// Drops the queued proposals whose clients have given up.
-    fn drop_abandoned(&mut self) {
+    pub(super) fn drop_abandoned(&mut self) {
         let mut gathered = std::mem::take(&mut self.gathered);
         gathered.retain(|proposal| proposal.origin != Origin::Client || self.is_awaited(proposal.id));
         self.gathered_bytes = gathered.iter().map(|proposal| proposal.data.len() as u64).sum();

@@ -1,0 +1,71 @@
+//! Tells clients when this member cannot serve them, so that they turn to another one.
+
+use std::time::Duration;
+
+use consensus::LogStore;
+use telemetry::{log, metrics};
+
+use super::{Core, local::Local, stall};
+use crate::api::{Error, Outage};
+
+/// A busy machine alone can delay a member for this long, whatever its election timeout is.
+const PATIENCE_MIN: Duration = Duration::from_secs(2);
+
+/// How long calls wait for a leader or a disk. A leader without a quorum has stepped down by then, and raft's
+/// longest timeout has started an election.
+fn patience(local: &Local) -> Duration {
+    PATIENCE_MIN.max(2 * (local.config.election_timeout() + local.config.tick))
+}
+
+impl Core {
+    /// Publishes whether this member can serve. If not, refuses the writes and linearizable reads that wait,
+    /// those of this turn among them.
+    pub(super) fn check_outage(&mut self) {
+        let (now, patience) = (self.local.now, || patience(&self.local));
+        let outage = if self.raft.leader() == 0 && self.leadership.silence.duration(now) >= patience() {
+            Some(Outage::NoLeader)
+        } else {
+            let stalled = stall::disk_stalled(&self.journal, &self.local);
+            stalled.filter(|stalled| *stalled >= patience()).map(|_| Outage::StalledDisk)
+        };
+        if outage != self.leadership.outage {
+            self.leadership.outage = outage;
+            self.leadership.is_left_behind = false;
+            self.local.summary.outages().set(outage);
+            let member = self.local.member_id.to_string();
+            match outage {
+                Some(why) => log!(Warn, "the member cannot serve",
+                    "local-member-id" => member, "reason" => why.to_string()),
+                None => log!(Info, "the member can serve again", "local-member-id" => member),
+            }
+        }
+        match outage {
+            None => {}
+            Some(Outage::NoLeader) => self.refuse_calls(&Error::NoLeader),
+            Some(Outage::StalledDisk) => {
+                // Calls are served from memory as long as possible. And if no other disk is faster, no other member
+                // could serve them.
+                let oldest =
+                    self.proposals.oldest().into_iter().chain(self.barrier.oldest(&self.local)).min();
+                let is_outvoted = self.raft.basic_status().hard_state.commit > self.raft.store().last_index();
+                self.leadership.is_left_behind |=
+                    is_outvoted && oldest.is_some_and(|since| now.since(since) >= patience());
+                if self.leadership.is_left_behind {
+                    self.refuse_calls(&Error::Timeout);
+                }
+            }
+        }
+    }
+
+    /// Refuses the waiting calls that need the other members. Those that have had no effect get `error`.
+    fn refuse_calls(&mut self, error: &Error) {
+        self.proposals.refuse_all(error, &mut self.outbox);
+        for reply_to in self.barrier.drain() {
+            metrics().server_read_indexes_failed_total.inc();
+            self.outbox.reply(reply_to, Err(error.clone()));
+        }
+        for reply_to in self.identities.take_calls() {
+            self.outbox.reply(reply_to, Err(error.clone()));
+        }
+    }
+}
