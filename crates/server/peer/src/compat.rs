@@ -23,6 +23,10 @@ pub(crate) const SUCCESSOR: &str = "x-mainstay-successor";
 /// Only Mainstay has it.
 pub(crate) const WAITING: &str = "x-mainstay-waiting";
 
+/// In the answer to a request for a stream: the server keeps the rules of fast failover
+/// ([`node::Peers::fails_over`]). Only Mainstay has it.
+pub(crate) const FAILOVER: &str = "x-mainstay-failover";
+
 /// The oldest cluster version that this member can be part of.
 pub(crate) const CLUSTER_VERSION_MIN: &str = "3.0.0";
 /// Assumed version of a member that sends no version header.

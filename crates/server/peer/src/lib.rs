@@ -11,7 +11,8 @@
 //! ([`pipeline`](self)). So is a snapshot, followed by its file.
 //!
 //! A connection that is silent for [`Config::read_timeout`] is closed; both ends send heartbeats. Dropped
-//! messages are counted and the receiver is reported as unreachable, so that raft sends them again.
+//! messages are counted and the receiver is reported as unreachable, so that raft sends them again. A member
+//! whose streams have ended, and whose addresses all refuse new connections, is reported once as refusing.
 //!
 //! Everything is limited: a queue in messages and bytes; a message in its length and its decoded size; the
 //! total size of posted bodies in progress; and messages that the core has not taken yet, by [`node::Turn`].

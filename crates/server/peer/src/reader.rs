@@ -5,6 +5,7 @@ use std::{io, sync::Arc, time::Duration};
 use http::{Request, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+use node::PeerInput;
 use telemetry::log;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -23,6 +24,9 @@ use crate::{
 
 /// Pause between two dials.
 const DIAL_INTERVAL: Duration = Duration::from_millis(100);
+/// The first pause after a stream that had lasted has ended; it doubles from there. A process that ends may close
+/// its listener only after its connections, so the first dial is not always refused.
+const REDIAL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Why a stream could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -41,6 +45,13 @@ enum DialError {
     Precondition(String),
     #[error("unhandled http status {0}")]
     Status(u16),
+}
+
+impl DialError {
+    /// Whether the other machine has answered that nothing listens there.
+    fn is_refusal(&self) -> bool {
+        matches!(self, DialError::Io(error) if error.kind() == io::ErrorKind::ConnectionRefused)
+    }
 }
 
 /// Why a stream has ended.
@@ -62,9 +73,23 @@ enum Ended {
 pub(crate) async fn run(shared: Arc<Shared>, peer: Arc<Peer>, stream: Stream) {
     log!(Info, "started stream reader with remote peer", "stream-reader-type" => stream.name(),
         "local-member-id" => shared.config.id.to_string(), "remote-peer-id" => peer.id.to_string());
+    let mut pause = DIAL_INTERVAL;
+    // The URLs that have refused connections since the last other outcome.
+    let mut refusing = Vec::new();
     loop {
-        let next = Instant::now() + DIAL_INTERVAL;
-        match dial(&shared, &peer, stream).await {
+        let begun = Instant::now();
+        let url = peer.picker.pick();
+        let dialed = dial(&shared, &peer, stream, &url).await;
+        if !dialed.as_ref().is_err_and(DialError::is_refusal) {
+            refusing.clear();
+        } else if !refusing.contains(&url) {
+            refusing.push(url);
+            if refusing.len() >= peer.picker.pick_all().len() && peer.status.refused(stream) {
+                (shared.config.deliver)(PeerInput::Refused(peer.id));
+            }
+        }
+        pause = DIAL_INTERVAL.min(2 * pause);
+        match dialed {
             Ok((link, body)) => {
                 peer.status.activate();
                 log!(Info, "established TCP streaming connection with remote peer",
@@ -72,6 +97,9 @@ pub(crate) async fn run(shared: Arc<Shared>, peer: Arc<Peer>, stream: Stream) {
                     "remote-peer-id" => peer.id.to_string());
                 let ended = read(&shared, &peer, stream, body).await;
                 drop(link);
+                if begun.elapsed() > DIAL_INTERVAL {
+                    pause = REDIAL_INTERVAL;
+                }
                 log!(Warn, "lost TCP streaming connection with remote peer",
                     "stream-reader-type" => stream.name(), "local-member-id" => shared.config.id.to_string(),
                     "remote-peer-id" => peer.id.to_string(), "error" => ended.to_string());
@@ -89,14 +117,18 @@ pub(crate) async fn run(shared: Arc<Shared>, peer: Arc<Peer>, stream: Stream) {
                 peer.status.deactivate("dial", stream.name(), &error);
             }
         }
-        sleep_until(next).await;
+        sleep_until(begun + pause).await;
     }
 }
 
-async fn dial(shared: &Shared, peer: &Peer, stream: Stream) -> Result<(Option<Link>, Incoming), DialError> {
-    let url = peer.picker.pick();
+async fn dial(
+    shared: &Shared,
+    peer: &Peer,
+    stream: Stream,
+    url: &Url,
+) -> Result<(Option<Link>, Incoming), DialError> {
     let result =
-        match timeout(shared.dialer.timeout + shared.config.read_timeout, ask(shared, peer, stream, &url))
+        match timeout(shared.dialer.timeout + shared.config.read_timeout, ask(shared, peer, stream, url))
             .await
         {
             Ok(result) => result,
@@ -106,7 +138,7 @@ async fn dial(shared: &Shared, peer: &Peer, stream: Stream) -> Result<(Option<Li
         peer.set_stranger(None);
     }
     if result.is_err() {
-        peer.picker.unreachable(&url);
+        peer.picker.unreachable(url);
     }
     result
 }
@@ -127,7 +159,10 @@ async fn ask(
     }
     let (head, body) = response.into_parts();
     match head.status {
-        StatusCode::OK => Ok((link, body)),
+        StatusCode::OK => {
+            peer.status.opened(stream, head.headers.contains_key(compat::FAILOVER));
+            Ok((link, body))
+        }
         StatusCode::GONE => Err(DialError::Removed),
         StatusCode::NOT_FOUND => {
             Err(DialError::Unknown { peer: peer.id.to_string(), local: local.to_string() })

@@ -2,11 +2,16 @@
 
 use std::{
     fmt,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{
+        Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, AtomicU8, Ordering},
+    },
     time::Instant,
 };
 
 use telemetry::{log, metrics};
+
+use crate::Stream;
 
 /// Reachability of one member.
 #[derive(Debug)]
@@ -16,6 +21,9 @@ pub(crate) struct Status {
     since: Mutex<Option<Instant>>,
     /// The last version that its server reported.
     version: Mutex<Option<String>>,
+    fails_over: AtomicBool,
+    /// A bit for each stream from it that was open, and whose new connections have not been refused since.
+    streams: AtomicU8,
 }
 
 impl Status {
@@ -25,6 +33,8 @@ impl Status {
             remote: remote.to_string(),
             since: Mutex::new(None),
             version: Mutex::default(),
+            fails_over: AtomicBool::new(false),
+            streams: AtomicU8::new(0),
         }
     }
 
@@ -43,6 +53,23 @@ impl Status {
 
     pub(crate) fn set_version(&self, version: Option<String>) {
         *self.version.lock().unwrap_or_else(PoisonError::into_inner) = version;
+    }
+
+    /// See [`node::Peers::fails_over`].
+    pub(crate) fn fails_over(&self) -> bool {
+        self.fails_over.load(Ordering::Relaxed)
+    }
+
+    /// Records that it has opened a stream, and what it has said of itself.
+    pub(crate) fn opened(&self, stream: Stream, fails_over: bool) {
+        self.fails_over.store(fails_over, Ordering::Relaxed);
+        self.streams.fetch_or(1 << stream as u8, Ordering::Relaxed);
+    }
+
+    /// Records that it refuses connections for a stream. Returns `true` when that was the last one from it.
+    pub(crate) fn refused(&self, stream: Stream) -> bool {
+        let bit = 1 << stream as u8;
+        self.streams.fetch_and(!bit, Ordering::Relaxed) == bit
     }
 
     /// Records that a message was delivered.

@@ -126,6 +126,10 @@ impl Peers for Transport {
         self.shared.peer(id.0)?.status.active_since()
     }
 
+    fn fails_over(&self, id: MemberId) -> bool {
+        self.shared.peer(id.0).is_some_and(|peer| peer.status.fails_over())
+    }
+
     fn server_version(&self, id: MemberId) -> Option<String> {
         self.shared.peer(id.0)?.status.version()
     }

@@ -127,6 +127,27 @@ fn other_addresses_are_tried_and_failures_are_reported() {
     until("active", || a.transport.active_since(b.id).is_some());
 }
 
+#[test]
+fn a_member_whose_process_has_ended_is_reported() {
+    let (mut a, mut b) = (TestMember::start(0xa), TestMember::start(0xb));
+    assert!(!a.transport.fails_over(b.id));
+    a.knows(&[&b]);
+    b.knows(&[&a]);
+    b.wait_streams(&a);
+    until("it announces fast failover", || a.transport.fails_over(b.id));
+    // Closed streams alone are no evidence.
+    b.knows(&[]);
+    until("inactive", || a.transport.active_since(b.id).is_none());
+    b.knows(&[&a]);
+    b.wait_streams(&a);
+    let beat = plain(MessageKind::Heartbeat, &b, &a, 1);
+    b.transport.send(vec![beat.clone()]);
+    assert_eq!(a.messages(1), [beat]);
+    let id = b.id;
+    drop(b);
+    assert_eq!(a.input(), PeerInput::Refused(id));
+}
+
 /// A self-signed certificate, used by both ends.
 fn secure() -> Secure {
     let issued = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
