@@ -2,7 +2,7 @@
 
 use std::{future::Future, pin::Pin, sync::Arc, time::Duration};
 
-use node::Error;
+use node::{Error, Outage};
 use proto::etcdserverpb::{LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Member};
 use tokio::time::{sleep, timeout};
 use types::MemberId;
@@ -65,6 +65,9 @@ impl Forward {
         let attempts = async {
             loop {
                 match summary.leader() {
+                    None if summary.outages().current() == Some(Outage::NoLeader) => {
+                        return Err(Reason::NoLeader);
+                    }
                     None => {}
                     Some(leader) if leader == self.member_id => match own().await {
                         Err(Error::NotPrimary | Error::NotLeader) => {}

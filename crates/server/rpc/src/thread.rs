@@ -2,6 +2,7 @@
 
 use std::{cell::Cell, rc::Rc, sync::Arc, time::Duration};
 
+use node::Outage;
 use serve::{Answer, App, Peer, RequestBody, exchange::Cut};
 use tokio::{
     sync::watch,
@@ -31,6 +32,8 @@ pub(crate) struct Thread {
     pub(crate) net: Rc<serve::Thread>,
     /// Changes whenever this member was without a leader for too long.
     leaderless: watch::Sender<u64>,
+    /// Why this member cannot serve, for streams that report it.
+    pub(crate) outage: watch::Sender<Option<Outage>>,
     /// The last time for which [`Thread::is_late`] was asked, and since when calls were late then.
     late_since: Cell<(Instant, Option<Instant>)>,
     /// Memory for a short reply. Only the call that is being polled uses it.
@@ -40,6 +43,7 @@ pub(crate) struct Thread {
 impl Thread {
     pub(crate) fn new(member: MemberClient, common: Arc<Common>, net: &Rc<serve::Thread>) -> Thread {
         Thread {
+            outage: watch::Sender::new(member.summary.outages().current()),
             member,
             metrics: Arc::clone(&common.metrics),
             shard: common.metrics.shard(net.index),
@@ -70,6 +74,18 @@ impl Thread {
             self.late_since.set((known, since));
         }
         since.is_some_and(|since| started < since)
+    }
+
+    /// Passes the member's outages on to this thread's streams.
+    async fn follow_outages(self: Rc<Self>) {
+        loop {
+            let seen = *self.outage.borrow();
+            let outage = self.member.summary.outages().changed(seen).await;
+            self.outage.send_replace(outage);
+            if outage == Some(Outage::NoLeader) {
+                self.leaderless.send_modify(|count| *count += 1);
+            }
+        }
     }
 
     /// Ends a stream on shutdown, or, if its client requires a leader, when there is none.
@@ -119,6 +135,7 @@ impl App for Thread {
             self.common.election_timeout,
             self.leaderless.clone(),
         ));
+        tasks.spawn_local(Rc::clone(&self).follow_outages());
         while let Some(ended) = tasks.join_next().await {
             // After a panic, calls would wait forever. This one ends the thread, which is noticed.
             if let Err(Ok(panic)) = ended.map_err(JoinError::try_into_panic) {

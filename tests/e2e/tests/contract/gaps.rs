@@ -19,7 +19,7 @@ pub(crate) const GAPS: &[Gap] = &[
         reason: "needs a follower that applies slowly, or a leader that is disconnected for a moment: tested with paused \
                  threads in `crates/server/node/tests`",
         rows: &[
-            "ErrGRPCTimeoutDueToConnectionLost",
+            "ErrGRPCTimeout",
             "ErrGRPCTimeoutWaitAppliedIndex",
             "lease.ErrNotPrimary",
             "leasehttp timeout",

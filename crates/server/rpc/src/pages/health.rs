@@ -117,7 +117,7 @@ async fn run(thread: &Thread, request: &Parts, path: &str, checks: Vec<usize>) -
 async fn check(thread: &Thread, name: &str) -> Result<(), String> {
     match name {
         "serializable_read" => read(thread, true).await,
-        // Without this, the read would wait for the log, and then fail without giving the reason.
+        // The read may still succeed, but writes wait for this disk unless the others outvote it.
         "linearizable_read" if let Some(stalled) = thread.member.summary.disk_stalled() => {
             Err(format!("the disk has not finished a write of the log for {}", duration(stalled)))
         }

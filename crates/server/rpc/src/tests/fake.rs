@@ -29,6 +29,7 @@ pub(crate) struct Knobs {
     pub(super) leaderless: AtomicBool,
     pub(super) learner: AtomicBool,
     pub(super) stalled: AtomicBool,
+    outages: node::Outages,
     pub(super) auth: AtomicBool,
     pub(super) alarms: Mutex<Vec<pb::AlarmMember>>,
     /// If set, all ranges fail with this error.
@@ -64,6 +65,10 @@ impl Knobs {
 
     pub(super) fn disk_stalled(&self) -> Option<Duration> {
         self.stalled.load(SeqCst).then(|| Duration::from_millis(1500))
+    }
+
+    pub(super) fn outages(&self) -> &node::Outages {
+        &self.outages
     }
 
     pub(super) fn is_learner(&self) -> bool {

@@ -165,6 +165,7 @@ facts! {
     is_learner() -> bool;
     auth_enabled() -> bool;
     disk_stalled() -> Option<Duration>;
+    outages() -> &node::Outages;
     user_of_token(token: &str) -> Option<String>;
     alarms() -> Vec<pb::AlarmMember>;
 }

@@ -6,11 +6,14 @@ use e2e::{
     cluster::Cluster,
     server::{poll, run},
 };
-use proto::etcdserverpb::{self as pb, MemberAddRequest, MoveLeaderRequest};
+use proto::{
+    etcdserverpb::{self as pb, MemberAddRequest, MoveLeaderRequest},
+    health::{HealthCheckRequest, HealthCheckResponse, health_check_response::ServingStatus},
+};
 
 use crate::{common::*, gaps::KNOWN_GAPS};
 
-/// Maximum number of clusters to try until a write is lost together with the leader.
+/// Maximum number of clusters to try until a change is lost together with the leader.
 const ATTEMPTS: usize = 5;
 
 e2e::cases! { KNOWN_GAPS;
@@ -19,7 +22,7 @@ e2e::cases! { KNOWN_GAPS;
     changes_need_a_healthy_cluster => "errors" ["ErrGRPCUnhealthy"];
     the_first_start_is_not_repeated => "errors" ["member bootstrapped", "member count"];
     a_lost_leader => "errors" ["ErrGRPCLeaderChanged", "ErrGRPCTimeoutDueToLeaderFail"];
-    a_lost_quorum => "errors" ["ErrGRPCNoLeader", "ErrGRPCTimeout", "context.DeadlineExceeded"];
+    a_lost_quorum => "errors" ["ErrGRPCNoLeader", "ErrGRPCTimeoutDueToConnectionLost"];
     a_transfer_to_a_stopped_member => "errors" ["errors.ErrTimeoutLeaderTransfer"];
 }
 
@@ -103,57 +106,76 @@ fn the_first_start_is_not_repeated() {
 }
 
 /// The leader stops answering without closing its connections. etcd refuses a read when there is a new
-/// leader, but this server asks the new one (contract/deviations.tsv). A write that was sent to the old
-/// leader is lost, and its result is unknown.
+/// leader, and a write that was sent to the old one is lost. This server turns to the new leader with both
+/// (contract/deviations.tsv), but not with a change of membership, whose result is then unknown.
 fn a_lost_leader() {
-    // On a slow machine the write may reach the next leader and succeed.
+    // On a slow machine the change may reach the next leader and succeed.
     let lost = (0..ATTEMPTS).any(|_| {
         let cluster = Cluster::start(3, &[]);
         let (leader, others) = cluster.leader();
         let (writer, reader) = (cluster.members[others[0]].address(), cluster.members[others[1]].address());
+        let members = Client::connect(writer).ok(pb::MemberListRequest::default()).members;
+        let update = pb::MemberUpdateRequest { id: members[0].id, peer_ur_ls: members[0].peer_ur_ls.clone() };
         cluster.members[leader].signal("STOP");
-        let (write, read) = std::thread::scope(|scope| {
+        let (write, change, read) = std::thread::scope(|scope| {
             let write = scope.spawn(|| Client::connect(writer).call(put("k", "v")));
+            let change = scope.spawn(|| Client::connect(writer).call(update));
             let read = Client::connect(reader).call(range("k"));
-            (write.join().unwrap(), read)
+            (write.join().unwrap(), change.join().unwrap(), read)
         });
         match read {
             Ok(_) => assert!(!binary::is_etcd(), "etcd does not ask the next leader"),
             Err(status) => assert_eq!((status, binary::is_etcd()), (promised("ErrGRPCLeaderChanged"), true)),
         }
-        put_ok(&cluster.members[others[0]].client(), "k", "v");
         cluster.members[leader].signal("CONT");
-        write.is_err_and(|status| {
+        if !binary::is_etcd() {
+            assert!(write.is_ok(), "{write:?}");
+            // The old leader finds the first attempt when it continues.
+            put_ok(&cluster.members[leader].client(), "other", "v");
+            assert_eq!(Client::connect(reader).ok(range("k")).kvs[0].version, 1);
+        }
+        change.is_err_and(|status| {
             assert_eq!(status, promised("ErrGRPCTimeoutDueToLeaderFail"));
             true
         })
     });
-    assert!(lost, "no write was lost with its leader");
+    assert!(lost, "no change was lost with its leader");
 }
 
-/// A member that has no leader, and no quorum to elect one.
+/// A leader that loses its quorum. etcd lets calls time out; this server says that it cannot serve.
 fn a_lost_quorum() {
     let mut cluster = Cluster::start(3, &[]);
     let (leader, others) = cluster.leader();
-    cluster.members[leader].kill();
-    cluster.members[others[0]].kill();
-    let client = cluster.members[others[1]].client();
-    let strict = client.with("hasleader", b"true");
-    let refused = poll(|| match strict.call(range("k")) {
-        Err(status) if status == promised("ErrGRPCNoLeader") => Some(()),
-        _ => None,
-    });
-    assert!(refused.is_some(), "a single member still has a leader");
-    std::thread::scope(|scope| {
-        scope.spawn(|| {
-            let read = cluster.members[others[1]].client().fails(range("k"));
-            assert_eq!(read, promised("ErrGRPCTimeout"));
-        });
-        // The request was sent to no member, so the caller knows that it was not executed.
-        assert_eq!(client.fails(put("k", "v")), promised("context.DeadlineExceeded"));
-    });
+    let client = cluster.members[leader].client();
+    let mut health = client.open::<HealthCheckRequest, HealthCheckResponse>("grpc.health.v1.Health/Watch");
+    health.send(&HealthCheckRequest::default());
+    health.finish();
+    assert_eq!(health.message().status(), ServingStatus::Serving);
+    others.iter().for_each(|other| cluster.members[*other].kill());
+    let first = client.fails(put("k", "v"));
+    assert_eq!(client.with("hasleader", b"true").fails(range("k")), promised("ErrGRPCNoLeader"));
     let own = pb::RangeRequest { serializable: true, ..range("k") };
     assert_eq!(client.ok(own).kvs, []);
+    if binary::is_etcd() {
+        assert_eq!(client.fails(range("k")), promised("ErrGRPCTimeout"));
+        return assert_eq!(client.fails(put("k", "v")), promised("context.DeadlineExceeded"));
+    }
+    // It still led when it got the first write, unless the machine is very slow.
+    assert!(
+        [promised("ErrGRPCTimeoutDueToConnectionLost"), promised("ErrGRPCNoLeader")].contains(&first),
+        "{first:?}"
+    );
+    assert_eq!(client.fails(range("k")), promised("ErrGRPCNoLeader"));
+    assert_eq!(client.fails(put("k", "v")), promised("ErrGRPCNoLeader"));
+    assert_eq!(health.message().status(), ServingStatus::NotServing);
+    assert_eq!(client.ok(HealthCheckRequest::default()).status(), ServingStatus::NotServing);
+    let ready = cluster.members[leader].get("/readyz");
+    assert!(ready.text().contains("linearizable_read failed: etcdserver: no leader"), "{}", ready.text());
+    assert_eq!(cluster.members[leader].get("/livez").text(), "ok\n");
+
+    cluster.restart(others[0]);
+    assert_eq!(health.message().status(), ServingStatus::Serving);
+    put_ok(&client, "k", "v");
 }
 
 /// etcd has no limit of its own here: it waits as long as the caller does.
