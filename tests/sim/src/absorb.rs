@@ -4,7 +4,7 @@ use proto::etcdserverpb::InternalRaftRequest;
 use types::raft::{Entry, EntryKind};
 
 use crate::{
-    check::{Checked, violation},
+    check::{Checked, fates::Fate, violation},
     world::World,
 };
 
@@ -57,6 +57,9 @@ impl World {
         };
         let id = request.header.as_ref().map_or(0, |header| header.id);
         self.raft.proposal(id, entry.index)?;
+        if let Some(put) = &request.put {
+            self.fates.learn(put, Fate::Applied)?;
+        }
         for lease in self.history.model.take(entry.index, Some(request)) {
             self.leases.revoked(lease, self.now)?;
         }

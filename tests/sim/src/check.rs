@@ -3,6 +3,7 @@
 
 pub(crate) mod alarms;
 mod asks;
+pub(crate) mod fates;
 pub(crate) mod history;
 pub(crate) mod leases;
 pub(crate) mod locks;

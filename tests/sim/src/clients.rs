@@ -4,6 +4,7 @@ use crate::{
     backups::BACKUP,
     caches::CACHES,
     call::{Answer, Ask, Outcome, Who, call},
+    check::fates::Fate,
     load::Seen,
     lockers::LOCKERS,
     machine::{Life, OpenCall},
@@ -201,6 +202,11 @@ impl World {
                 if renewed.ttl > 0 && self.history.model.leases.contains_key(&renewed.id) =>
             {
                 self.leases.promised(renewed.id, renewed.ttl, called.at);
+            }
+            (Ask::Put(put), Err(node::Error::NoLeader)) if client < self.options.clients => {
+                self.count("put refused without a leader");
+                let checked = self.fates.learn(put, Fate::Refused);
+                self.judge(checked);
             }
             _ => {}
         }

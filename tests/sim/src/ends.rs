@@ -89,6 +89,7 @@ impl World {
             let life = machine.life.take();
             machine.disk = image;
             self.ended(place, life);
+            self.close_connections(place);
         }
     }
 
@@ -145,6 +146,7 @@ impl World {
         }
         let life = machine.life.take();
         self.ended(place, life);
+        self.close_connections(place);
         if gave_up && self.machines[place].hurt.is_some() {
             self.count("hurt member stopped");
             self.take_care(place);

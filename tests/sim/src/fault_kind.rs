@@ -61,11 +61,17 @@ pub enum FaultKind {
     ClockJump,
     /// A clock changes its speed.
     Drift,
+    /// Members are told that another one refuses connections, although it runs.
+    FalseEvidence,
+    /// Forwarded proposals are delayed, and the leader changes meanwhile.
+    LateProposals,
+    /// A disk is slow for a while, and may lose power in that time.
+    SlowDisk,
 }
 
 impl FaultKind {
     /// All kinds.
-    pub const ALL: [FaultKind; 29] = [
+    pub const ALL: [FaultKind; 32] = [
         FaultKind::PowerLoss,
         FaultKind::PowerLossAtIo,
         FaultKind::Blackout,
@@ -95,6 +101,9 @@ impl FaultKind {
         FaultKind::BadRead,
         FaultKind::ClockJump,
         FaultKind::Drift,
+        FaultKind::FalseEvidence,
+        FaultKind::LateProposals,
+        FaultKind::SlowDisk,
     ];
 
     /// Whether this fault makes sense in a cluster with this number of members.
@@ -108,6 +117,8 @@ impl FaultKind {
             | FaultKind::StuckAppends
             | FaultKind::DamagedDatabase
             | FaultKind::Hunt
+            | FaultKind::FalseEvidence
+            | FaultKind::LateProposals
             | FaultKind::CrashLoop => members > 1,
             FaultKind::LostDisk | FaultKind::LostWrite | FaultKind::MisdirectedWrite => members > 2,
             FaultKind::Ring => members > 3,
@@ -158,6 +169,8 @@ impl FaultKind {
                 | FaultKind::Flapping
                 | FaultKind::Loss
                 | FaultKind::StuckAppends
+                | FaultKind::FalseEvidence
+                | FaultKind::LateProposals
                 | FaultKind::Hunt
         )
     }
@@ -193,6 +206,9 @@ impl FaultKind {
             FaultKind::BadRead => "bad read",
             FaultKind::ClockJump => "wall clock jump",
             FaultKind::Drift => "change of clock pace",
+            FaultKind::FalseEvidence => "false evidence",
+            FaultKind::LateProposals => "late proposals",
+            FaultKind::SlowDisk => "slow disk",
         }
     }
 }

@@ -51,11 +51,7 @@ impl World {
         self.trace.note(self.now, kind.name(), &[place as u64]);
         match kind {
             FaultKind::PowerLoss => self.lose_power(place),
-            FaultKind::PowerLossAtIo => {
-                let disk = &self.machines[place].disk;
-                let at = disk.io_count() + self.chance.below(CRASH_IOS_MAX);
-                disk.fail_at(at, Fault::Crash);
-            }
+            FaultKind::PowerLossAtIo => self.lose_power_soon(place),
             FaultKind::Blackout => (0..self.machines.len()).for_each(|place| self.lose_power(place)),
             FaultKind::Kill => self.kill(place),
             FaultKind::Stop => {
@@ -74,6 +70,15 @@ impl World {
                 let until = self.now + self.chance.around(3 * SECOND);
                 self.machines[place].stalled_until = until;
             }
+            FaultKind::SlowDisk => {
+                let until = self.now + self.chance.around(10 * SECOND);
+                self.machines[place].slow_disk = (self.chance.around(200 * MILLIS), until);
+                if self.chance.one_in(2) {
+                    self.lose_power_soon(place);
+                }
+            }
+            FaultKind::FalseEvidence => self.slander(place),
+            FaultKind::LateProposals => self.delay_proposals(),
             FaultKind::StuckAppends => {
                 let until = self.now + self.chance.around(3 * SECOND);
                 self.network.hold_appends(place, until);
@@ -107,6 +112,13 @@ impl World {
             | FaultKind::Flapping
             | FaultKind::Loss => self.disturb(kind, place),
         }
+    }
+
+    /// The power fails at one of the next I/Os.
+    fn lose_power_soon(&mut self, place: usize) {
+        let disk = &self.machines[place].disk;
+        let at = disk.io_count() + self.chance.below(CRASH_IOS_MAX);
+        disk.fail_at(at, Fault::Crash);
     }
 
     /// One of the next I/Os fails. The member stops because of that, and starts again.

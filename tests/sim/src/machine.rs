@@ -50,6 +50,10 @@ pub(crate) struct Machine {
     pub(crate) paused_until: u64,
     /// The time until which its disk finishes no operation.
     pub(crate) stalled_until: u64,
+    /// How long each operation of its disk takes, and until when.
+    pub(crate) slow_disk: (u64, u64),
+    /// See [`Options::mixed`].
+    mixed: bool,
     /// Whether the operator has requested its removal.
     pub(crate) leaving: bool,
     /// Whether it was removed, so that it cannot start again.
@@ -163,6 +167,8 @@ impl Machine {
             wall_off: 0,
             paused_until: 0,
             stalled_until: 0,
+            slow_disk: (0, 0),
+            mixed: options.mixed,
             leaving: false,
             gone: false,
             may_fail: false,
@@ -195,7 +201,7 @@ impl Machine {
         let time = ManualClock::default();
         time.set(Moment(0), self.unix_ms(now));
         let config = Config { seed, ..self.config.clone() };
-        self.endpoint = Endpoint::default();
+        self.endpoint = Endpoint::new(self.mixed);
         let (endpoint, disk): (_, Arc<dyn Disk>) = (self.endpoint.clone(), Arc::new(self.disk.clone()));
         let stepped = Stepped::start(config, disk, time.clone(), |_| Ok(Box::new(endpoint)))?;
         self.id = stepped.handle().summary().member_id;

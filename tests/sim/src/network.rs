@@ -33,9 +33,15 @@ struct Post {
     peers: Vec<PeerAddress>,
     /// The reachable members, and since when.
     active: BTreeMap<MemberId, Instant>,
+    /// See [`Options::mixed`].
+    mixed: bool,
 }
 
 impl Endpoint {
+    pub(crate) fn new(mixed: bool) -> Endpoint {
+        Endpoint(Arc::new(Mutex::new(Post { mixed, ..Post::default() })))
+    }
+
     fn post(&self) -> MutexGuard<'_, Post> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -72,6 +78,10 @@ impl Peers for Endpoint {
         self.post().active.get(&id).copied()
     }
 
+    fn fails_over(&self, id: MemberId) -> bool {
+        !self.post().mixed || id.0.is_multiple_of(2)
+    }
+
     fn server_version(&self, id: MemberId) -> Option<String> {
         self.post().active.contains_key(&id).then(|| node::SERVER_VERSION.to_string())
     }
@@ -102,6 +112,8 @@ pub(crate) struct Network {
     stuck: (usize, u64),
     /// Until when an append is delayed on each connection.
     held: BTreeMap<(usize, usize), u64>,
+    /// No forwarded proposal arrives before this time.
+    proposals_held: u64,
 }
 
 impl Network {
@@ -120,6 +132,7 @@ impl Network {
             far: (0, 0, 0),
             stuck: (0, 0),
             held: BTreeMap::new(),
+            proposals_held: 0,
         }
     }
 
@@ -151,6 +164,11 @@ impl Network {
         self.stuck = (to, until);
     }
 
+    /// Delays all forwarded proposals until the time `until`.
+    pub(crate) fn hold_proposals(&mut self, until: u64) {
+        self.proposals_held = until;
+    }
+
     /// Ends all cuts and losses of single connections.
     pub(crate) fn mend(&mut self) {
         self.cut.clear();
@@ -161,7 +179,7 @@ impl Network {
     pub(crate) fn calm(&mut self) {
         self.mend();
         (self.late, self.far, self.stuck) = ((0, 0, 0), (0, 0, 0), (0, 0));
-        (self.loss, self.duplication, self.reordering) = (0, 0, 0);
+        (self.loss, self.duplication, self.reordering, self.proposals_held) = (0, 0, 0, 0);
     }
 
     /// The arrival of each copy of a message that is sent now; none when it is lost. Proposals are never
@@ -185,6 +203,9 @@ impl Network {
             // Later messages must not arrive earlier.
             self.stuck.1 += 1;
             return [Some(self.stuck.1.max(usual)), None];
+        }
+        if kind == MessageKind::Propose && now < self.proposals_held {
+            return [Some(self.proposals_held.max(usual)), None];
         }
         // If appends overtake each other, each is rejected, and each rejection causes all later entries to be
         // sent again. This does not happen on a real connection, so only one append is delayed at a time.

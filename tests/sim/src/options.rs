@@ -19,6 +19,8 @@ pub struct Options {
     pub election_ticks: u32,
     /// Whether a member asks before a campaign whether it could succeed.
     pub pre_vote: bool,
+    /// Whether about half of the members do not announce fast failover, like those of etcd.
+    pub mixed: bool,
     /// Applied entries between raft snapshots.
     pub snapshot_count: u64,
     /// Entries that are kept in memory after a raft snapshot.
@@ -112,6 +114,7 @@ impl Options {
             tick: Duration::from_millis(*r.pick(&[100, 100, 50, 250, 500])),
             election_ticks: 10,
             pre_vote: !r.one_in(4),
+            mixed: Random::stream(seed, "mixed").one_in(5),
             snapshot_count: *r.pick(&[20, 100, 1_000, 10_000]),
             catchup_entries: *r.pick(&[5, 50, 5_000]),
             clients: r.between(1, 12) as usize,
@@ -151,6 +154,7 @@ impl Options {
             members: 3,
             tick: Duration::from_millis(100),
             pre_vote: true,
+            mixed: false,
             snapshot_count: 10_000,
             catchup_entries: 5_000,
             clients: 5,

@@ -32,6 +32,7 @@ impl World {
             let machine = &mut self.machines[place];
             machine.paused_until = 0;
             machine.stalled_until = 0;
+            machine.slow_disk = (0, 0);
             machine.disk.clear_faults();
             if let Some(life) = &machine.life {
                 // Slow watchers read at normal speed now.
@@ -53,7 +54,9 @@ impl World {
         self.compare_caches()?;
         self.wait("the backup has everything", patience, World::is_backed_up)?;
         self.compare_backup()?;
-        self.wait_for_leases()
+        self.wait_for_leases()?;
+        self.wait("all members agree at the end", patience, World::agrees)?;
+        self.drill()
     }
 
     /// Runs the simulation until `done` returns `true`. Fails after `patience`.

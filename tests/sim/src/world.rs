@@ -9,8 +9,8 @@ use node::{PeerInput, stepping::Part};
 use crate::{
     backups::Backups,
     check::{
-        Checked, Violation, history::History, leases::LeaseChecks, locks::LockChecks, raft::RaftChecks,
-        violation,
+        Checked, Violation, fates::FateChecks, history::History, leases::LeaseChecks, locks::LockChecks,
+        raft::RaftChecks, violation,
     },
     load::Load,
     lockers::Locker,
@@ -81,6 +81,7 @@ pub(crate) struct World {
     pub(crate) history: History,
     pub(crate) leases: LeaseChecks,
     pub(crate) locks: LockChecks,
+    pub(crate) fates: FateChecks,
     pub(crate) lockers: Vec<Locker>,
     pub(crate) backups: Option<Backups>,
     pub(crate) trace: Trace,
@@ -138,6 +139,7 @@ impl World {
             history: History::new(),
             leases: LeaseChecks::new(options.drift),
             locks: LockChecks::default(),
+            fates: FateChecks::default(),
             lockers: Vec::new(),
             backups: None,
             trace: Trace::default(),
@@ -241,6 +243,7 @@ impl World {
     pub(crate) fn touch(&mut self, place: usize) {
         let machine = &mut self.machines[place];
         let (paused, stalled) = (machine.paused_until, machine.stalled_until);
+        let slow = if self.now < machine.slow_disk.1 { machine.slow_disk.0 } else { 0 };
         let due = match &machine.life {
             None => return,
             Some(life) if life.stepped.has_inputs() => Some(self.now + self.disk_time.below(TURN_DELAY_MAX)),
@@ -261,7 +264,8 @@ impl World {
             if !life.busy[part as usize] && life.stepped.take_jobs(part) {
                 life.busy[part as usize] = true;
                 let usual = self.options.disk_delay;
-                let takes = self.disk_time.between(usual / 4, usual);
+                let takes =
+                    self.disk_time.between(usual / 4, usual).max(if part == Part::Reader { 0 } else { slow });
                 let done = (self.now.max(stalled) + takes).max(paused);
                 self.heap.plan(done, Event::Work { place, life: life.number, part });
             }

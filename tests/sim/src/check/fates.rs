@@ -1,0 +1,31 @@
+//! Checks that a put which was refused with "no leader" has no effect, before or after, because clients send it
+//! again. Puts are known by their keys and values, which the load never repeats.
+
+use std::collections::BTreeMap;
+
+use proto::etcdserverpb::PutRequest;
+
+use super::{Checked, violation};
+use crate::trace::digest;
+
+/// What is known of a put.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fate {
+    Applied,
+    Refused,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct FateChecks(BTreeMap<(u64, u64), Fate>);
+
+impl FateChecks {
+    pub(crate) fn learn(&mut self, put: &PutRequest, fate: Fate) -> Checked {
+        // A value begins with its number, and may be long.
+        let number = &put.value[..put.value.len().min(32)];
+        if number.is_empty() || *self.0.entry((digest(&put.key), digest(number))).or_insert(fate) == fate {
+            return Ok(());
+        }
+        violation(format!("a put of {:?} is refused for lack of a leader, and is applied", put.key))
+    }
+}

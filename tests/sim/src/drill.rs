@@ -1,0 +1,153 @@
+//! The end of a run with a healthy cluster: one more trouble, after which clients may wait only as long as
+//! docs/failover.md promises. Its figures are for a fast network and disk, so those of the seed are added.
+
+use proto::etcdserverpb as pb;
+
+use crate::{
+    call::Ask,
+    check::{Checked, Violation, violation},
+    machine::Machine,
+    options::{MILLIS, SECOND},
+    world::World,
+};
+
+/// Seeds whose messages take longer have no drill, because turns to campaign overlap there.
+const DELAY_MAX: u64 = 5 * MILLIS;
+/// How long a slow disk takes.
+const SLOW_SYNC: u64 = 200 * MILLIS;
+
+/// The id of a lease that no client has.
+const LEASE: i64 = 0x00d4_1110_0000;
+
+/// A trouble of one member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Trouble {
+    LeaderKilled,
+    LeaderPaused,
+    SlowDisk,
+    CutOff,
+    FalseEvidence,
+    /// All others replace the leader on false evidence, and it does not learn of that.
+    Deposed,
+}
+
+fn write() -> Ask {
+    Ask::Put(pb::PutRequest { key: "drill".into(), value: "done".into(), ..pb::PutRequest::default() })
+}
+
+fn read() -> Ask {
+    Ask::Range(pb::RangeRequest { key: "drill".into(), ..pb::RangeRequest::default() })
+}
+
+impl World {
+    /// Runs a drill, if the cluster is one that the promises are made for.
+    pub(crate) fn drill(&mut self) -> Checked {
+        let options = &self.options;
+        let is_plain =
+            options.pre_vote && !options.mixed && !options.membership && options.delay <= DELAY_MAX;
+        let is_whole = self.machines.len() == options.members && self.machines.iter().all(Machine::is_well);
+        let Some(leader) = self.leader().filter(|_| is_plain && is_whole && options.members >= 3) else {
+            return Ok(());
+        };
+        let (tick, timeout) = (options.tick.as_nanos() as u64, options.election_timeout());
+        let hop = options.delay + options.disk_delay;
+        let drift = options.drift;
+        let slowest_clock = |span: u64| span + span / (1_000_000 - drift) * drift;
+        let others: Vec<usize> = (0..self.machines.len()).filter(|place| *place != leader).collect();
+        let anyone = self.chance.below(self.machines.len() as u64) as usize;
+        let election = tick / 4 * (others.len() as u64 - 1) + tick / 8 + 12 * hop;
+        use Trouble::{CutOff, Deposed, FalseEvidence, LeaderKilled, LeaderPaused, SlowDisk};
+        let trouble =
+            *self.chance.pick(&[LeaderKilled, LeaderPaused, SlowDisk, CutOff, FalseEvidence, Deposed]);
+        self.count("drill");
+        match trouble {
+            LeaderKilled | LeaderPaused => {
+                // The first writes are anywhere on their way when the leader is lost.
+                let lost_at = self.now + self.chance.below(3 * hop);
+                let silence = if trouble == LeaderKilled { 0 } else { timeout + tick * 3 / 2 };
+                let bar = slowest_clock(silence + election);
+                others.iter().for_each(|place| self.probe(*place, write()));
+                while self.heap.next_at().is_some_and(|at| at < lost_at) {
+                    self.run_until(self.now + 1)?;
+                }
+                match trouble {
+                    LeaderKilled => self.kill(leader),
+                    _ => self.machines[leader].paused_until = self.now + 10 * timeout,
+                }
+                self.expect_answers(trouble, &others, bar, true)?;
+                self.expect(trouble, &others, [write(), read()], bar, true)
+            }
+            SlowDisk => {
+                self.machines[anyone].slow_disk = (SLOW_SYNC, u64::MAX);
+                self.expect(trouble, &[anyone], [write(), read(), write(), write()], 5 * hop + MILLIS, true)
+            }
+            CutOff => {
+                self.isolate(anyone, 10 * timeout + 10 * SECOND);
+                let patience = (2 * (timeout + tick)).max(2 * SECOND) + 2 * tick + hop;
+                self.expect(trouble, &[anyone], [write()], slowest_clock(patience), false)?;
+                self.expect(trouble, &[anyone], [read(), write()], MILLIS, false)
+            }
+            Deposed => {
+                self.expect(
+                    trouble,
+                    &[leader],
+                    [Ask::Grant(pb::LeaseGrantRequest { id: LEASE, ttl: 1 })],
+                    election,
+                    true,
+                )?;
+                self.isolate(leader, 10 * timeout);
+                others.iter().for_each(|place| self.report_refusal(*place, leader, self.now));
+                // The checker of leases knows what the old leader has promised.
+                for _ in 0..2 * timeout / tick {
+                    self.probe(leader, Ask::KeepAlive(pb::LeaseKeepAliveRequest { id: LEASE }));
+                    self.run_until(self.now + tick)?;
+                }
+                self.run_until(self.now + 2 * timeout + 2 * SECOND)?;
+                match self.history.model.leases.contains_key(&LEASE) {
+                    true => violation("the renewals of a deposed leader keep a lease alive"),
+                    false => Ok(()),
+                }
+            }
+            FalseEvidence => {
+                let (term, misled) = (self.raft.newest_term_led(), *self.chance.pick(&others));
+                self.report_refusal(misled, leader, self.now);
+                self.run_until(self.now + 3 * timeout)?;
+                if self.raft.newest_term_led() != term {
+                    return violation("false evidence of one member has deposed a healthy leader");
+                }
+                self.expect(trouble, &[misled], [write(), read()], 5 * hop + MILLIS, true)
+            }
+        }
+    }
+
+    /// Makes the calls one after the other, at all these members.
+    fn expect(
+        &mut self,
+        trouble: Trouble,
+        places: &[usize],
+        asks: impl IntoIterator<Item = Ask>,
+        bar: u64,
+        served: bool,
+    ) -> Checked {
+        for ask in asks {
+            places.iter().for_each(|place| self.probe(*place, ask.clone()));
+            self.expect_answers(trouble, places, bar, served)?;
+        }
+        Ok(())
+    }
+
+    /// The calls at these members must end within `bar`, and be `served` or refused.
+    fn expect_answers(&mut self, trouble: Trouble, places: &[usize], bar: u64, served: bool) -> Checked {
+        let begun = self.now;
+        while places.iter().any(|place| self.is_probed(*place)) {
+            self.run_until(self.now + 1)?;
+            if self.now - begun > bar {
+                return violation(format!("{trouble:?}: a client waits for more than {} ms", bar / MILLIS));
+            }
+        }
+        places.iter().try_for_each(|place| match self.probed.get(place) {
+            Some(outcome) if outcome.is_ok() == served => Ok(()),
+            outcome => Err(Violation(format!("{trouble:?}: member {place} answers {outcome:?}"))),
+        })
+    }
+}

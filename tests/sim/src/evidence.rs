@@ -1,0 +1,52 @@
+//! Tells members that another one refuses connections: because its process has ended, or falsely.
+
+use node::PeerInput;
+
+use crate::{
+    options::SECOND,
+    world::{Event, World},
+};
+
+impl World {
+    /// The process of a member has ended on a machine that still runs. Those who can reach it notice, after its
+    /// last messages have arrived.
+    pub(crate) fn close_connections(&mut self, place: usize) {
+        for other in 0..self.machines.len() {
+            if !self.network.is_cut(place, other) && !self.network.is_cut(other, place) {
+                self.report_refusal(other, place, self.now);
+            }
+        }
+    }
+
+    /// Some or all members get false evidence against a member. It may be cut off from then on, so that a leader
+    /// does not learn of its successor.
+    pub(crate) fn slander(&mut self, place: usize) {
+        let by_all = self.chance.one_in(2);
+        for other in 0..self.machines.len() {
+            if by_all || self.chance.one_in(2) {
+                self.report_refusal(other, place, self.now);
+            }
+        }
+        if self.chance.one_in(2) {
+            let lasts = self.chance.around(5 * self.options.election_timeout());
+            self.isolate(place, lasts);
+        }
+    }
+
+    /// Proposals reach the leader only after all others have given it up.
+    pub(crate) fn delay_proposals(&mut self) {
+        let lasts = self.chance.around(2 * SECOND);
+        self.network.hold_proposals(self.now + lasts);
+        let Some(leader) = self.leader() else { return };
+        let at = self.now + self.chance.between(lasts / 2, lasts);
+        (0..self.machines.len()).for_each(|other| self.report_refusal(other, leader, at));
+    }
+
+    /// Tells the member at `place` that the one at `about` has refused connections since `at`.
+    pub(crate) fn report_refusal(&mut self, place: usize, about: usize, at: u64) {
+        if place != about {
+            let at = at + self.chance.between(self.options.delay + 1, 3 * self.options.delay);
+            self.heap.plan(at, Event::Told { place, input: PeerInput::Refused(self.machines[about].id) });
+        }
+    }
+}
