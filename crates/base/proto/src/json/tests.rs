@@ -242,6 +242,30 @@ fn replies() {
 }
 
 #[test]
+fn a_long_range_in_a_transaction_is_written_while_it_arrives() {
+    use pb::response_op::Response;
+    let of = |responses: [Response; 2]| {
+        let responses = responses.map(|response| pb::ResponseOp { response: Some(response) }).into();
+        pb::TxnResponse { header: None, succeeded: true, responses }
+    };
+    let kvs = vec![KeyValue { key: "k".into(), value: vec![7; 900].into(), ..KeyValue::default() }; 100];
+    let range = || {
+        Response::ResponseRange(RangeResponse { kvs: kvs.clone(), count: 100, ..RangeResponse::default() })
+    };
+    let txn = of([
+        Response::ResponseTxn(of([range(), range()])),
+        Response::ResponsePut(pb::PutResponse::default()),
+    ]);
+    for piece in [97, 70_000] {
+        assert_eq!(write(&txn, Style::Message, piece), write(&txn, Style::Message, usize::MAX));
+    }
+    let mut writer = Writer::new(kind::<pb::TxnResponse>(), Style::Message);
+    writer.push(&txn.encode_to_vec()[..150_000], &mut Vec::new()).unwrap();
+    assert!(writer.held() < 1_000);
+    assert!(writer.finish(&mut Vec::new()).is_err());
+}
+
+#[test]
 fn truncated_replies_are_refused() {
     let mut out = Vec::new();
     let mut writer = Writer::new(kind::<PutRequest>(), Style::Message);

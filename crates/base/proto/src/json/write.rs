@@ -24,11 +24,25 @@ pub enum Style {
 /// Writes a message. Its fields must be sorted by number, like encoders write them.
 #[derive(Debug)]
 pub struct Writer {
-    schema: &'static Schema,
     style: Style,
     /// The beginning of an incomplete field.
     partial: Vec<u8>,
+    /// The innermost message that has begun.
+    inner: Level,
+    /// The messages that contain it.
+    outer: Vec<Level>,
+}
+
+/// A longer message within another one is converted while it arrives, such as a range in a transaction.
+const WHOLE_BYTES_MAX: usize = 64 << 10;
+
+/// An incomplete message.
+#[derive(Debug)]
+struct Level {
+    schema: &'static Schema,
     object: Object,
+    /// Number of its bytes that are not converted yet; `usize::MAX` at the beginning of the outermost one.
+    left: usize,
 }
 
 /// An incomplete object.
@@ -43,7 +57,8 @@ struct Object {
 impl Writer {
     /// Starts a message of this type.
     pub fn new(kind: Type, style: Style) -> Writer {
-        Writer { schema: kind.0, style, partial: Vec::new(), object: Object::default() }
+        let inner = Level { schema: kind.0, object: Object::default(), left: usize::MAX };
+        Writer { style, partial: Vec::new(), inner, outer: Vec::new() }
     }
 
     /// Adds the next piece of the message, and appends the resulting JSON.
@@ -74,21 +89,48 @@ impl Writer {
     /// # Errors
     /// Fails if a field is incomplete.
     pub fn finish(self, out: &mut Vec<u8>) -> Result<(), Malformed> {
-        if !self.partial.is_empty() {
+        if !self.partial.is_empty() || !self.outer.is_empty() {
             return Err(Malformed::Wire);
         }
-        self.object.end(out);
+        self.inner.object.end(out);
         Ok(())
     }
 
     /// Writes the complete fields at the start of `bytes`. Returns their length.
     fn fields(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Result<usize, Malformed> {
         let mut at = 0;
-        while is_whole(&bytes[at..]) {
-            at += field(self.schema, &mut self.object, self.style, &bytes[at..], out)?;
+        loop {
+            let Level { schema, object, left } = &mut self.inner;
+            let rest = &bytes[at..][..(bytes.len() - at).min(*left)];
+            if is_whole(rest) {
+                let len = field(schema, object, self.style, rest, out)?;
+                (at, *left) = (at + len, *left - len);
+            } else if *left == 0
+                && let Some(outer) = self.outer.pop()
+            {
+                std::mem::replace(&mut self.inner, outer).object.end(out);
+            } else if let Some((field, head_len, inner)) = long_message(schema, rest) {
+                *left = (*left - head_len).checked_sub(inner.left).ok_or(Malformed::Wire)?;
+                at += head_len;
+                object.key(field, out);
+                self.outer.push(std::mem::replace(&mut self.inner, inner));
+            } else if rest.len() == *left {
+                return Err(Malformed::Wire);
+            } else {
+                return Ok(at);
+            }
         }
-        Ok(at)
     }
+}
+
+/// If `bytes` starts with a long message: its field, the length of its key and its length, and the message.
+fn long_message(schema: &'static Schema, bytes: &[u8]) -> Option<(&'static Field, usize, Level)> {
+    let mut at = 0;
+    let key = Key::read(bytes, &mut at).ok().filter(|key| key.wire == DELIMITED)?;
+    let left = usize::try_from(varint(bytes, &mut at).ok()?).ok().filter(|len| *len > WHOLE_BYTES_MAX)?;
+    let field = schema.field(key.number)?;
+    let Kind::Message(inner) = field.kind else { return None };
+    Some((field, at, Level { schema: &MESSAGES[usize::from(inner)], object: Object::default(), left }))
 }
 
 /// Whether `bytes` starts with a complete field. Invalid bytes count as complete.
