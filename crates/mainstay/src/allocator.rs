@@ -2,6 +2,8 @@
 
 use std::ffi::{c_int, c_long};
 
+use rustix::process::{Resource, getrlimit};
+
 /// Small requests mostly allocate memory of a few sizes on one thread and free it on another. mimalloc needs
 /// half the time of the system's allocator for that.
 #[global_allocator]
@@ -13,6 +15,20 @@ const PURGE_DELAY: c_int = 15;
 /// full load has twice the page faults. With the default of a second, a member holds 10 MB more.
 const PURGE_DELAY_MS: c_long = 500;
 
+/// `mi_option_arena_reserve`: how many KiB of address space are reserved at a time.
+const ARENA_RESERVE: c_int = 23;
+/// The smallest size that mimalloc accepts. The default is 1 GiB.
+const LIMITED_ARENA_KIB: c_long = 32 << 10;
+/// `mi_option_arena_max_object_size`: larger objects have a mapping of their own, which ends when they are freed.
+const ARENA_OBJECT_MAX: c_int = 45;
+const LIMITED_OBJECT_KIB: c_long = 8 << 10;
+
+/// Rust's runtime allocates before `main`, and the first allocation reserves address space.
+#[allow(unsafe_code, reason = "the function makes only system calls and sets numbers")]
+#[cfg_attr(target_os = "linux", unsafe(link_section = ".init_array"))]
+#[used]
+static BEFORE_MAIN: extern "C" fn() = reserve_within_limits;
+
 #[expect(unsafe_code, reason = "the crate does not offer these functions")]
 unsafe extern "C" {
     #[cfg(test)]
@@ -21,6 +37,15 @@ unsafe extern "C" {
     safe fn mi_option_set_default(option: c_int, value: c_long);
     /// Without `force`, it keeps to the delay.
     safe fn mi_collect(force: bool);
+}
+
+/// Has address space reserved in small steps if it is limited (`ulimit -d`, `ulimit -v`). Otherwise the allocator could
+/// take nearly all of it at once, and leave none for the stacks of threads.
+extern "C" fn reserve_within_limits() {
+    if [Resource::Data, Resource::As].into_iter().any(|resource| getrlimit(resource).current.is_some()) {
+        mi_option_set_default(ARENA_RESERVE, LIMITED_ARENA_KIB);
+        mi_option_set_default(ARENA_OBJECT_MAX, LIMITED_OBJECT_KIB);
+    }
 }
 
 /// Has unused memory returned to the system soon.
@@ -42,7 +67,9 @@ mod tests {
 
     #[test]
     fn the_number_of_the_option_is_right() {
-        // No other option has this value.
+        // No other options have these values.
+        assert!([1 << 20, LIMITED_ARENA_KIB].contains(&mi_option_get(ARENA_RESERVE)));
+        assert!([2 << 20, LIMITED_OBJECT_KIB].contains(&mi_option_get(ARENA_OBJECT_MAX)));
         assert_eq!(mi_option_get(PURGE_DELAY), 1000);
         return_memory_soon();
         assert_eq!(mi_option_get(PURGE_DELAY), PURGE_DELAY_MS);
