@@ -108,6 +108,7 @@ fn node(settings: &Settings) -> node::Config {
         backend_batch_interval: storage.backend_batch_interval,
         backend_batch_limit: size(storage.backend_batch_limit),
         request_bytes_max: size(limits.request_bytes_max),
+        work_limits: work_limits(cgroup::memory_limit()),
         compaction_batch_limit: size(compaction.batch_limit),
         compaction_sleep: compaction.sleep,
         auto_compaction: match compaction.auto {
@@ -249,6 +250,13 @@ fn connections_max() -> usize {
 fn bytes_in_flight_max(memory: Option<u64>) -> usize {
     let most = rpc::Limits::default().bytes_in_flight_max;
     memory.map_or(most, |bytes| size(bytes / 4).clamp(BYTES_IN_FLIGHT_MIN, most))
+}
+
+/// Sorted lists get at most three eighths of the process's memory limit.
+fn work_limits(memory: Option<u64>) -> node::WorkLimits {
+    let usual = node::WorkLimits::default();
+    let share = memory.map_or(usize::MAX, |bytes| size(bytes / 8 * 3));
+    node::WorkLimits { sorted_bytes: usual.sorted_bytes.min(share), ..usual }
 }
 
 /// Reserves one processor each for the core and the log thread, if there are enough.

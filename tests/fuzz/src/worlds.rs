@@ -114,7 +114,7 @@ impl Machine {
     pub(crate) fn apply(&mut self, data: &[u8]) -> Result<Applied, String> {
         let index = self.state.applied() + 1;
         let entry = Entry { term: 1, index, kind: EntryKind::Normal, data: Bytes::copy_from_slice(data) };
-        self.state.apply(&entry, |_| true)?.complete().map_err(|failure| failure.to_string())
+        self.state.apply(&entry, |_| true)?.complete(&self.state).map_err(|failure| failure.to_string())
     }
 
     /// Writes all applied entries to the file.

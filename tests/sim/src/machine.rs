@@ -23,16 +23,21 @@ use crate::{
     damage::{Damage, Hurt},
     network::Endpoint,
     options::Options,
+    random::Random,
 };
 
 /// The wall clock at the beginning of each simulation, in milliseconds since 1970.
 const BEGIN_UNIX_MS: i64 = 1_760_000_000_000;
 const MILLION: i128 = 1_000_000;
+/// With more keys, small steps would take too long.
+const SMALL_STEPS_KEYS_MAX: u64 = 1_000;
 
 /// A simulated machine.
 pub(crate) struct Machine {
     pub(crate) name: String,
     pub(crate) config: Config,
+    /// See [`Options::small_steps`].
+    small_steps: bool,
     /// The configured flags, while `config` is changed because the member replaces a lost one.
     pub(crate) flags: Option<Config>,
     pub(crate) disk: SimDisk,
@@ -155,6 +160,7 @@ impl Machine {
             ..Config::new(&name, "/data")
         };
         Machine {
+            small_steps: options.small_steps && options.keys <= SMALL_STEPS_KEYS_MAX,
             name,
             config,
             flags: None,
@@ -200,7 +206,14 @@ impl Machine {
         self.lives += 1;
         let time = ManualClock::default();
         time.set(Moment(0), self.unix_ms(now));
-        let config = Config { seed, ..self.config.clone() };
+        let mut config = Config { seed, ..self.config.clone() };
+        if self.small_steps {
+            let mut random = Random::stream(seed, "steps");
+            let limits = &mut config.work_limits;
+            limits.slice_rows = *random.pick(&[2, 5, 40]);
+            limits.part_keys = *random.pick(&[1, 4, 40]);
+            limits.inline_rows = *random.pick(&[0, 1, 8]);
+        }
         self.endpoint = Endpoint::new(self.mixed);
         let (endpoint, disk): (_, Arc<dyn Disk>) = (self.endpoint.clone(), Arc::new(self.disk.clone()));
         let stepped = Stepped::start(config, disk, time.clone(), |_| Ok(Box::new(endpoint)))?;

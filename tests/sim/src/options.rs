@@ -76,6 +76,9 @@ pub struct Options {
     pub append_bytes_max: u64,
     /// Whether lost members replace themselves; otherwise an operator adds others.
     pub replaces: bool,
+    /// Whether members handle requests in very small steps, each with other limits after each start. Nearly all
+    /// transactions, lists and deletions then take the paths of large ones.
+    pub small_steps: bool,
     /// Enables an incorrect method to find a cache's latest state: asking a single member. Never set by a
     /// seed; a test checks that it is detected.
     pub asks_one_member: bool,
@@ -143,6 +146,7 @@ impl Options {
             segment_bytes: *r.pick(&[8 << 10, 100 << 10, 1 << 20, 64_000_000]),
             wals_max: *r.pick(&[1, 2, 5]),
             replaces: r.one_in(2),
+            small_steps: Random::stream(seed, "steps").one_in(2),
             asks_one_member: false,
         }
     }
@@ -165,6 +169,7 @@ impl Options {
             watchers: 3,
             lockers: 0,
             backup: false,
+            small_steps: false,
             membership: false,
             // Without users, because refused calls cost little.
             ops: OpKind::ALL
@@ -213,6 +218,7 @@ impl Options {
             ("reordering", self.reordering > 0),
             ("drift", self.drift > 0),
             ("close", self.close),
+            ("small-steps", self.small_steps),
         ];
         let others = others.into_iter().filter(|(_, there)| *there).map(|(name, _)| name.to_string());
         others.chain(faults).chain(ops).collect()
@@ -230,6 +236,7 @@ impl Options {
             "reordering" => self.reordering = 0,
             "drift" => self.drift = 0,
             "close" => self.close = false,
+            "small-steps" => self.small_steps = false,
             _ => {
                 self.faults.retain(|kind| format!("{kind:?}") != part);
                 self.ops.retain(|(kind, _)| format!("{kind:?}") != part);

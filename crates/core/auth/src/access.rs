@@ -1,5 +1,7 @@
 //! Callers, the permissions that a request needs, and the decision.
 
+use std::sync::Arc;
+
 use types::{KeyRange, LeaseId};
 
 use crate::{Auth, Guarded, RangeSet, Rejection};
@@ -49,9 +51,8 @@ pub enum WhichLeases {
     All,
 }
 
-/// Calls the visitor with each key of the selected leases, until the visitor returns an error.
-pub type LeaseKeys<'a> =
-    dyn Fn(WhichLeases, &mut dyn FnMut(&[u8]) -> Result<(), Rejection>) -> Result<(), Rejection> + 'a;
+/// Returns the lowest key of the selected leases that is not below the given one.
+pub type LeaseKeys<'a> = dyn Fn(WhichLeases, &[u8]) -> Option<Arc<[u8]>> + 'a;
 
 /// A request that was checked and may be executed. Only [`Auth::authorize`] creates it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -111,9 +112,12 @@ impl Auth {
             Access::AdminOrSelf(_) | Access::AdminOrHolder(_) => self.check_admin(subject),
             Access::Keys(right, range) => self.check_keys(subject, *right, |granted| granted.covers(range)),
             Access::LeaseKeys(..) if self.check_admin(subject).is_ok() => Ok(()),
-            Access::LeaseKeys(right, which) => lease_keys(*which, &mut |key| {
-                self.check_keys(subject, *right, |granted| granted.contains(key))
-            }),
+            Access::LeaseKeys(right, which) => match lease_keys(*which, &[]) {
+                None => Ok(()),
+                Some(first) => self.check_keys(subject, *right, |granted| {
+                    granted.contains_all(first, |from| lease_keys(*which, from))
+                }),
+            },
         }
     }
 

@@ -66,6 +66,17 @@ impl RangeSet {
         self.span_of(key).is_some()
     }
 
+    /// Whether the set contains `first` and all later keys of a sorted list. `seek` returns the lowest one that is not
+    /// below its argument. It is called once for each range of the set at most, however long the list is.
+    pub fn contains_all<K: AsRef<[u8]>>(&self, first: K, seek: impl Fn(&[u8]) -> Option<K>) -> bool {
+        let mut next = Some(first);
+        while let Some(key) = next {
+            let Some(span) = self.span_of(key.as_ref()) else { return false };
+            next = span.end.as_deref().and_then(&seek);
+        }
+        true
+    }
+
     /// Whether the set contains all keys of `range`.
     ///
     /// A range whose end is not after its start contains no keys, but its start must still be in the set.
@@ -170,6 +181,22 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn a_list_is_checked_with_one_search_for_each_range(
+            grants in prop::collection::vec(any_range(), 0..6),
+            keys in prop::collection::btree_set(key(), 1..12),
+        ) {
+            let set = RangeSet::union(grants);
+            let searches = std::cell::Cell::new(0);
+            let seek = |from: &[u8]| {
+                searches.set(searches.get() + 1);
+                keys.iter().find(|key| &key[..] >= from)
+            };
+            let found = set.contains_all(keys.first().unwrap(), seek);
+            prop_assert_eq!(found, keys.iter().all(|key| set.contains(key)));
+            prop_assert!(searches.get() <= set.spans.len());
+        }
+
         /// A range is covered exactly if each of its keys is in one of the ranges. The keys are longer and
         /// higher than the boundaries, so that gaps and open ends are always noticed.
         #[test]

@@ -1,6 +1,10 @@
 //! The keys that are attached to a lease.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    ops::Bound::{Included, Unbounded},
+    sync::Arc,
+};
 
 /// An attached key. The lease and the lookup by key share its bytes.
 pub type Key = Arc<[u8]>;
@@ -14,9 +18,8 @@ pub(crate) enum Keys {
     None,
     /// One key.
     One(Key),
-    /// Any number of keys. A tree stays a tree when it shrinks.
-    #[allow(clippy::box_collection, reason = "keeps a lease without many keys 8 bytes smaller")]
-    Many(Box<BTreeSet<Key>>),
+    /// Any number of keys. A tree stays a tree when it shrinks. It is copied if it changes while it is being listed.
+    Many(Arc<BTreeSet<Key>>),
 }
 
 impl Keys {
@@ -25,9 +28,9 @@ impl Keys {
         match self {
             Keys::None => *self = Keys::One(key),
             Keys::One(first) if *first == key => {}
-            Keys::One(first) => *self = Keys::Many(Box::new(BTreeSet::from([first.clone(), key]))),
+            Keys::One(first) => *self = Keys::Many(Arc::new(BTreeSet::from([first.clone(), key]))),
             Keys::Many(set) => {
-                set.insert(key);
+                Arc::make_mut(set).insert(key);
             }
         }
     }
@@ -42,8 +45,26 @@ impl Keys {
                 }
             }
             Keys::Many(set) => {
-                set.remove(key);
+                Arc::make_mut(set).remove(key);
             }
+        }
+    }
+
+    /// The number of keys.
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            Keys::None => 0,
+            Keys::One(_) => 1,
+            Keys::Many(set) => set.len(),
+        }
+    }
+
+    /// The lowest key that is not below `from`.
+    pub(crate) fn first(&self, from: &[u8]) -> Option<&Key> {
+        match self {
+            Keys::None => None,
+            Keys::One(key) => (**key >= *from).then_some(key),
+            Keys::Many(set) => set.range::<[u8], _>((Included(from), Unbounded)).next(),
         }
     }
 

@@ -1,6 +1,11 @@
 //! The leases and their attached keys.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound::{Included, Unbounded},
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use prost::Message;
@@ -195,6 +200,29 @@ impl Leases {
     /// The keys of the lease `id` in byte order. Empty for an unknown one.
     pub fn keys(&self, id: LeaseId) -> impl Iterator<Item = &Key> {
         self.by_id.get(&id).into_iter().flat_map(|lease| lease.keys.iter())
+    }
+
+    /// The number of keys of the lease `id`; 0 for an unknown one.
+    pub fn key_count(&self, id: LeaseId) -> usize {
+        self.by_id.get(&id).map_or(0, |lease| lease.keys.len())
+    }
+
+    /// The current keys of the lease `id` for another thread, without a copy; `None` if it has never had several.
+    pub fn shared_keys(&self, id: LeaseId) -> Option<Arc<BTreeSet<Key>>> {
+        match &self.by_id.get(&id)?.keys {
+            Keys::Many(set) => Some(Arc::clone(set)),
+            Keys::None | Keys::One(_) => None,
+        }
+    }
+
+    /// The lowest key of the lease `id` that is not below `from`.
+    pub fn first_key(&self, id: LeaseId, from: &[u8]) -> Option<&Key> {
+        self.by_id.get(&id)?.keys.first(from)
+    }
+
+    /// The lowest key of any lease that is not below `from`.
+    pub fn first_attached(&self, from: &[u8]) -> Option<&Key> {
+        self.by_key.range::<[u8], _>((Included(from), Unbounded)).next().map(|(key, _)| key)
     }
 
     /// Number of leases.

@@ -188,7 +188,7 @@ impl Store {
 
     fn begin_compaction(&mut self) -> CompactStep {
         let Some(mut target) = self.compaction.queued else { return CompactStep::Idle };
-        match self.pins.oldest().filter(|oldest| *oldest < target.revision) {
+        match self.pins.get_mut().oldest().filter(|oldest| *oldest < target.revision) {
             None => self.compaction.queued = None,
             // The owner of the pin may be waiting for the compaction to that revision, which a later one has
             // replaced in the queue. So this compacts as far as the pin allows. No hash is needed for that

@@ -105,7 +105,7 @@ impl Store {
             // Without a compaction, every row counts.
             stage: if self.compacted < 0 { Stage::Done } else { Stage::Exclude(Vec::new()) },
             excluded: RevisionSet::default(),
-            _pin: self.pins.pin(self.compacted)?,
+            _pin: self.pins.get_mut().pin(self.compacted)?,
         };
         Ok(HashKv::Plan(Box::new(plan)))
     }

@@ -50,7 +50,16 @@ impl Store {
     /// # Errors
     /// `Compacted` when `from` is below the compacted revision.
     pub fn history(&self, from: i64, to: i64) -> Result<History, MvccError> {
-        if from < self.compacted {
+        self.history_from(Revision::new(from, 0), to, usize::MAX)
+    }
+
+    /// Like [`Store::history`], but it may begin within a revision, and if a single revision exceeds the limit, only its
+    /// first `rows_max` changes are certain to be there. The time then does not depend on the size of revisions.
+    ///
+    /// # Errors
+    /// As [`Store::history`].
+    pub fn history_from(&self, from: Revision, to: i64, rows_max: usize) -> Result<History, MvccError> {
+        if from.main < self.compacted {
             return Err(MvccError::Compacted { compacted: self.compacted });
         }
         let to = to.min(self.revision);
@@ -58,22 +67,23 @@ impl Store {
             self.outbox.rows(from, to).take(HISTORY_PENDING_MAX + 1).cloned().collect();
         let mut last = to;
         if pending.len() > HISTORY_PENDING_MAX {
-            last = whole_revisions(&mut pending, self.outbox.rows(from, to));
+            last = whole_revisions(&mut pending, self.outbox.rows(from, to).take(rows_max));
         }
         Ok(self.history_with(pending, from, last))
     }
 
     /// All rows up to main revision `to`, including those below the compacted revision that still exist.
     pub(crate) fn history_of_everything(&self, to: i64) -> History {
-        self.history_with(self.outbox.rows(0, to).cloned().collect(), 0, to)
+        let first = Revision::new(0, 0);
+        self.history_with(self.outbox.rows(first, to).cloned().collect(), first, to)
     }
 
-    fn history_with(&self, pending: VecDeque<PendingRow>, from: i64, to: i64) -> History {
+    fn history_with(&self, pending: VecDeque<PendingRow>, from: Revision, to: i64) -> History {
         History {
             snapshot: self.snapshot.clone(),
             cursor: None,
             pending,
-            next: Revision { main: from.max(0), sub: 0 },
+            next: from.max(Revision::new(0, 0)),
             to,
             snapshot_done: false,
         }

@@ -33,6 +33,28 @@ pub(crate) struct KeyIndex {
     older: OlderSlots,
 }
 
+/// A state of the store: after a revision, or in the middle of the next one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct At {
+    /// The last main revision of which all changes are visible.
+    pub(crate) whole: i64,
+    /// Number of visible changes of the next revision.
+    pub(crate) part: i64,
+}
+
+impl At {
+    /// The last main revision of which all changes are visible.
+    pub fn revision(self) -> i64 {
+        self.whole
+    }
+}
+
+impl From<i64> for At {
+    fn from(revision: i64) -> At {
+        At { whole: revision, part: 0 }
+    }
+}
+
 /// The number of keys in a range at some revision, and the size of their rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
@@ -106,7 +128,7 @@ impl KeyIndex {
 
     /// The newest change of `key` with main `<= at`, tombstones included.
     pub(crate) fn at(&self, key: &[u8], at: i64) -> Option<Record> {
-        self.tree.find(key).and_then(|head| self.newest_up_to(&head, at))
+        self.tree.find(key).and_then(|head| self.newest_up_to(&head, at.into()))
     }
 
     /// Whether the index still contains the change of `key` at `rev`.
@@ -148,14 +170,15 @@ impl KeyIndex {
     pub(crate) fn visit(
         &self,
         range: &KeyRange,
-        at: i64,
+        at: impl Into<At>,
         max: usize,
         each: &mut impl FnMut(&Key<'_>, &Record) -> ControlFlow<()>,
     ) -> Option<Vec<u8>> {
+        let at = at.into();
         let mut looked_at = 0;
         let mut next = None;
         // A subtree without existing keys may have had some at `at` if it has changed since.
-        let dead = &mut |stats: &tree::Stats| stats.live == 0 && stats.newest <= at;
+        let dead = &mut |stats: &tree::Stats| stats.live == 0 && stats.newest <= at.whole;
         let _ = self.walk(range, dead, &mut |entry| {
             let key = Key { index: self, entry: &entry };
             if looked_at == max {
@@ -175,9 +198,10 @@ impl KeyIndex {
     ///
     /// Takes O(log n) when `at` is the newest revision. Otherwise, subtrees that have changed since must be
     /// walked.
-    pub(crate) fn totals(&self, range: &KeyRange, at: i64) -> Totals {
+    pub(crate) fn totals(&self, range: &KeyRange, at: impl Into<At>) -> Totals {
+        let at = at.into();
         let (mut whole, mut single) = (Totals::default(), Totals::default());
-        let _ = self.walk(range, &mut |stats| whole.take(stats, at), &mut |entry| {
+        let _ = self.walk(range, &mut |stats| whole.take(stats, at.whole), &mut |entry| {
             single.add_key(self.newest_up_to(&entry.head, at));
             ControlFlow::Continue(())
         });
@@ -186,10 +210,16 @@ impl KeyIndex {
 
     /// Like [`KeyIndex::totals`], but visits at most `max` entries. Returns the key to continue with, if that
     /// did not cover the whole range.
-    pub(crate) fn totals_in_part(&self, range: &KeyRange, at: i64, max: usize) -> (Totals, Option<Vec<u8>>) {
+    pub(crate) fn totals_in_part(
+        &self,
+        range: &KeyRange,
+        at: impl Into<At>,
+        max: usize,
+    ) -> (Totals, Option<Vec<u8>>) {
+        let at = at.into();
         let (mut whole, mut single) = (Totals::default(), Totals::default());
         let (mut looked_at, mut next) = (0, None);
-        let _ = self.walk(range, &mut |stats| whole.take(stats, at), &mut |entry| {
+        let _ = self.walk(range, &mut |stats| whole.take(stats, at.whole), &mut |entry| {
             if looked_at == max {
                 next = Some(Key { index: self, entry: &entry }.to_vec());
                 return ControlFlow::Break(());
@@ -250,11 +280,18 @@ impl KeyIndex {
         next
     }
 
-    /// The newest change up to main revision `at`.
+    /// The newest change that is visible at `at`.
     #[inline]
-    fn newest_up_to(&self, head: &Head, at: i64) -> Option<Record> {
+    fn newest_up_to(&self, head: &Head, at: At) -> Option<Record> {
         // Most reads are at the newest revision.
-        if head.record.rev.main <= at { Some(head.record) } else { self.changes(head).newest_up_to(at) }
+        if head.record.rev.main <= at.whole { Some(head.record) } else { self.older_at(head, at) }
+    }
+
+    fn older_at(&self, head: &Head, at: At) -> Option<Record> {
+        let changes = self.changes(head);
+        let is_visible = |record: &Record| record.rev.sub < at.part;
+        let partial = (at.part > 0).then(|| changes.of_revision(at.whole + 1).take_while(is_visible).last());
+        partial.flatten().or_else(|| changes.newest_up_to(at.whole))
     }
 
     fn changes(&self, head: &Head) -> Changes<'_> {

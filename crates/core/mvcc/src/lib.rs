@@ -16,7 +16,7 @@
 //! snapshot of the backend and the few rows that it lacks. A [`Walk`] reads a long range in slices, protected
 //! by a [`Pin`].
 //!
-//! The modules: [`Store`] (`store`, `restore`), reads (`read`, `rows`, `pins`), writes (`txn`, `deletion`), compaction
+//! The modules: [`Store`] (`store`, `restore`), reads (`read`, `rows`, `pins`), writes (`txn`, `parts`), compaction
 //! (`compact`), hashes (`hash`), history (`history`). They use the index (`index`: a counted B+tree of packed
 //! leaves, and the older changes), the row format (`row`) and the operations that are not written yet
 //! (`outbox`).
@@ -24,13 +24,13 @@
 //! Not here: requests with their compares and limits (`state`), leases, watches, permissions, the log.
 
 mod compact;
-mod deletion;
 mod error;
 mod hash;
 mod history;
 mod index;
 pub mod limits;
 mod outbox;
+mod parts;
 mod pins;
 mod read;
 mod restore;
@@ -45,11 +45,11 @@ mod varint;
 mod tests;
 
 pub use compact::CompactStep;
-pub use deletion::Deletion;
 pub use error::{Corruption, MvccError};
 pub use hash::{HashAll, HashJob, HashKv, HashPlan, HashStep, KvHash, hash_all};
 pub use history::{History, HistoryRow};
-pub use index::Totals;
+pub use index::{At, Totals};
+pub use parts::Paused;
 pub use pins::Pin;
 pub use read::{Keys, Listing, RowRef, Walk};
 pub use row::{KeyValue, framed_len};

@@ -138,9 +138,9 @@ impl Outbox {
         self.rows.get(place).map(|row| &row.row)
     }
 
-    /// The pending rows with `from <= main <= to`, in order.
-    pub(crate) fn rows(&self, from: i64, to: i64) -> impl Iterator<Item = &PendingRow> {
-        let first = self.rows.partition_point(|row| row.revision.main < from);
+    /// The pending rows from `from` up to the main revision `to`, both inclusive, in order.
+    pub(crate) fn rows(&self, from: Revision, to: i64) -> impl Iterator<Item = &PendingRow> {
+        let first = self.rows.partition_point(|row| row.revision < from);
         self.rows.range(first..).take_while(move |row| row.revision.main <= to)
     }
 

@@ -38,18 +38,26 @@ impl Pins {
     /// # Errors
     /// `TooManyPins`.
     pub(crate) fn pin(&mut self, revision: i64) -> Result<Pin, MvccError> {
+        let pin = self.hold(revision);
+        let is_new = Arc::strong_count(&pin.holders) == 1;
+        if is_new && self.by_revision.len() > PINNED_REVISIONS_MAX {
+            Err(MvccError::TooManyPins)
+        } else {
+            Ok(pin)
+        }
+    }
+
+    /// Like [`Pins::pin`], regardless of the number of pins.
+    pub(crate) fn hold(&mut self, revision: i64) -> Pin {
         if let Some(holders) = self.by_revision.get(&revision).and_then(Weak::upgrade) {
-            return Ok(Pin { revision, holders });
+            return Pin { revision, holders };
         }
         if self.by_revision.len() >= PINNED_REVISIONS_MAX {
             self.drop_released();
-            if self.by_revision.len() >= PINNED_REVISIONS_MAX {
-                return Err(MvccError::TooManyPins);
-            }
         }
         let holders = Arc::new(());
         self.by_revision.insert(revision, Arc::downgrade(&holders));
-        Ok(Pin { revision, holders })
+        Pin { revision, holders }
     }
 
     /// Whether `pin` belongs to this store.

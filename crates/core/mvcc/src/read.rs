@@ -6,10 +6,10 @@ use bytes::Bytes;
 use types::{KeyRange, Revision};
 
 use crate::{
-    MvccError, Pin, Store, Totals,
+    At, MvccError, Pin, Store, Totals,
     error::Corruption,
     index::{Changes, Key, Record},
-    rows::fetch_stored,
+    rows::{fetch_stored, stored_at_hand},
     store::everything,
 };
 
@@ -65,17 +65,27 @@ pub struct Listing {
 /// A range that is read in slices, all at the same revision, regardless of later writes and compactions.
 ///
 /// It holds a [`Pin`] until it is dropped.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Walk {
     /// The remaining part of the range; `None` at the end.
     rest: Option<KeyRange>,
+    at: At,
     pin: Pin,
 }
 
 impl Walk {
+    /// A walk over `range` at a state that `pin` protects.
+    ///
+    /// # Panics
+    /// Panics if the pin is for a later revision.
+    pub fn new(range: KeyRange, at: At, pin: Pin) -> Walk {
+        assert!(pin.revision() <= at.whole, "a pin protects no earlier revisions");
+        Walk { rest: (!range.is_empty()).then_some(range), at, pin }
+    }
+
     /// The revision of all slices.
     pub fn revision(&self) -> i64 {
-        self.pin.revision()
+        self.at.whole
     }
 
     /// Whether the whole range was read.
@@ -225,7 +235,7 @@ impl Store {
     /// As [`check_read`](Store::check_read), and `TooManyPins`.
     pub fn walk(&mut self, range: KeyRange, at: i64) -> Result<Walk, MvccError> {
         let pin = self.pin(at)?;
-        Ok(Walk { rest: (!range.is_empty()).then_some(range), pin })
+        Ok(Walk::new(range, pin.revision().into(), pin))
     }
 
     /// The next rows of a walk: at most `max_rows`. It visits at most `max_looks` index entries, so a slice
@@ -258,13 +268,13 @@ impl Store {
     pub(crate) fn advance(
         &self,
         walk: &mut Walk,
-        list: impl FnOnce(&KeyRange, i64) -> Option<Vec<u8>>,
+        list: impl FnOnce(&KeyRange, At) -> Option<Vec<u8>>,
     ) -> Result<(), MvccError> {
-        if !self.pins.holds(&walk.pin) {
+        if !self.pins.borrow().holds(&walk.pin) {
             self.check_read(walk.revision())?;
         }
         let Some(rest) = walk.rest.take() else { return Ok(()) };
-        let next = list(&rest, walk.revision());
+        let next = list(&rest, walk.at);
         // A single key is finished after one visit.
         walk.rest = next.filter(|_| !rest.is_single()).map(|key| KeyRange::new(key, rest.end));
         Ok(())
@@ -286,26 +296,23 @@ impl Store {
         Ok((totals, next.map(|key| KeyRange::new(key, range.end.clone()))))
     }
 
-    /// Like [`Store::totals_in_part`], at the revision of a walk.
+    /// Counts the next keys of a walk instead of listing them. Visits at most `max_looks` entries.
     ///
     /// # Errors
     /// As [`walk_on`](Store::walk_on).
-    pub fn totals_on(
-        &self,
-        walk: &Walk,
-        range: &KeyRange,
-        max_looks: usize,
-    ) -> Result<(Totals, Option<KeyRange>), MvccError> {
-        if !self.pins.holds(&walk.pin) {
-            self.check_read(walk.revision())?;
-        }
-        let (totals, next) = self.index.totals_in_part(range, walk.revision(), max_looks.max(1));
-        Ok((totals, next.map(|key| KeyRange::new(key, range.end.clone()))))
+    pub fn count_on(&self, walk: &mut Walk, max_looks: usize) -> Result<Totals, MvccError> {
+        let mut totals = Totals::default();
+        self.advance(walk, |rest, at| {
+            let (part, next) = self.index.totals_in_part(rest, at, max_looks.max(1));
+            totals = part;
+            next
+        })?;
+        Ok(totals)
     }
 
     /// Counts the remaining part of a walk.
     pub fn rest_totals(&self, walk: &Walk) -> Totals {
-        walk.rest.as_ref().map(|rest| self.index.totals(rest, walk.revision())).unwrap_or_default()
+        walk.rest.as_ref().map(|rest| self.index.totals(rest, walk.at)).unwrap_or_default()
     }
 
     /// The encoded `mvccpb.KeyValue` of a row. It is often part of a backend page, so it should be copied if
@@ -327,6 +334,17 @@ impl Store {
                 Err(MvccError::Compacted { compacted: self.compacted })
             }
             result => result,
+        }
+    }
+
+    /// Like [`Store::fetch`] for the row of an existing key, but `None` if it would have to be read from the disk.
+    ///
+    /// # Errors
+    /// `Corrupt` when the row has another length, `Backend`.
+    pub fn fetch_at_hand(&self, row: &RowRef) -> Result<Option<Bytes>, MvccError> {
+        match self.outbox.row(row.rev) {
+            Some(bytes) => Ok(Some(bytes.clone())),
+            None => stored_at_hand(&self.snapshot, row.rev, row.row_len),
         }
     }
 
@@ -367,7 +385,7 @@ impl Store {
     pub(crate) fn slice(
         &self,
         range: &KeyRange,
-        at: i64,
+        at: impl Into<At>,
         max_rows: usize,
         max_looks: usize,
         keys: Keys,
@@ -400,7 +418,7 @@ impl Store {
     pub(crate) fn visit_rows(
         &self,
         range: &KeyRange,
-        at: i64,
+        at: impl Into<At>,
         max_rows: usize,
         max_looks: usize,
         mut each: impl FnMut(&Key<'_>, &Record),

@@ -93,8 +93,8 @@ impl Rows {
         let mut all = true;
         for source in &mut self.sources {
             if let Source::Stored(rev, row_len) = *source {
-                match self.snapshot.get_at_hand(bucket::KEY, &rev.encode())? {
-                    Some(row) => *source = Source::Pending(check_len(rev, row_len, row)?),
+                match stored_at_hand(&self.snapshot, rev, row_len)? {
+                    Some(row) => *source = Source::Pending(row),
                     None => all = false,
                 }
             }
@@ -105,25 +105,6 @@ impl Rows {
     fn push(&mut self, source: Source) {
         self.framed_bytes += source.framed_len();
         self.sources.push(source);
-    }
-
-    /// Keeps only the first `len` rows.
-    pub fn truncate(&mut self, len: usize) {
-        let dropped = self.sources.get(len..).unwrap_or_default();
-        self.framed_bytes -= dropped.iter().map(Source::framed_len).sum::<u64>();
-        self.sources.truncate(len);
-    }
-
-    /// The rows at these positions, in this order.
-    ///
-    /// # Panics
-    /// When a position is not less than [`len`](Rows::len), or is repeated.
-    #[must_use]
-    pub fn in_order(self, places: &[usize]) -> Rows {
-        let mut sources: Vec<Option<Source>> = self.sources.into_iter().map(Some).collect();
-        let taken = places.iter().map(|place| sources[*place].take().expect("no position is repeated"));
-        let sources: SmallVec<_> = taken.collect();
-        Rows { framed_bytes: sources.iter().map(Source::framed_len).sum(), sources, ..self }
     }
 }
 
@@ -288,6 +269,15 @@ pub(crate) fn fetch_stored(snapshot: &Snapshot, rev: Revision, row_len: u32) -> 
     check_len(rev, row_len, row)
 }
 
+/// Like [`fetch_stored`], but `None` if the row is not in the page cache.
+pub(crate) fn stored_at_hand(
+    snapshot: &Snapshot,
+    rev: Revision,
+    row_len: u32,
+) -> Result<Option<Bytes>, MvccError> {
+    snapshot.get_at_hand(bucket::KEY, &rev.encode())?.map(|row| check_len(rev, row_len, row)).transpose()
+}
+
 impl Store {
     fn lend(&self) -> Arc<Snapshot> {
         Arc::clone(self.lent.get_or_init(|| Arc::new(self.snapshot.clone())))
@@ -339,13 +329,6 @@ impl Store {
             Some(row) => Source::Pending(row.clone()),
             None => Source::Stored(rev, row_len),
         }
-    }
-
-    /// Appends rows to others that were detached earlier. Their revision must still be pinned.
-    pub fn detach_more(&self, detached: &mut Rows, rows: &[RowRef]) {
-        detached.snapshot = self.lend();
-        detached.cursor = None;
-        self.add_rows(detached, rows);
     }
 
     fn add_rows(&self, detached: &mut Rows, rows: &[RowRef]) {

@@ -1,6 +1,9 @@
 //! The store itself: the data that it owns, and the exchange with the backend.
 
-use std::{cell::OnceCell, sync::Arc};
+use std::{
+    cell::{OnceCell, RefCell},
+    sync::Arc,
+};
 
 use bolt::{Op, Snapshot};
 use bytes::Bytes;
@@ -31,7 +34,8 @@ pub struct Store {
     /// Reads below this revision are refused; -1 before the first compaction. Never greater than `revision`.
     pub(crate) compacted: i64,
     pub(crate) outbox: Outbox,
-    pub(crate) pins: Pins,
+    /// In a cell, because reads add pins.
+    pub(crate) pins: RefCell<Pins>,
     pub(crate) compaction: Compaction,
     pub(crate) hashes: CompactionHashes,
     /// Empty. Its memory is for the changes of the next transaction.
@@ -152,7 +156,13 @@ impl Store {
     /// As [`Store::check_read`], and `TooManyPins`.
     pub fn pin(&mut self, at: i64) -> Result<Pin, MvccError> {
         let at = self.check_read(at)?;
-        self.pins.pin(at)
+        self.pins.get_mut().pin(at)
+    }
+
+    /// Protects the rows of `revision` and of all later ones. It must be readable or pinned. There is no limit for
+    /// these pins, so the caller must limit the number of its reads.
+    pub fn hold(&self, revision: i64) -> Pin {
+        self.pins.borrow_mut().hold(revision)
     }
 }
 

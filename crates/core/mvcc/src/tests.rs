@@ -1,11 +1,11 @@
 //! Compares the store with a simple model, and tests single rules.
 
 mod cases;
-mod deletion;
 mod fixtures;
 mod harness;
 mod measure;
 mod model;
+mod parts;
 mod random;
 mod restored;
 mod upstream;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use types::{KeyRange, LeaseId, Revision};
 
 use crate::{
-    Keys, RowRef, Store,
+    At, Keys, Paused, RowRef, Store,
     index::Record,
     limits::ROW_BYTES_MAX,
     row::{self, KeyValue, StoredRow},
@@ -117,6 +117,31 @@ impl<'a> WriteTxn<'a> {
             self.delete(&row.key);
         }
         keys
+    }
+
+    /// Deletes existing keys from the beginning of `range`, in key order, and visits at most `max` entries of the
+    /// index. Returns the deleted pairs, and the remaining part of the range.
+    pub fn delete_part(&mut self, range: &KeyRange, max: usize) -> (Vec<RowRef>, Option<KeyRange>) {
+        if range.is_single() {
+            return (self.delete_range(range), None);
+        }
+        let (rows, next) =
+            self.store.slice(range, self.store.revision, max.max(1), max.max(1), Keys::Include);
+        for row in &rows {
+            self.delete(&row.key);
+        }
+        (rows, next.map(|key| KeyRange::new(key, range.end.clone())))
+    }
+
+    /// The state with the changes so far. It can still be read after later ones.
+    pub fn position(&self) -> At {
+        At { whole: self.main - 1, part: self.changes.len() as i64 }
+    }
+
+    /// Hides the changes from readers until [`Store::resume`].
+    pub fn pause(self) -> Paused {
+        self.store.revision = self.main - 1;
+        Paused { main: self.main, changes: self.changes }
     }
 
     /// Ends the transaction, and returns its changes in order.

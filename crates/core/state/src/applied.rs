@@ -1,12 +1,13 @@
 //! What applying an entry returns: a reply, changes for watchers, and further work.
 
 use auth::Tokens;
+use bytes::Bytes;
 use cluster::{Change, Version};
 use mvcc::Change as KeyChange;
 use proto::{etcdserverpb as pb, mvccpb::KeyValue, raftpb};
 
 use crate::{
-    Failure, Rejection,
+    Failure, Rejection, State,
     unread::{Gappy, Unread},
 };
 
@@ -23,26 +24,25 @@ pub struct Applied {
     pub effect: Option<Effect>,
     /// The name of the request for metrics; empty for entries without a request.
     pub operation: &'static str,
-    /// Rows of the reply that are not in memory.
+    /// Rows that the reply lacks.
     pub unread: Unread,
 }
 
 impl Applied {
-    /// Reads the missing rows of the reply.
+    /// Reads the missing rows of the reply without interruption.
     ///
     /// # Errors
-    /// Fails if the disk is unreadable.
-    pub fn complete(mut self) -> Result<Applied, Failure> {
-        let mut unread = std::mem::take(&mut self.unread);
-        while !unread.step(usize::MAX)? {}
+    /// Like [`State::fill`].
+    pub fn complete(mut self, state: &State) -> Result<Applied, Failure> {
+        let unread = std::mem::take(&mut self.unread);
         match &mut self.outcome {
             Ok(Reply::Put(reply)) => {
                 let mut prev_kv = reply.prev_kv.take().map(|kv| *kv);
-                unread.fill(Gappy::Put(&mut prev_kv));
+                state.fill(unread, Gappy::Put(&mut prev_kv))?;
                 reply.prev_kv = prev_kv.map(Box::new);
             }
-            Ok(Reply::DeleteRange(reply)) => unread.fill(Gappy::DeleteRange(reply)),
-            Ok(Reply::Txn(reply)) => unread.fill(Gappy::Txn(reply)),
+            Ok(Reply::DeleteRange(reply)) => state.fill(unread, Gappy::DeleteRange(reply))?,
+            Ok(Reply::Txn(reply)) => state.fill(unread, Gappy::Txn(reply))?,
             _ => {}
         }
         Ok(self)
@@ -147,6 +147,9 @@ pub enum Effect {
         /// Whether the version was lowered. A raft snapshot must then be created immediately.
         lowered: bool,
     },
+    /// The lowest and the highest changed key of an entry that was applied in parts. With them, watchers can be found
+    /// without a look at each change.
+    ChangedBetween(Box<(Bytes, Bytes)>),
     /// An alarm was raised or cleared.
     Alarms,
     /// Some of the issued tokens are no longer valid.

@@ -4,12 +4,17 @@
 mod v2;
 
 use auth::Subject;
+use bytes::Bytes;
 use cluster::{ClusterError, Version};
 use mvcc::{Change as KeyChange, limits::EXPECTED_KEYS_MAX};
 use prost::Message;
-use proto::{EntryContent, EntryOperation, Operation, Put, etcdserverpb as pb, raftpb};
+use proto::{
+    EntryContent, EntryOperation, Operation, Put,
+    etcdserverpb::{self as pb, request_op::Request},
+    raftpb,
+};
 use types::{
-    KeyRange, LeaseId, MemberId, Write,
+    LeaseId, MemberId, Write,
     raft::{Entry, EntryKind},
 };
 
@@ -17,6 +22,7 @@ use crate::{
     Failure, Rejection, State,
     applied::{Applied, AuthReply, Effect, PutReply, Reply},
     kv::{self, KvTxn},
+    partial::{Large, Partial},
     txn::{self, header},
     unread::Unread,
     users,
@@ -82,7 +88,7 @@ impl State {
         next.len()
     }
 
-    /// Applies the next committed entry, or a part of it if it deletes many keys. In that case, returns `None` until
+    /// Applies the next committed entry, or a part of it if the whole would take long. In that case, returns `None` until
     /// it is called for the last part. In between, reads return the state before the entry.
     ///
     /// `is_awaited` returns whether a caller waits for the reply to a request id. If not, rows that only the reply
@@ -109,8 +115,8 @@ impl State {
                 operation: "",
                 unread: Unread::default(),
             })),
-            EntryKind::Normal => match self.deletion.take() {
-                Some(deletion) => self.delete_on(deletion),
+            EntryKind::Normal => match self.partial.take() {
+                Some(partial) => self.apply_on(partial),
                 None => self.apply_request(entry, is_awaited),
             },
             EntryKind::ConfChange => self.apply_conf_change(entry).map(Some),
@@ -150,21 +156,20 @@ impl State {
         );
         let mut unread = Unread::default();
         let is_awaited = is_awaited(request_id);
-        let deletion = self
-            .refuse_alarmed(&request)
-            .and_then(|()| {
-                if !self.auth.is_enabled() {
-                    return Ok(());
-                }
-                self.authorize_entry(Subject { user: user.into_owned(), revision: auth_revision }, &request)
-            })
-            .map_err(Failure::from)
-            .and_then(|()| self.large_deletion(&request, is_awaited.then_some(&mut unread)));
-        let result = match deletion {
-            Ok(Some(target)) => return self.begin_deletion(target, request_id, operation, unread),
-            Ok(None) => self.execute(request, is_awaited.then_some(&mut unread)),
-            Err(failure) => Err(failure),
+        let allowed = self.refuse_alarmed(&request).and_then(|()| {
+            if !self.auth.is_enabled() {
+                return Ok(());
+            }
+            self.authorize_entry(Subject { user: user.into_owned(), revision: auth_revision }, &request)
+        });
+        let result = match allowed {
+            Ok(()) => self.execute(request, is_awaited.then_some(&mut unread)),
+            Err(rejection) => Err(rejection.into()),
         };
+        if let Some(mut partial) = self.partial.take() {
+            (partial.request_id, partial.operation) = (request_id, operation);
+            return self.apply_on(partial);
+        }
         match result {
             Ok((reply, changes, effect)) => {
                 Ok(Some(Applied { request_id, outcome: Ok(reply), changes, effect, operation, unread }))
@@ -176,7 +181,7 @@ impl State {
                 let unread = Unread::default();
                 Ok(Some(Applied { request_id, outcome, changes, effect, operation, unread }))
             }
-            Err(Failure::Fatal(reason)) => Err(reason),
+            Err(failure @ (Failure::Fatal(_) | Failure::OverBudget)) => Err(failure.to_string()),
         }
     }
 
@@ -190,9 +195,9 @@ impl State {
     fn execute_other(&mut self, operation: Operation, unread: Option<&mut Unread>) -> Done {
         match operation {
             Operation::Put(put) => self.put((&put).into(), unread),
-            Operation::Txn(txn) => self.txn(&txn, unread),
-            Operation::DeleteRange(delete) => self.delete_range(&delete, unread),
-            Operation::Range(range) => self.range_entry(&range, unread.is_some()),
+            Operation::Txn(txn) => self.txn(txn, unread),
+            Operation::DeleteRange(delete) => self.delete_range(delete, unread),
+            Operation::Range(_) => self.range_entry(),
             Operation::Compaction(compaction) => self.compact(&compaction),
             Operation::LeaseGrant(grant) => self.grant(&grant),
             Operation::LeaseRevoke(revoke) => self.revoke(&revoke),
@@ -254,12 +259,20 @@ impl State {
         }
     }
 
-    /// A read in the log, which earlier versions of etcd wrote.
-    fn range_entry(&self, range: &pb::RangeRequest, is_awaited: bool) -> Done {
-        done(Reply::Range(match is_awaited {
-            true => txn::run_range(&self.store, range)?,
-            false => pb::RangeResponse { header: header(self.store.revision()), ..Default::default() },
-        }))
+    /// A read in the log, which earlier versions of etcd wrote. No client of this member waits for its rows.
+    fn range_entry(&self) -> Done {
+        done(Reply::Range(pb::RangeResponse { header: header(self.store.revision()), ..Default::default() }))
+    }
+
+    /// Prepares a request for being applied in parts. The result has no meaning.
+    #[cold]
+    fn in_parts(&mut self, request: Large, is_awaited: bool) -> Done {
+        self.partial = Some(Partial::new(request, self, is_awaited));
+        done(Reply::Nothing)
+    }
+
+    pub(crate) fn kv_txn<'a>(&'a mut self, unread: Option<&'a mut Unread>) -> KvTxn<'a> {
+        KvTxn::new(self.store.txn(), &mut self.leases, &self.limits, unread)
     }
 
     fn alarm(&mut self, alarm: &pb::AlarmRequest) -> Done {
@@ -271,7 +284,13 @@ impl State {
 
     fn put(&mut self, put: Put<'_>, unread: Option<&mut Unread>) -> Done {
         kv::check_put(&self.store, &self.leases, put)?;
-        let mut txn = KvTxn::begin(&mut self.store, &mut self.leases, unread);
+        if kv::put_cost(&self.store, &self.limits, put)? == usize::MAX {
+            let (key, value) = (Bytes::copy_from_slice(put.key), Bytes::copy_from_slice(put.value));
+            let Put { lease, prev_kv, ignore_value, ignore_lease, .. } = put;
+            let put = pb::PutRequest { key, value, lease, prev_kv, ignore_value, ignore_lease };
+            return self.in_parts(Large::Single(Request::RequestPut(put)), unread.is_some());
+        }
+        let mut txn = self.kv_txn(unread);
         let prev_kv = txn.put(put)?.map(Box::new);
         let reply = PutReply { revision: txn.revision(), prev_kv };
         let (changes, counts) = txn.finish();
@@ -279,16 +298,22 @@ impl State {
         Ok((Reply::Put(reply), changes, None))
     }
 
-    fn delete_range(&mut self, delete: &pb::DeleteRangeRequest, unread: Option<&mut Unread>) -> Done {
-        let mut txn = KvTxn::begin(&mut self.store, &mut self.leases, unread);
-        let reply = txn.delete_range(delete)?;
+    fn delete_range(&mut self, delete: pb::DeleteRangeRequest, unread: Option<&mut Unread>) -> Done {
+        if kv::deletion_cost(&self.store, &delete)? > self.limits.part_keys {
+            return self.in_parts(Large::Single(Request::RequestDeleteRange(delete)), unread.is_some());
+        }
+        let mut txn = self.kv_txn(unread);
+        let reply = txn.delete_range(&delete)?;
         let (changes, counts) = txn.finish();
         self.counts.add(counts);
         Ok((Reply::DeleteRange(reply), changes, None))
     }
 
-    fn txn(&mut self, request: &pb::TxnRequest, unread: Option<&mut Unread>) -> Done {
-        let (reply, changes, counts) = txn::run(&mut self.store, &mut self.leases, request, unread)?;
+    fn txn(&mut self, request: pb::TxnRequest, unread: Option<&mut Unread>) -> Done {
+        let is_awaited = unread.is_some();
+        let Some((reply, changes, counts)) = txn::run(self, &request, unread)? else {
+            return self.in_parts(Large::Txn(request), is_awaited);
+        };
         self.counts.add(counts);
         Ok((Reply::Txn(reply), changes, None))
     }
@@ -313,13 +338,15 @@ impl State {
     }
 
     fn revoke(&mut self, request: &pb::LeaseRevokeRequest) -> Done {
-        let revoked = self.leases.revoke(LeaseId(request.id))?;
-        self.writes.extend(revoked.writes);
-        let mut txn = KvTxn::begin(&mut self.store, &mut self.leases, None);
-        for key in &revoked.keys {
-            txn.delete(&KeyRange::single(bytes::Bytes::copy_from_slice(key)));
+        let id = LeaseId(request.id);
+        if self.leases.key_count(id) > self.limits.part_keys {
+            return self.in_parts(Large::Revoke(id), false);
         }
+        let mut txn = self.kv_txn(None);
+        txn.delete_attached(id, usize::MAX);
         let (changes, counts) = txn.finish();
+        // An unknown lease has no keys, so nothing has changed if this fails.
+        self.writes.extend(self.leases.revoke(id)?.writes);
         self.counts.add(counts);
         self.counts.leases_revoked += 1;
         let reply = pb::LeaseRevokeResponse { header: header(self.store.revision()) };

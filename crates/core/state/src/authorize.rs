@@ -14,15 +14,10 @@ impl State {
         subject: &Subject,
         request: T,
     ) -> Result<auth::Authorized<T>, AuthRejection> {
-        let lease_keys =
-            |which: WhichLeases, visit: &mut dyn FnMut(&[u8]) -> Result<(), AuthRejection>| match which {
-                WhichLeases::One(id) => self.leases.keys(id).try_for_each(|key| visit(key)),
-                WhichLeases::All => self
-                    .leases
-                    .iter()
-                    .flat_map(|lease| self.leases.keys(lease.id))
-                    .try_for_each(|key| visit(key)),
-            };
+        let lease_keys = |which: WhichLeases, from: &[u8]| match which {
+            WhichLeases::One(id) => self.leases.first_key(id, from).cloned(),
+            WhichLeases::All => self.leases.first_attached(from).cloned(),
+        };
         let lease_keys: &LeaseKeys<'_> = &lease_keys;
         self.auth.authorize(subject, request, lease_keys)
     }

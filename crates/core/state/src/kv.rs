@@ -1,7 +1,8 @@
 //! Puts and deletes, single or in transactions. Keys are stored in `mvcc`, and their leases in `lease`.
 
+use bytes::Bytes;
 use lease::{LeaseError, Leases};
-use mvcc::{Change, Keys, Store, WriteTxn};
+use mvcc::{Change, RowRef, Store, WriteTxn};
 use proto::{
     Put,
     etcdserverpb::{DeleteRangeRequest, DeleteRangeResponse, RangeRequest, RangeResponse},
@@ -13,18 +14,24 @@ use types::{
 };
 
 use crate::{
+    Limits,
     counts::Counts,
+    limits::RANGE_COST,
     read,
     rejection::{Failure, Rejection},
     txn::header,
-    unread::Unread,
+    unread::{Unread, View},
 };
+
+/// A put that keeps a value counts as one more operation for so many bytes of it.
+const KEPT_BYTES_PER_OPERATION: usize = 4 << 10;
 
 /// A write transaction for keys and their leases. All changes have the same main revision.
 pub(crate) struct KvTxn<'a> {
-    keys: WriteTxn<'a>,
+    pub(crate) keys: WriteTxn<'a>,
     leases: &'a mut Leases,
-    counts: Counts,
+    limits: &'a Limits,
+    pub(crate) counts: Counts,
     /// Rows that are missing in the reply. `None` if no caller waits; they are then never read, because one
     /// request with many ranges would use time and memory on all members, and again after each restart.
     unread: Option<&'a mut Unread>,
@@ -45,31 +52,46 @@ pub(crate) fn check_put(store: &Store, leases: &Leases, put: Put<'_>) -> Result<
     Ok(())
 }
 
-/// The pairs that a deletion of `range` will remove, for its reply. Empty if they are not wanted, if nobody waits for
-/// the reply, or if any of them must be read from the disk.
-pub(crate) fn deleted_pairs(
-    store: &Store,
-    range: &KeyRange,
-    are_wanted: bool,
-    unread: Option<&mut Unread>,
-) -> Result<Vec<KeyValue>, Failure> {
-    match unread {
-        Some(unread) if are_wanted => unread.previous(store, &store.range(range, 0, 0, Keys::Skip)?.rows),
-        Some(unread) => {
-            unread.pass();
-            Ok(Vec::new())
-        }
-        None => Ok(Vec::new()),
+/// The cost of a put beyond that of any operation, in the unit of [`Limits::part_keys`]. `usize::MAX` if it keeps a
+/// part of a row that is not in memory.
+#[inline]
+pub(crate) fn put_cost(store: &Store, limits: &Limits, put: Put<'_>) -> Result<usize, Failure> {
+    let Some(row) = kept_row(store, put) else { return Ok(0) };
+    Ok(at_hand(store, limits, &row)?.map_or(usize::MAX, |stored| stored.len() / KEPT_BYTES_PER_OPERATION))
+}
+
+/// Like [`put_cost`], for a deletion.
+pub(crate) fn deletion_cost(store: &Store, request: &DeleteRangeRequest) -> Result<usize, Failure> {
+    if request.range_end.is_empty() {
+        return Ok(0);
     }
+    Ok(RANGE_COST + store.count(&range_of(request), 0)? as usize)
+}
+
+pub(crate) fn range_of(request: &DeleteRangeRequest) -> KeyRange {
+    KeyRange::new(request.key.clone(), request.range_end.clone())
+}
+
+/// The row of which a put keeps the value or the lease.
+#[inline]
+fn kept_row(store: &Store, put: Put<'_>) -> Option<RowRef> {
+    // `check_put` has found the key, but an earlier operation of this transaction may have deleted it
+    // (the gap in semantics 3.6). Then there is no value or lease to keep.
+    if put.ignore_value || put.ignore_lease { store.current(put.key) } else { None }
+}
+
+fn at_hand(store: &Store, limits: &Limits, row: &RowRef) -> Result<Option<Bytes>, Failure> {
+    Ok(if limits.inline_rows > 0 { store.fetch_at_hand(row)? } else { None })
 }
 
 impl<'a> KvTxn<'a> {
-    pub(crate) fn begin(
-        store: &'a mut Store,
+    pub(crate) fn new(
+        keys: WriteTxn<'a>,
         leases: &'a mut Leases,
+        limits: &'a Limits,
         unread: Option<&'a mut Unread>,
     ) -> KvTxn<'a> {
-        KvTxn { keys: store.txn(), leases, counts: Counts::default(), unread }
+        KvTxn { keys, leases, limits, counts: Counts::default(), unread }
     }
 
     /// The store's revision, or the transaction's own after its first change.
@@ -77,11 +99,33 @@ impl<'a> KvTxn<'a> {
         self.keys.revision()
     }
 
+    /// The row of which a put keeps the value or the lease.
+    pub(crate) fn kept_row(&self, put: Put<'_>) -> Option<RowRef> {
+        kept_row(&self.keys, put)
+    }
+
+    /// A row, if it can be read without the disk.
+    pub(crate) fn at_hand(&self, row: &RowRef) -> Result<Option<Bytes>, Failure> {
+        at_hand(&self.keys, self.limits, row)
+    }
+
     /// Writes a pair that [`check_put`] has accepted. Returns the previous one if the request asks for it.
+    #[inline]
     pub(crate) fn put(&mut self, put: Put<'_>) -> Result<Option<KeyValue>, Failure> {
-        // `check_put` has found the key, but an earlier operation of this transaction may have deleted it
-        // (the gap in semantics 3.6). Then there is no value or lease to keep.
-        let kept = if put.ignore_value || put.ignore_lease { self.current(put.key)? } else { None };
+        let kept = match self.kept_row(put) {
+            Some(row) => Some(read::decode(self.keys.fetch(&row)?)?),
+            None => None,
+        };
+        self.put_keeping(put, kept)
+    }
+
+    /// Like [`KvTxn::put`], with the pair in [`KvTxn::kept_row`].
+    #[inline]
+    pub(crate) fn put_keeping(
+        &mut self,
+        put: Put<'_>,
+        kept: Option<KeyValue>,
+    ) -> Result<Option<KeyValue>, Failure> {
         let value = match &kept {
             Some(kv) if put.ignore_value => &kv.value[..],
             _ => put.value,
@@ -92,7 +136,8 @@ impl<'a> KvTxn<'a> {
         };
         let prev_kv = match &mut self.unread {
             Some(unread) if put.prev_kv => {
-                unread.previous(&self.keys, self.keys.current(put.key).as_slice())?.pop()
+                let key = KeyRange::single(Bytes::copy_from_slice(put.key));
+                unread.previous(view(&self.keys, self.limits), key)?.pop()
             }
             Some(unread) => {
                 unread.pass();
@@ -105,11 +150,6 @@ impl<'a> KvTxn<'a> {
         self.attach(put.key, lease)?;
         self.keys.put(put.key, value, lease);
         Ok(prev_kv)
-    }
-
-    /// The current pair, if a put keeps a part of it. It is read immediately, because the put depends on it.
-    fn current(&self, key: &[u8]) -> Result<Option<KeyValue>, Failure> {
-        self.keys.current(key).map(|row| read::key_value(&self.keys, &row)).transpose()
     }
 
     fn attach(&mut self, key: &[u8], lease: LeaseId) -> Result<(), Failure> {
@@ -132,20 +172,44 @@ impl<'a> KvTxn<'a> {
         &mut self,
         request: &DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, Failure> {
-        let range = KeyRange::new(request.key.clone(), request.range_end.clone());
-        let prev_kvs = deleted_pairs(&self.keys, &range, request.prev_kv, self.unread.as_deref_mut())?;
-        let deleted = self.delete(&range);
+        let prev_kvs = self.begin_deletion(request)?;
+        let deleted = self.delete_part(&range_of(request), usize::MAX).0 as i64;
         Ok(DeleteRangeResponse { header: header(self.revision()), deleted, prev_kvs })
     }
 
-    /// Deletes the keys in `range` and returns their number.
-    pub(crate) fn delete(&mut self, range: &KeyRange) -> i64 {
+    /// Must precede the parts of a deletion. Returns the pairs for its reply, unless they are left for later.
+    pub(crate) fn begin_deletion(&mut self, request: &DeleteRangeRequest) -> Result<Vec<KeyValue>, Failure> {
         self.counts.deletes += 1;
-        let deleted = self.keys.delete_range(range);
+        match &mut self.unread {
+            Some(unread) if request.prev_kv => {
+                unread.previous(view(&self.keys, self.limits), range_of(request))
+            }
+            Some(unread) => {
+                unread.pass();
+                Ok(Vec::new())
+            }
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// Deletes up to `max` keys from the beginning of `range`. Returns their number, and the rest of the range.
+    pub(crate) fn delete_part(&mut self, range: &KeyRange, max: usize) -> (usize, Option<KeyRange>) {
+        let (deleted, rest) = self.keys.delete_part(range, max);
         for row in &deleted {
             self.leases.detach(&row.key);
         }
-        i64::try_from(deleted.len()).expect("fewer than 2^63 keys")
+        (deleted.len(), rest)
+    }
+
+    /// Deletes the first `max` keys of a lease, or all if it has fewer. Returns their number.
+    pub(crate) fn delete_attached(&mut self, id: LeaseId, max: usize) -> usize {
+        let keys: Vec<lease::Key> = self.leases.keys(id).take(max).cloned().collect();
+        for key in &keys {
+            self.keys.delete_range(&KeyRange::single(Bytes::copy_from_slice(key)));
+            self.leases.detach(key);
+        }
+        self.counts.deletes += keys.len() as u64;
+        keys.len()
     }
 
     /// Reads keys with the changes of this transaction so far. The revision was checked before.
@@ -154,11 +218,15 @@ impl<'a> KvTxn<'a> {
             return Ok(RangeResponse { header: header(self.revision()), ..RangeResponse::default() });
         };
         self.counts.ranges += 1;
-        unread.range(&self.keys, request)
+        unread.range(view(&self.keys, self.limits), request)
     }
 
     /// Returns the changes, and the counts of operations.
     pub(crate) fn finish(self) -> (Vec<Change>, Counts) {
         (self.keys.finish(), self.counts)
     }
+}
+
+fn view<'a>(keys: &'a WriteTxn<'_>, limits: &'a Limits) -> View<'a> {
+    View { store: keys, at: keys.position(), limits }
 }

@@ -6,6 +6,10 @@
 //! `cluster`, alarms) and collected as writes. [`State::seal`] returns these writes as one batch with the
 //! consistent index. The caller can commit the batch at any later time, because the log provides durability.
 //!
+//! No call takes long. Small requests are executed at once. Others proceed in [`Step`]s, within [`Limits`]: entries
+//! in parts (`partial`), comparisons (`branches`) and lists (`listing`) in slices, and the rows of a reply after its
+//! entry (`unread`). Reading from the disk and sorting are [`Job`]s for another thread.
+//!
 //! Proposals, waiting for other members and tokens are outside of this crate. Quotas are too: they are
 //! checked before an entry is proposed, because the disk of one member must not affect the result of an
 //! entry.
@@ -14,18 +18,23 @@ mod alarms;
 mod applied;
 mod apply;
 mod authorize;
+mod branches;
+mod compare;
 mod counts;
-mod deletion;
+mod job;
 mod kv;
-mod listed;
+mod limits;
 mod listing;
 mod open;
+mod partial;
 mod read;
 mod rejection;
 mod seal;
+mod sort;
 mod txn;
 mod unread;
 mod users;
+mod wish;
 
 use std::collections::VecDeque;
 
@@ -39,14 +48,16 @@ use types::Write;
 
 pub use applied::{Applied, AuthReply, Effect, PutReply, Reply};
 pub use auth::{Authorized, Guarded, Subject};
+pub use branches::Comparing;
 pub use counts::Counts;
-pub use listed::Listed;
-pub use listing::{Listing, Ranged};
+pub use job::{Job, Step};
+pub use limits::Limits;
+pub use listing::{Listing, RangeRest, Ranged};
 pub use open::{OpenError, Settings};
 pub use read::RangeRows;
 pub use rejection::{Failure, Rejection};
 pub use seal::{Mark, Sealed};
-pub use txn::{is_read_only, is_serializable};
+pub use txn::{ReadOnly, is_read_only, is_serializable};
 pub use unread::{Gappy, Unread};
 
 /// The replicated state.
@@ -67,8 +78,11 @@ pub struct State {
     writes: Vec<Write>,
     /// Whether an entry was applied since the last batch, which has changed the consistent index.
     touched: bool,
-    /// The part of the next entry that is already applied, if it deletes many keys.
-    deletion: Option<Box<deletion::Deletion>>,
+    /// The part of the next entry that is already applied, if the whole would take long.
+    partial: Option<Box<partial::Partial>>,
+    limits: Limits,
+    /// The memory of sorted lists.
+    budget: limits::Budget,
     /// Batches that were not reported as committed, oldest first.
     sealed: VecDeque<seal::InFlight>,
     /// Number of the store's operations that are in batches.
@@ -107,34 +121,20 @@ pub struct RangeAnswer {
     pub rest: Option<Box<RangeRest>>,
 }
 
-/// The rest of a large range. It prevents the compaction of its revision, so its owner must limit its
-/// lifetime.
-#[derive(Debug)]
-pub struct RangeRest {
-    walk: mvcc::Walk,
-    /// Number of rows per slice.
-    slice_rows: usize,
-    /// Size of the remaining rows, each with its tag and length in `RangeResponse`.
-    pub framed_bytes: u64,
-}
-
 impl State {
     /// Answers a range request from the current state without interruption; see [`State::begin_range`].
     ///
     /// # Errors
-    /// Returns `Compacted` or `FutureRevision`, or a fatal error if the backend fails.
+    /// Returns `Compacted` or `FutureRevision`, `OverBudget`, or a fatal error if the backend fails.
     pub fn range(&mut self, request: &proto::etcdserverpb::RangeRequest) -> Result<RangeAnswer, Failure> {
-        let mut ranged = self.begin_range(request)?;
-        loop {
-            ranged = match ranged {
-                Ranged::Answer(answer) => return Ok(answer),
-                Ranged::Listed(listed) => return listed.finish(),
-                Ranged::Listing(listing) => self.list_on(listing)?,
-            }
+        match self.begin_range(request)? {
+            Ranged::Answer(answer) => Ok(answer),
+            Ranged::Listing(mut listing) => job::run_steps(|finished| self.list_on(&mut listing, finished)),
         }
     }
 
-    /// Like [`State::range`], for a later chunk of a stream. [`RangeAnswer::count`] only counts its own rows.
+    /// Like [`State::range`], for a later chunk of a stream, which has a limit and is in key order.
+    /// [`RangeAnswer::count`] only counts its own rows.
     ///
     /// # Errors
     /// Like [`State::range`].
@@ -143,33 +143,19 @@ impl State {
         request: &proto::etcdserverpb::RangeRequest,
     ) -> Result<RangeAnswer, Failure> {
         self.counts.ranges += 1;
-        read::choose(&self.store, request, read::Count::Answered)?.finish()
+        let wish = wish::Wish::of(request);
+        let range = types::KeyRange::new(request.key.clone(), request.range_end.clone());
+        let listing = self.store.first_rows(&range, request.revision, wish.rows_max(), wish.keys())?;
+        Ok(wish.answer(&self.store, listing.rows, listing.count, self.store.revision()))
     }
 
-    /// The next rows of a large range. Empty only at its end.
+    /// Sets how much work is done at a time.
     ///
-    /// # Errors
-    /// Like [`State::range`].
-    pub fn next_rows(&self, rest: &mut RangeRest) -> Result<RangeRows, Failure> {
-        loop {
-            let rows = self.store.walk_rows(&mut rest.walk, rest.slice_rows, read::SLICE_LOOKS)?;
-            if !rows.is_empty() || rest.walk.is_done() {
-                rest.framed_bytes = rest.framed_bytes.saturating_sub(rows.framed_bytes());
-                return Ok(RangeRows::stored(rows));
-            }
-        }
-    }
-
-    /// Executes a transaction for which [`is_read_only`] is true. The reply does not contain the rows in
-    /// [`Unread`].
-    ///
-    /// # Errors
-    /// Like [`State::range`].
-    pub fn read_only_txn(
-        &self,
-        txn: &proto::etcdserverpb::TxnRequest,
-    ) -> Result<(proto::etcdserverpb::TxnResponse, Unread), Failure> {
-        txn::run_read_only(&self.store, txn)
+    /// # Panics
+    /// Panics if `limits` do not allow any progress.
+    pub fn set_limits(&mut self, limits: Limits) {
+        assert!(limits.slice_rows > 0 && limits.part_keys > 0, "a step must do something");
+        self.limits = limits;
     }
 
     /// The counts since the state was opened.

@@ -1,45 +1,161 @@
-//! Large lists that cannot be sent slice by slice, because they are limited, sorted, filtered or without
-//! values. Their keys are listed or counted in slices, while their revision is protected from compactions.
+//! Large lists. A reply begins with its length, so the keys are first counted, measured or sorted, in slices. The rows
+//! are then sent in slices too. Only a sorted list needs memory for each of its rows. All slices read the same state,
+//! which is protected from compactions.
 
-use mvcc::{Keys, MvccError, RowRef, Rows, Totals, Walk};
+use mvcc::{RowRef, Store, Totals, Walk};
 use proto::etcdserverpb::RangeRequest;
 use types::KeyRange;
 
 use crate::{
-    RangeAnswer, RangeRest, RangeRows, State,
-    listed::{Listed, Wish, signed},
-    read::{self, Count, SLICE_LOOKS, SLICE_ROWS},
+    Limits, RangeAnswer, RangeRows, State,
+    job::{Job, Step, Task},
     rejection::Failure,
+    sort::{Sorted, Sorter},
+    wish::Wish,
 };
 
-/// Maximum number of rows that the core thread reads before the first part of a reply is sent.
-pub(crate) const READ_AT_ONCE: usize = 64;
+/// Approximate size of a slice, so that a slow client also requests the next slice from time to time.
+const SLICE_BYTES: u64 = 4 << 20;
 
-/// The progress of a range request.
+/// The beginning of the answer to a range request.
 #[allow(clippy::large_enum_variant, reason = "nearly all are answers, for which a box would be paid")]
 pub enum Ranged {
-    /// The complete reply. Most of its rows are not read yet.
+    /// The reply. Most of its rows are not read yet.
     Answer(RangeAnswer),
-    /// The remaining work needs no state, but takes long.
-    Listed(Box<Listed>),
-    /// The list is incomplete. After other calls, [`State::list_on`] must continue it.
+    /// After other calls, [`State::list_on`] must continue it.
     Listing(Box<Listing>),
 }
 
 /// An incomplete list. It prevents the compaction of its revision.
 pub struct Listing {
     wish: Wish,
-    count_only: bool,
-    /// Returns the remaining keys.
+    /// The whole range, for sending its rows.
+    all: Walk,
+    /// The keys that were not visited yet.
     walk: Walk,
-    keys: Vec<RowRef>,
-    rows: Option<Rows>,
-    /// The range that must still be counted: after the keys are listed, or before if the total size of the
-    /// rows is needed.
-    uncounted: Option<KeyRange>,
+    plan: Plan,
+    /// The visited keys, and the size of the reply's rows among them.
     totals: Totals,
+    /// Number of listed rows that the filters have let pass.
+    passed: usize,
     /// The revision for the header.
     revision: i64,
+    /// Whether the answer contains its first rows. Not in a transaction, which can have thousands of lists.
+    is_alone: bool,
+}
+
+/// What is done with the keys.
+enum Plan {
+    /// The index knows their number and their size.
+    Count,
+    /// They are visited to add up their size.
+    Measure,
+    /// They are few, and are kept.
+    Keep(Vec<RowRef>),
+    /// `None` before the first slice, and while it is a job.
+    Sort(Option<Box<Sorter>>),
+}
+
+/// The rest of a large range. It prevents the compaction of its revision, so its owner must limit its
+/// lifetime.
+#[derive(Debug)]
+pub struct RangeRest {
+    wish: Wish,
+    walk: Walk,
+    /// The remaining rows, unless they are those of `walk`.
+    sorted: Option<Sorted>,
+    /// Maximum number of remaining rows.
+    rows_left: usize,
+    /// Number of rows per slice.
+    slice_rows: usize,
+    /// Size of the remaining rows, each with its tag and length in `RangeResponse`; 0 at the end.
+    pub framed_bytes: u64,
+}
+
+impl Listing {
+    /// A list of the keys of `walk`, for a reply with `revision` in its header.
+    pub(crate) fn new(wish: Wish, walk: Walk, revision: i64) -> Box<Listing> {
+        let plan = if wish.is_count_only() || wish.is_plain() {
+            Plan::Count
+        } else if wish.leaves_order() {
+            Plan::Measure
+        } else {
+            Plan::Sort(None)
+        };
+        let (all, totals) = (walk.clone(), Totals::default());
+        Box::new(Listing { wish, all, walk, plan, totals, passed: 0, revision, is_alone: false })
+    }
+
+    fn wants_rows(&self) -> bool {
+        !matches!(self.plan, Plan::Count) && self.passed < self.wish.passing_max()
+    }
+
+    /// Counts the next keys, of which the reply needs nothing else.
+    fn count(&mut self, store: &Store, limits: &Limits) -> Result<(), Failure> {
+        let Totals { count, framed_bytes } = store.count_on(&mut self.walk, limits.slice_looks())?;
+        self.totals.count += count;
+        if self.wish.is_plain() {
+            self.totals.framed_bytes += framed_bytes;
+        }
+        Ok(())
+    }
+
+    /// Lists the next keys. Returns the job that sorts them.
+    fn list(&mut self, state: &State) -> Result<Option<Job>, Failure> {
+        let (wish, limits) = (self.wish, &state.limits);
+        let missing = wish.passing_max() - self.passed;
+        let wanted = if wish.has_filters() { limits.slice_rows } else { limits.slice_rows.min(missing) };
+        let mut rows = state.store.walk_on(&mut self.walk, wanted, limits.slice_looks(), wish.keys())?;
+        self.totals.count += rows.len() as u64;
+        wish.filter(&mut rows);
+        rows.truncate(missing);
+        let room = wish.limit().saturating_sub(self.passed);
+        self.passed += rows.len();
+        let is_last = self.walk.is_done() || !self.wants_rows();
+        match &mut self.plan {
+            Plan::Count => {}
+            Plan::Measure => {
+                self.totals.framed_bytes +=
+                    rows.iter().take(room).map(|row| wish.framed_len(row, 0)).sum::<u64>();
+            }
+            Plan::Keep(kept) => kept.extend(rows),
+            Plan::Sort(sorter) => {
+                let new = || Sorter::new(wish, state.budget.charge(limits.sorted_bytes));
+                let mut sorter = sorter.take().map_or_else(new, |sorter| *sorter);
+                let values = wish.sorts_by_value().then(|| state.store.detach(&rows));
+                sorter.add(rows, values, is_last);
+                return Ok(Some(Job::new(Task::Sort(sorter))));
+            }
+        }
+        Ok(None)
+    }
+
+    fn answer(&mut self, state: &State) -> Result<RangeAnswer, Failure> {
+        let Listing { wish, totals, passed, revision, .. } = *self;
+        let sorted = match &mut self.plan {
+            Plan::Keep(kept) => {
+                return Ok(wish.answer(&state.store, std::mem::take(kept), totals.count, revision));
+            }
+            Plan::Sort(sorter) => sorter.take().map(|sorter| sorter.finish()),
+            Plan::Count | Plan::Measure => None,
+        };
+        let framed_bytes = sorted.as_ref().map_or(totals.framed_bytes, |sorted| sorted.framed_bytes);
+        let len = if wish.is_plain() { totals.count } else { passed.min(wish.limit()) as u64 };
+        let row_bytes = (framed_bytes / len.max(1)).max(1);
+        let slice_rows = ((SLICE_BYTES / row_bytes) as usize).clamp(1, state.limits.slice_rows);
+        let (walk, rows_left) = (self.all.clone(), wish.limit());
+        let mut rest = Box::new(RangeRest { wish, walk, sorted, rows_left, slice_rows, framed_bytes });
+        let rows =
+            if self.is_alone && framed_bytes > 0 { state.next_rows(&mut rest)? } else { RangeRows::none() };
+        let rest = (rest.framed_bytes > 0).then_some(rest);
+        Ok(RangeAnswer {
+            rows,
+            more: passed > wish.limit(),
+            count: totals.count.cast_signed(),
+            revision,
+            rest,
+        })
+    }
 }
 
 impl State {
@@ -51,32 +167,10 @@ impl State {
     pub fn begin_range(&mut self, request: &RangeRequest) -> Result<Ranged, Failure> {
         self.counts.ranges += 1;
         let wish = Wish::of(request);
-        if request.range_end.is_empty() {
-            let whole = wish.is_plain() && !request.count_only;
-            return if whole { self.get(request) } else { self.range_at_once(request) };
+        if request.range_end.is_empty() && wish.is_plain() {
+            return self.get(request);
         }
-        let range = KeyRange::new(request.key.clone(), request.range_end.clone());
-        if let Some(ranged) = self.range_in_one_turn(request, &range, wish)? {
-            return Ok(ranged);
-        }
-        let walk = match self.store.walk(range.clone(), request.revision) {
-            Ok(walk) => walk,
-            // If too many revisions are protected, the list is completed immediately, even if that takes
-            // long.
-            Err(MvccError::TooManyPins) => return self.range_at_once(request),
-            Err(error) => return Err(error.into()),
-        };
-        let counts = request.count_only || wish.is_plain() || wish.rows_max() < usize::MAX;
-        Ok(Ranged::Listing(Box::new(Listing {
-            wish,
-            count_only: request.count_only,
-            walk,
-            keys: Vec::new(),
-            rows: wish.needs_rows().then(|| self.store.detach(&[])),
-            uncounted: counts.then_some(range),
-            totals: Totals::default(),
-            revision: self.store.revision(),
-        })))
+        self.begin_list(request, wish)
     }
 
     /// The reply with the pair of one key, which needs no list.
@@ -91,99 +185,100 @@ impl State {
         }))
     }
 
-    fn range_at_once(&self, request: &RangeRequest) -> Result<Ranged, Failure> {
-        Ok(Ranged::Answer(read::choose(&self.store, request, Count::Whole)?.finish()?))
-    }
-
-    /// The reply, if it needs only one slice of keys.
-    fn range_in_one_turn(
-        &mut self,
-        request: &RangeRequest,
-        range: &KeyRange,
-        wish: Wish,
-    ) -> Result<Option<Ranged>, Failure> {
-        if wish.is_plain() || request.count_only {
-            let (totals, rest) = self.store.totals_in_part(range, request.revision, SLICE_LOOKS)?;
-            if rest.is_some() {
-                return Ok(None);
-            }
-            if request.count_only {
-                return Ok(Some(Ranged::Answer(self.count(totals, self.store.revision()))));
-            }
-            if totals.count <= SLICE_ROWS as u64 {
-                return self.range_at_once(request).map(Some);
-            }
-            return match self.store.walk(range.clone(), request.revision) {
-                Ok(walk) => Ok(Some(Ranged::Answer(self.slices(walk, totals, self.store.revision())?))),
-                Err(MvccError::TooManyPins) => Ok(None),
-                Err(error) => Err(error.into()),
-            };
+    fn begin_list(&self, request: &RangeRequest, wish: Wish) -> Result<Ranged, Failure> {
+        let State { store, limits, .. } = self;
+        let range = KeyRange::new(request.key.clone(), request.range_end.clone());
+        let at = store.check_read(request.revision)?;
+        // The index knows at once whether such a list is too long.
+        let is_long = wish.is_plain()
+            && store.totals_in_part(&range, at, limits.slice_looks())?.0.count > limits.slice_rows as u64;
+        if !is_long && let Some(answer) = short_answer(store, &range, at, wish, limits.slice_rows)? {
+            return Ok(Ranged::Answer(answer));
         }
-        let keys = if wish.needs_keys() { Keys::Include } else { Keys::Skip };
-        let listing = self.store.range_in_part(range, request.revision, wish.rows_max(), keys, SLICE_ROWS)?;
-        let Some(mvcc::Listing { rows: keys, count, .. }) = listing else { return Ok(None) };
-        let rows = wish.needs_rows().then(|| self.store.detach(&keys));
-        let listed = Listed::new(wish, keys, rows, count, self.store.revision());
-        let takes_long = wish.reads_first() && listed.len() > READ_AT_ONCE;
-        Ok(Some(if takes_long { Ranged::Listed(Box::new(listed)) } else { Ranged::Answer(listed.finish()?) }))
+        let mut listing = Listing::new(wish, Walk::new(range, at.into(), store.hold(at)), store.revision());
+        listing.is_alone = true;
+        if matches!(listing.plan, Plan::Measure) && wish.limit() <= limits.slice_rows {
+            listing.plan = Plan::Keep(Vec::new());
+        }
+        if is_long && let Step::Done(answer) = self.list_on(&mut listing, None)? {
+            return Ok(Ranged::Answer(answer));
+        }
+        Ok(Ranged::Listing(listing))
     }
 
-    /// Continues a list by one slice.
+    /// Continues a list by one slice. `finished` is the job of the last step.
     ///
     /// # Errors
     /// Like [`State::range`].
-    pub fn list_on(&self, mut listing: Box<Listing>) -> Result<Ranged, Failure> {
-        let store = &self.store;
-        let Listing { wish, count_only, walk, keys, rows, uncounted, totals, revision } = &mut *listing;
-        let first_all = *count_only || wish.is_plain();
-        if !first_all && !walk.is_done() && keys.len() < wish.rows_max() {
-            let wanted = SLICE_ROWS.min(wish.rows_max() - keys.len());
-            let with_keys = if wish.needs_keys() { Keys::Include } else { Keys::Skip };
-            let more = store.walk_on(walk, wanted, SLICE_LOOKS, with_keys)?;
-            if let Some(rows) = rows {
-                store.detach_more(rows, &more);
-            }
-            keys.extend(more);
-            return Ok(Ranged::Listing(listing));
+    pub fn list_on(
+        &self,
+        listing: &mut Listing,
+        finished: Option<Job>,
+    ) -> Result<Step<RangeAnswer>, Failure> {
+        if let Some(Task::Sort(sorter)) = finished.map(|job| *job.0) {
+            listing.plan = Plan::Sort(Some(Box::new(sorter)));
         }
-        if !first_all && walk.is_done() {
-            // The list is complete.
-            totals.count = keys.len() as u64;
-        } else if let Some(range) = uncounted.take() {
-            let (part, rest) = store.totals_on(walk, &range, SLICE_LOOKS)?;
-            *totals = *totals + part;
-            *uncounted = rest;
-            return Ok(Ranged::Listing(listing));
+        if listing.walk.is_done() || !listing.wants_rows() {
+            listing.count(&self.store, &self.limits)?;
+        } else if let Some(job) = listing.list(self)? {
+            return Ok(Step::Job(job));
         }
-        let (totals, revision) = (*totals, *revision);
-        let Listing { wish, count_only, walk, keys, rows, .. } = *listing;
-        if count_only {
-            Ok(Ranged::Answer(self.count(totals, revision)))
-        } else if wish.is_plain() {
-            Ok(Ranged::Answer(self.slices(walk, totals, revision)?))
+        Ok(if listing.walk.is_done() { Step::Done(listing.answer(self)?) } else { Step::More })
+    }
+
+    /// The next rows of a large range. There may be none although [`RangeRest::framed_bytes`] is not 0 yet.
+    ///
+    /// # Errors
+    /// Like [`State::range`].
+    pub fn next_rows(&self, rest: &mut RangeRest) -> Result<RangeRows, Failure> {
+        let RangeRest { wish, walk, sorted, rows_left, slice_rows, framed_bytes } = rest;
+        let looks = self.limits.slice_looks();
+        let (rows, is_last) = if let Some(Sorted { rows: left, .. }) = sorted {
+            let next = left.drain(left.len().saturating_sub(*slice_rows)..).rev();
+            let (rows, leases): (Vec<RowRef>, Vec<i64>) =
+                next.map(|chosen| (chosen.row, chosen.lease)).unzip();
+            (wish.rows(&self.store, &rows, |position| leases[position]), left.is_empty())
+        } else if wish.sends_stored_rows() && !wish.has_filters() {
+            let rows = self.store.walk_rows(walk, (*slice_rows).min(*rows_left), looks)?;
+            (RangeRows::stored(rows), walk.is_done())
         } else {
-            Ok(Ranged::Listed(Box::new(Listed::new(wish, keys, rows, totals.count, revision))))
+            let wanted = if wish.has_filters() { self.limits.slice_rows } else { *slice_rows };
+            let mut rows = self.store.walk_on(walk, wanted, looks, wish.keys())?;
+            wish.filter(&mut rows);
+            rows.truncate(*rows_left);
+            (wish.rows(&self.store, &rows, |_| 0), walk.is_done())
+        };
+        *rows_left = rows_left.saturating_sub(rows.len());
+        *framed_bytes = framed_bytes.saturating_sub(rows.framed_bytes());
+        if is_last && *framed_bytes > 0 {
+            return Err(Failure::Fatal("a range has fewer rows than were counted".into()));
         }
-    }
-
-    fn count(&self, totals: Totals, revision: i64) -> RangeAnswer {
-        let rows = RangeRows::encoded(Vec::new());
-        RangeAnswer { rows, more: false, count: signed(totals.count), revision, rest: None }
-    }
-
-    /// A list of complete rows, sorted by key. It is sent slice by slice, so that it neither blocks the state
-    /// for long nor keeps all rows in memory.
-    fn slices(&self, walk: Walk, totals: Totals, revision: i64) -> Result<RangeAnswer, Failure> {
-        let slice_rows = read::slice_rows(totals);
-        let mut rest = Box::new(RangeRest { walk, slice_rows, framed_bytes: totals.framed_bytes });
-        let rows = self.next_rows(&mut rest)?;
-        Ok(RangeAnswer { rows, more: false, count: signed(totals.count), revision, rest: Some(rest) })
+        Ok(rows)
     }
 }
 
-impl Listing {
-    /// The revision of the list.
-    pub fn revision(&self) -> i64 {
-        self.walk.revision()
-    }
+/// The reply for a range at a readable revision, if that takes at most `max_looks` entries of the index, and no
+/// values.
+pub(crate) fn short_answer(
+    store: &Store,
+    range: &KeyRange,
+    at: i64,
+    wish: Wish,
+    max_looks: usize,
+) -> Result<Option<RangeAnswer>, Failure> {
+    let (rows, count) = if wish.is_count_only() {
+        let (totals, None) = store.totals_in_part(range, at, max_looks)? else { return Ok(None) };
+        (Vec::new(), totals.count)
+    } else if wish.sorts_by_value() {
+        return Ok(None);
+    } else if range.is_single() {
+        let listing = store.first_rows(range, at, 0, wish.keys())?;
+        (listing.rows, listing.count)
+    } else {
+        let Some(listing) = store.range_in_part(range, at, wish.rows_max(), wish.keys(), max_looks)? else {
+            return Ok(None);
+        };
+        (listing.rows, listing.count)
+    };
+    Ok(Some(wish.answer(store, rows, count, store.revision())))
 }

@@ -1,57 +1,43 @@
-//! Range requests on a view (contract/semantics.md section 2): which rows they need, and how many at a time.
+//! The rows of the reply to a range request (contract/semantics.md section 2).
 
 use bytes::Bytes;
-use mvcc::{Keys, Listing, MvccError, RowRef, Rows, Store, Totals};
-use proto::{etcdserverpb::RangeRequest, mvccpb::KeyValue};
-use types::KeyRange;
+use mvcc::{MvccError, Rows};
+use prost::Message;
+use proto::{etcdserverpb::RangeResponse, mvccpb::KeyValue};
 
-use crate::{
-    listed::{Listed, Wish, decode},
-    rejection::Failure,
-};
+use crate::{RangeAnswer, State, rejection::Failure, txn::header};
 
-/// Reads and decodes a row.
-pub(crate) fn key_value(store: &Store, row: &RowRef) -> Result<KeyValue, Failure> {
-    decode(store.fetch(row)?)
+/// Decodes a row.
+pub(crate) fn decode(row: Bytes) -> Result<KeyValue, Failure> {
+    KeyValue::decode(row).map_err(|e| Failure::Fatal(format!("a row is not a valid KeyValue: {e}")))
 }
 
-/// Number of rows in a slice of a large range, and of index entries that it uses.
-pub(crate) const SLICE_ROWS: usize = 4096;
-pub(crate) const SLICE_LOOKS: usize = 16_384;
-/// Approximate size of a slice, so that a slow client also requests the next slice from time to time.
-const SLICE_BYTES: u64 = 4 << 20;
-
-/// The number of rows for each slice of such a range.
-pub(crate) fn slice_rows(totals: Totals) -> usize {
-    let row_bytes = (totals.framed_bytes / totals.count.max(1)).max(1);
-    usize::try_from(SLICE_BYTES / row_bytes).unwrap_or(usize::MAX).clamp(1, SLICE_ROWS)
+/// Like [`decode`], but borrows the fields.
+pub(crate) fn fields(row: &[u8]) -> Result<mvcc::KeyValue<'_>, Failure> {
+    mvcc::KeyValue::decode(row).ok_or_else(|| Failure::Fatal("a row is not a valid KeyValue".into()))
 }
 
-/// Whether a reply contains the number of keys beyond its limit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Count {
-    /// All keys. At an older revision, this must read everything that has changed since.
-    Whole,
-    /// Only the rows of the reply, if the total is known.
-    Answered,
-}
-
-/// Lists the rows for `request` without interruption.
-pub(crate) fn choose(store: &Store, request: &RangeRequest, count: Count) -> Result<Listed, Failure> {
-    let range = KeyRange::new(request.key.clone(), request.range_end.clone());
-    let wish = Wish::of(request);
-    if request.count_only {
-        let count = store.count(&range, request.revision)?;
-        return Ok(Listed::new(wish, Vec::new(), None, count, store.revision()));
+impl RangeAnswer {
+    /// Reads the rows of a complete answer into one message.
+    pub(crate) fn into_response(self) -> Result<RangeResponse, Failure> {
+        let RangeAnswer { mut rows, more, count, revision, rest } = self;
+        assert!(rest.is_none(), "the answer has all its rows");
+        let mut kvs = Vec::with_capacity(rows.len());
+        rows.decode_into(&mut kvs)?;
+        Ok(RangeResponse { header: header(revision), kvs, more, count })
     }
-    let limit = Some(wish.rows_max()).filter(|max| *max < usize::MAX).unwrap_or(0);
-    let keys = if wish.needs_keys() { Keys::Include } else { Keys::Skip };
-    let Listing { rows: keys, count, .. } = match count {
-        Count::Whole => store.range(&range, request.revision, limit, keys)?,
-        Count::Answered => store.first_rows(&range, request.revision, limit, keys)?,
-    };
-    let rows = wish.needs_rows().then(|| store.detach(&keys));
-    Ok(Listed::new(wish, keys, rows, count, store.revision()))
+}
+
+impl State {
+    /// Reads all rows of an answer into one message, however many they are.
+    pub(crate) fn whole_response(&self, mut answer: RangeAnswer) -> Result<RangeResponse, Failure> {
+        let mut rest = answer.rest.take();
+        let mut response = answer.into_response()?;
+        while let Some(rest) = rest.as_mut().filter(|rest| rest.framed_bytes > 0) {
+            self.next_rows(rest)?.decode_into(&mut response.kvs)?;
+        }
+        Ok(response)
+    }
 }
 
 /// The rows of a range reply: encoded `KeyValue`s, most of which are not read yet. `Send`. Reading may access
@@ -80,6 +66,26 @@ impl RangeRows {
     /// Rows that were encoded for the reply.
     pub(crate) fn encoded(rows: Vec<Bytes>) -> RangeRows {
         RangeRows(Source::Encoded(rows))
+    }
+
+    /// No rows.
+    pub fn none() -> RangeRows {
+        RangeRows::encoded(Vec::new())
+    }
+
+    /// Uses the rows that are in memory. Returns whether these are all.
+    pub(crate) fn take_at_hand(&mut self) -> Result<bool, MvccError> {
+        match &mut self.0 {
+            Source::Stored(rows) => rows.take_at_hand(),
+            Source::Encoded(_) => Ok(true),
+        }
+    }
+
+    fn decode_into(&mut self, kvs: &mut Vec<KeyValue>) -> Result<(), Failure> {
+        for position in 0..self.len() {
+            kvs.push(decode(self.fetch(position)?)?);
+        }
+        Ok(())
     }
 
     /// The number of rows.

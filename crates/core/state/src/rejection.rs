@@ -38,6 +38,9 @@ pub enum Failure {
     /// The request is refused. The state is unchanged.
     #[error(transparent)]
     Rejected(#[from] Rejection),
+    /// A sorted list needs more memory than is free. This concerns only replies, never the result of an entry.
+    #[error("a sorted list needs more memory than is free")]
+    OverBudget,
     /// The member cannot continue, because its result could differ from that of other members.
     #[error("{0}")]
     Fatal(String),

@@ -112,11 +112,13 @@ impl State {
         self.store.committed(oldest.store_ops, snapshot);
     }
 
-    /// Continues the numbers of batches and the counts of `old`, which is the previous state of the same
+    /// Continues the numbers of batches, the counts and the limits of `old`, which is the previous state of the same
     /// member.
     pub fn goes_on_from(&mut self, old: &State) {
         self.batch = old.batch;
         self.counts = old.counts;
+        self.limits = old.limits;
+        self.budget = old.budget.clone();
     }
 
     /// Records that the backend has moved pages without a batch. Later reads use `snapshot`, so that the old

@@ -1,30 +1,32 @@
 //! Transactions: comparisons with the state before, checks, then all operations in order
-//! (contract/semantics.md section 3).
+//! (contract/semantics.md section 3). Small ones are executed here, without interruption. Others proceed in steps
+//! (`branches`, `partial`).
 
-use bytes::Bytes;
-use mvcc::{Change, Keys, RowRef, Store};
-use proto::{
-    etcdserverpb::{
-        Compare, PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp,
-        TxnRequest, TxnResponse,
-        compare::{CompareTarget, TargetUnion},
-        request_op::Request,
-        response_op::Response,
-    },
-    mvccpb::KeyValue,
+use mvcc::Change;
+use proto::etcdserverpb::{
+    PutResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse, request_op::Request,
+    response_op::Response,
 };
-use types::{
-    KeyRange,
-    mutant::{self, Mutant},
-};
+use types::mutant::{self, Mutant};
 
 use crate::{
+    State,
+    branches::Comparing,
+    compare::holds_at_once,
     counts::Counts,
     kv::{self, KvTxn},
-    listed, read,
+    limits::RANGE_COST,
     rejection::Failure,
-    unread::Unread,
+    unread::{Unread, View},
 };
+
+/// The beginning of the answer to a read-only transaction.
+pub enum ReadOnly {
+    /// The reply, and the rows that it lacks.
+    Reply(TxnResponse, Unread),
+    /// After other calls, [`State::compare_on`] must continue it.
+    Comparing(Box<Comparing>),
+}
 
 /// Whether all operations of both branches are ranges, so that nothing must be proposed. A nested transaction
 /// always counts as a write.
@@ -50,24 +52,42 @@ struct Path {
     nested: Vec<Path>,
 }
 
+/// What a transaction may still do without interruption, in the unit of [`crate::Limits::part_keys`].
+struct Allowance(usize);
+
+impl Allowance {
+    /// Returns `false` if `cost` is too much.
+    fn spend(&mut self, cost: usize) -> bool {
+        self.0.checked_sub(cost).map(|left| self.0 = left).is_some()
+    }
+}
+
 impl Path {
-    /// Evaluates all comparisons, including nested ones, with the state before the transaction.
-    fn of(store: &Store, txn: &TxnRequest) -> Result<Path, Failure> {
+    /// Evaluates all comparisons, including nested ones, with the state before the transaction. `None` if that would
+    /// take long.
+    fn of(state: &State, txn: &TxnRequest, allowance: &mut Allowance) -> Result<Option<Path>, Failure> {
         let mut succeeded = true;
         for compare in &txn.compare {
-            if !holds(store, compare)? {
+            if !allowance.spend(if compare.range_end.is_empty() { 1 } else { RANGE_COST }) {
+                return Ok(None);
+            }
+            let Some(holds) = holds_at_once(&state.store, &state.limits, compare)? else { return Ok(None) };
+            if !holds {
                 succeeded = false;
                 break;
             }
         }
         let mut path = Path { succeeded, nested: Vec::new() };
+        if !allowance.spend(path.ops(txn).len()) {
+            return Ok(None);
+        }
         for op in path.ops(txn) {
             if let Some(Request::RequestTxn(inner)) = &op.request {
-                let nested = Path::of(store, inner)?;
+                let Some(nested) = Path::of(state, inner, allowance)? else { return Ok(None) };
                 path.nested.push(nested);
             }
         }
-        Ok(path)
+        Ok(Some(path))
     }
 
     fn ops<'a>(&self, txn: &'a TxnRequest) -> &'a [RequestOp] {
@@ -75,138 +95,77 @@ impl Path {
     }
 }
 
-fn holds(store: &Store, compare: &Compare) -> Result<bool, Failure> {
-    if compare.range_end.is_empty() {
-        // Nearly all comparisons, for which no list is needed.
-        return holds_for_rows(store, compare, store.get(&compare.key, 0)?.as_slice());
-    }
-    let range = KeyRange::new(compare.key.clone(), compare.range_end.clone());
-    holds_for_rows(store, compare, &store.range(&range, 0, 0, Keys::Skip)?.rows)
-}
-
-fn holds_for_rows(store: &Store, compare: &Compare, rows: &[RowRef]) -> Result<bool, Failure> {
-    let by_value = compare.target == CompareTarget::Value as i32;
-    if rows.is_empty() {
-        // A missing value is the same as an empty one, so comparisons of values with it are always false.
-        return Ok(!by_value && holds_for(compare, &KeyValue::default()));
-    }
-    let from_index = !by_value && compare.target != CompareTarget::Lease as i32;
-    for row in rows {
-        let kv = if from_index {
-            KeyValue {
-                create_revision: row.create_revision,
-                mod_revision: row.rev.main,
-                version: row.version,
-                ..KeyValue::default()
-            }
-        } else {
-            read::key_value(store, row)?
+impl State {
+    /// Starts to answer a transaction for which [`is_read_only`] is true, from the current state.
+    ///
+    /// # Errors
+    /// Like [`State::range`].
+    pub fn read_only_txn(&self, txn: TxnRequest) -> Result<ReadOnly, Failure> {
+        let State { store, limits, .. } = self;
+        let mut allowance = Allowance(limits.part_keys);
+        let Some(path) = Path::of(self, &txn, &mut allowance)? else {
+            return Ok(ReadOnly::Comparing(Comparing::new(txn, store)));
         };
-        if !holds_for(compare, &kv) {
-            return Ok(false);
+        // Ranges cost nothing there.
+        check(self, &txn, &path, &mut allowance)?;
+        let view = View { store, at: store.revision().into(), limits };
+        let (mut responses, mut unread) = (Vec::new(), Unread::default());
+        for op in path.ops(&txn) {
+            let Some(Request::RequestRange(range)) = &op.request else {
+                unreachable!("the caller has checked that every operation is a range");
+            };
+            responses.push(respond(Response::ResponseRange(unread.range(view, range)?)));
         }
-    }
-    Ok(true)
-}
-
-/// A comparison with an undefined target counts as equal, and one with an undefined result is true.
-fn holds_for(compare: &Compare, kv: &KeyValue) -> bool {
-    use std::cmp::Ordering::{Equal, Greater, Less};
-
-    use proto::etcdserverpb::compare::CompareResult;
-
-    let operand = compare.target_union.as_ref();
-    let ordering = match CompareTarget::try_from(compare.target) {
-        Ok(CompareTarget::Value) => kv.value.cmp(match operand {
-            Some(TargetUnion::Value(value)) => value,
-            _ => &EMPTY,
-        }),
-        Ok(CompareTarget::Version) => kv.version.cmp(match operand {
-            Some(TargetUnion::Version(version)) => version,
-            _ => &0,
-        }),
-        Ok(CompareTarget::Create) => kv.create_revision.cmp(match operand {
-            Some(TargetUnion::CreateRevision(revision)) => revision,
-            _ => &0,
-        }),
-        Ok(CompareTarget::Mod) => kv.mod_revision.cmp(match operand {
-            Some(TargetUnion::ModRevision(revision)) => revision,
-            _ => &0,
-        }),
-        Ok(CompareTarget::Lease) => kv.lease.cmp(match operand {
-            Some(TargetUnion::Lease(lease)) => lease,
-            _ => &0,
-        }),
-        Err(_) => Equal,
-    };
-    match CompareResult::try_from(compare.result) {
-        Ok(CompareResult::Equal) => ordering == Equal,
-        Ok(CompareResult::NotEqual) => ordering != Equal,
-        Ok(CompareResult::Greater) => ordering == Greater,
-        Ok(CompareResult::Less) => ordering == Less,
-        Err(_) => true,
+        let response = TxnResponse { header: header(store.revision()), succeeded: path.succeeded, responses };
+        Ok(ReadOnly::Reply(response, unread))
     }
 }
 
-static EMPTY: Bytes = Bytes::new();
-
-/// Executes a read-only transaction.
-///
-/// # Errors
-/// Returns `Compacted` or `FutureRevision`.
-pub(crate) fn run_read_only(store: &Store, txn: &TxnRequest) -> Result<(TxnResponse, Unread), Failure> {
-    let path = Path::of(store, txn)?;
-    check(store, txn, &path, &|_| Ok(()))?;
-    let mut responses = Vec::new();
-    let mut unread = Unread::default();
-    for op in path.ops(txn) {
-        let Some(Request::RequestRange(range)) = &op.request else {
-            unreachable!("the caller has checked that every operation is a range");
-        };
-        responses.push(respond(Response::ResponseRange(unread.range(store, range)?)));
-    }
-    let response = TxnResponse { header: header(store.revision()), succeeded: path.succeeded, responses };
-    Ok((response, unread))
-}
-
-/// Executes a transaction that may write. If it is refused, nothing changes. A reply is created only if
-/// `unread` is present, which then receives the rows that are not in memory.
+/// Executes a transaction that may write. If it is refused, or if it would take long and the result is `None`, nothing
+/// changes. A reply is created only if `unread` is present, which then receives the rows that it lacks.
 ///
 /// # Errors
 /// Returns `Compacted`, `FutureRevision` or `KeyNotFound`, or an error about a lease.
 pub(crate) fn run(
-    store: &mut Store,
-    leases: &mut lease::Leases,
+    state: &mut State,
     txn: &TxnRequest,
     unread: Option<&mut Unread>,
-) -> Result<(TxnResponse, Vec<Change>, Counts), Failure> {
-    let path = Path::of(store, txn)?;
-    if !mutant::is_on(Mutant::HalfTxn) {
-        check(store, txn, &path, &|put| kv::check_put(store, leases, put.into()))?;
+) -> Result<Option<(TxnResponse, Vec<Change>, Counts)>, Failure> {
+    let mut allowance = Allowance(state.limits.part_keys);
+    let Some(path) = Path::of(state, txn, &mut allowance)? else { return Ok(None) };
+    if !mutant::is_on(Mutant::HalfTxn) && !check(state, txn, &path, &mut allowance)? {
+        return Ok(None);
     }
-    let mut kv_txn = KvTxn::begin(store, leases, unread);
+    let mut kv_txn = state.kv_txn(unread);
     let mut response = execute(&mut kv_txn, txn, &path)?;
     response.header = header(kv_txn.revision());
     let (changes, counts) = kv_txn.finish();
-    Ok((response, changes, counts))
+    Ok(Some((response, changes, counts)))
 }
 
-type PutCheck<'a> = dyn Fn(&PutRequest) -> Result<(), Failure> + 'a;
-
-/// Refuses the whole transaction if any operation in the selected branches is impossible.
-fn check(store: &Store, txn: &TxnRequest, path: &Path, put_check: &PutCheck<'_>) -> Result<(), Failure> {
+/// Refuses the whole transaction if any operation in the selected branches is impossible. Returns `false` as soon as
+/// their execution would take long.
+fn check(state: &State, txn: &TxnRequest, path: &Path, allowance: &mut Allowance) -> Result<bool, Failure> {
+    let State { store, leases, limits, .. } = state;
     let mut nested = path.nested.iter();
     for op in path.ops(txn) {
-        match &op.request {
-            Some(Request::RequestRange(range)) => store.check_txn_read(range.revision)?,
-            Some(Request::RequestPut(put)) => put_check(put)?,
-            Some(Request::RequestTxn(inner)) => {
-                check(store, inner, nested.next().expect("one path per nested transaction"), put_check)?;
+        let is_short = match &op.request {
+            Some(Request::RequestRange(range)) => store.check_txn_read(range.revision).map(|()| true)?,
+            Some(Request::RequestPut(put)) => {
+                kv::check_put(store, leases, put.into())?;
+                allowance.spend(kv::put_cost(store, limits, put.into())?)
             }
-            Some(Request::RequestDeleteRange(_)) | None => {}
+            Some(Request::RequestDeleteRange(delete)) => allowance.spend(kv::deletion_cost(store, delete)?),
+            Some(Request::RequestTxn(inner)) => {
+                check(state, inner, nested.next().expect("one path per nested transaction"), allowance)?
+            }
+            None => true,
+        };
+        if !is_short {
+            return Ok(false);
         }
     }
-    Ok(())
+    Ok(true)
 }
 
 fn execute(kv_txn: &mut KvTxn<'_>, txn: &TxnRequest, path: &Path) -> Result<TxnResponse, Failure> {
@@ -236,12 +195,7 @@ fn execute(kv_txn: &mut KvTxn<'_>, txn: &TxnRequest, path: &Path) -> Result<TxnR
     Ok(TxnResponse { header: Some(ResponseHeader::default()), succeeded: path.succeeded, responses })
 }
 
-/// Executes a range with a reply in one message.
-pub(crate) fn run_range(store: &Store, request: &RangeRequest) -> Result<RangeResponse, Failure> {
-    listed::response(read::choose(store, request, read::Count::Whole)?.finish()?)
-}
-
-fn respond(response: Response) -> ResponseOp {
+pub(crate) fn respond(response: Response) -> ResponseOp {
     ResponseOp { response: Some(response) }
 }
 

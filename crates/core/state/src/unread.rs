@@ -1,48 +1,61 @@
-//! Replies to writes and transactions with rows that are not in memory. The reader thread reads them, so that
-//! the core thread does not wait for the disk.
+//! The rows that the reply to a write or a transaction lacks, because they are many or not in memory.
+//!
+//! Rows never change, so they can be listed and read after the entry, from the state that their operation saw. The
+//! entry and all later ones need not wait for that.
 
 use std::{fmt, iter::Peekable, vec::IntoIter};
 
-use mvcc::{RowRef, Store};
+use mvcc::{At, Store, Walk};
 use proto::{
     etcdserverpb::{DeleteRangeResponse, RangeRequest, RangeResponse, TxnResponse, response_op::Response},
     mvccpb::KeyValue,
 };
+use types::KeyRange;
 
 use crate::{
-    RangeAnswer, RangeRows,
-    listed::{self, Listed},
-    listing::READ_AT_ONCE,
-    read::{self, Count},
+    Limits, RangeAnswer, State,
+    job::{Job, Step, run_steps},
+    limits::RANGE_COST,
+    listing::{Listing, short_answer},
     rejection::Failure,
     txn::header,
+    wish::Wish,
 };
+
+/// So many bytes of a row take as long as another row.
+const BYTES_PER_ROW: u64 = 256;
+/// Missing rows up to this number and size are read into the reply. More are sent while they are read.
+const FEW_ROWS: usize = 256;
+const FEW_BYTES: u64 = 256 << 10;
 
 /// The missing rows of a reply. `Send`.
 #[derive(Default)]
 pub struct Unread {
     /// Number of operations so far: puts, deletes and ranges, including nested ones.
     operations: u32,
+    /// The work for the reply so far, in rows. After that of a slice, everything else is left for later.
+    spent: u32,
     /// Usually `None`. Boxed, because every applied entry has an `Unread`.
     gaps: Option<Box<Gaps>>,
 }
 
-/// Sorted by the number of the operation.
 #[derive(Default)]
-struct Gaps(Vec<Numbered>);
+struct Gaps {
+    /// Sorted by the number of the operation.
+    list: Vec<(u32, Gap)>,
+    /// Those before this position are [`Gap::Rows`].
+    listed: usize,
+}
 
-type Numbered = (u32, Gap);
-
+/// The rows of a range, or the previous rows of a put or a delete.
 enum Gap {
-    Range(Box<Listed>),
-    /// The rows, and those that were read so far. The previous rows of a put or a delete are treated as a
-    /// separate reply.
-    Rows(Box<RangeAnswer>, Vec<KeyValue>),
+    Listing(Box<Listing>),
+    Rows(Box<RangeAnswer>),
 }
 
 impl fmt::Debug for Unread {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Unread({})", self.gaps.as_ref().map_or(0, |gaps| gaps.0.len()))
+        write!(f, "Unread({})", self.gaps.as_ref().map_or(0, |gaps| gaps.list.len()))
     }
 }
 
@@ -56,128 +69,195 @@ pub enum Gappy<'a> {
     Txn(&'a mut TxnResponse),
 }
 
+/// The store as an operation sees it.
+#[derive(Clone, Copy)]
+pub(crate) struct View<'a> {
+    pub(crate) store: &'a Store,
+    /// The current state, for later reads.
+    pub(crate) at: At,
+    pub(crate) limits: &'a Limits,
+}
+
 impl Unread {
     /// Whether no rows are missing.
     pub fn is_empty(&self) -> bool {
         self.gaps.is_none()
     }
 
-    /// The pairs that an operation replaces or deletes. Empty if any of them must be read from the disk.
-    pub(crate) fn previous(&mut self, store: &Store, rows: &[RowRef]) -> Result<Vec<KeyValue>, Failure> {
-        let operation = self.begin_operation();
-        if rows.is_empty() {
-            return Ok(Vec::new());
-        }
-        let mut detached = store.detach(rows);
-        if rows.len() <= READ_AT_ONCE && detached.take_at_hand()? {
-            return (0..rows.len()).map(|i| listed::decode(detached.fetch(i)?)).collect();
-        }
-        let answer = RangeAnswer {
-            rows: RangeRows::stored(detached),
-            more: false,
-            count: 0,
-            revision: store.revision(),
-            rest: None,
+    /// Whether it is known which rows are missing. Otherwise, [`State::list_unread`] must follow.
+    pub fn is_listed(&self) -> bool {
+        self.answers().count() == self.gaps.as_ref().map_or(0, |gaps| gaps.list.len())
+    }
+
+    /// Whether the rows are listed, and few enough for [`Unread::fill`]. A single one always is.
+    pub fn is_small(&self) -> bool {
+        let rows: usize = self.answers().map(|answer| answer.rows.len()).sum();
+        let bytes: u64 = self.answers().map(|answer| answer.rows.framed_bytes()).sum();
+        let is_complete = self.is_listed() && self.answers().all(|answer| answer.rest.is_none());
+        is_complete && (rows <= 1 || rows <= FEW_ROWS && bytes <= FEW_BYTES)
+    }
+
+    fn answers(&self) -> impl Iterator<Item = &RangeAnswer> {
+        self.gaps.iter().flat_map(|gaps| &gaps.list).filter_map(|(_, gap)| match gap {
+            Gap::Listing(_) => None,
+            Gap::Rows(answer) => Some(&**answer),
+        })
+    }
+
+    /// The missing rows, each with the number of its operation. Puts, deletes and ranges count from 0, in the order
+    /// of the reply, including nested ones.
+    ///
+    /// # Panics
+    /// Panics unless [`Unread::is_listed`].
+    pub fn into_answers(self) -> impl Iterator<Item = (u32, RangeAnswer)> {
+        self.gaps.into_iter().flat_map(|gaps| gaps.list).map(|(operation, gap)| match gap {
+            Gap::Listing(_) => unreachable!("the caller has listed the rows"),
+            Gap::Rows(answer) => (operation, *answer),
+        })
+    }
+
+    /// Reads the rows and inserts them into the reply.
+    ///
+    /// # Errors
+    /// Fails if the disk is unreadable.
+    ///
+    /// # Panics
+    /// Panics unless [`Unread::is_small`], or if `reply` belongs to another request.
+    pub fn fill(self, reply: Gappy<'_>) -> Result<(), Failure> {
+        let read = |(operation, answer): (u32, RangeAnswer)| Ok((operation, answer.into_response()?));
+        fill(reply, self.into_answers().map(read).collect::<Result<_, Failure>>()?);
+        Ok(())
+    }
+
+    /// The pairs that an operation is about to replace or delete. Empty if they are left for later.
+    pub(crate) fn previous(&mut self, view: View<'_>, range: KeyRange) -> Result<Vec<KeyValue>, Failure> {
+        Ok(self.read(view, range, 0, Wish::PLAIN)?.kvs)
+    }
+
+    /// Executes a range. The reply has only its header if the rows are left for later.
+    pub(crate) fn range(&mut self, view: View<'_>, request: &RangeRequest) -> Result<RangeResponse, Failure> {
+        let range = KeyRange::new(request.key.clone(), request.range_end.clone());
+        self.read(view, range, request.revision, Wish::of(request))
+    }
+
+    fn read(
+        &mut self,
+        view: View<'_>,
+        range: KeyRange,
+        revision: i64,
+        wish: Wish,
+    ) -> Result<RangeResponse, Failure> {
+        let View { store, at, limits } = view;
+        let has_time = (self.spent as usize) < limits.slice_rows;
+        let short = if has_time || range.is_single() {
+            short_answer(store, &range, revision, wish, limits.inline_looks())?
+        } else {
+            None
         };
-        self.lack(operation, Gap::Rows(Box::new(answer), Vec::with_capacity(rows.len())));
-        Ok(Vec::new())
-    }
-
-    /// Executes a range. The rows are omitted if any of them must be read from the disk.
-    pub(crate) fn range(&mut self, store: &Store, request: &RangeRequest) -> Result<RangeResponse, Failure> {
-        let operation = self.begin_operation();
-        let mut listed = read::choose(store, request, Count::Whole)?;
-        if listed.len() <= READ_AT_ONCE && listed.take_at_hand()? {
-            return listed::response(listed.finish()?);
+        self.spend(if range.is_single() { 0 } else { RANGE_COST as u64 });
+        let Some(mut answer) = short else {
+            let at = if revision > 0 { store.check_read(revision)?.into() } else { at };
+            let walk = Walk::new(range, at, store.hold(at.revision()));
+            return Ok(self.list_later(wish, walk, store.revision()));
+        };
+        let len = answer.rows.len();
+        let cost = len as u64 + answer.rows.framed_bytes() / BYTES_PER_ROW;
+        self.spend(cost);
+        let are_few = has_time && len <= limits.inline_rows && (len == 1 || cost <= limits.slice_rows as u64);
+        if len == 0 || are_few && answer.rows.take_at_hand()? {
+            self.pass();
+            return answer.into_response();
         }
-        let outline = listed.outline();
-        self.lack(operation, Gap::Range(Box::new(listed)));
-        Ok(outline)
+        Ok(self.lack(Gap::Rows(Box::new(answer)), store.revision()))
     }
 
-    /// Counts an operation whose reply contains no rows.
+    /// Leaves a whole range for later. Returns its reply without rows.
+    pub(crate) fn list_later(&mut self, wish: Wish, walk: Walk, revision: i64) -> RangeResponse {
+        self.lack(Gap::Listing(Listing::new(wish, walk, revision)), revision)
+    }
+
+    /// Counts an operation whose reply lacks no rows.
     pub(crate) fn pass(&mut self) {
         self.operations += 1;
     }
 
-    fn begin_operation(&mut self) -> u32 {
-        self.operations += 1;
-        self.operations - 1
+    fn spend(&mut self, cost: u64) {
+        self.spent = self.spent.saturating_add(u32::try_from(cost).unwrap_or(u32::MAX));
     }
 
-    fn lack(&mut self, operation: u32, gap: Gap) {
-        self.gaps.get_or_insert_default().0.push((operation, gap));
+    fn lack(&mut self, gap: Gap, revision: i64) -> RangeResponse {
+        self.gaps.get_or_insert_default().list.push((self.operations, gap));
+        self.pass();
+        RangeResponse { header: header(revision), ..RangeResponse::default() }
     }
+}
 
-    /// Reads up to `max` rows. Returns `true` after the last one.
+impl State {
+    /// Lists one slice of the missing rows. `finished` is the job of the last step.
     ///
     /// # Errors
-    /// Fails if the disk is unreadable.
-    pub fn step(&mut self, max: usize) -> Result<bool, Failure> {
-        let mut left = max;
-        for (_, gap) in self.gaps.iter_mut().flat_map(|gaps| &mut gaps.0) {
-            if let Gap::Range(listed) = gap {
-                let Some(answer) = listed.step(max)? else { return Ok(false) };
-                *gap = Gap::Rows(Box::new(answer), Vec::new());
+    /// Like [`State::range`].
+    pub fn list_unread(&self, unread: &mut Unread, finished: Option<Job>) -> Result<Step<()>, Failure> {
+        let Some(gaps) = &mut unread.gaps else { return Ok(Step::Done(())) };
+        while let Some((_, gap)) = gaps.list.get_mut(gaps.listed) {
+            let Gap::Listing(listing) = gap else {
+                gaps.listed += 1;
+                continue;
+            };
+            match self.list_on(listing, finished)? {
+                Step::More => {}
+                Step::Job(job) => return Ok(Step::Job(job)),
+                Step::Done(answer) => *gap = Gap::Rows(Box::new(answer)),
             }
-            let Gap::Rows(answer, read) = gap else { unreachable!("it was just chosen from") };
-            let wanted = (answer.rows.len() - read.len()).min(left);
-            for place in read.len()..read.len() + wanted {
-                read.push(listed::decode(answer.rows.fetch(place)?)?);
-            }
-            left -= wanted;
-            if read.len() < answer.rows.len() {
-                return Ok(false);
-            }
+            return Ok(Step::More);
         }
-        Ok(true)
+        Ok(Step::Done(()))
     }
 
-    /// Inserts the rows into the reply.
+    /// Inserts all missing rows into a reply without interruption, however many they are.
     ///
-    /// # Panics
-    /// Panics if rows were not read yet, or if `answer` belongs to another request.
-    pub fn fill(self, answer: Gappy<'_>) {
-        let mut gaps = self.gaps.map_or_else(Vec::new, |gaps| gaps.0).into_iter().peekable();
-        match answer {
-            Gappy::Put(prev_kv) => fill_put(prev_kv, gaps.next()),
-            Gappy::DeleteRange(deletion) => fill_deletion(deletion, gaps.next()),
-            Gappy::Txn(txn) => fill_txn(txn, &mut 0, &mut gaps),
-        }
-        assert!(gaps.next().is_none(), "each gap has an operation");
+    /// # Errors
+    /// Like [`State::range`].
+    pub fn fill(&self, mut unread: Unread, reply: Gappy<'_>) -> Result<(), Failure> {
+        run_steps(|finished| self.list_unread(&mut unread, finished))?;
+        let read = |(operation, answer)| Ok((operation, self.whole_response(answer)?));
+        fill(reply, unread.into_answers().map(read).collect::<Result<_, Failure>>()?);
+        Ok(())
     }
 }
 
-fn fill_txn(txn: &mut TxnResponse, operation: &mut u32, gaps: &mut Peekable<IntoIter<Numbered>>) {
+fn fill(reply: Gappy<'_>, read: Vec<(u32, RangeResponse)>) {
+    let mut read = read.into_iter().peekable();
+    match reply {
+        Gappy::Put(prev_kv) => {
+            if let Some((_, mut rows)) = read.next() {
+                *prev_kv = rows.kvs.pop();
+            }
+        }
+        Gappy::DeleteRange(deletion) => {
+            if let Some((_, rows)) = read.next() {
+                deletion.prev_kvs = rows.kvs;
+            }
+        }
+        Gappy::Txn(txn) => fill_txn(txn, &mut 0, &mut read),
+    }
+    assert!(read.next().is_none(), "each gap has an operation");
+}
+
+fn fill_txn(txn: &mut TxnResponse, operation: &mut u32, read: &mut Peekable<IntoIter<(u32, RangeResponse)>>) {
     for response in txn.responses.iter_mut().filter_map(|response| response.response.as_mut()) {
         if let Response::ResponseTxn(nested) = response {
-            fill_txn(nested, operation, gaps);
+            fill_txn(nested, operation, read);
             continue;
         }
-        let gap = gaps.next_if(|(number, _)| number == operation);
+        let gap = read.next_if(|(number, _)| number == operation);
         *operation += 1;
+        let Some((_, mut rows)) = gap else { continue };
         match response {
-            Response::ResponsePut(put) => fill_put(&mut put.prev_kv, gap),
-            Response::ResponseDeleteRange(deletion) => fill_deletion(deletion, gap),
-            Response::ResponseRange(range) => {
-                if let Some((_, Gap::Rows(answer, kvs))) = gap {
-                    let RangeAnswer { more, count, revision, .. } = *answer;
-                    *range = RangeResponse { header: header(revision), kvs, more, count };
-                }
-            }
+            Response::ResponsePut(put) => put.prev_kv = rows.kvs.pop(),
+            Response::ResponseDeleteRange(deletion) => deletion.prev_kvs = rows.kvs,
+            Response::ResponseRange(range) => *range = rows,
             Response::ResponseTxn(_) => {}
         }
-    }
-}
-
-fn fill_put(prev_kv: &mut Option<KeyValue>, gap: Option<Numbered>) {
-    if let Some((_, Gap::Rows(_, mut read))) = gap {
-        *prev_kv = read.pop();
-    }
-}
-
-fn fill_deletion(deletion: &mut DeleteRangeResponse, gap: Option<Numbered>) {
-    if let Some((_, Gap::Rows(_, read))) = gap {
-        deletion.prev_kvs = read;
     }
 }

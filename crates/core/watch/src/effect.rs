@@ -1,10 +1,11 @@
 //! The work that the hub requests from its caller.
 
-use mvcc::{History, HistoryRow, MvccError, RowRef};
+use mvcc::{History, HistoryRow, MvccError, RowRef, Store};
+use types::Revision;
 
 use crate::{
     frame::Frame,
-    limits::REST_ROWS,
+    limits::{REST_BYTES, REST_ROWS},
     request::StreamId,
     slice::{HistoryChunk, HistoryError},
 };
@@ -24,7 +25,7 @@ pub enum Effect {
         /// The reply.
         frame: Frame,
     },
-    /// Call [`mvcc::Store::history`] immediately, pass the result to [`HistoryQuery::read`] on another
+    /// Call [`HistoryQuery::view`] immediately, pass the result to [`HistoryQuery::read`] on another
     /// thread, and call [`crate::Hub::history_read`]. At most one read of either kind is running.
     ReadHistory(HistoryQuery),
     /// Pass these rows to [`mvcc::Store::detach`] immediately, fetch them on another thread, and call
@@ -37,7 +38,7 @@ pub enum Effect {
     },
 }
 
-/// A part of the history. The read ends after the first complete revision that reaches one of the limits.
+/// A part of the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HistoryQuery {
     /// Identifies the result.
@@ -50,41 +51,78 @@ pub struct HistoryQuery {
     pub bytes_max: usize,
     /// Maximum number of rows.
     pub rows_max: usize,
+    /// Where the read begins and ends.
+    pub extent: Extent,
+}
+
+/// Whether a read of history returns complete revisions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extent {
+    /// It ends after the first complete revision that reaches one of the limits, or before a large one.
+    Revisions {
+        /// A revision with more rows is large.
+        large_rows: usize,
+        /// The same for the size of its rows.
+        large_bytes: usize,
+    },
+    /// It returns a part of a single revision, and ends at one of the limits.
+    Part {
+        /// The first sub revision.
+        from_sub: i64,
+    },
 }
 
 impl HistoryQuery {
-    /// Reads the result from `history`, which starts at `from`. Can run on any thread.
+    /// The history for [`HistoryQuery::read`].
+    ///
+    /// # Errors
+    /// `Compacted`.
+    pub fn view(&self, store: &Store) -> Result<History, MvccError> {
+        let (sub, rows_max) = match self.extent {
+            Extent::Revisions { large_rows, .. } => (0, large_rows.saturating_add(1)),
+            Extent::Part { from_sub } => (from_sub, self.rows_max),
+        };
+        store.history_from(Revision::new(self.from, sub), self.to, rows_max)
+    }
+
+    /// Reads the result. Can run on any thread.
     ///
     /// # Errors
     /// Fails if the file is damaged or unreadable.
-    pub fn read(&self, history: History) -> Result<HistoryChunk, HistoryError> {
-        let (rows, covered_to) = self.read_rows(history)?;
-        HistoryChunk::new(self, &rows, covered_to)
-    }
-
-    /// Reads complete revisions. Returns the number of the last one as well.
-    fn read_rows(&self, mut history: History) -> Result<(Vec<HistoryRow>, i64), MvccError> {
-        let mut rows: Vec<HistoryRow> = Vec::new();
-        let mut bytes = 0;
-        while rows.len() < self.rows_max && bytes < self.bytes_max {
-            let more = history.next_rows(self.rows_max - rows.len(), self.bytes_max - bytes)?;
-            if more.is_empty() {
-                return Ok((rows, history.to()));
-            }
-            bytes += more.iter().map(|row| row.row.len()).sum::<usize>();
-            rows.extend(more);
-        }
-        let Some(last) = rows.last().map(|row| row.revision.main) else {
-            return Ok((rows, self.from - 1));
+    pub fn read(&self, mut history: History) -> Result<HistoryChunk, HistoryError> {
+        let Extent::Revisions { large_rows, large_bytes } = self.extent else {
+            return HistoryChunk::new(self, &history.next_rows(self.rows_max, self.bytes_max)?, self.to);
         };
-        while rows.last().is_some_and(|row| row.revision.main == last) {
-            let more = history.next_rows(REST_ROWS, usize::MAX)?;
+        let mut rows: Vec<HistoryRow> = Vec::new();
+        // The size of all rows, and the position and size of the last revision's.
+        let (mut bytes, mut last_start, mut last_bytes) = (0, 0, 0);
+        loop {
+            let more = match (self.rows_max.saturating_sub(rows.len()), self.bytes_max.saturating_sub(bytes))
+            {
+                (0, _) | (_, 0) => history.next_rows(REST_ROWS, REST_BYTES)?,
+                (rows_max, bytes_max) => history.next_rows(rows_max, bytes_max)?,
+            };
             if more.is_empty() {
-                return Ok((rows, history.to()));
+                return HistoryChunk::new(self, &rows, history.to());
             }
-            rows.extend(more);
+            for row in more {
+                let main = row.revision.main;
+                if let Some(last) = rows.last().map(|row| row.revision.main).filter(|last| *last < main) {
+                    if rows.len() >= self.rows_max || bytes >= self.bytes_max {
+                        return HistoryChunk::new(self, &rows, last);
+                    }
+                    (last_start, last_bytes) = (rows.len(), 0);
+                }
+                bytes += row.row.len();
+                last_bytes += row.row.len();
+                rows.push(row);
+                if rows.len() - last_start > large_rows || last_bytes > large_bytes {
+                    return match main == self.from {
+                        true => Ok(HistoryChunk::large(self)),
+                        false => HistoryChunk::new(self, &rows[..last_start], main - 1),
+                    };
+                }
+            }
         }
-        rows.truncate(rows.partition_point(|row| row.revision.main <= last));
-        Ok((rows, last))
     }
 }

@@ -128,7 +128,12 @@ impl Event {
 
     /// Length of the encoded event in `WatchResponse.events`, including its tag.
     pub(crate) fn entry_len(&self, main: i64, with_prev: bool) -> usize {
-        let len = self.message_len(main, with_prev);
+        self.entry_len_with(main, self.prev_wanted(with_prev).map(Bytes::len))
+    }
+
+    /// Like [`Event::entry_len`], with a previous row of this length.
+    pub(crate) fn entry_len_with(&self, main: i64, prev_len: Option<usize>) -> usize {
+        let len = self.message_len(main, prev_len);
         1 + encoded_len_varint(len as u64) + len
     }
 
@@ -136,7 +141,8 @@ impl Event {
     /// been looked up.
     pub(crate) fn encode_entry(&self, main: i64, with_prev: bool, out: &mut Vec<u8>) {
         out.put_u8(EVENTS_TAG);
-        encode_varint(self.message_len(main, with_prev) as u64, out);
+        let prev = self.prev_wanted(with_prev);
+        encode_varint(self.message_len(main, prev.map(Bytes::len)) as u64, out);
         if self.kind == Kind::Delete {
             out.put_slice(&TYPE_DELETE);
         }
@@ -147,7 +153,7 @@ impl Event {
             out.put_u8(MOD_REVISION_TAG);
             encode_varint(main.cast_unsigned(), out);
         }
-        if let Some(prev) = self.prev_wanted(with_prev) {
+        if let Some(prev) = prev {
             out.put_u8(PREV_KV_TAG);
             encode_varint(prev.len() as u64, out);
             out.put_slice(prev);
@@ -168,10 +174,10 @@ impl Event {
         self.row.len() + mod_revision
     }
 
-    fn message_len(&self, main: i64, with_prev: bool) -> usize {
+    fn message_len(&self, main: i64, prev_len: Option<usize>) -> usize {
         let kind = if self.kind == Kind::Delete { TYPE_DELETE.len() } else { 0 };
         let field = |len: usize| 1 + encoded_len_varint(len as u64) + len;
-        kind + field(self.kv_len(main)) + self.prev_wanted(with_prev).map_or(0, |prev| field(prev.len()))
+        kind + field(self.kv_len(main)) + prev_len.map_or(0, field)
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod catch_up;
 mod gather;
+mod large;
 mod notify;
 mod progress;
 mod requests;
@@ -13,6 +14,7 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use types::{
     KeyRange, Moment,
     mutant::{self, Mutant},
@@ -88,6 +90,8 @@ pub struct Hub {
     /// Changes that synced watchers have not received yet.
     fresh: Fresh,
     gathering: Gathering,
+    /// The events of large revisions that are still being sent.
+    large_replies: Vec<Bytes>,
 }
 
 impl Hub {
@@ -116,6 +120,7 @@ impl Hub {
             ticks: BTreeSet::new(),
             fresh: Fresh::default(),
             gathering: Gathering::default(),
+            large_replies: Vec::new(),
         }
     }
 

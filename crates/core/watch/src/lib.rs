@@ -18,6 +18,8 @@
 //! restrict, and never delays applying. If the history that a watcher needs is compacted, the watcher is
 //! cancelled. Events are never skipped.
 //!
+//! A revision with very many changes is never handled at once: its replies are made a part at a time.
+//!
 //! A stream can *gather* events: its watchers fall behind on purpose, and catch up at intervals.
 //!
 //! Permissions (the caller passes the decision), reading the history, and gRPC framing are outside of this
@@ -38,7 +40,7 @@ mod slice;
 mod stream;
 mod watcher;
 
-pub use effect::{Effect, HistoryQuery, JobId};
+pub use effect::{Effect, Extent, HistoryQuery, JobId};
 pub use frame::{Frame, HeaderFacts};
 pub use hub::{Behind, Hub, Stats};
 pub use limits::Limits;

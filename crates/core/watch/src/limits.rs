@@ -36,6 +36,12 @@ pub struct Limits {
     pub reply_bytes_max: usize,
     /// Number of revisions in one reply to a watcher that is behind (contract/semantics.md 5.7).
     pub reply_revisions_max: usize,
+    /// A revision with more changes is *large*. Its replies are made in parts of this many changes.
+    pub large_rows: usize,
+    /// A revision is also large if its rows, or the previous rows that watchers need, exceed this size.
+    pub large_bytes: usize,
+    /// Size of all replies for large revisions that are being made or sent. Streams that share one count once.
+    pub large_replies_bytes_max: usize,
 }
 
 /// How many revisions before the next watcher's position a read of history may start, to serve others as
@@ -44,12 +50,15 @@ pub(crate) const LOOK_BACK_REVISIONS: i64 = 1000;
 /// Up to this number of ranges, each change of a slice is compared with all of them. With more, the index of
 /// all ranges is used.
 pub(crate) const COMPARED_RANGES_MAX: usize = 16;
+/// Number of ranges for which the replies of a large revision are made together. Each change may be in all of them.
+pub(crate) const LARGE_RANGES_MAX: usize = 64;
 /// Longest time for which a stream can gather events.
 pub(crate) const GATHERED_MAX: Duration = Duration::from_secs(10);
 /// Capacity for matches that is kept between revisions.
 pub(crate) const HITS_KEPT: usize = 4096;
-/// Number of rows per read for the rest of a revision.
+/// Number and size of the rows per read for the rest of a revision.
 pub(crate) const REST_ROWS: usize = 256;
+pub(crate) const REST_BYTES: usize = 1 << 20;
 
 /// Default of `--max-request-bytes`.
 const REQUEST_BYTES_DEFAULT: usize = 1_572_864;
@@ -71,6 +80,9 @@ impl Default for Limits {
             prev_bytes_max: 4 << 20,
             reply_bytes_max: 256 << 10,
             reply_revisions_max: 1000,
+            large_rows: 4096,
+            large_bytes: 16 << 20,
+            large_replies_bytes_max: 256 << 20,
         }
     }
 }

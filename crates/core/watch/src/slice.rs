@@ -80,9 +80,18 @@ impl Slice {
 #[derive(Clone, Debug)]
 pub struct HistoryChunk {
     pub(crate) slice: Slice,
+    /// The sub revision of the last change.
+    pub(crate) last_sub: Option<i64>,
+    /// Whether the first revision is large, so that nothing was read.
+    pub(crate) is_large: bool,
 }
 
 impl HistoryChunk {
+    /// The result of a query whose first revision is large.
+    pub(crate) fn large(query: &HistoryQuery) -> HistoryChunk {
+        HistoryChunk { slice: Slice::empty(query.from), last_sub: None, is_large: true }
+    }
+
     /// Groups `rows` by revision. Checks as far as possible that they are the complete rows from the query's
     /// `from` to `covered_to`, which is the query's `to` unless a limit was reached.
     ///
@@ -111,7 +120,7 @@ impl HistoryChunk {
                 _ => slice.batches.push_back(Batch { main: revision.main, events: smallvec![event] }),
             }
         }
-        Ok(HistoryChunk { slice })
+        Ok(HistoryChunk { slice, last_sub: rows.last().map(|row| row.revision.sub), is_large: false })
     }
 }
 

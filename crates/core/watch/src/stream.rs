@@ -126,13 +126,26 @@ impl Outbox {
 
     /// Queues encoded events for a watcher. Splits them if they are large and the watcher allows it.
     pub(crate) fn send_events(&mut self, watcher: &mut Watcher, header: Head, body: &Bytes, count: u32) {
+        self.send_split(watcher, header, body, count, |head_len, limit| split(body, head_len, limit));
+    }
+
+    /// Like [`Outbox::send_events`]. `fragments` returns what [`split`] does for its arguments.
+    #[inline]
+    pub(crate) fn send_split(
+        &mut self,
+        watcher: &mut Watcher,
+        header: Head,
+        body: &Bytes,
+        count: u32,
+        fragments: impl FnOnce(usize, usize) -> Vec<(Bytes, u32)>,
+    ) {
         watcher.quiet = false;
         let head = header.watch_id(watcher.id);
         let limit = self.limits.fragment_bytes;
         if !watcher.fragment || count < 2 || head.len() + body.len() < limit {
             return self.send(watcher.stream, Frame::with_events(head, body.clone(), count));
         }
-        let parts = split(body, head.fragment().len(), limit);
+        let parts = fragments(head.fragment().len(), limit);
         let last = parts.len() - 1;
         for (at, (part, count)) in parts.into_iter().enumerate() {
             let head = if at < last { head.fragment() } else { head };

@@ -12,6 +12,7 @@ pub(crate) mod port;
 pub(crate) mod range_reply;
 mod range_stream;
 mod snapshot_image;
+pub(crate) mod streamed_reply;
 pub(crate) mod watch;
 pub(crate) mod write;
 
@@ -24,6 +25,7 @@ pub use range_reply::RangeReply;
 pub use range_stream::RangeStream;
 pub use snapshot_image::SnapshotImage;
 pub use state::{AuthReply, Subject};
+pub use streamed_reply::{Answered, StreamedReply};
 pub use watch::{SlowWatcher, WatchFrame, WatchInput, WatchOutput};
 
 /// The identity of a caller.

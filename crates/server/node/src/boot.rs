@@ -680,10 +680,12 @@ fn assemble(
 /// Starts a thread for each worker.
 fn start_threads(ready: Ready) -> Result<RunningMember, BootError> {
     let Ready { repairs: _, mut parts, mut log, backend, reader, space, handle, published } = ready;
-    log.start_segments();
-    parts.log.start("log", log);
-    parts.backend.start("backend", backend);
-    parts.reader.start("reader", reader);
+    let failed =
+        |e| BootError::Raft(format!("cannot start a thread: {e}; raise the limits for memory and processes"));
+    log.start_segments().map_err(failed)?;
+    parts.log.start("log", log).map_err(failed)?;
+    parts.backend.start("backend", backend).map_err(failed)?;
+    parts.reader.start("reader", reader).map_err(failed)?;
     let (kept, inbox) = (Arc::clone(&space), Arc::clone(&handle.inbox));
     let body = move || {
         let _keeper = Keeper::start(Arc::clone(&kept));
@@ -693,6 +695,6 @@ fn start_threads(ready: Ready) -> Result<RunningMember, BootError> {
         .name("core".into())
         .stack_size(proto::STACK_BYTES)
         .spawn(body)
-        .map_err(|e| BootError::Raft(format!("cannot start the core thread: {e}")))?;
+        .map_err(failed)?;
     Ok(RunningMember { handle, core: Some(core), space, published })
 }

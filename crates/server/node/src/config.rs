@@ -78,6 +78,8 @@ pub struct Config {
     pub request_bytes_max: usize,
     /// Bytes of proposals that may wait for the log. A stalled disk must not fill the memory.
     pub log_queue_bytes_max: u64,
+    /// How much work the core does at a time for large requests, and the memory of sorted lists.
+    pub work_limits: state::Limits,
     /// Rows that a compaction removes in each step.
     pub compaction_batch_limit: usize,
     /// Pause between two steps of a compaction.
@@ -202,6 +204,7 @@ impl Config {
             backend_batch_limit: 10_000,
             request_bytes_max: defaults::REQUEST_BYTES_MAX,
             log_queue_bytes_max: 256 << 20,
+            work_limits: state::Limits::default(),
             compaction_batch_limit: 1_000,
             compaction_sleep: Duration::from_millis(10),
             auto_compaction: AutoCompaction::Off,

@@ -27,6 +27,7 @@ mod forwarded;
 mod housekeeping;
 mod identity;
 mod install;
+mod kept_values;
 mod large_reads;
 mod leadership;
 mod leases;
@@ -166,6 +167,7 @@ impl Core {
         while self.can_delete_on() {
             self.advance();
         }
+        self.large_reads.helps_entries = true;
         if self.state.cluster().voters().map(|member| member.id).eq([self.local.member_id]) {
             // A single voter wins at once, so there is no reason to wait for an election timeout.
             let campaign = self.raft.campaign().map_err(|error| format!("raft cannot continue: {error}"));
@@ -226,6 +228,7 @@ impl Core {
             Input::Write { reply_to, caller, draft } => self.write(reply_to, caller, draft),
             Input::Call { reply_to, caller, request } => self.call(reply_to, caller, request),
             Input::RangeDropped(id) => self.large_reads.ranges.forget(id),
+            Input::CallDropped(reply_to) => self.large_reads.abandon(reply_to),
             Input::ReadFailed(reason) => self.damaged(&reason),
             Input::PortOpened(port, mailbox) => self.outbox.register(port, mailbox),
             Input::WatchOpened { port, stream, caller } => {
@@ -275,6 +278,11 @@ impl Core {
     /// Proposes an operation for a client, which gets its answer when the entry is applied.
     fn propose(&mut self, reply_to: ReplyTo, draft: Draft, subject: Subject) {
         let Core { raft, state, persist, journal, local, proposals, .. } = self;
+        if let Some(keys) = &draft.kept_keys
+            && let Err(error) = kept_values::check(keys, &subject, state, local.config.request_bytes_max)
+        {
+            return self.outbox.reply(reply_to, Err(error));
+        }
         let room = *proposals.room.get_or_insert_with(|| Room::now(raft, state, persist, journal, local));
         let Err(refusal) = proposals.offer(draft, &subject, reply_to, room, local) else { return };
         let error = match refusal {
@@ -332,11 +340,11 @@ impl Core {
 
     /// Deadline for the next wake-up if no input arrives.
     pub(crate) fn next_wake(&self) -> Moment {
-        if self.large_reads.go_on() || self.can_delete_on() {
+        if self.large_reads.go_on() || self.can_delete_on() && !self.state.awaits_job() {
             return self.local.now;
         }
         let others = [
-            self.compaction.next_step(),
+            self.compaction.next_step().filter(|_| !self.can_delete_on()),
             self.persist.next_seal(),
             self.watches.next_tick(),
             self.membership.next(),

@@ -22,6 +22,7 @@ use crate::{
     },
     file_size::FileSize,
     peers::PeerInput,
+    reader_thread::JobOwner,
 };
 
 /// An input of the core thread.
@@ -43,6 +44,8 @@ pub(crate) enum Input {
     WatchClosed { stream: StreamId },
     /// The caller of a large range is gone, so the remaining rows are not needed.
     RangeDropped(RangeId),
+    /// A caller is gone before its answer, so a large read need not continue.
+    CallDropped(ReplyTo),
     /// A network thread could not read a row that it had to send.
     ReadFailed(String),
     /// A network thread has opened a port.
@@ -126,6 +129,8 @@ pub(crate) enum ReadDone {
     Hash { reply_to: ReplyTo, result: Result<u32, String> },
     /// The answer to a client.
     Answer { reply_to: ReplyTo, result: Result<Box<Reply>, String> },
+    /// A job of the state has ended.
+    Step { owner: JobOwner, result: Result<state::Job, state::Failure> },
     /// Too many hashes are waiting already.
     Busy { reply_to: ReplyTo },
 }

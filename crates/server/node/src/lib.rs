@@ -34,9 +34,9 @@ pub mod stepping;
 mod worker;
 
 pub use api::{
-    AuthCall, AuthReply, Authenticated, Caller, Claims, Credentials, Error, Login, NodeHandle, Outage,
-    Outages, Port, RangeReply, RangeStream, SlowWatcher, SnapshotImage, Subject, Summary, WatchFrame,
-    WatchInput, WatchOutput,
+    Answered, AuthCall, AuthReply, Authenticated, Caller, Claims, Credentials, Error, Login, NodeHandle,
+    Outage, Outages, Port, RangeReply, RangeStream, SlowWatcher, SnapshotImage, StreamedReply, Subject,
+    Summary, WatchFrame, WatchInput, WatchOutput,
 };
 pub use auth::Rejection as AuthRejection;
 pub use boot::{
@@ -52,7 +52,7 @@ pub use mvcc::{KvHash, Totals};
 pub use peers::{Alone, PeerAddress, PeerInput, Peers, Turn};
 pub use received::check_received;
 pub use release::Release;
-pub use state::Rejection;
+pub use state::{Limits as WorkLimits, Rejection};
 
 /// The version of etcd whose API, protocols and file formats this implements.
 pub const SERVER_VERSION: &str = Release::V3_7.text();

@@ -1,16 +1,20 @@
 //! The reader thread runs long reads, so that the core thread need not wait for them.
 
-use std::{collections::VecDeque, sync::Arc, time::Instant};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    sync::Arc,
+    time::Instant,
+};
 
 use bytes::Bytes;
 use mvcc::{HashAll, HashJob, History, MvccError, Rows};
-use proto::etcdserverpb::ResponseHeader;
-use state::{Gappy, Listed, RangeAnswer, Unread};
+use proto::etcdserverpb::LeaseTimeToLiveResponse;
+use state::{Gappy, Job, Unread};
 use telemetry::metrics;
 use watch::{HistoryQuery, JobId};
 
 use crate::{
-    api::{call::Reply, port::ReplyTo, range_reply::RangeParts},
+    api::{call::Reply, port::ReplyTo},
     inbox::Inbox,
     input::{BackendDone, Input, ReadDone},
     worker::JobHandler,
@@ -20,9 +24,10 @@ use crate::{
 const HASH_ROWS_PER_STEP: usize = 256;
 const HASH_BYTES_PER_STEP: usize = 1 << 20;
 
-/// Rows that one step of an answer reads or encodes.
-const ANSWER_ROWS_PER_STEP: usize = 256;
-const ANSWERS_PER_TURN: usize = 16;
+/// Rows that one step of a job of the state handles.
+const JOB_ROWS_PER_STEP: usize = 256;
+/// Steps of jobs for reads in one turn.
+const JOBS_PER_TURN: usize = 4;
 
 /// Hashes that may wait. Each keeps an old state in memory, and its caller may be gone.
 const HASHES_MAX: usize = 16;
@@ -39,21 +44,34 @@ pub(crate) enum ReadJob {
     HashKv { reply_to: ReplyTo, job: Box<HashJob> },
     /// A hash of the whole file, for a client.
     Hash { reply_to: ReplyTo, hash: Box<HashAll> },
-    /// A list of keys that must be sorted or encoded.
-    List { reply_to: ReplyTo, header: ResponseHeader, listed: Box<Listed> },
-    /// An answer whose rows must be read.
+    /// Rows that must be compared, sorted or read.
+    Step { owner: JobOwner, job: Job },
+    /// An answer that lacks the keys of a lease.
+    LeaseKeys { reply_to: ReplyTo, reply: LeaseTimeToLiveResponse, keys: Arc<BTreeSet<lease::Key>> },
+    /// Something that takes long to free.
+    Discard(Box<dyn Send>),
+    /// An answer for which a few rows must be read.
     Fill { reply_to: ReplyTo, reply: Box<Reply>, unread: Unread },
     /// Stop, and drop unfinished hashes.
     Stop,
 }
 
-/// Runs hashes, which read all rows, and large lists. They proceed in steps while no watcher waits for a
-/// read; several lists take turns.
+/// What waits for a job of the state.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum JobOwner {
+    /// The entry with this index.
+    Entry(u64),
+    /// A large read. The core has given its job this number.
+    Read(u64),
+}
+
+/// Runs hashes, which read all rows, and jobs of the state. They proceed in steps while no watcher waits for a
+/// read; the jobs of reads take turns.
 pub(crate) struct Reader {
     hashes: VecDeque<Hashing>,
-    answers: VecDeque<Answering>,
-    /// Lists that must be sorted keep many values in memory, so they are processed one at a time.
-    sorts: VecDeque<Answering>,
+    reads: VecDeque<(JobOwner, Job)>,
+    /// It has a step in each turn, because all writes wait for it.
+    entry: Option<(JobOwner, Job)>,
     core: Arc<Inbox<Input>>,
 }
 
@@ -87,26 +105,24 @@ impl JobHandler for Reader {
                 ReadJob::Hash { reply_to, hash } => {
                     self.hashes.push_back(Hashing::All { reply_to, hash, begun: None });
                 }
-                ReadJob::List { reply_to, header, listed } => {
-                    let queue = if listed.holds_values() { &mut self.sorts } else { &mut self.answers };
-                    queue.push_back(Answering { reply_to, work: Work::List { header, listed } });
+                ReadJob::Step { owner: owner @ JobOwner::Entry(_), job } => self.entry = Some((owner, job)),
+                ReadJob::Step { owner, job } => self.reads.push_back((owner, job)),
+                ReadJob::LeaseKeys { reply_to, reply, keys } => {
+                    let reply =
+                        Reply::LeaseTimeToLive(LeaseTimeToLiveResponse { keys: copy_keys(&keys), ..reply });
+                    self.report(ReadDone::Answer { reply_to, result: Ok(Box::new(reply)) });
                 }
-                ReadJob::Fill { reply_to, reply, unread } => {
-                    self.answers.push_back(Answering { reply_to, work: Work::Fill { reply, unread } });
+                ReadJob::Discard(garbage) => drop(garbage),
+                ReadJob::Fill { reply_to, mut reply, unread } => {
+                    let result = text(unread.fill(gappy(&mut reply))).map(|()| reply);
+                    self.report(ReadDone::Answer { reply_to, result });
                 }
             }
         }
-        for _ in 0..self.answers.len().min(ANSWERS_PER_TURN) {
-            let Some(answering) = self.answers.pop_front() else { break };
-            match answering.step() {
-                Ok(done) => self.report(done),
-                Err(rest) => self.answers.push_back(rest),
-            }
-        }
-        match self.sorts.pop_front().map(Answering::step) {
-            Some(Ok(done)) => self.report(done),
-            Some(Err(rest)) => self.sorts.push_front(rest),
-            None => {}
+        self.entry = self.entry.take().and_then(|job| self.step(job));
+        for _ in 0..JOBS_PER_TURN {
+            let unfinished = self.reads.pop_front().and_then(|job| self.step(job));
+            self.reads.extend(unfinished);
         }
         if let Some(done) = self.hashes.front_mut().and_then(Hashing::step) {
             self.hashes.pop_front();
@@ -120,7 +136,7 @@ impl JobHandler for Reader {
     }
 
     fn has_more(&self) -> bool {
-        !self.hashes.is_empty() || !self.answers.is_empty() || !self.sorts.is_empty()
+        !self.hashes.is_empty() || !self.reads.is_empty() || self.entry.is_some()
     }
 }
 
@@ -136,7 +152,21 @@ impl Drop for Reader {
 
 impl Reader {
     pub(crate) fn new(core: Arc<Inbox<Input>>) -> Reader {
-        Reader { hashes: VecDeque::new(), answers: VecDeque::new(), sorts: VecDeque::new(), core }
+        Reader { hashes: VecDeque::new(), reads: VecDeque::new(), entry: None, core }
+    }
+
+    /// Runs a step of a job. Returns it while there is more to do.
+    fn step(&self, (owner, mut job): (JobOwner, Job)) -> Option<(JobOwner, Job)> {
+        match job.step(JOB_ROWS_PER_STEP) {
+            Ok(false) => return Some((owner, job)),
+            Ok(true) => self.report(ReadDone::Step { owner, result: Ok(job) }),
+            Err(failure) => {
+                // Its memory is free before the caller can try again.
+                drop(job);
+                self.report(ReadDone::Step { owner, result: Err(failure) });
+            }
+        }
+        None
     }
 
     fn report(&self, done: ReadDone) {
@@ -145,44 +175,12 @@ impl Reader {
     }
 }
 
-/// An answer in progress.
-struct Answering {
-    reply_to: ReplyTo,
-    work: Work,
-}
-
-enum Work {
-    List { header: ResponseHeader, listed: Box<Listed> },
-    Fill { reply: Box<Reply>, unread: Unread },
-}
-
-impl Answering {
-    /// Runs a step. Returns itself while there is more to do.
-    fn step(self) -> Result<ReadDone, Answering> {
-        let Answering { reply_to, work } = self;
-        let result = match work {
-            Work::List { header, mut listed } => match listed.step(ANSWER_ROWS_PER_STEP) {
-                Ok(None) => return Err(Answering { reply_to, work: Work::List { header, listed } }),
-                Ok(Some(answer)) => Ok(Box::new(list_reply(header, answer))),
-                Err(failure) => Err(failure.to_string()),
-            },
-            Work::Fill { mut reply, mut unread } => match unread.step(ANSWER_ROWS_PER_STEP) {
-                Ok(false) => return Err(Answering { reply_to, work: Work::Fill { reply, unread } }),
-                Ok(true) => {
-                    unread.fill(gappy(&mut reply));
-                    Ok(reply)
-                }
-                Err(failure) => Err(failure.to_string()),
-            },
-        };
-        Ok(ReadDone::Answer { reply_to, result })
-    }
-}
-
-fn list_reply(header: ResponseHeader, answer: RangeAnswer) -> Reply {
-    let RangeAnswer { rows, more, count, revision, rest: _ } = answer;
-    let header = ResponseHeader { revision, ..header };
-    Reply::Range(RangeParts { header, rows, more, count, rest: None })
+/// Copies keys into one buffer, which the network thread frees much faster than many.
+fn copy_keys(keys: &BTreeSet<lease::Key>) -> Vec<Bytes> {
+    let mut all = Vec::with_capacity(keys.iter().map(|key| key.len()).sum());
+    keys.iter().for_each(|key| all.extend_from_slice(key));
+    let mut all = Bytes::from(all);
+    keys.iter().map(|key| all.split_to(key.len())).collect()
 }
 
 fn gappy(reply: &mut Reply) -> Gappy<'_> {
@@ -266,7 +264,8 @@ mod tests {
                 break ReadJob::CompactionHash { job, of: 0 };
             }
         };
-        let query = HistoryQuery { job: JobId(1), from: 7, to: 7, bytes_max: 1 << 20, rows_max: 1 };
+        let extent = watch::Extent::Part { from_sub: 0 };
+        let query = HistoryQuery { job: JobId(1), from: 7, to: 7, bytes_max: 1 << 20, rows_max: 1, extent };
         (hash, ReadJob::History { query, view: store.history(7, 7).unwrap() })
     }
 

@@ -37,14 +37,17 @@ impl<J> Default for Worker<J> {
 impl<J: Send + 'static> Worker<J> {
     /// Starts a thread that runs `handler` until it ends.
     ///
-    /// # Panics
-    /// When the process cannot start another thread, because it could not serve anything.
-    pub(crate) fn start(&mut self, name: &str, handler: impl JobHandler<Job = J> + Send + 'static) {
+    /// # Errors
+    /// When the process cannot start another thread.
+    pub(crate) fn start(
+        &mut self,
+        name: &str,
+        handler: impl JobHandler<Job = J> + Send + 'static,
+    ) -> io::Result<()> {
         let jobs = Arc::clone(&self.jobs);
         let body = move || run(&jobs, handler);
-        let spawned: io::Result<_> = thread::Builder::new().name(name.to_string()).spawn(body);
-        let thread = spawned.unwrap_or_else(|e| panic!("cannot start the {name} thread: {e}"));
-        self.thread = Some(thread);
+        self.thread = Some(thread::Builder::new().name(name.to_string()).spawn(body)?);
+        Ok(())
     }
 
     /// The queue of jobs, for handling them without a thread.

@@ -18,6 +18,7 @@ use proto::{
 use tokio::time::Instant;
 
 use crate::{
+    body::Body,
     errors::{Code, Reason, Status},
     gateway::Documents,
     head::{self, Head},
@@ -28,6 +29,7 @@ use crate::{
     service, slow,
     thread::Thread,
     trail::{Observers, Origin, Trail},
+    validate,
 };
 use serve::{
     Deadline, Peer, ReplyBuffer,
@@ -46,6 +48,8 @@ const SMALL: usize = 16 << 10;
 const CALL_BYTES: usize = 2 << 10;
 /// Longer messages may need much more memory when they are decoded, so this is estimated before.
 const WEIGHED_BYTES_MIN: usize = 512;
+/// The operations of a transaction that needs more memory than this are counted before it is decoded.
+const COUNTED_WEIGHT_MIN: usize = 4 << 20;
 /// Wire key of `RangeStreamResponse.range_response`.
 const KEY_RANGE_RESPONSE: u8 = 0x0a;
 
@@ -345,6 +349,9 @@ impl Call {
         }
         let weight = (form.weigh)(&bytes);
         if weight > 0 {
+            if weight > COUNTED_WEIGHT_MIN && self.method == Method::Txn {
+                validate::encoded_txn(&bytes, self.thread.common.limits.txn_ops_max)?;
+            }
             self.hold_bytes(weight)?;
         }
         self.sample(&bytes);
@@ -566,7 +573,7 @@ impl Call {
     ///
     /// # Errors
     /// Returns why the call must end.
-    pub(crate) fn send_body(&mut self, body: RangeReply) -> impl Future<Output = Result<(), End>> {
+    pub(crate) fn send_body(&mut self, body: impl Body) -> impl Future<Output = Result<(), End>> {
         self.send_pieces(&[], body)
     }
 
@@ -581,11 +588,10 @@ impl Call {
     }
 
     /// Sends `wrapper` and the body as one message.
-    async fn send_pieces(&mut self, wrapper: &[u8], mut body: RangeReply) -> Result<(), End> {
-        let mut left = body.encoded_len();
+    async fn send_pieces(&mut self, wrapper: &[u8], mut body: impl Body) -> Result<(), End> {
+        let mut left = body.for_log().len;
         if let Some(late) = self.late() {
-            let reply = slow::Reply { bytes: &[], len: left, count: body.count() };
-            late.write_log(&self.remote, Some(reply), None);
+            late.write_log(&self.remote, Some(body.for_log()), None);
         }
         let total = wrapper.len() + left;
         let mut first = Vec::with_capacity(PREFIX_LEN + wrapper.len() + left.min(SMALL));
@@ -726,7 +732,7 @@ fn decode<Q: Message + Name + Default>(thread: &Thread, bytes: Bytes) -> Result<
 /// Appends the next piece of a body, so that `piece` has at most `full` bytes. `left` is the number of
 /// announced bytes that were not returned yet.
 async fn next_piece(
-    body: &mut RangeReply,
+    body: &mut impl Body,
     piece: &mut Vec<u8>,
     full: usize,
     left: &mut usize,

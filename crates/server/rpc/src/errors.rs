@@ -23,6 +23,9 @@ macro_rules! reasons {
             /// A function of etcd that is not supported yet.
             #[error("mainstay: {0} is not supported yet")]
             Unsupported(&'static str),
+            /// The request exceeds a limit that etcd does not have: code ResourceExhausted.
+            #[error("mainstay: {0}")]
+            OverLimit(String),
             /// An error that clients cannot identify: code Unknown with this text.
             #[error("{0}")]
             Other(String),
@@ -34,6 +37,7 @@ macro_rules! reasons {
                 match self {
                     $(Reason::$variant => Status { code: Code::$code, message: Cow::Borrowed($text) },)*
                     Reason::Unsupported(_) => Status::new(Code::Unimplemented, self.to_string()),
+                    Reason::OverLimit(_) => Status::new(Code::ResourceExhausted, self.to_string()),
                     Reason::Other(text) => Status::new(Code::Unknown, text.clone()),
                 }
             }

@@ -23,6 +23,7 @@
 #![allow(async_fn_in_trait, reason = "futures stay on their network thread; callers need no bounds on them")]
 
 mod audit;
+mod body;
 mod call;
 mod config;
 pub mod errors;

@@ -38,7 +38,7 @@ macro_rules! for_methods {
             RangeStream "etcdserverpb.KV" "RangeStream" ServerStream [] (run range::range_stream);
             Put "etcdserverpb.KV" "Put" Unary ["kv/put"] (frequent);
             DeleteRange "etcdserverpb.KV" "DeleteRange" Unary ["kv/deleterange"]
-                (pass delete_range, validate::delete_range);
+                (run delete_range);
             Txn "etcdserverpb.KV" "Txn" Unary ["kv/txn"] (frequent);
             Compact "etcdserverpb.KV" "Compact" Unary ["kv/compaction"] (pass compact);
             Watch "etcdserverpb.Watch" "Watch" BidiStream ["watch"] (run watch::watch);

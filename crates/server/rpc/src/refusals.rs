@@ -10,6 +10,9 @@ impl From<Error> for Reason {
             Error::Rejected(rejection) => rejection.into(),
             Error::RequestTooLarge => Reason::RequestTooLarge,
             Error::TooManyRequests => Reason::TooManyRequests,
+            Error::SortTooLarge | Error::AppliedButSortTooLarge | Error::KeptValuesTooLarge { .. } => {
+                Reason::OverLimit(error.to_string())
+            }
             Error::ProposalDropped => Reason::ProposalDropped,
             Error::NoLeader => Reason::NoLeader,
             Error::LeaderChanged => Reason::LeaderChanged,

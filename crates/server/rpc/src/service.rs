@@ -3,7 +3,7 @@
 
 use std::pin::pin;
 
-use node::{AuthCall, AuthReply, Caller};
+use node::{Answered, AuthCall, AuthReply, Caller};
 use prost::{Message, Name};
 use proto::{EncodedPut, etcdserverpb::PutResponse};
 
@@ -42,7 +42,7 @@ pub(crate) async fn dispatch(call: &mut Call) -> Result<(), End> {
         Method::Txn => {
             let ops_max = call.thread.common.limits.txn_ops_max;
             let check = |request: &_| validate::txn(request, ops_max);
-            unary(call, check, Port::txn).await
+            streamed(call, check, Port::txn_streamed).await
         }
         // Boxed, because the state of rare calls would otherwise enlarge that of frequent ones.
         _ => Box::pin(dispatch_rare(call)).await,
@@ -109,6 +109,30 @@ async fn unary<Q: Message + Name + Default, P: Message, E: Into<Reason>>(
     let answer = call.exchange.wait(pin!(run(&call.thread.member.port, caller, request))).await?;
     let Some(framed) = call.answer(message::append, &answer.map_err(Into::into)?)? else { return Ok(()) };
     Box::pin(call.send_framed(framed)).await
+}
+
+/// Like [`unary`], for a reply that may be too large for memory.
+async fn streamed<Q: Message + Name + Default, P: Message>(
+    call: &mut Call,
+    check: impl FnOnce(&Q) -> Result<(), Reason>,
+    run: impl AsyncFnOnce(&Port, Caller, Q) -> Result<Answered<P>, node::Error>,
+) -> Result<(), End> {
+    let request = call.unary_request().await?;
+    call.admit(false)?;
+    let request = checked(request, check)?;
+    let caller = call.take_caller();
+    let answer = call.exchange.wait(pin!(run(&call.thread.member.port, caller, request))).await?;
+    let framed = match answer.map_err(Reason::from)? {
+        Answered::Whole(reply) => call.answer(message::append, &reply)?,
+        Answered::Streamed(body) => return Box::pin(call.send_body(body)).await,
+    };
+    let Some(framed) = framed else { return Ok(()) };
+    Box::pin(call.send_framed(framed)).await
+}
+
+/// KV.DeleteRange.
+async fn delete_range(call: &mut Call) -> Result<(), End> {
+    streamed(call, validate::delete_range, Port::delete_range_streamed).await
 }
 
 /// Returns a request if it is valid. Handlers do not look at their requests themselves, because a future keeps

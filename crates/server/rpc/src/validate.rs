@@ -15,9 +15,12 @@ use proto::{
 
 use crate::errors::Reason;
 
+mod counts;
 mod duplicates;
 #[cfg(test)]
 mod tests;
+
+pub(crate) use counts::encoded_txn;
 
 type Checked = Result<(), Reason>;
 

@@ -98,7 +98,7 @@ fn decode_and_judge(machine: &mut Machine, method: Method, subject: &Subject, by
             let txn = guarded!(pb::TxnRequest, |r| validate::txn(r, TXN_OPS_MAX).is_ok());
             if let Some(txn) = txn.filter(state::is_read_only) {
                 let _ = state::is_serializable(&txn);
-                let _ = machine.state.read_only_txn(&txn);
+                let _ = machine.state.read_only_txn(txn);
             }
         }
         Method::Put => drop(guarded!(pb::PutRequest, |r| validate::put(r).is_ok())),

@@ -113,8 +113,8 @@ impl World {
                     }
                     Effect::ReadHistory(query) => {
                         let store = self.machine.state.store();
-                        match store
-                            .history(query.from, query.to)
+                        match query
+                            .view(store)
                             .map_err(drop)
                             .and_then(|history| query.read(history).map_err(drop))
                         {

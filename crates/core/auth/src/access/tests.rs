@@ -7,18 +7,18 @@ fn subject(user: &str, revision: u64) -> Subject {
     Subject { user: user.to_owned(), revision }
 }
 
-fn no_leases(_: WhichLeases, _: &mut dyn FnMut(&[u8]) -> Result<(), Rejection>) -> Result<(), Rejection> {
-    Ok(())
+fn no_leases(_: WhichLeases, _: &[u8]) -> Option<Arc<[u8]>> {
+    None
 }
 
 /// Lease 1 has the keys `a` and `b`, and lease 2 has `z`.
-fn leases(
-    which: WhichLeases,
-    visit: &mut dyn FnMut(&[u8]) -> Result<(), Rejection>,
-) -> Result<(), Rejection> {
+fn leases(which: WhichLeases, from: &[u8]) -> Option<Arc<[u8]>> {
     let attached = [(1, "a"), (1, "b"), (2, "z")];
     let asked = |id| which == WhichLeases::All || which == WhichLeases::One(LeaseId(id));
-    attached.iter().filter(|(id, _)| asked(*id)).try_for_each(|(_, key)| visit(key.as_bytes()))
+    attached
+        .iter()
+        .find(|(id, key)| asked(*id) && key.as_bytes() >= from)
+        .map(|(_, key)| key.as_bytes().into())
 }
 
 /// root has the role root, alice may read and write `a`..`c`, bob may read everything, and carol has no role.

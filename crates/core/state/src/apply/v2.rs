@@ -5,7 +5,7 @@ use cluster::{V2Metadata, V2Request};
 use types::MemberId;
 
 use super::{Applied, Done, Reply, done};
-use crate::{Failure, State, Unread};
+use crate::{State, Unread};
 
 impl State {
     /// Applies an entry that is not a request of the current API; `error` contains the reason. Like in etcd
@@ -27,8 +27,7 @@ impl State {
                 let (request_id, outcome) = (request.id, Ok(reply));
                 Ok(Applied { request_id, outcome, changes, effect, operation: "", unread })
             }
-            Err(Failure::Fatal(reason)) => Err(reason),
-            Err(Failure::Rejected(rejection)) => Err(rejection.to_string()),
+            Err(failure) => Err(failure.to_string()),
         }
     }
 

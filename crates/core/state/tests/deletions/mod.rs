@@ -1,18 +1,21 @@
-//! Entries that delete many keys are applied in parts. The result must be the same as in one step, which is how a
-//! transaction deletes.
+//! Entries that delete many keys are applied in parts. The result must be the same as in one step.
 
 use proto::etcdserverpb::{self as pb, InternalRaftRequest};
-use state::Reply;
+use state::{Limits, Reply};
 use types::{Write, bucket};
 
-use crate::support::{Machine, delete, grant, put, put_with, revoke, single, txn};
+use crate::{
+    steps::AT_ONCE,
+    support::{Machine, delete, grant, put, put_with, revoke, single, txn},
+};
 
 /// More keys than two parts delete.
 const KEYS: usize = 2_500;
 
 /// A machine with many keys of lease 7, and another key.
-fn filled() -> Machine {
+fn filled(limits: Limits) -> Machine {
     let mut machine = Machine::new();
+    machine.state.set_limits(limits);
     machine.apply(grant(7));
     let attached = |n: usize| put_with(&format!("k{n:05}"), "v", |put| put.lease = 7);
     machine.apply(txn(vec![], (0..KEYS).map(attached).collect(), vec![]));
@@ -36,10 +39,10 @@ fn apply_unseen(machine: &mut Machine, request: InternalRaftRequest) -> state::A
 
 #[test]
 fn a_range_is_deleted_in_parts_as_in_one_step() {
-    let (mut parts, mut whole) = (filled(), filled());
+    let (mut parts, mut whole) = (filled(Limits::default()), filled(AT_ONCE));
     let range = pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: true };
     let request = InternalRaftRequest { delete_range: Some(range), ..Default::default() };
-    let applied = apply_unseen(&mut parts, request).complete().unwrap();
+    let applied = apply_unseen(&mut parts, request).complete(&parts.state).unwrap();
     let expected = whole.apply(txn(vec![], vec![delete("k", "l")], vec![]));
     assert_eq!(applied.changes, expected.changes);
     let Ok(Reply::DeleteRange(reply)) = applied.outcome else { panic!("another reply") };
@@ -52,7 +55,7 @@ fn a_range_is_deleted_in_parts_as_in_one_step() {
 
 #[test]
 fn a_lease_with_many_keys_ends_in_parts() {
-    let (mut parts, mut whole) = (filled(), filled());
+    let (mut parts, mut whole) = (filled(Limits::default()), filled(AT_ONCE));
     let applied = apply_unseen(&mut parts, revoke(7));
     let expected = whole.apply(txn(vec![], vec![delete("k", "l")], vec![]));
     assert_eq!(applied.changes, expected.changes);
@@ -66,7 +69,7 @@ fn a_lease_with_many_keys_ends_in_parts() {
 
 #[test]
 fn a_deletion_begins_again_after_a_crash() {
-    let (mut crashed, mut whole) = (filled(), filled());
+    let (mut crashed, mut whole) = (filled(Limits::default()), filled(AT_ONCE));
     let mut crashes = 0;
     crashed.apply_in_parts(single(delete("k", "l")), |machine| {
         if crashes == 0 {

@@ -17,7 +17,7 @@ use vfs::SimDisk;
 /// A state with its backend, and the entries since the last commit.
 pub(crate) struct Machine {
     db: Db,
-    state: State,
+    pub(crate) state: State,
     /// Entries since the last commit, which are applied again after a restart.
     since: Vec<Entry>,
 }
@@ -137,14 +137,17 @@ impl Machine {
     pub(crate) fn rows(&mut self) -> Vec<(String, String, i64)> {
         let everything =
             pb::RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..Default::default() };
-        let mut rows = self.state.range(&everything).unwrap().rows;
-        (0..rows.len())
-            .map(|i| {
+        let state::RangeAnswer { mut rows, mut rest, .. } = self.state.range(&everything).unwrap();
+        let mut all = Vec::new();
+        loop {
+            for i in 0..rows.len() {
                 let kv = proto::mvccpb::KeyValue::decode(rows.fetch(i).unwrap()).unwrap();
                 let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
-                (text(&kv.key), text(&kv.value), kv.version)
-            })
-            .collect()
+                all.push((text(&kv.key), text(&kv.value), kv.version));
+            }
+            let Some(rest) = rest.as_mut().filter(|rest| rest.framed_bytes > 0) else { return all };
+            rows = self.state.next_rows(rest).unwrap();
+        }
     }
 
     /// Everything that clients can read.

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use mvcc::MvccError;
 
 use self::matches::{Matches, Missing, Next};
-use super::Hub;
+use super::{Hub, large::Large};
 use crate::{
-    effect::{Effect, HistoryQuery, JobId},
+    effect::{Effect, Extent, HistoryQuery, JobId},
     event::Prev,
     lagging::Wait,
     limits::LOOK_BACK_REVISIONS,
@@ -25,6 +25,8 @@ pub(super) enum Job {
     Changes,
     /// Reads previous rows for this slice.
     PrevRows(Slice, Vec<Missing>),
+    /// Reads changes or previous rows of a large revision.
+    Large(Box<Large>),
 }
 
 impl Hub {
@@ -37,6 +39,9 @@ impl Hub {
     pub fn catch_up(&mut self, rows: &impl PrevRows) -> Result<(), MvccError> {
         self.notify(rows)?;
         self.release_if_full();
+        if !self.large_replies.is_empty() {
+            self.large_replies.retain(|body| !body.is_unique());
+        }
         let missing = self.serve_recent(rows)?;
         if self.job.is_some() {
             return Ok(());
@@ -58,7 +63,12 @@ impl Hub {
 
     /// Handles the result of [`Effect::ReadHistory`]. Outdated results are ignored.
     pub fn history_read(&mut self, job: JobId, chunk: HistoryChunk, rows: &impl PrevRows) {
-        let Some(Job::Changes) = self.take_job(job) else { return };
+        match self.take_job(job) {
+            Some(Job::Changes) if chunk.is_large => return self.begin_large(chunk.slice.from),
+            Some(Job::Changes) => {}
+            Some(Job::Large(large)) => return self.part_read(large, chunk, rows),
+            Some(Job::PrevRows(..)) | None => return,
+        }
         let mut slice = chunk.slice;
         let missing = self.find_and_serve(&mut slice, rows);
         if missing.is_empty() {
@@ -73,7 +83,11 @@ impl Hub {
     /// # Panics
     /// Panics if the number of rows differs.
     pub fn rows_read(&mut self, job: JobId, values: Vec<Bytes>, rows: &impl PrevRows) {
-        let Some(Job::PrevRows(mut slice, missing)) = self.take_job(job) else { return };
+        let (mut slice, missing) = match self.take_job(job) {
+            Some(Job::PrevRows(slice, missing)) => (slice, missing),
+            Some(Job::Large(large)) => return self.large_rows_read(large, values),
+            Some(Job::Changes) | None => return,
+        };
         assert_eq!(values.len(), missing.len(), "one value per requested row");
         for (missing, value) in missing.iter().zip(values) {
             *slice.prev_mut(missing.main, missing.event) = Prev::Row(value);
@@ -95,7 +109,7 @@ impl Hub {
         self.job.take_if(|(running, _)| *running == job).map(|(_, job)| job)
     }
 
-    fn new_job(&mut self, job: Job) -> JobId {
+    pub(super) fn new_job(&mut self, job: Job) -> JobId {
         self.last_job = JobId(self.last_job.0 + 1);
         self.job = Some((self.last_job, job));
         self.last_job
@@ -178,6 +192,7 @@ impl Hub {
             to,
             bytes_max: limits.slice_bytes_max,
             rows_max: limits.slice_rows_max,
+            extent: Extent::Revisions { large_rows: limits.large_rows, large_bytes: limits.large_bytes },
         };
         self.outbox.effects.push(Effect::ReadHistory(query));
     }
@@ -185,6 +200,13 @@ impl Hub {
     /// Requests the missing rows of `slice`, and truncates the slice where they become too many.
     fn read_rows(&mut self, mut slice: Slice, mut missing: Vec<Missing>) {
         let first = missing[0].main;
+        let of_first = missing.iter().take_while(|missing| missing.main == first);
+        if of_first.map(|missing| missing.row.row_len as usize).sum::<usize>()
+            > self.outbox.limits.large_bytes
+            && self.ready_at(first).next().is_some()
+        {
+            return self.begin_large(first);
+        }
         let mut bytes = 0_usize;
         let too_many = missing.iter().position(|missing| {
             bytes = bytes.saturating_add(missing.row.row_len as usize);
@@ -200,7 +222,11 @@ impl Hub {
         self.outbox.effects.push(Effect::ReadRows { job, rows });
     }
 
-    fn is_ready(&self, slot: Slot) -> bool {
+    pub(super) fn awaits_rows(&self, slot: Slot) -> bool {
+        self.registry.watchers[slot].state == State::Lagging(Lag::Rows)
+    }
+
+    pub(super) fn is_ready(&self, slot: Slot) -> bool {
         matches!(self.registry.watchers[slot].state, State::Lagging(Lag::Turn(_)))
     }
 

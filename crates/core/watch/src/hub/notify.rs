@@ -87,17 +87,15 @@ impl Hub {
         // Watchers may also request the previous pairs.
         let prev_len = |change: &Change| change.prev.as_ref().map_or(0, |prev| prev.row_len as usize);
         let bytes = changes.iter().map(|change| change.row.len() + prev_len(change)).sum::<usize>();
+        let is_large = bytes > limits.large_bytes
+            && changes.iter().map(|change| change.row.len()).sum::<usize>() > limits.large_bytes;
+        if is_large || self.is_large(changes.len()) {
+            let keys = || changes.iter().map(Change::key);
+            return self.record_large(main, keys().min().zip(keys().max()).unwrap_or_default(), rows);
+        }
         let Fresh { batches, bytes: gathered, .. } = &self.fresh;
         if alone || batches.len() >= limits.reply_revisions_max || gathered + bytes > limits.reply_bytes_max {
             self.notify(rows)?;
-        }
-        let is_huge = changes.len() * size_of::<Event>() > limits.recent_bytes_max;
-        if alone && is_huge && !self.are_watched(changes) {
-            // Nobody receives it, and it is too large to be kept for watchers that are behind.
-            self.head = main;
-            self.gathering.count(bytes);
-            self.recent.skip_to(main);
-            return Ok(());
         }
         let batch = Batch { main, events: changes.iter().map(Event::from_change).collect() };
         self.head = main;
@@ -125,13 +123,6 @@ impl Hub {
         replaced.push(before);
         *gathered += bytes;
         if alone { self.notify(rows) } else { Ok(()) }
-    }
-
-    /// Whether anyone watches a key between the first and the last changed key, in key order. That is much faster
-    /// than to look for the watchers of each.
-    fn are_watched(&self, changes: &[Change]) -> bool {
-        let keys = || changes.iter().map(Change::key);
-        keys().min().zip(keys().max()).is_some_and(|(first, last)| self.registry.index.touches(first, last))
     }
 
     /// Sends synced watchers all changes since the last call. `rows` must be the current store.

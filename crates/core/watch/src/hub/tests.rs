@@ -4,6 +4,7 @@ mod backing;
 mod cost;
 mod gather;
 mod invariants;
+mod large;
 mod model;
 mod rules;
 mod store;

@@ -8,6 +8,7 @@ use state::{AuthReply, RangeRows};
 use super::{
     Caller, Error, Port, SnapshotImage,
     range_reply::{RangeId, RangeParts},
+    streamed_reply::Outline,
 };
 
 macro_rules! auth_calls {
@@ -97,6 +98,8 @@ macro_rules! calls {
             DeleteRange(pb::DeleteRangeResponse),
             Txn(pb::TxnResponse),
             Range(RangeParts),
+            /// To a transaction or a deletion with many rows.
+            Outline(Box<Outline>),
             $($(#[$doc])* $variant($reply),)*
         }
 

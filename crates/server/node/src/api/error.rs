@@ -14,6 +14,21 @@ pub enum Error {
     /// More than 5,000 committed entries wait to be applied, or the memory limit is reached.
     #[error("too many requests")]
     TooManyRequests,
+    /// A list cannot be sorted in the memory that is free for that.
+    #[error(
+        "the sorted range needs more memory than is free for sorting; set a limit, request fewer keys, or request \
+         them in ascending order of keys"
+    )]
+    SortTooLarge,
+    /// Like `SortTooLarge`, for a range in a transaction that has taken effect.
+    #[error("the transaction was applied, but its reply is not sent: {}", Error::SortTooLarge)]
+    AppliedButSortTooLarge,
+    /// The puts of a transaction would write too much with `ignore_value`.
+    #[error("the values that the transaction keeps with ignore_value exceed {bytes_max} bytes; split it")]
+    KeptValuesTooLarge {
+        /// The limit.
+        bytes_max: usize,
+    },
     /// Raft refused the proposal: leadership is being handed over.
     #[error("raft proposal dropped")]
     ProposalDropped,

@@ -47,7 +47,7 @@ pub(crate) type ReplyBox = Arc<Mailbox<Letter>>;
 pub(crate) struct PortId(u64);
 
 /// The receiver of the answer to a call.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReplyTo {
     pub(crate) port: PortId,
     pub(crate) slot: SlotId,
@@ -197,7 +197,12 @@ impl Shared {
     /// Handles an answer whose caller is gone. The core keeps the remaining rows of a large range, which
     /// block compaction, so it should be informed at once.
     fn abandon(&self, answer: Answer) {
-        if let Ok(Reply::Range(RangeParts { rest: Some((id, _)), .. })) = answer {
+        let rest = match answer {
+            Ok(Reply::Range(RangeParts { rest, .. })) => rest.map(|(id, _)| id),
+            Ok(Reply::Outline(outline)) => outline.rest,
+            _ => None,
+        };
+        if let Some(id) = rest {
             self.post(Input::RangeDropped(id));
         }
     }
@@ -344,9 +349,14 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        let answer = self.shared.slots.borrow_mut().release(self.slot);
+        let mut slots = self.shared.slots.borrow_mut();
+        let is_unanswered = matches!(slots.slots[self.slot.index as usize].state, SlotState::Waiting(_));
+        let answer = slots.release(self.slot);
+        drop(slots);
         if let Some(answer) = answer {
             self.shared.abandon(answer);
+        } else if is_unanswered {
+            self.shared.post_report(Input::CallDropped(ReplyTo { port: self.shared.id, slot: self.slot }));
         }
     }
 }

@@ -31,10 +31,27 @@ pub(crate) struct RangeParts {
 }
 
 /// The remaining rows of a range. Dropping it lets the core release the range.
-struct RemainingRows {
+pub(super) struct RemainingRows {
     port: Port,
     id: RangeId,
-    framed_bytes: u64,
+}
+
+impl RemainingRows {
+    pub(super) fn new(port: &Port, id: RangeId) -> RemainingRows {
+        RemainingRows { port: port.clone(), id }
+    }
+
+    /// Requests the next rows, and subtracts their size from `framed_bytes`, which must not be 0.
+    pub(super) async fn next_rows(&self, framed_bytes: &mut u64) -> Result<RangeRows, Error> {
+        loop {
+            // A slice may contain only deleted keys, or keys that a filter excludes.
+            let rows = self.port.range_rows(Caller::internal(), self.id).await?;
+            if !rows.is_empty() {
+                *framed_bytes = framed_bytes.saturating_sub(rows.framed_bytes());
+                return Ok(rows);
+            }
+        }
+    }
 }
 
 impl Drop for RemainingRows {
@@ -71,10 +88,16 @@ impl Port {
         Ok(self.range_reply(self.range_chunk(caller, request).await?))
     }
 
+    /// Tells the core that a row cannot be read.
+    pub(super) fn report_damage(&self, reason: String) -> Error {
+        self.shared.post(Input::ReadFailed(reason.clone()));
+        Error::Storage(reason)
+    }
+
     #[inline]
     fn range_reply(&self, parts: RangeParts) -> RangeReply {
         let RangeParts { header, rows, more, count, rest } = parts;
-        let rest = rest.map(|(id, framed_bytes)| RemainingRows { port: self.clone(), id, framed_bytes });
+        let rest = rest.map(|(id, framed_bytes)| (RemainingRows::new(self, id), framed_bytes));
         let (header, port, rows_bytes) = (Some(header), self.clone(), rows.framed_bytes() as usize);
         RangeReply { header, rows, rows_bytes, rest, more, count, next: 0, stage: Stage::Header, port }
     }
@@ -92,7 +115,8 @@ pub struct RangeReply {
     rows: RangeRows,
     /// Their size in the message, in bytes.
     rows_bytes: usize,
-    rest: Option<RemainingRows>,
+    /// The other rows, and their size.
+    rest: Option<(RemainingRows, u64)>,
     more: bool,
     count: i64,
     /// Next row to encode.
@@ -126,7 +150,7 @@ impl RangeReply {
         self.more
     }
 
-    /// The number of pairs received so far. That is all of them, unless the range is large and has no limit.
+    /// The number of pairs received so far. That is all of them, unless the range is large.
     pub fn len(&self) -> usize {
         self.rows.len()
     }
@@ -141,14 +165,8 @@ impl RangeReply {
     /// # Errors
     /// `Storage` when it cannot be read.
     pub(crate) fn last_key(&self) -> Result<Bytes, Error> {
-        let key = self.rows.last_key().map_err(|error| self.report(error.to_string()))?;
-        key.ok_or_else(|| self.report("the last row of a range is not a valid KeyValue".into()))
-    }
-
-    /// Tells the core that a row cannot be read.
-    fn report(&self, reason: String) -> Error {
-        self.port.shared.post(Input::ReadFailed(reason.clone()));
-        Error::Storage(reason)
+        let key = self.rows.last_key().map_err(|error| self.port.report_damage(error.to_string()))?;
+        key.ok_or_else(|| self.port.report_damage("the last row of a range is not a valid KeyValue".into()))
     }
 
     /// Whether all rows were received, so that [`RangeReply::fill`] need not wait. Even a short reply may be
@@ -175,7 +193,7 @@ impl RangeReply {
 
     /// Length of the encoded message in bytes; the total of all pieces.
     pub fn encoded_len(&self) -> usize {
-        let rest = self.rest.as_ref().map_or(0, |rest| rest.framed_bytes as usize);
+        let rest = self.rest.as_ref().map_or(0, |(_, framed_bytes)| *framed_bytes as usize);
         self.header_len() + self.rows_bytes + rest + self.tail_len()
     }
 
@@ -236,15 +254,11 @@ impl RangeReply {
 
     /// Requests more rows; returns `false` when there are none.
     async fn next_slice(&mut self) -> Result<bool, Error> {
-        let Some(rest) = &mut self.rest else { return Ok(false) };
-        self.rows = rest.port.range_rows(Caller::internal(), rest.id).await?;
+        let Some((rest, framed_bytes)) = &mut self.rest else { return Ok(false) };
+        self.rows = rest.next_rows(framed_bytes).await?;
         self.next = 0;
-        if self.rows.is_empty() {
-            self.rest = None;
-            return Ok(false);
-        }
         self.rows_bytes = self.rows.framed_bytes() as usize;
-        rest.framed_bytes = rest.framed_bytes.saturating_sub(self.rows_bytes as u64);
+        self.rest.take_if(|(_, framed_bytes)| *framed_bytes == 0);
         Ok(true)
     }
 
@@ -261,7 +275,7 @@ impl RangeReply {
             piece.push(KEY_KVS);
             encoding::encode_varint(row_len as u64, piece);
         });
-        appended.map_err(|error| self.report(error.to_string()))?;
+        appended.map_err(|error| self.port.report_damage(error.to_string()))?;
         self.next = end;
         Ok(())
     }
@@ -278,6 +292,6 @@ impl RangeReply {
 }
 
 /// The encoded length of a length-delimited field with a one-byte key.
-fn framed_len(len: usize) -> usize {
+pub(super) fn framed_len(len: usize) -> usize {
     1 + encoding::encoded_len_varint(len as u64) + len
 }

@@ -9,7 +9,7 @@ use proto::{
 use state::{Subject, is_read_only};
 
 use super::{
-    Caller, Error, Port,
+    Answered, Caller, Error, Port, StreamedReply,
     call::{Reply, Request},
     port::Call,
 };
@@ -36,6 +36,9 @@ pub(crate) struct Draft {
     pub(crate) cost: u64,
     /// Whether it is a compaction, which frees space, or an alarm, which may report the lack of space.
     pub(crate) helps: bool,
+    /// The keys whose values a transaction keeps with `ignore_value`, in any branch.
+    #[allow(clippy::box_collection, reason = "nearly all drafts have none, and are moved several times")]
+    pub(crate) kept_keys: Option<Box<Vec<Bytes>>>,
 }
 
 impl Draft {
@@ -48,7 +51,11 @@ impl Draft {
 
     fn of(operation: &Operation, entry: BytesMut) -> Draft {
         let helps = matches!(operation, Operation::Compaction(_) | Operation::Alarm(_));
-        Draft { entry, cost: cost(operation) as u64, helps }
+        let mut kept_keys = None;
+        let cost = cost(operation, &mut |key| {
+            kept_keys.get_or_insert_with(Box::<Vec<_>>::default).push(key.clone())
+        });
+        Draft { entry, cost: cost as u64, helps, kept_keys }
     }
 
     /// Completes the entry with the id of its proposal and its user.
@@ -99,23 +106,28 @@ fn encode(operation: &Operation, len: usize, entry: &mut BytesMut) {
     operation.encode(&mut &mut entry[begin..]);
 }
 
-/// Estimates how many bytes an operation adds to the file.
-fn cost(operation: &Operation) -> usize {
+/// Estimates how many bytes an operation adds to the file. Calls `keeps` for [`Draft::kept_keys`].
+fn cost(operation: &Operation, keeps: &mut dyn FnMut(&Bytes)) -> usize {
     match operation {
         Operation::Put(put) => PAIR_COST + put.key.len() + put.value.len(),
-        Operation::Txn(txn) => txn_cost(txn),
+        Operation::Txn(txn) => txn_cost(txn, keeps),
         Operation::LeaseGrant(_) => LEASE_COST,
         _ => 0,
     }
 }
 
 /// The cost of the more expensive branch, including nested transactions.
-fn txn_cost(txn: &TxnRequest) -> usize {
-    let branch = |ops: &[RequestOp]| -> usize {
+fn txn_cost(txn: &TxnRequest, keeps: &mut dyn FnMut(&Bytes)) -> usize {
+    let mut branch = |ops: &[RequestOp]| -> usize {
         ops.iter()
             .map(|op| match &op.request {
-                Some(Op::RequestPut(put)) => PAIR_COST + put.key.len() + put.value.len(),
-                Some(Op::RequestTxn(inner)) => txn_cost(inner),
+                Some(Op::RequestPut(put)) => {
+                    if put.ignore_value {
+                        keeps(&put.key);
+                    }
+                    PAIR_COST + put.key.len() + put.value.len()
+                }
+                Some(Op::RequestTxn(inner)) => txn_cost(inner, keeps),
                 _ => 0,
             })
             .sum()
@@ -149,7 +161,7 @@ impl Port {
         })
     }
 
-    /// Deletes a range.
+    /// Deletes a range. The whole reply is in memory.
     ///
     /// # Errors
     /// See [`Error`].
@@ -157,15 +169,28 @@ impl Port {
         &self,
         caller: Caller,
         request: pb::DeleteRangeRequest,
-    ) -> impl Future<Output = Result<pb::DeleteRangeResponse, Error>> + use<> {
-        let call = self.write(caller, request);
-        call.map(|reply| match reply {
-            Reply::DeleteRange(reply) => reply,
+    ) -> impl Future<Output = Result<pb::DeleteRangeResponse, Error>> {
+        let answer = self.delete_range_streamed(caller, request);
+        async move { answer.await?.collect().await }
+    }
+
+    /// Like [`Port::delete_range`], but a large reply is read while it is sent.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub fn delete_range_streamed(
+        &self,
+        caller: Caller,
+        request: pb::DeleteRangeRequest,
+    ) -> impl Future<Output = Result<Answered<pb::DeleteRangeResponse>, Error>> {
+        self.write(caller, request).map(|reply| match reply {
+            Reply::DeleteRange(reply) => Answered::Whole(reply),
+            Reply::Outline(outline) => Answered::Streamed(StreamedReply::new(self, *outline)),
             other => unreachable!("the core answered a deletion with {other:?}"),
         })
     }
 
-    /// Runs a transaction.
+    /// Runs a transaction. The whole reply is in memory.
     ///
     /// # Errors
     /// See [`Error`].
@@ -173,21 +198,35 @@ impl Port {
         &self,
         caller: Caller,
         request: TxnRequest,
-    ) -> impl Future<Output = Result<pb::TxnResponse, Error>> + use<> {
+    ) -> impl Future<Output = Result<pb::TxnResponse, Error>> {
+        let answer = self.txn_streamed(caller, request);
+        async move { answer.await?.collect().await }
+    }
+
+    /// Like [`Port::txn`], but a large reply is read while it is sent.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub fn txn_streamed(
+        &self,
+        caller: Caller,
+        request: TxnRequest,
+    ) -> impl Future<Output = Result<Answered<pb::TxnResponse>, Error>> {
         let call = if is_read_only(&request) {
             self.call(caller, Request::ReadOnlyTxn(request))
         } else {
             self.write(caller, request)
         };
         call.map(|reply| match reply {
-            Reply::Txn(reply) => reply,
+            Reply::Txn(reply) => Answered::Whole(reply),
+            Reply::Outline(outline) => Answered::Streamed(StreamedReply::new(self, *outline)),
             other => unreachable!("the core answered a transaction with {other:?}"),
         })
     }
 
     fn write_put(&self, caller: Caller, put: &EncodedPut) -> Call {
         let cost = (PAIR_COST + put.key().len() + put.value().len()) as u64;
-        let draft = |entry| Draft { entry, cost, helps: false };
+        let draft = |entry| Draft { entry, cost, helps: false, kept_keys: None };
         self.propose(caller, put.entry_len(), |entry| put.write_entry(entry), draft)
     }
 
@@ -243,7 +282,7 @@ mod tests {
             let entry = buffers.write(put.entry_len(), HEADER_BYTES, |entry| put.write_entry(entry));
             assert!(entry.capacity() >= entry.len() + HEADER_BYTES, "no room for a header");
             let before = entry.as_ptr();
-            let draft = Draft { entry, cost: 0, helps: false };
+            let draft = Draft { entry, cost: 0, helps: false, kept_keys: None };
             let signed = draft.sign(u64::MAX, &Subject { user: String::new(), revision: 0 });
             assert_eq!(signed.as_ptr(), before, "the header is added without a copy");
             let content = proto::EntryContent::decode(&signed).unwrap();

@@ -57,15 +57,16 @@ impl Core {
         }
     }
 
-    /// Whether an entry that deletes many keys must be continued. It stays incomplete if a leader's snapshot
+    /// Whether an entry that is applied in parts must be continued. It stays incomplete if a leader's snapshot
     /// replaces the state.
     pub(super) fn can_delete_on(&self) -> bool {
         self.apply_queue.begun.is_some() && !self.persist.installation.is_running() && self.stopping.is_none()
     }
 
-    /// Deletes the next keys of such an entry. After the last ones, applies the entries that waited for them.
+    /// Applies the next part of such an entry. After the last one, applies the entries that waited for it.
     pub(super) fn delete_on(&mut self) {
         if self.can_delete_on()
+            && !self.state.awaits_job()
             && let Some(work) = self.apply_queue.pop(self.journal.durable_commit())
         {
             self.apply_work(work);
@@ -102,7 +103,7 @@ impl Core {
         self.resume_identified();
     }
 
-    /// Applies committed entries, in order. Stops after a part of an entry that deletes many keys; the next call
+    /// Applies committed entries, in order. Stops after a part of a large entry; the next call
     /// with the same entries continues it.
     fn apply_committed(&mut self, entries: &[Entry]) {
         let mut renewals_waited = false;
@@ -123,6 +124,7 @@ impl Core {
             match self.state.apply_part(entry, |request_id| self.proposals.is_awaited(request_id)) {
                 Ok(None) => {
                     self.apply_queue.begun = Some((mark, since));
+                    self.large_reads.help_entry(&mut self.state);
                     break;
                 }
                 Ok(Some(applied)) => {
@@ -183,9 +185,13 @@ impl Core {
         let Applied { request_id, outcome, changes, effect, operation, unread } = applied;
         if !changes.is_empty() {
             self.watches.refresh_header(&self.state, &self.local);
-            let recorded = self.watches.record(&changes, &self.state);
+            let recorded = self.watches.record(&changes, effect.as_ref(), &self.state);
             self.check_watchers(recorded);
-            self.state.store_mut().reuse(changes);
+            if changes.len() > self.local.config.work_limits.slice_rows {
+                self.large_reads.discard(changes);
+            } else {
+                self.state.store_mut().reuse(changes);
+            }
         }
         if let Ok(state::Reply::LeaseGrant(granted)) = &outcome {
             metrics().debugging_lease_ttl_total.observe(granted.ttl as f64);
@@ -219,7 +225,10 @@ impl Core {
             return self.compaction.when_done(then, &self.state, self.local.now);
         }
         match answer {
-            Ok(reply) if !unread.is_empty() => self.large_reads.fill(reply_to, reply, unread),
+            Ok(reply) if !unread.is_empty() => {
+                let answer = self.large_reads.complete(reply_to, Box::new(reply), unread, true, &self.local);
+                self.answer_read(answer);
+            }
             _ => self.outbox.reply(reply_to, answer),
         }
     }
@@ -255,6 +264,7 @@ impl Core {
                 }
                 versions::migrate_storage(&mut self.state, &mut self.persist, &self.local);
             }
+            Effect::ChangedBetween(_) => {}
             Effect::Alarms => {
                 self.proposals.quota.forget_alarm();
                 super::meters::show_alarms(&self.state, &self.local);

@@ -80,6 +80,7 @@ impl Core {
             TokenKind::Signed | TokenKind::None => Duration::ZERO,
         };
         let limits = watch::Limits::for_request_bytes(config.request_bytes_max);
+        let limits = watch::Limits { large_rows: config.work_limits.slice_rows, ..limits };
         let hub = Hub::new(limits, state.store().revision(), state.store().compacted());
         let auto = AutoCompactor::new(config.auto_compaction, now);
         let (backend, last_snapshot) = (parts.backend, parts.last_snapshot);
@@ -111,6 +112,7 @@ impl Core {
             // The last run may have ended before the log was shortened.
             core.persist.version_lowered(core.state.applied());
         }
+        core.state.set_limits(core.local.config.work_limits);
         core.watches.refresh_header(&core.state, &core.local);
         meters::show_facts(&core.state, &core.local);
         core

@@ -29,6 +29,7 @@ impl From<Failure> for Error {
     fn from(failure: Failure) -> Self {
         match failure {
             Failure::Rejected(rejection) => Error::Rejected(rejection),
+            Failure::OverBudget => Error::SortTooLarge,
             Failure::Fatal(reason) => Error::Storage(reason),
         }
     }
@@ -157,8 +158,7 @@ impl Core {
                     let then = AfterApply::read(caller, Read::LeaseTimeToLive(query));
                     return self.after_apply(reply_to, then);
                 }
-                let answer = leases::time_to_live(&query, &self.state, &self.local);
-                self.outbox.reply(reply_to, answer);
+                self.time_to_live(reply_to, query);
             }
             Request::LeaseLeases(query) => {
                 judged!(query);

@@ -6,7 +6,7 @@
 //! Until that is done, the old state answers serializable reads, and committed entries wait. If the leader
 //! had to wait for all of this, its log might again begin after the snapshot by then.
 
-use std::{collections::BTreeMap, rc::Rc};
+use std::collections::BTreeMap;
 
 use consensus::Message;
 use state::State;
@@ -173,12 +173,10 @@ impl Core {
             self.identities.revoke(auth::Tokens::DropAll);
         }
         let old = std::mem::replace(&mut self.state, state);
-        self.large_reads.ranges.keep_state(&Rc::new(old));
+        let plans = self.large_reads.keep_state(old);
         let put_bytes = self.state.counts().put_bytes;
         let after_flush = self.persist.replaced((committed, size), &snapshot, put_bytes);
         self.compaction.restart(&self.state, &self.persist, &mut self.outbox, self.local.now);
-        let (answers, plans) = self.large_reads.restart(&mut self.state, &self.local);
-        answers.into_iter().for_each(|answer| self.answer_read(Some(answer)));
         plans.into_iter().for_each(|(reply_to, plan)| self.hash_kv(reply_to, plan.revision()));
         if !mutant::is_on(Mutant::WatchersForgotten) {
             self.watches.hub.reset(self.state.store().revision(), self.state.store().compacted());

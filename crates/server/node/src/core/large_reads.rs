@@ -1,22 +1,31 @@
-//! Runs large reads in slices, one per turn, so that other calls need not wait long. The reader thread does
-//! the parts that need no state: reading rows, sorting, encoding.
+//! Runs large reads in slices, one per turn, so that other calls need not wait long. The reads take turns, so that a
+//! short one does not wait for a long one either. The reader thread does the parts that need no state: reading rows
+//! and sorting.
 
-use std::collections::VecDeque;
+use std::{
+    collections::{BTreeMap, VecDeque},
+    rc::Rc,
+};
 
 use mvcc::{HashPlan, HashStep};
-use proto::etcdserverpb::{RangeRequest, ResponseHeader};
-use state::{Failure, RangeAnswer, Ranged, State, Subject, Unread};
+use proto::etcdserverpb::{RangeRequest, ResponseHeader, TxnRequest};
+use state::{Comparing, Failure, Job, Listing, RangeAnswer, Ranged, ReadOnly, State, Step, Subject, Unread};
 
 use super::{
-    identity::judge,
     local::Local,
     meters::Meters,
     outbox::Outbox,
     ranges::{Ranges, Reader},
 };
 use crate::{
-    api::{Error, call::Reply, port::ReplyTo, range_reply::RangeParts},
-    reader_thread::ReadJob,
+    api::{
+        Error,
+        call::Reply,
+        port::ReplyTo,
+        range_reply::RangeParts,
+        streamed_reply::{MissingRows, Outline},
+    },
+    reader_thread::{JobOwner, ReadJob},
     worker::Worker,
 };
 
@@ -26,44 +35,75 @@ const HASH_KEYS_PER_STEP: usize = 4096;
 /// The answer to a call.
 type Answer = (ReplyTo, Result<Reply, Error>);
 
-/// Owns the large reads. Lists and plans are processed one at a time, in order.
+/// Owns the large reads. Plans are processed one at a time, in order.
 pub(super) struct LargeReads {
     thread: Worker<ReadJob>,
-    /// Ranges whose rows are sent in slices.
+    /// Replies whose rows are sent in slices.
     pub(super) ranges: Ranges,
-    lists: VecDeque<List>,
+    /// Reads that can run their next step.
+    ready: VecDeque<Reading>,
+    /// Reads that wait for the reader thread, by the number of their job.
+    waiting: BTreeMap<u64, Reading>,
+    last_job: u64,
     plans: VecDeque<(ReplyTo, Box<HashPlan>)>,
+    /// Whether the reader thread runs the jobs of entries. During the start, the core does, because nothing else waits.
+    pub(super) helps_entries: bool,
 }
 
-/// A range whose keys are being listed.
-struct List {
+/// A read in progress.
+struct Reading {
     reply_to: ReplyTo,
-    reader: Reader,
-    listing: Box<state::Listing>,
+    work: Work,
+    /// The job that the next step needs.
+    finished: Option<Job>,
+    /// The original state, if it was replaced meanwhile.
+    state: Option<Rc<State>>,
 }
 
-/// The result of one slice.
-enum Step {
-    Answer(Answer),
-    /// More keys remain to be listed.
-    Listing(List),
-    /// The reader thread will answer.
-    HandedOver,
+enum Work {
+    /// The keys of a range are being listed.
+    Range(Reader, Box<Listing>),
+    /// The comparisons of a read-only transaction are being evaluated.
+    Compare(Box<Comparing>),
+    /// The rows that a reply lacks are being listed.
+    Unread { reply: Box<Reply>, unread: Unread, has_written: bool },
 }
 
 impl LargeReads {
     pub(super) fn new(thread: Worker<ReadJob>) -> LargeReads {
-        LargeReads { thread, ranges: Ranges::default(), lists: VecDeque::new(), plans: VecDeque::new() }
+        LargeReads {
+            thread,
+            ranges: Ranges::default(),
+            ready: VecDeque::new(),
+            waiting: BTreeMap::new(),
+            last_job: 0,
+            plans: VecDeque::new(),
+            helps_entries: false,
+        }
     }
 
     /// Whether another slice should run after the next turn.
     pub(super) fn go_on(&self) -> bool {
-        !self.lists.is_empty() || !self.plans.is_empty()
+        !self.ready.is_empty() || !self.plans.is_empty()
     }
 
     /// Gives the reader thread a job.
     pub(super) fn send(&self, job: ReadJob) {
         self.thread.send(job);
+    }
+
+    /// Has the reader thread free something large.
+    pub(super) fn discard(&self, garbage: impl Send + 'static) {
+        self.thread.send(ReadJob::Discard(Box::new(garbage)));
+    }
+
+    /// Gives the reader thread the job that the next part of an entry needs, if any.
+    pub(super) fn help_entry(&self, state: &mut State) {
+        if self.helps_entries
+            && let Some(job) = state.take_job()
+        {
+            self.thread.send(ReadJob::Step { owner: JobOwner::Entry(state.applied() + 1), job });
+        }
     }
 
     /// Begins to answer a range. The caller's permission was already checked. Returns the answer, unless it was
@@ -81,81 +121,177 @@ impl LargeReads {
         meters.range_begins(is_key, &local.clock);
         let ranged = state.begin_range(request);
         meters.range_ended(is_key, ranged.is_ok(), &local.clock);
-        let ranged = match ranged {
+        let reader = || Reader { subject, request: request.clone(), auth_revision: state.auth().revision() };
+        match ranged {
             // Nearly all ranges are complete, so that nothing about the reader must be remembered.
             Ok(Ranged::Answer(RangeAnswer { rows, more, count, revision, rest: None })) => {
                 let header = ResponseHeader { revision, ..local.header(state) };
                 let parts = RangeParts { header, rows, more, count, rest: None };
                 outbox.reply(reply_to, Ok(Reply::Range(parts)));
-                return None;
-            }
-            ranged => ranged,
-        };
-        let auth_revision = state.auth().revision();
-        let reader = Reader { subject, request: request.clone(), auth_revision };
-        let step = self.ranged(reply_to, reader, ranged, state, local);
-        // New lists go to the end of the queue. Otherwise they could block older ones for ever.
-        self.next(step, VecDeque::push_back)
-    }
-
-    /// Lists one slice of the first range.
-    pub(super) fn step_list(&mut self, state: &State, local: &Local) -> Option<Answer> {
-        let List { reply_to, reader, listing } = self.lists.pop_front()?;
-        let ranged = state.list_on(listing);
-        let step = self.ranged(reply_to, reader, ranged, state, local);
-        self.next(step, VecDeque::push_front)
-    }
-
-    /// Returns the answer if it is complete; otherwise keeps the list.
-    fn next(&mut self, step: Step, keep: impl FnOnce(&mut VecDeque<List>, List)) -> Option<Answer> {
-        match step {
-            Step::Answer(answer) => Some(answer),
-            Step::HandedOver => None,
-            Step::Listing(list) => {
-                keep(&mut self.lists, list);
                 None
+            }
+            Ok(Ranged::Answer(answer)) => {
+                Some((reply_to, Ok(self.range_reply(reader(), answer, None, state, local))))
+            }
+            Ok(Ranged::Listing(listing)) => self.queue(reply_to, Work::Range(reader(), listing), None),
+            Err(failure) => Some((reply_to, Err(failure.into()))),
+        }
+    }
+
+    /// Like [`LargeReads::range`], for a read-only transaction.
+    pub(super) fn txn(
+        &mut self,
+        reply_to: ReplyTo,
+        txn: TxnRequest,
+        state: &State,
+        local: &Local,
+    ) -> Option<Answer> {
+        match state.read_only_txn(txn) {
+            Ok(ReadOnly::Reply(mut reply, unread)) => {
+                local.complete(&mut reply.header, state);
+                if unread.is_empty() {
+                    return Some((reply_to, Ok(Reply::Txn(reply))));
+                }
+                self.complete(reply_to, Box::new(Reply::Txn(reply)), unread, false, local)
+            }
+            Ok(ReadOnly::Comparing(txn)) => self.queue(reply_to, Work::Compare(txn), None),
+            Err(failure) => Some((reply_to, Err(failure.into()))),
+        }
+    }
+
+    /// Like [`LargeReads::range`], for a reply that lacks rows of the current state.
+    pub(super) fn complete(
+        &mut self,
+        reply_to: ReplyTo,
+        reply: Box<Reply>,
+        unread: Unread,
+        has_written: bool,
+        local: &Local,
+    ) -> Option<Answer> {
+        if unread.is_listed() {
+            return self.send_listed(reply_to, reply, unread, None, local);
+        }
+        self.queue(reply_to, Work::Unread { reply, unread, has_written }, None)
+    }
+
+    /// Queues the next step of a read. There is no answer yet.
+    fn queue(&mut self, reply_to: ReplyTo, work: Work, state: Option<Rc<State>>) -> Option<Answer> {
+        self.ready.push_back(Reading { reply_to, work, finished: None, state });
+        None
+    }
+
+    /// Runs one step of the next read.
+    pub(super) fn step(&mut self, current: &State, local: &Local) -> Option<Answer> {
+        let Reading { reply_to, mut work, finished, state: old } = self.ready.pop_front()?;
+        let state = old.as_deref().unwrap_or(current);
+        /// The result of the last step. Returns from this function after any other.
+        macro_rules! last {
+            ($step:expr) => {
+                match $step {
+                    Ok(Step::Done(result)) => result,
+                    Ok(Step::More) => return self.queue(reply_to, work, old),
+                    Ok(Step::Job(job)) => {
+                        self.last_job += 1;
+                        self.waiting
+                            .insert(self.last_job, Reading { reply_to, work, finished: None, state: old });
+                        self.thread.send(ReadJob::Step { owner: JobOwner::Read(self.last_job), job });
+                        return None;
+                    }
+                    Err(failure) => return Some((reply_to, Err(work.error(failure)))),
+                }
+            };
+        }
+        match &mut work {
+            Work::Range(reader, listing) => {
+                let answer = last!(state.list_on(listing, finished));
+                let judged = reader.judge_again(current);
+                Some((
+                    reply_to,
+                    judged.map(|()| self.range_reply(reader.clone(), answer, old, current, local)),
+                ))
+            }
+            Work::Compare(txn) => {
+                let (mut reply, unread) = last!(state.compare_on(txn, finished));
+                local.complete(&mut reply.header, current);
+                self.queue(
+                    reply_to,
+                    Work::Unread { reply: Box::new(Reply::Txn(reply)), unread, has_written: false },
+                    old,
+                )
+            }
+            Work::Unread { unread, .. } => {
+                last!(state.list_unread(unread, finished));
+                let Work::Unread { reply, unread, .. } = work else { unreachable!("it was just matched") };
+                self.send_listed(reply_to, reply, unread, old, local)
             }
         }
     }
 
-    fn ranged(
-        &mut self,
-        reply_to: ReplyTo,
-        reader: Reader,
-        ranged: Result<Ranged, Failure>,
-        state: &State,
-        local: &Local,
-    ) -> Step {
-        let answer = match ranged {
-            Ok(Ranged::Listing(listing)) => return Step::Listing(List { reply_to, reader, listing }),
-            Ok(Ranged::Listed(listed)) => match judge_again(&reader, state) {
-                Ok(()) => {
-                    self.thread.send(ReadJob::List { reply_to, header: local.header(state), listed });
-                    return Step::HandedOver;
-                }
-                Err(error) => Err(error),
-            },
-            Ok(Ranged::Answer(answer)) => {
-                judge_again(&reader, state).map(|()| self.range_reply(reader, answer, state, local))
-            }
-            Err(failure) => Err(failure.into()),
+    /// The reader thread has ended a job of a read.
+    pub(super) fn job_ended(&mut self, number: u64, result: Result<Job, Failure>) -> Option<Answer> {
+        let Some(reading) = self.waiting.remove(&number) else {
+            self.discard(result);
+            return None;
         };
-        Step::Answer((reply_to, answer))
+        match result {
+            Ok(job) => {
+                self.ready.push_back(Reading { finished: Some(job), ..reading });
+                None
+            }
+            Err(failure) => Some((reading.reply_to, Err(reading.work.error(failure)))),
+        }
     }
 
-    fn range_reply(&mut self, reader: Reader, answer: RangeAnswer, state: &State, local: &Local) -> Reply {
+    /// Ends the read of a caller that is gone. It might take minutes, and would block compactions.
+    pub(super) fn abandon(&mut self, reply_to: ReplyTo) {
+        let is_it = |reading: &Reading| reading.reply_to == reply_to;
+        let ready = self.ready.iter().position(is_it).and_then(|position| self.ready.remove(position));
+        let found =
+            ready.or_else(|| Some(self.waiting.extract_if(.., |_, reading| is_it(reading)).next()?.1));
+        if let Some(Reading { work, finished, .. }) = found {
+            self.discard((work, finished));
+        }
+    }
+
+    fn range_reply(
+        &mut self,
+        reader: Reader,
+        answer: RangeAnswer,
+        old: Option<Rc<State>>,
+        state: &State,
+        local: &Local,
+    ) -> Reply {
         let RangeAnswer { rows, more, count, revision, rest } = answer;
         let header = ResponseHeader { revision, ..local.header(state) };
         let rest = rest.map(|rest| {
             let framed_bytes = rest.framed_bytes;
-            (self.ranges.keep(rest, reader, local.now), framed_bytes)
+            (self.ranges.keep([rest].into(), Some(reader), old, local.now), framed_bytes)
         });
         Reply::Range(RangeParts { header, rows, more, count, rest })
     }
 
-    /// Sends the answer after its missing rows were read.
-    pub(super) fn fill(&self, reply_to: ReplyTo, reply: Reply, unread: Unread) {
-        self.thread.send(ReadJob::Fill { reply_to, reply: Box::new(reply), unread });
+    /// Has few rows read into their reply. Many are read while the reply is sent.
+    fn send_listed(
+        &mut self,
+        reply_to: ReplyTo,
+        reply: Box<Reply>,
+        unread: Unread,
+        old: Option<Rc<State>>,
+        local: &Local,
+    ) -> Option<Answer> {
+        if unread.is_small() {
+            self.thread.send(ReadJob::Fill { reply_to, reply, unread });
+            return None;
+        }
+        let mut rests = VecDeque::new();
+        let split = |(operation, RangeAnswer { rows, more, count, rest, .. })| {
+            let rest_bytes = rest.as_ref().map_or(0, |rest: &Box<state::RangeRest>| rest.framed_bytes);
+            rests.extend(rest);
+            MissingRows { operation, rows, rest_bytes, more, count }
+        };
+        let missing = unread.into_answers().map(split).collect();
+        let rest = (!rests.is_empty()).then(|| self.ranges.keep(rests, None, old, local.now));
+        Some((reply_to, Ok(Reply::Outline(Box::new(Outline { reply: *reply, missing, rest })))))
     }
 
     /// Plans a hash. Its steps visit keys that were superseded since the last compaction; the reader thread
@@ -176,20 +312,15 @@ impl LargeReads {
         None
     }
 
-    /// The state was replaced: restarts answers that had read part of the old one. Returns the answers that
-    /// are complete at once; the caller starts the plans.
-    pub(super) fn restart(
-        &mut self,
-        state: &mut State,
-        local: &Local,
-    ) -> (Vec<Answer>, VecDeque<(ReplyTo, Box<HashPlan>)>) {
-        let mut answers = Vec::new();
-        for List { reply_to, reader, .. } in std::mem::take(&mut self.lists) {
-            let ranged = state.begin_range(&reader.request);
-            let step = self.ranged(reply_to, reader, ranged, state, local);
-            answers.extend(self.next(step, VecDeque::push_back));
+    /// The state was replaced: reads continue with `old`, which is dropped with the last of them. Returns the plans,
+    /// which the caller must start again.
+    pub(super) fn keep_state(&mut self, old: State) -> VecDeque<(ReplyTo, Box<HashPlan>)> {
+        let old = Rc::new(old);
+        self.ranges.keep_state(&old);
+        for reading in self.ready.iter_mut().chain(self.waiting.values_mut()) {
+            reading.state.get_or_insert_with(|| Rc::clone(&old));
         }
-        (answers, std::mem::take(&mut self.plans))
+        std::mem::take(&mut self.plans)
     }
 
     /// Stops the reader thread. Returns `false` when it has panicked.
@@ -199,13 +330,11 @@ impl LargeReads {
     }
 }
 
-/// Ends the read if its permission was revoked meanwhile.
-fn judge_again(reader: &Reader, state: &State) -> Result<(), Error> {
-    let auth = state.auth();
-    if !auth.is_enabled() || reader.auth_revision == auth.revision() {
-        return Ok(());
+impl Work {
+    fn error(&self, failure: Failure) -> Error {
+        match (self, failure) {
+            (Work::Unread { has_written: true, .. }, Failure::OverBudget) => Error::AppliedButSortTooLarge,
+            (_, failure) => failure.into(),
+        }
     }
-    // A user that must log in again before its next call may still finish this one.
-    let subject = Subject { revision: auth.revision(), ..reader.subject.clone() };
-    judge(state, &subject, &reader.request)
 }

@@ -1,6 +1,10 @@
-//! Large ranges whose rows are sent in slices, all at the revision of the first one.
+//! Large replies whose rows are sent in slices, all from the state that their request saw.
 
-use std::{collections::HashMap, rc::Rc, time::Duration};
+use std::{
+    collections::{HashMap, VecDeque},
+    rc::Rc,
+    time::Duration,
+};
 
 use proto::etcdserverpb::RangeRequest;
 use state::{RangeRest, Rejection, State, Subject};
@@ -20,8 +24,10 @@ pub(super) struct Ranges {
 }
 
 struct OpenRange {
-    rest: Box<RangeRest>,
-    reader: Reader,
+    /// One for a range; a transaction can have several. Never empty.
+    rests: VecDeque<Box<RangeRest>>,
+    /// `None` for transactions and deletions, whose permissions count when they are executed.
+    reader: Option<Reader>,
     /// The original state, if it was replaced meanwhile.
     state: Option<Rc<State>>,
     begun_at: Moment,
@@ -37,12 +43,32 @@ pub(super) struct Reader {
     pub(super) auth_revision: u64,
 }
 
+impl Reader {
+    /// Ends the read if its permission was revoked meanwhile.
+    pub(super) fn judge_again(&mut self, state: &State) -> Result<(), Error> {
+        let auth = state.auth();
+        if auth.is_enabled() && self.auth_revision != auth.revision() {
+            // A user that must log in again before its next call may still finish this one.
+            let subject = Subject { revision: auth.revision(), ..self.subject.clone() };
+            judge(state, &subject, &self.request)?;
+        }
+        self.auth_revision = auth.revision();
+        Ok(())
+    }
+}
+
 impl Ranges {
-    /// Stores the rest of a range.
-    pub(super) fn keep(&mut self, rest: Box<RangeRest>, reader: Reader, now: Moment) -> RangeId {
+    /// Stores the remaining rows of a reply. `state` has them, unless it is the current one.
+    pub(super) fn keep(
+        &mut self,
+        rests: VecDeque<Box<RangeRest>>,
+        reader: Option<Reader>,
+        state: Option<Rc<State>>,
+        now: Moment,
+    ) -> RangeId {
         self.last_id += 1;
         let id = RangeId(self.last_id);
-        self.open.insert(id, OpenRange { rest, reader, state: None, begun_at: now, used_at: now });
+        self.open.insert(id, OpenRange { rests, reader, state, begun_at: now, used_at: now });
         id
     }
 
@@ -53,20 +79,19 @@ impl Ranges {
     /// # Errors
     /// `Compacted`; a missing permission; `Storage`.
     pub(super) fn next_rows(&mut self, id: RangeId, state: &State, now: Moment) -> Result<Reply, Error> {
-        let auth = state.auth();
         let range = self.open.get_mut(&id).ok_or_else(|| Error::from(Rejection::Compacted))?;
-        if auth.is_enabled() && range.reader.auth_revision != auth.revision() {
-            // A user that must log in again before its next call may still finish this one.
-            let subject = Subject { revision: auth.revision(), ..range.reader.subject.clone() };
-            if let Err(error) = judge(state, &subject, &range.reader.request) {
-                self.forget(id);
-                return Err(error);
-            }
+        if let Some(Err(error)) = range.reader.as_mut().map(|reader| reader.judge_again(state)) {
+            self.forget(id);
+            return Err(error);
         }
-        range.reader.auth_revision = auth.revision();
         range.used_at = now;
         let state = range.state.as_deref().unwrap_or(state);
-        Ok(Reply::RangeRows(state.next_rows(&mut range.rest)?))
+        let rows = state.next_rows(&mut range.rests[0])?;
+        range.rests.pop_front_if(|rest| rest.framed_bytes == 0);
+        if range.rests.is_empty() {
+            self.forget(id);
+        }
+        Ok(Reply::RangeRows(rows))
     }
 
     /// Removes a range that has ended or whose client is gone.

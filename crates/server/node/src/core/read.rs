@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use proto::etcdserverpb as pb;
 use state::{Failure, RangeAnswer, Rejection, State, Subject};
-use types::KeyRange;
+use types::{KeyRange, LeaseId};
 
 use super::{
     Core,
@@ -17,6 +17,7 @@ use crate::api::{
     range_reply::RangeParts,
     write::Draft,
 };
+use crate::reader_thread::ReadJob;
 
 /// A read. The variants are named like those of [`Request`].
 #[derive(Debug)]
@@ -91,19 +92,13 @@ impl Core {
             Read::Range(range) => return self.range(reply_to, subject, &range),
             Read::RangeChunk(range) => range_chunk(&range, state, local.header(state)),
             Read::Weigh(range) => weigh(range, state),
-            Read::Txn(txn) => match state.read_only_txn(&txn) {
-                Ok((mut reply, unread)) => {
-                    local.complete(&mut reply.header, state);
-                    if !unread.is_empty() {
-                        return self.large_reads.fill(reply_to, Reply::Txn(reply), unread);
-                    }
-                    Ok(Reply::Txn(reply))
-                }
-                Err(failure) => Err(failure.into()),
-            },
+            Read::Txn(txn) => {
+                let answer = self.large_reads.txn(reply_to, txn, state, local);
+                return self.answer_read(answer);
+            }
             Read::MemberList(_) => Ok(member_changes::list(state, local)),
             Read::LeaseKeepAlive(renew) => return self.renew_lease(reply_to, &renew),
-            Read::LeaseTimeToLive(query) => leases::time_to_live(&query, state, local),
+            Read::LeaseTimeToLive(query) => return self.time_to_live(reply_to, query),
             Read::Credentials(user) => credentials(&user, state),
             Read::Downgrade(downgrade) => match versions::judge_downgrade(&downgrade, state) {
                 Ok(Some(change)) => return self.propose(reply_to, Draft::new(change), Subject::default()),
@@ -121,6 +116,19 @@ impl Core {
         let answer = self.large_reads.range(reply_to, subject, request, state, local, sinks);
         if answer.is_some() {
             self.answer_read(answer);
+        }
+    }
+
+    /// Answers with the remaining time of a lease. If it has many keys, the reader thread lists them.
+    pub(super) fn time_to_live(&mut self, reply_to: ReplyTo, query: pb::LeaseTimeToLiveRequest) {
+        let keys = query.keys.then(|| self.state.leases().shared_keys(LeaseId(query.id))).flatten();
+        let many = keys.filter(|keys| keys.len() > self.local.config.work_limits.slice_rows);
+        let query = pb::LeaseTimeToLiveRequest { keys: query.keys && many.is_none(), ..query };
+        match (leases::time_to_live(&query, &self.state, &self.local), many) {
+            (Ok(Reply::LeaseTimeToLive(reply)), Some(keys)) => {
+                self.large_reads.send(ReadJob::LeaseKeys { reply_to, reply, keys });
+            }
+            (answer, _) => self.outbox.reply(reply_to, answer),
         }
     }
 

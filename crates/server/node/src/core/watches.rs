@@ -181,12 +181,22 @@ impl Watches {
         }
     }
 
-    /// Records the changes of an entry, for [`Watches::notify`].
+    /// Records the changes of an entry, for [`Watches::notify`]. `effect` is that of the entry.
     ///
     /// # Errors
     /// When a row that watchers need cannot be read.
-    pub(super) fn record(&mut self, changes: &[Change], state: &State) -> Result<(), MvccError> {
-        self.hub.record(changes, state.store())
+    pub(super) fn record(
+        &mut self,
+        changes: &[Change],
+        effect: Option<&state::Effect>,
+        state: &State,
+    ) -> Result<(), MvccError> {
+        match effect {
+            Some(state::Effect::ChangedBetween(keys)) if self.hub.is_large(changes.len()) => {
+                self.hub.record_large(changes[0].revision.main, (&keys.0, &keys.1), state.store())
+            }
+            _ => self.hub.record(changes, state.store()),
+        }
     }
 
     /// Notifies watchers of the changes recorded since the last call.
@@ -268,7 +278,7 @@ impl Watches {
                         outbox.watch(open.port, stream, frame);
                     }
                 }
-                Effect::ReadHistory(query) => match state.store().history(query.from, query.to) {
+                Effect::ReadHistory(query) => match query.view(state.store()) {
                     Ok(view) => large_reads.send(ReadJob::History { query, view }),
                     Err(_) => self.hub.read_refused(query.job),
                 },

@@ -4,11 +4,12 @@ use super::{Core, after_flush::AfterFlush, maintenance};
 use crate::{
     api::Error,
     input::{BackendDone, ReadDone},
+    reader_thread::JobOwner,
 };
 
 impl Core {
     pub(super) fn step_large_reads(&mut self) {
-        let answer = self.large_reads.step_list(&self.state, &self.local);
+        let answer = self.large_reads.step(&self.state, &self.local);
         self.answer_read(answer);
         if let Some((reply_to, plan)) = self.large_reads.step_plan(&self.state) {
             self.begin_compaction();
@@ -43,6 +44,17 @@ impl Core {
             ReadDone::Answer { reply_to, result } => {
                 let answer = result.map(|reply| *reply).map_err(Error::Storage);
                 self.answer_read(Some((reply_to, answer)));
+            }
+            ReadDone::Step { owner: JobOwner::Read(number), result } => {
+                let answer = self.large_reads.job_ended(number, result);
+                self.answer_read(answer);
+            }
+            ReadDone::Step { owner: JobOwner::Entry(index), result: Ok(job) } => {
+                self.state.job_finished(index, job)
+            }
+            ReadDone::Step { owner: JobOwner::Entry(index), result: Err(failure) } => {
+                self.mark_damaged();
+                self.fault(format!("entry {index} cannot be applied: {failure}"));
             }
             ReadDone::Busy { reply_to } => self.outbox.reply(reply_to, Err(Error::TooManyRequests)),
         }

@@ -15,9 +15,9 @@ use crate::{
 
 impl LogThread {
     /// Starts a thread that creates and removes segments.
-    pub(crate) fn start_segments(&mut self) {
+    pub(crate) fn start_segments(&mut self) -> std::io::Result<()> {
         let (keeper, _) = self.segments();
-        self.segments.start("log-segments", keeper);
+        self.segments.start("log-segments", keeper)
     }
 
     /// The worker that creates and removes segments, and its jobs, for a caller that runs it without a

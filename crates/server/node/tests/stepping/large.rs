@@ -1,15 +1,41 @@
 //! Lists and deletions that take many turns.
 
-use std::pin::pin;
+use std::pin::{Pin, pin};
 
 use consensus::Message;
-use node::{Caller, ClusterRejection, Error, PeerInput, Rejection, stepping::Part};
+use node::{Caller, ClusterRejection, Error, PeerInput, Port, Rejection, stepping::Part};
 use proto::etcdserverpb::{
-    DeleteRangeRequest, LeaseKeepAliveRequest, LeaseTimeToLiveRequest, MemberPromoteRequest, PutRequest,
-    RangeRequest, RequestOp, TxnRequest, range_request::SortTarget, request_op::Request,
+    Compare, DeleteRangeRequest, LeaseKeepAliveRequest, LeaseTimeToLiveRequest, MemberPromoteRequest,
+    PutRequest, RangeRequest, RequestOp, TxnRequest, compare::CompareTarget, request_op::Request,
+    response_op::Response,
 };
 
 use crate::{World, answer, poll};
+
+/// Runs the member until a call ends.
+fn finish<T>(world: &mut World, port: &Port, call: &mut Pin<&mut impl Future<Output = T>>) -> T {
+    for _ in 0..10_000 {
+        if let Some(result) = poll(port, call) {
+            return result;
+        }
+        world.step();
+    }
+    panic!("the call does not end");
+}
+
+fn op(request: Request) -> RequestOp {
+    RequestOp { request: Some(request) }
+}
+
+/// Compares the values of all keys, with the result `true`.
+fn compare_all() -> Compare {
+    Compare {
+        key: "k".into(),
+        range_end: "l".into(),
+        target: CompareTarget::Value.into(),
+        ..Compare::default()
+    }
+}
 
 /// A leader with more keys than it lists in one turn, and a request for all of them.
 fn with_many_keys() -> (World, RangeRequest) {
@@ -19,15 +45,13 @@ fn with_many_keys() -> (World, RangeRequest) {
     let put = |n| PutRequest { key: format!("k{n:05}").into(), ..PutRequest::default() };
     let success = (0..9_000).map(|n| RequestOp { request: Some(Request::RequestPut(put(n))) }).collect();
     let mut txn = pin!(port.txn(Caller::default(), TxnRequest { success, ..TxnRequest::default() }));
-    assert!(poll(&port, &mut txn).is_none());
-    world.settle();
-    assert!(poll(&port, &mut txn).is_some_and(|answer| answer.is_ok()));
+    finish(&mut world, &port, &mut txn).unwrap();
 
     let all = RangeRequest { key: "k".into(), range_end: "l".into(), ..RangeRequest::default() };
     (world, RangeRequest { serializable: true, ..all })
 }
 
-/// Large lists are processed one after the other, in turns of the core.
+/// Large lists take turns.
 #[test]
 fn a_large_list_ends_although_new_ones_arrive() {
     let (mut world, all) = with_many_keys();
@@ -45,7 +69,7 @@ fn a_large_list_ends_although_new_ones_arrive() {
         }
         poll(&port, &mut first)
     });
-    assert_eq!(answer.expect("it is answered").unwrap().len(), 9_000);
+    assert_eq!(answer.expect("it is answered").unwrap().count(), 9_000);
 }
 
 /// Entries wait for a deletion of many keys. Renewals of leases do not, and neither do reads of the state before it.
@@ -145,9 +169,7 @@ fn the_keys_of_a_lease_are_not_listed_during_a_large_deletion() {
     let attached = |n| PutRequest { key: format!("k{n:05}").into(), lease: 7, ..PutRequest::default() };
     let success = (0..2_500).map(|n| RequestOp { request: Some(Request::RequestPut(attached(n))) }).collect();
     let mut txn = pin!(port.txn(Caller::default(), TxnRequest { success, ..TxnRequest::default() }));
-    assert!(poll(&port, &mut txn).is_none());
-    world.settle();
-    assert!(poll(&port, &mut txn).is_some_and(|answer| answer.is_ok()));
+    finish(&mut world, &port, &mut txn).unwrap();
 
     let other = PutRequest { key: "other".into(), ..PutRequest::default() };
     let mut put = pin!(port.put(Caller::default(), other));
@@ -176,25 +198,67 @@ fn the_keys_of_a_lease_are_not_listed_during_a_large_deletion() {
     assert!(poll(&port, &mut list).unwrap().unwrap().keys.is_empty());
 }
 
-/// A list keeps all its values in memory until it is sorted.
+/// Regression test: the core did nothing else until a transaction had ended, and lost its leadership.
 #[test]
-fn lists_are_sorted_by_value_one_after_the_other() {
-    let (mut world, all) = with_many_keys();
-    let port = world.member.handle().port();
-    let request = RangeRequest { sort_target: SortTarget::Value.into(), ..all };
-    let mut calls: Vec<_> =
-        (0..2).map(|_| Box::pin(port.range(Caller::default(), request.clone()))).collect();
-    let mut answered = Vec::new();
-    for turn in 0..1_000 {
-        calls.retain_mut(|call| {
-            let answer = poll(&port, &mut call.as_mut());
-            answered.extend(answer.is_some().then_some(turn));
-            answer.is_none()
-        });
-        world.member.turn();
-        if world.member.take_jobs(Part::Reader) {
-            assert!(!world.member.work(Part::Reader, false));
+fn a_large_transaction_lets_other_calls_run_in_between() {
+    let deletion = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: true };
+    for writes in [false, true] {
+        let (mut world, all) = with_many_keys();
+        let port = world.member.handle().port();
+        let ttl = world.grant(&port, 5);
+        let mut success = vec![op(Request::RequestRange(all.clone()))];
+        success.extend(writes.then(|| op(Request::RequestDeleteRange(deletion.clone()))));
+        let request = TxnRequest { compare: vec![compare_all(); 3], success, failure: Vec::new() };
+        let mut txn = pin!(port.txn(Caller::default(), request));
+        let mut turns = 0;
+        let reply = loop {
+            if let Some(reply) = poll(&port, &mut txn) {
+                break reply.unwrap();
+            }
+            turns += 1;
+            assert!(turns < 200, "it ends");
+            let one = RangeRequest { key: "k00000".into(), serializable: true, ..RangeRequest::default() };
+            let mut get = pin!(port.range(Caller::default(), one));
+            let mut renewal = pin!(port.lease_keep_alive(Caller::default(), LeaseKeepAliveRequest { id: 7 }));
+            assert!(poll(&port, &mut get).is_none() && poll(&port, &mut renewal).is_none());
+            world.step();
+            let count = poll(&port, &mut get).unwrap().unwrap().count();
+            assert!(count == 1 || writes, "{count}");
+            assert_eq!(poll(&port, &mut renewal).unwrap().unwrap().ttl, ttl);
+        };
+        assert!(reply.succeeded && turns > 12, "{turns}");
+        for response in reply.responses {
+            match response.response.unwrap() {
+                Response::ResponseRange(range) => assert_eq!((range.kvs.len(), range.count), (9_000, 9_000)),
+                Response::ResponseDeleteRange(done) => {
+                    assert_eq!((done.prev_kvs.len(), done.deleted), (9_000, 9_000))
+                }
+                other => panic!("{other:?}"),
+            }
         }
     }
-    assert!(answered.len() == 2 && answered[1] > answered[0] * 3 / 2, "{answered:?}");
+}
+
+#[test]
+fn a_large_read_ends_when_its_caller_is_gone() {
+    let (mut world, _) = with_many_keys();
+    let port = world.member.handle().port();
+    let is_busy =
+        |world: &World| world.member.has_inputs() || world.member.next_wake() <= Some(world.time.now());
+    let step = |world: &mut World| {
+        world.member.turn();
+        while world.member.take_jobs(Part::Reader) {
+            assert!(!world.member.work(Part::Reader, false));
+        }
+    };
+    world.settle();
+    let request = TxnRequest { compare: vec![compare_all(); 100], ..TxnRequest::default() };
+    let mut txn = Box::pin(port.txn(Caller::default(), request));
+    assert!(poll(&port, &mut txn.as_mut()).is_none());
+    (0..10).for_each(|_| step(&mut world));
+    assert!(is_busy(&world));
+    drop(txn);
+    poll(&port, &mut pin!(std::future::pending::<()>()));
+    (0..3).for_each(|_| step(&mut world));
+    assert!(!is_busy(&world));
 }

@@ -4,7 +4,9 @@
 use std::{pin::Pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use node::{AuthCall, AuthReply, Authenticated, Caller, Credentials, Error, Login, NodeHandle, Totals};
+use node::{
+    Answered, AuthCall, AuthReply, Authenticated, Caller, Credentials, Error, Login, NodeHandle, Totals,
+};
 use proto::{EncodedPut, etcdserverpb as pb};
 use types::MemberId;
 
@@ -67,6 +69,28 @@ impl Port {
         match self {
             Port::Member(port) => port.drive().await,
             Port::Script(_) => std::future::pending().await,
+        }
+    }
+
+    pub(crate) async fn txn_streamed(
+        &self,
+        caller: Caller,
+        request: pb::TxnRequest,
+    ) -> Result<Answered<pb::TxnResponse>, Error> {
+        match self {
+            Port::Member(port) => port.txn_streamed(caller, request).await,
+            Port::Script(fake) => fake.txn(caller, request).await.map(Answered::Whole),
+        }
+    }
+
+    pub(crate) async fn delete_range_streamed(
+        &self,
+        caller: Caller,
+        request: pb::DeleteRangeRequest,
+    ) -> Result<Answered<pb::DeleteRangeResponse>, Error> {
+        match self {
+            Port::Member(port) => port.delete_range_streamed(caller, request).await,
+            Port::Script(fake) => fake.delete_range(caller, request).await.map(Answered::Whole),
         }
     }
 

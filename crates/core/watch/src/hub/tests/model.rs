@@ -144,7 +144,9 @@ fn step() -> impl Strategy<Value = Step> {
 /// Limits that are so small that all of them are reached.
 fn limits() -> impl Strategy<Value = Limits> {
     let sizes = (100_usize..3000, 0_usize..2000, 0_usize..8, 1_usize..800, 0_usize..4);
-    (sizes, 1_usize..5, 1_usize..400).prop_map(|((stream, recent, revisions, slice, inline), reply, prev)| {
+    let large = (1_usize..6, 50_usize..1000);
+    (sizes, 1_usize..5, 1_usize..400, large).prop_map(|(sizes, reply, prev, (large_rows, large_bytes))| {
+        let (stream, recent, revisions, slice, inline) = sizes;
         Limits {
             fragment_bytes: 150,
             stream_bytes_max: stream,
@@ -158,6 +160,9 @@ fn limits() -> impl Strategy<Value = Limits> {
             prev_bytes_max: prev,
             reply_bytes_max: slice,
             reply_revisions_max: reply,
+            large_rows,
+            large_bytes,
+            large_replies_bytes_max: 1 << 30,
         }
     })
 }

@@ -611,7 +611,8 @@ fn invalid_history_is_refused() {
     for value in ["1", "2", "3"] {
         world.write(&[put("a", value)]);
     }
-    let query = HistoryQuery { job: JobId(1), from: 2, to: 3, bytes_max: 1 << 20, rows_max: 100 };
+    let extent = crate::Extent::Revisions { large_rows: 100, large_bytes: 1 << 20 };
+    let query = HistoryQuery { job: JobId(1), from: 2, to: 3, bytes_max: 1 << 20, rows_max: 100, extent };
     let (rows, covered_to) = world.store.read_rows(&query);
     let refused = |change: &dyn Fn(&mut Vec<mvcc::HistoryRow>), covered_to| {
         let mut rows = rows.clone();

@@ -9,7 +9,7 @@ use proto::mvccpb::KeyValue;
 use types::Revision;
 
 use super::backing::Backing;
-use crate::{HistoryChunk, HistoryError, HistoryQuery, PrevRows};
+use crate::{Extent, HistoryChunk, HistoryError, HistoryQuery, PrevRows};
 
 /// An operation of a transaction.
 #[derive(Clone, Debug)]
@@ -142,6 +142,11 @@ impl Store {
         let mut bytes = 0;
         for (main, made) in self.history.range(query.from..=query.to) {
             for Made { change, .. } in made.iter().filter(|made| self.stored(made)) {
+                if let Extent::Part { from_sub } = query.extent
+                    && (change.revision.sub < from_sub || rows.len() == query.rows_max)
+                {
+                    continue;
+                }
                 bytes += change.row.len();
                 rows.push(HistoryRow {
                     revision: change.revision,

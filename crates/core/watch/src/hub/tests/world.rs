@@ -205,7 +205,7 @@ impl World {
                 }
                 Effect::ReadHistory(query) => {
                     let real = self.store.real.as_ref();
-                    let history = real.map(|real| real.store.history(query.from, query.to).unwrap());
+                    let history = real.map(|real| query.view(&real.store).unwrap());
                     self.start(Read::History(query, history));
                 }
                 Effect::ReadRows { job, rows } => {

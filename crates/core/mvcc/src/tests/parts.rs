@@ -1,9 +1,9 @@
-//! A deletion in parts has the same result as one in a single step, and is invisible until its end.
+//! A transaction in parts has the same result as one in a single step, and is invisible until its end.
 
-use types::KeyRange;
+use types::{KeyRange, LeaseId};
 
 use super::harness::Harness;
-use crate::{Keys, KvHash, RowRef, Store};
+use crate::{Keys, KvHash, RowRef, Store, Walk};
 
 /// A store with keys that were overwritten, deleted and compacted.
 fn filled() -> Harness {
@@ -31,18 +31,24 @@ fn parts_are_invisible_until_the_end_and_add_up_to_one_step() {
         let (mut parts, mut whole) = (filled(), filled());
         let range = KeyRange::new("k1", "k9");
         let before = visible(&mut parts.store);
-        let mut deletion = parts.store.begin_deletion(3);
+        let paused = parts.store.begin_parts(3);
+        let mut txn = parts.store.resume(paused);
+        txn.put(b"a", b"new key", LeaseId::NONE);
+        let mut paused = txn.pause();
         let (mut deleted, mut rest) = (Vec::new(), Some(range.clone()));
         while let Some(range) = rest {
-            let (rows, next) = parts.store.delete_part(&mut deletion, &range, max);
+            let mut txn = parts.store.resume(paused);
+            let (rows, next) = txn.delete_part(&range, max);
+            paused = txn.pause();
             assert!(rows.len() <= max);
             deleted.extend(rows);
             rest = next;
             assert_eq!(visible(&mut parts.store), before);
         }
-        let changes = parts.store.end_deletion(deletion);
+        let changes = parts.store.resume(paused).finish();
 
         let mut txn = whole.store.txn();
+        txn.put(b"a", b"new key", LeaseId::NONE);
         assert_eq!(txn.delete_range(&range), deleted);
         assert_eq!(txn.finish(), changes);
         assert_eq!(visible(&mut parts.store), visible(&mut whole.store));
@@ -55,9 +61,33 @@ fn a_deletion_without_keys_uses_no_revision() {
     let mut harness = filled();
     let store = &mut harness.store;
     let before = visible(store);
-    let mut deletion = store.begin_deletion(0);
-    let (rows, rest) = store.delete_part(&mut deletion, &KeyRange::new("x", "y"), 10);
+    let paused = store.begin_parts(0);
+    let mut txn = store.resume(paused);
+    let (rows, rest) = txn.delete_part(&KeyRange::new("x", "y"), 10);
     assert!(rows.is_empty() && rest.is_none());
-    assert!(store.end_deletion(deletion).is_empty());
+    assert!(txn.finish().is_empty());
     assert_eq!(visible(store), before);
+}
+
+#[test]
+fn each_position_of_a_transaction_can_be_read_later() {
+    let mut harness = filled();
+    let pin = harness.store.hold(harness.store.revision());
+    let all = KeyRange::all();
+    let mut txn = harness.store.txn();
+    let mut seen = Vec::new();
+    for step in 0..6 {
+        seen.push((txn.position(), txn.range(&all, 0, 0, Keys::Include).unwrap().rows));
+        match step {
+            1 | 4 => drop(txn.delete_range(&KeyRange::new("k2", "k6"))),
+            _ => txn.put(b"k50", b"again", LeaseId::NONE),
+        }
+    }
+    txn.finish();
+    harness.store.txn().put(b"k50", b"later", LeaseId::NONE);
+    for (at, rows) in seen {
+        let walk = Walk::new(all.clone(), at, pin.clone());
+        assert_eq!(harness.store.walk_on(&mut walk.clone(), 1000, 1000, Keys::Include).unwrap(), rows);
+        assert_eq!(harness.store.count_on(&mut walk.clone(), 1000).unwrap().count, rows.len() as u64);
+    }
 }

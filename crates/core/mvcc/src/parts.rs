@@ -1,0 +1,38 @@
+//! Write transactions in parts, with other work in between.
+//!
+//! All changes of a transaction have the next main revision, but while it is paused, the store has its old revision.
+//! So reads, hashes and history do not see the changes, just as they do not see those after an older revision.
+
+use crate::{Change, Store, txn::WriteTxn};
+
+/// A paused write transaction.
+///
+/// Until it is finished, nothing else may be written to the store, and [`Store::take_ops`] must not be called,
+/// because the backend would contain a part of the revision. A store with a paused transaction may be dropped.
+#[derive(Debug)]
+pub struct Paused {
+    /// Main revision of its changes.
+    pub(crate) main: i64,
+    pub(crate) changes: Vec<Change>,
+}
+
+impl Store {
+    /// Prepares a transaction of about `count` changes, for [`Store::resume`].
+    pub fn begin_parts(&mut self, count: usize) -> Paused {
+        self.outbox.reserve(count);
+        Paused { main: self.revision + 1, changes: Vec::with_capacity(count) }
+    }
+
+    /// Continues a transaction until [`WriteTxn::pause`] or [`WriteTxn::finish`].
+    ///
+    /// # Panics
+    /// Panics if something else was written since the transaction began.
+    pub fn resume(&mut self, paused: Paused) -> WriteTxn<'_> {
+        let Paused { main, changes } = paused;
+        assert_eq!(main, self.revision + 1, "nothing else is written while a transaction is paused");
+        if !changes.is_empty() {
+            self.revision = main;
+        }
+        WriteTxn::resume(self, main, changes)
+    }
+}

@@ -1,0 +1,182 @@
+//! Sorts a large list, a slice at a time. With a limit, only the best rows are kept. Each row is charged to the
+//! budget before it is read.
+
+use std::{cmp::Ordering, collections::BinaryHeap, vec::IntoIter};
+
+use bytes::Bytes;
+use mvcc::{RowRef, Rows};
+
+use crate::{job::STEP_BYTES, limits::Charge, read::fields, rejection::Failure, wish::Wish};
+
+/// Memory of a row while it is sorted, besides its key and its value.
+const ROW_BYTES: usize = size_of::<Candidate>() + size_of::<Chosen>();
+
+/// A row of the reply.
+#[derive(Debug)]
+pub(crate) struct Chosen {
+    pub(crate) row: RowRef,
+    /// 0 unless the row was read.
+    pub(crate) lease: i64,
+}
+
+/// A sorted list.
+#[derive(Debug)]
+pub(crate) struct Sorted {
+    /// The first row of the reply is the last one here.
+    pub(crate) rows: Vec<Chosen>,
+    /// Their size in the reply.
+    pub(crate) framed_bytes: u64,
+    charge: Charge,
+}
+
+/// See the module.
+pub(crate) struct Sorter {
+    wish: Wish,
+    /// The best rows so far, with the worst of them on top.
+    best: BinaryHeap<Candidate>,
+    /// Their memory.
+    bytes: usize,
+    /// Number of rows so far.
+    seen: u64,
+    /// The rows that are not in `best` yet.
+    slice: IntoIter<RowRef>,
+    /// The whole slice, if its values are needed.
+    values: Option<Rows>,
+    is_last_slice: bool,
+    sorted: Sorted,
+}
+
+/// Rows that come earlier in the reply are less.
+struct Candidate {
+    /// [`Wish::rank`], or the lease if the rows are sorted by value.
+    number: i64,
+    value: Bytes,
+    order: Order,
+    /// Equal rows stay sorted by key.
+    position: u64,
+    row: RowRef,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Order {
+    Rank,
+    Value,
+    ValueDescending,
+}
+
+impl Ord for Candidate {
+    fn cmp(&self, other: &Candidate) -> Ordering {
+        let by_target = match self.order {
+            Order::Rank => self.number.cmp(&other.number),
+            Order::Value => self.value.cmp(&other.value),
+            Order::ValueDescending => other.value.cmp(&self.value),
+        };
+        by_target.then(self.position.cmp(&other.position))
+    }
+}
+
+impl PartialOrd for Candidate {
+    fn partial_cmp(&self, other: &Candidate) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Candidate {
+    fn eq(&self, other: &Candidate) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for Candidate {}
+
+impl Sorter {
+    pub(crate) fn new(wish: Wish, charge: Charge) -> Sorter {
+        Sorter {
+            wish,
+            best: BinaryHeap::new(),
+            bytes: 0,
+            seen: 0,
+            slice: IntoIter::default(),
+            values: None,
+            is_last_slice: false,
+            sorted: Sorted { rows: Vec::new(), framed_bytes: 0, charge },
+        }
+    }
+
+    /// Sets the next rows, in key order. `values` has the same rows if they are sorted by value.
+    pub(crate) fn add(&mut self, slice: Vec<RowRef>, values: Option<Rows>, is_last: bool) {
+        (self.slice, self.values, self.is_last_slice) = (slice.into_iter(), values, is_last);
+    }
+
+    /// See [`crate::Job::step`].
+    pub(crate) fn step(&mut self, max: usize) -> Result<bool, Failure> {
+        let mut read_bytes = 0;
+        for _ in 0..max {
+            if let Some(row) = self.slice.next() {
+                read_bytes += self.values.as_ref().map_or(0, |_| row.row_len as usize);
+                self.consider(row)?;
+            } else if !self.is_last_slice || !self.choose_worst() {
+                self.values = None;
+                return Ok(true);
+            }
+            if read_bytes >= STEP_BYTES {
+                break;
+            }
+        }
+        Ok(false)
+    }
+
+    /// The result, after the last slice.
+    pub(crate) fn finish(self) -> Sorted {
+        self.sorted
+    }
+
+    fn cost(&self, row: &RowRef) -> usize {
+        ROW_BYTES + row.key.len() + if self.wish.sorts_by_value() { row.row_len as usize } else { 0 }
+    }
+
+    fn consider(&mut self, row: RowRef) -> Result<(), Failure> {
+        self.bytes += self.cost(&row);
+        self.sorted.charge.grow_to(self.bytes)?;
+        let position = self.seen;
+        self.seen += 1;
+        let (number, value, order) = match &mut self.values {
+            Some(values) => {
+                let stored = values.fetch_next_to(values.len() - self.slice.len() - 1)?;
+                let kv = fields(&stored)?;
+                let order = if self.wish.is_descending() { Order::ValueDescending } else { Order::Value };
+                (kv.lease, stored.slice_ref(kv.value), order)
+            }
+            None => (self.wish.rank(&row, position), Bytes::new(), Order::Rank),
+        };
+        let mut candidate = Candidate { number, value, order, position, row };
+        if self.best.len() < self.wish.limit() {
+            self.best.push(candidate);
+            return Ok(());
+        }
+        if let Some(mut worst) = self.best.peek_mut()
+            && candidate < *worst
+        {
+            std::mem::swap(&mut *worst, &mut candidate);
+        }
+        self.bytes -= self.cost(&candidate.row);
+        Ok(())
+    }
+
+    /// Moves one row to the result. Returns `false` if there is none.
+    fn choose_worst(&mut self) -> bool {
+        let sorted = &mut self.sorted;
+        sorted.rows.reserve_exact(self.best.len());
+        let Some(Candidate { number, order, row, .. }) = self.best.pop() else {
+            self.best = BinaryHeap::new();
+            sorted.charge.shrink_to(self.bytes);
+            return false;
+        };
+        let lease = if order == Order::Rank { 0 } else { number };
+        let kept = size_of::<Chosen>() + row.key.len();
+        sorted.framed_bytes += self.wish.framed_len(&row, lease);
+        self.bytes -= self.cost(&row) - kept;
+        self.sorted.rows.push(Chosen { row, lease });
+        true
+    }
+}
