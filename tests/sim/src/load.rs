@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use proto::etcdserverpb::{
-    self as pb, AlarmType, RequestOp, alarm_request::AlarmAction, range_request::SortOrder,
+    self as pb, AlarmType, RequestOp,
+    alarm_request::AlarmAction,
+    range_request::{SortOrder, SortTarget},
     request_op::Request as OpRequest,
 };
 
@@ -306,7 +308,7 @@ impl Load {
 
     fn list(&mut self, revision: i64) -> pb::RangeRequest {
         let (key, range_end) = self.range();
-        pb::RangeRequest {
+        let mut request = pb::RangeRequest {
             key,
             range_end,
             revision,
@@ -315,6 +317,10 @@ impl Load {
             count_only: self.random.one_in(8),
             sort_order: if self.random.one_in(6) { SortOrder::Descend } else { SortOrder::None } as i32,
             ..pb::RangeRequest::default()
+        };
+        if request.sort_order() == SortOrder::Descend && !request.keys_only && self.random.one_in(2) {
+            request.set_sort_target(SortTarget::Value);
         }
+        request
     }
 }

@@ -32,9 +32,13 @@ pub(crate) fn answer(request: &RangeRequest, mut pairs: Vec<KeyValue>) -> RangeR
     if request.count_only {
         return RangeResponse { count, ..RangeResponse::default() };
     }
-    assert_eq!(request.sort_target, SortTarget::Key as i32, "the load sorts by key alone");
-    if request.sort_order == SortOrder::Descend as i32 {
-        pairs.reverse();
+    match (request.sort_order(), request.sort_target()) {
+        (SortOrder::None, SortTarget::Key) => {}
+        (SortOrder::Descend, SortTarget::Key) => pairs.reverse(),
+        (SortOrder::Descend, SortTarget::Value) if !request.keys_only => {
+            pairs.sort_by(|a, b| b.value.cmp(&a.value))
+        }
+        other => unreachable!("the load does not sort by {other:?}"),
     }
     let more = request.limit > 0 && count > request.limit;
     if request.limit > 0 {

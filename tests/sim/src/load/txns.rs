@@ -8,17 +8,24 @@ use proto::etcdserverpb::{
 };
 
 use super::{Load, Seen, TXN_DEPTH_MAX};
+use crate::check::range::contains;
 
 impl Load {
     pub(super) fn txn(&mut self, seen: Seen) -> pb::TxnRequest {
         let compare = (0..self.random.below(3)).map(|_| self.compare(seen)).collect();
         let mut written = [Vec::new(), Vec::new()];
-        let success = self.ops(seen, &mut written[0], TXN_DEPTH_MAX);
+        let mut success = self.ops(seen, &mut written[0], TXN_DEPTH_MAX);
+        if self.random.one_in(8) {
+            let delete = self.delete(true);
+            if !written[0].iter().any(|key| contains(&delete.key, &delete.range_end, key)) {
+                success.push(RequestOp { request: Some(OpRequest::RequestDeleteRange(delete)) });
+            }
+        }
         pb::TxnRequest { compare, success, failure: self.ops(seen, &mut written[1], TXN_DEPTH_MAX) }
     }
 
     fn compare(&mut self, seen: Seen) -> Compare {
-        let key = self.key();
+        let (key, range_end) = if self.random.one_in(4) { self.range() } else { (self.key(), Bytes::new()) };
         let (target, operand) = match self.random.below(4) {
             0 => (CompareTarget::Version, TargetUnion::Version(self.random.below(3) as i64)),
             1 => (CompareTarget::Create, TargetUnion::CreateRevision(0)),
@@ -34,7 +41,7 @@ impl Load {
             result: *self.random.pick(&results) as i32,
             target: target as i32,
             key,
-            range_end: Bytes::new(),
+            range_end,
             target_union: Some(operand),
         }
     }
