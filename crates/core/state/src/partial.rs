@@ -282,7 +282,7 @@ impl Writing {
 
 impl State {
     /// Whether only a part of the next entry is applied. Then no batch may be created.
-    pub fn is_deleting(&self) -> bool {
+    pub fn is_mid_entry(&self) -> bool {
         self.partial.is_some()
     }
 

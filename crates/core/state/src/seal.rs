@@ -68,9 +68,9 @@ impl State {
     /// Creates a batch with all changes since the last one.
     ///
     /// # Panics
-    /// Panics while [`State::is_deleting`]: after a crash, the entry would be applied to its own first part.
+    /// Panics while [`State::is_mid_entry`]: after a crash, the entry would be applied to its own first part.
     pub fn seal(&mut self) -> Sealed {
-        assert!(!self.is_deleting(), "a batch has the effects of whole entries");
+        assert!(!self.is_mid_entry(), "a batch has the effects of whole entries");
         let mut writes = self.store.take_ops();
         self.store_ops_sealed = self.store.ops_emitted();
         writes.append(&mut self.writes);

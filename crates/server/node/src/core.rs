@@ -164,7 +164,7 @@ impl Core {
         self.membership.refresh(&self.state, &mut *self.peers, &self.local);
         // Applies entries that are already committed, which also restores the membership.
         self.advance();
-        while self.can_delete_on() {
+        while self.can_apply_on() {
             self.advance();
         }
         self.large_reads.helps_entries = true;
@@ -304,7 +304,7 @@ impl Core {
     /// Does all work that is possible now.
     fn advance(&mut self) {
         self.meters.other_work_begins(&self.local.clock);
-        self.delete_on();
+        self.apply_on();
         loop {
             self.publish_member();
             self.propose_queued();
@@ -322,7 +322,7 @@ impl Core {
             return;
         }
         // Otherwise, the writes of an entry would contain those of a compaction.
-        if !self.can_delete_on() {
+        if !self.can_apply_on() {
             let compacted = self.compaction.step(
                 &mut self.state,
                 &mut self.persist,
@@ -340,11 +340,11 @@ impl Core {
 
     /// Deadline for the next wake-up if no input arrives.
     pub(crate) fn next_wake(&self) -> Moment {
-        if self.large_reads.go_on() || self.can_delete_on() && !self.state.awaits_job() {
+        if self.large_reads.go_on() || self.can_apply_on() && !self.state.awaits_job() {
             return self.local.now;
         }
         let others = [
-            self.compaction.next_step().filter(|_| !self.can_delete_on()),
+            self.compaction.next_step().filter(|_| !self.can_apply_on()),
             self.persist.next_seal(),
             self.watches.next_tick(),
             self.membership.next(),
@@ -360,8 +360,8 @@ impl Core {
 
     /// Runs the reads whose index is applied, then begins the next round if more are waiting.
     fn serve_reads(&mut self) {
-        if self.can_delete_on() {
-            // The deletion may take longer than the leases live.
+        if self.can_apply_on() {
+            // The entry may take longer than the leases live.
             for PendingRead { reply_to, caller, read, .. } in self.barrier.take_renewals() {
                 if matches!(&read, Read::LeaseKeepAlive(renew) if leases::needs_entries(renew, &self.state, &self.local))
                 {

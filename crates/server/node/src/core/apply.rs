@@ -34,7 +34,7 @@ impl Core {
         let needed = needed_commit(&work);
         let first = self.apply_queue.is_empty()
             && !self.persist.installation.is_running()
-            && !self.state.is_deleting();
+            && !self.state.is_mid_entry();
         if first && needed <= self.journal.durable_commit() {
             return self.apply_work(work);
         }
@@ -49,7 +49,7 @@ impl Core {
     /// Applies the entries that can now be applied.
     pub(super) fn apply_waiting(&mut self) {
         while !self.persist.installation.is_running()
-            && !self.state.is_deleting()
+            && !self.state.is_mid_entry()
             && self.stopping.is_none()
             && let Some(work) = self.apply_queue.pop(self.journal.durable_commit())
         {
@@ -59,13 +59,13 @@ impl Core {
 
     /// Whether an entry that is applied in parts must be continued. It stays incomplete if a leader's snapshot
     /// replaces the state.
-    pub(super) fn can_delete_on(&self) -> bool {
+    pub(super) fn can_apply_on(&self) -> bool {
         self.apply_queue.begun.is_some() && !self.persist.installation.is_running() && self.stopping.is_none()
     }
 
     /// Applies the next part of such an entry. After the last one, applies the entries that waited for it.
-    pub(super) fn delete_on(&mut self) {
-        if self.can_delete_on()
+    pub(super) fn apply_on(&mut self) {
+        if self.can_apply_on()
             && !self.state.awaits_job()
             && let Some(work) = self.apply_queue.pop(self.journal.durable_commit())
         {
@@ -83,12 +83,12 @@ impl Core {
         if self.has_failed() {
             return;
         }
-        if self.state.is_deleting() {
+        if self.state.is_mid_entry() {
             self.apply_queue.put_back(work);
         } else if let Some(ack) = work.ack {
             self.raft.applied(&ack);
         }
-        for (reply_to, then) in self.apply_queue.take_calls(self.state.applied(), self.state.is_deleting()) {
+        for (reply_to, then) in self.apply_queue.take_calls(self.state.applied(), self.state.is_mid_entry()) {
             match then {
                 AfterApply::Promote(id) => {
                     let change = member_changes::promote(id, &self.raft, self.contact());
@@ -175,7 +175,7 @@ impl Core {
         if self.state.leases().is_primary() {
             self.state.leases_mut().arm(self.local.now);
         }
-        if self.stopping.is_none() && !self.state.is_deleting() {
+        if self.stopping.is_none() && !self.state.is_mid_entry() {
             self.persist.seal_for_snapshot(&mut self.state, &mut self.journal, &self.local);
         }
     }

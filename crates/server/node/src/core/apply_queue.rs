@@ -3,7 +3,7 @@
 //! Most entries are applied at once. A conf change waits until a hard state with its commit index is durable,
 //! and later entries wait with it: a member that restarts with an older configuration may count votes of
 //! members that were removed (`consensus`, "Duties of the driver"). While a leader's snapshot is being
-//! installed, all later entries wait. They also wait for an entry that deletes many keys, which is applied in
+//! installed, all later entries wait. They also wait for a large entry, which is applied in
 //! parts: other calls are served in between.
 
 use std::{collections::VecDeque, time::Duration};
@@ -103,19 +103,19 @@ impl ApplyQueue {
 
     /// Takes the calls that waited for entries up to `applied`. If a part of the next entry is applied too, leases
     /// have already lost some of the keys that it deletes, so calls that list these keys must wait for its end.
-    pub(super) fn take_calls(&mut self, applied: u64, is_deleting: bool) -> Vec<(ReplyTo, AfterApply)> {
+    pub(super) fn take_calls(&mut self, applied: u64, is_mid_entry: bool) -> Vec<(ReplyTo, AfterApply)> {
         let is_due =
-            |call: &mut WaitingCall| call.committed <= applied && !(is_deleting && call.then.lists_keys());
+            |call: &mut WaitingCall| call.committed <= applied && !(is_mid_entry && call.then.lists_keys());
         let due = self.calls.extract_if(.., is_due);
         due.map(|call| (call.reply_to, call.then)).collect()
     }
 
-    /// Takes the calls whose time is up. An entry that deletes many keys may take longer than [`PATIENCE`], so calls
+    /// Takes the calls whose time is up. An entry that is applied in parts may take longer than [`PATIENCE`], so calls
     /// wait for it as long as writes do. Renewals do not, because later answers of their stream wait for theirs.
     pub(super) fn take_late(&mut self, local: &Local) -> Vec<ReplyTo> {
-        let is_deleting = self.begun.is_some();
+        let is_mid_entry = self.begun.is_some();
         let is_late = |call: &mut WaitingCall| {
-            let waits_on = is_deleting && !call.then.renews();
+            let waits_on = is_mid_entry && !call.then.renews();
             let patience = if waits_on { local.config.request_timeout() } else { PATIENCE };
             call.since + patience <= local.now
         };

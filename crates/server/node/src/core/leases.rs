@@ -116,7 +116,7 @@ pub(super) fn needs_entries(request: &LeaseKeepAliveRequest, state: &State, loca
     !local.config.fast_lease_keep_alive || !state.leases().contains(LeaseId(request.id))
 }
 
-/// Must be called at the end of each turn. A transaction that deletes millions of keys takes seconds. Renewals
+/// Must be called at the end of each turn. On a starved processor, a turn can take seconds. Renewals
 /// that arrive meanwhile wait, as do the answers of the turn itself, so this time is left out of the
 /// deadlines.
 pub(super) fn turn_ended(state: &mut State, local: &Local) {

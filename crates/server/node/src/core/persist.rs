@@ -240,7 +240,7 @@ impl Persist {
         if self.is_busy() {
             return;
         }
-        if state.is_deleting() {
+        if state.is_mid_entry() {
             // The batch follows as soon as the whole entry is applied.
             self.due = None;
             return;
@@ -439,7 +439,7 @@ impl Persist {
             return true;
         }
         if !self.is_busy() {
-            if !state.is_dirty() || state.is_deleting() {
+            if !state.is_dirty() || state.is_mid_entry() {
                 return false;
             }
             self.seal(state, journal, now);
