@@ -206,6 +206,7 @@ fn a_large_transaction_lets_other_calls_run_in_between() {
         let (mut world, all) = with_many_keys();
         let port = world.member.handle().port();
         let ttl = world.grant(&port, 5);
+        world.confirm(&port);
         let mut success = vec![op(Request::RequestRange(all.clone()))];
         success.extend(writes.then(|| op(Request::RequestDeleteRange(deletion.clone()))));
         let request = TxnRequest { compare: vec![compare_all(); 3], success, failure: Vec::new() };

@@ -418,7 +418,13 @@ async fn the_memory_of_a_decoded_request_is_reserved_first() {
     let harness = Harness::start(setup);
     let client = harness.client().await;
     // Each operation takes two bytes on the wire, but some hundred in memory.
-    let bomb = Bytes::from([0x12, 0].repeat(200_000));
+    let nest = |request| {
+        let txn =
+            pb::TxnRequest { success: vec![pb::RequestOp { request }; 42], ..pb::TxnRequest::default() };
+        Some(pb::request_op::Request::RequestTxn(txn))
+    };
+    let Some(pb::request_op::Request::RequestTxn(bomb)) = nest(nest(nest(None))) else { unreachable!() };
+    let bomb = Bytes::from(prost::Message::encode_to_vec(&bomb));
     let refused = client.call("/etcdserverpb.KV/Txn", &[], framed(&bomb)).await.outcome;
     assert_eq!(refused, (Code::ResourceExhausted as i32, "etcdserver: too many requests".into()));
     // The same number of bytes in a single value is harmless, and all memory is released.
@@ -426,7 +432,8 @@ async fn the_memory_of_a_decoded_request_is_reserved_first() {
         let reply = client.unary(PUT, &put("a", vec![0; 400_000])).await;
         assert_eq!(reply.outcome.0, 0);
     }
-    let many = Bytes::from([0x12, 0].repeat(2000));
+    // A caller must not be told to try again if there are too many for any server.
+    let many = Bytes::from([0x12, 0].repeat(200_000));
     let refused = client.call("/etcdserverpb.KV/Txn", &[], framed(&many)).await.outcome;
     assert_eq!(
         refused,
