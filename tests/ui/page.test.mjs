@@ -244,5 +244,9 @@ test('the loss of the leader is told', async (t) => {
   assert.ok(took < TELLS_WITHIN, `${took} ms`);
   await page.getByRole('row', { name: new RegExp(`^${leader.name}`) }).getByText('Down').waitFor();
   await page.getByRole('heading', { name: 'No further member may fail' }).waitFor();
+  const events = page.getByRole('region', { name: 'Recent events' });
+  await events.getByText(new RegExp(`leads in term \\d+: ${leader.name} ended`)).waitFor();
+  await events.getByText(`${leader.name} is down: it refuses connections`).waitFor();
+  await isAccessible(page, 'the events');
   await done(page);
 });

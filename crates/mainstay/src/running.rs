@@ -159,6 +159,7 @@ impl Running {
         config.handling_histogram = true;
         config.insight = Some(site::insight(site.clone()));
         config.routes = site.mount_backup_answer(config.routes, backup::MemberAnswer::PATH);
+        config.routes = site.mount_events(config.routes);
         if network.ui {
             config.routes = site.mount(config.routes);
             config.page_calls = Some(site::calls(site));

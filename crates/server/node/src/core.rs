@@ -21,6 +21,7 @@ mod change_queue;
 mod compaction;
 mod contact;
 mod defragment;
+mod events;
 mod figures;
 mod first_election;
 mod forwarded;
@@ -99,6 +100,7 @@ use crate::{
 };
 
 pub(crate) use build::Parts;
+pub use events::{Cause, Event, EventKind, Events};
 pub use figures::RaftFigures;
 pub(crate) use persist::SnapshotBase;
 

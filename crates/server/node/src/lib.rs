@@ -45,6 +45,7 @@ pub use boot::{
 };
 pub use cluster::{DowngradeRejection, Rejection as ClusterRejection};
 pub use config::{AutoCompaction, Config, QUOTA_BYTES_DEFAULT, RunningCluster, TokenKind};
+pub use core::{Cause, Event, EventKind, Events};
 pub use database_facts::DbFacts;
 pub use donors::{Donors, EntryName, RepairRequest, find_entries};
 pub use lease::LeaseError;

@@ -28,7 +28,8 @@ import { counted, sentence } from './text.js';
 /** @typedef {'good' | 'warn' | 'bad'} Tone */
 /** @typedef {{ tone: Tone, word: string, title: string, detail: string, spare: number, needed: number, leader: string }} State */
 /** @typedef {{ verdict: string, headline: string, details: string[], next: string }} Answer whether the backup can be restored */
-/** @typedef {{ self: string, members: Member[], backups: boolean, backup: Answer | null, state: State } | { lost: string, urls: string[] }} View */
+/** @typedef {{ unix_ms: number, kind: string, text: string }} Happening an event, with the names of members in its text */
+/** @typedef {{ self: string, members: Member[], events: Happening[], backups: boolean, backup: Answer | null, state: State } | { lost: string, urls: string[] }} View */
 
 const PERIOD = 1000;
 /** While the page is hidden. */
@@ -81,7 +82,8 @@ async function look() {
     strangers = said.members.some((/** @type {Asked} */ one) => !known.has(one.id));
     const members = /** @type {Asked[]} */ (said.members).map(described);
     members.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
-    latest = { self: said.self, members, backups: said.backups, backup: said.backup, state: judge(said.self, members, said.backup) };
+    const events = /** @type {Happening[]} */ (said.events).map(({ unix_ms, kind, text }) => ({ unix_ms, kind, text: named(text) }));
+    latest = { self: said.self, members, events, backups: said.backups, backup: said.backup, state: judge(said.self, members, said.backup) };
   } catch (error) {
     const urls = [...known.values()].flatMap((member) => member.urls);
     latest = { lost: error instanceof Error ? error.message : String(error), urls };

@@ -5,7 +5,7 @@ import { answerLines } from './backups.js';
 import { chart } from './chart.js';
 import { backupState, news, view } from './cluster.js';
 import { cards, h, heading, part, put, repeat, show, trouble } from './dom.js';
-import { counted, number, plain, size, time } from './text.js';
+import { counted, number, plain, size, time, when } from './text.js';
 
 /** @typedef {import('./cluster.js').Member} Member */
 /** @typedef {import('./cluster.js').State} State */
@@ -14,6 +14,10 @@ import { counted, number, plain, size, time } from './text.js';
 const HISTORY_PERIOD = 5000;
 /** A member that is behind by at most this many entries counts as up to date: they are still being sent. */
 const BEHIND_SOME = 100;
+/** So many events are shown. */
+const EVENTS_MAX = 12;
+/** The kinds of events that mean trouble. */
+const TROUBLES = ['down', 'cannot-serve', 'stepped-down', 'slow-disk'];
 
 /**
  * @param {HTMLElement} main
@@ -25,11 +29,13 @@ export async function overview(main, _path, signal) {
   const members = h('section', { 'aria-label': 'Members' });
   const backup = h('section', { class: 'sections', 'aria-label': 'Backup' });
   const charts = h('section', { class: 'charts', 'aria-label': 'The last half hour' });
-  show(main, headline, members, backup, charts);
+  const events = h('section', { class: 'sections', 'aria-label': 'Recent events' });
+  show(main, headline, members, backup, charts, events);
 
   const drawHeadline = part(headline, (/** @type {Headline | { urls: string[] }} */ model) => ('urls' in model ? drawLost(model.urls) : drawState(model)));
   const drawMembers = part(members, drawTable);
   const drawBackup = part(backup, drawAnswer);
+  const drawEvents = part(events, drawHappenings);
   const draw = () => {
     const now = view();
     if (!now) return;
@@ -39,6 +45,7 @@ export async function overview(main, _path, signal) {
     }
     drawHeadline({ state: now.state, members: now.members.map(({ id, name, learner, error }) => ({ id, name, learner, down: error !== null })) });
     drawMembers(now);
+    drawEvents(now.events.slice(-EVENTS_MAX).reverse());
     drawBackup(now.backup && { verdict: now.backup.verdict, headline: now.backup.headline, details: now.backup.details, next: now.backup.next });
   };
   news.addEventListener('view', draw, { signal });
@@ -97,6 +104,16 @@ function drawAnswer(answer) {
   if (!answer) return [];
   const { tone, title } = backupState(answer);
   return [h('h2', {}, 'Backup'), h('p', { class: `word ${tone}` }, plain(title)), ...answerLines(answer)];
+}
+
+/** @param {import('./cluster.js').Happening[]} events the newest first */
+function drawHappenings(events) {
+  const line = (/** @type {import('./cluster.js').Happening} */ { unix_ms, kind, text }) =>
+    h('li', {}, when(unix_ms), h('span', { class: TROUBLES.includes(kind) ? 'warn' : null }, plain(text)));
+  return [
+    h('h2', {}, 'Recent events'),
+    events.length > 0 ? h('ol', { class: 'happenings' }, ...events.map(line)) : h('p', { class: 'note' }, 'None since the members started.'),
+  ];
 }
 
 /** @param {{ self: string, members: Member[], state: State }} model */

@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 use telemetry::metrics;
 use types::MemberId;
 
+use crate::events::Event;
+
 /// The figures of a member, in the form in which members exchange them. Members ignore fields that only newer
 /// releases know.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -44,6 +46,8 @@ pub struct Facts {
     pub alarms: Vec<Alarm>,
     /// Whether the backup that it keeps can be restored; `None` if it keeps none.
     pub backup: Option<serde_json::Value>,
+    /// The recent events that it has seen, the oldest first.
+    pub events: Vec<Event>,
 }
 
 /// An active alarm.
@@ -80,6 +84,12 @@ impl Facts {
             up_seconds: up.as_secs(),
             alarms: alarms.iter().map(alarm).collect(),
             backup: None,
+            events: summary
+                .events()
+                .recent()
+                .iter()
+                .map(|event| Event::of(event, summary.member_id))
+                .collect(),
         }
     }
 }

@@ -9,6 +9,7 @@
 //!   keys. The state of the backups ([`BACKUPS`]) is only for users who may read every key.
 //! - `/mainstay/top`: the load of the member ([`Site::top`]), which `mainstay top` shows too. Key prefixes
 //!   and clients are included only for users who may read every key.
+//! - `/mainstay/events`: the recent events of all members ([`Site::mount_events`]), for `mainstay status`.
 //! - `/mainstay/space`: the number and size of the keys in a range ([`Site::space`]).
 //!
 //! `assets/cluster.js` derives the state of the cluster from the figures. The binary adds the findings of
@@ -17,6 +18,7 @@
 mod assets;
 mod busy;
 mod cluster;
+mod events;
 mod facts;
 mod guard;
 mod history;
@@ -25,6 +27,7 @@ mod sketch;
 
 pub use busy::{MethodTotals, Sample};
 pub use cluster::{Asked, Others, Seen};
+pub use events::Event;
 pub use facts::{Alarm, Facts};
 pub use guard::Names;
 pub use site::{API, BACKUPS, Backups, Doctor, FACTS, Methods, Site, Sources};

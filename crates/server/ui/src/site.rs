@@ -21,6 +21,7 @@ use crate::{
     assets::{Assets, protect},
     busy::{Busy, MethodTotals, Sample},
     cluster::{Gatherer, Others, Seen},
+    events::merge,
     facts::Facts,
     guard::{Names, refuse_call, refuse_name, refuse_script, refuse_site},
     history::{History, STEP},
@@ -62,6 +63,7 @@ pub struct Sources {
     pub backups: Backups,
 }
 
+const EVENTS: &str = "/mainstay/events";
 const ROOT: &str = "/ui/";
 const DATA: &str = "data/";
 const FOR_CLIENTS: [Traffic; 2] = [Traffic::All, Traffic::Http];
@@ -147,6 +149,24 @@ impl Site {
         })
     }
 
+    /// Adds the page at which commands read the events of the cluster, and how many members have reported theirs.
+    #[must_use]
+    pub fn mount_events(&self, routes: Routes) -> Routes {
+        let site = Arc::clone(&self.0);
+        routes.page(&FOR_CLIENTS, EVENTS, move |peer, request| {
+            let refusal = refuse_site(&site.names, peer.secure, &request.into_parts().0);
+            let site = Arc::clone(&site);
+            async move {
+                if let Some(refusal) = refusal {
+                    return refusal.into();
+                }
+                let seen = site.seen().await;
+                let members = seen.iter().filter(|one| one.facts.is_some()).count();
+                data(&json!({ "members": members, "events": merge(&seen) })).into()
+            }
+        })
+    }
+
     /// Counts a sampled client call.
     pub fn sample(&self, sample: &Sample<'_>) {
         self.0.busy.add(sample);
@@ -180,6 +200,10 @@ impl Inner {
         }
     }
 
+    async fn seen(&self) -> Arc<[Seen]> {
+        self.gatherer.gather(|| self.facts(), self.others.as_deref()).await
+    }
+
     fn up(&self) -> Duration {
         self.begun.elapsed()
     }
@@ -204,19 +228,22 @@ impl Inner {
     }
 
     async fn data(&self, name: &str) -> Option<Response<Bytes>> {
-        let seen = || self.gatherer.gather(|| self.facts(), self.others.as_deref());
         Some(match name {
             "cluster" => {
-                let seen = seen().await;
+                let seen = self.seen().await;
+                // The page needs only the merged events, and requests this each second.
+                let mut members = seen.to_vec();
+                members.iter_mut().flat_map(|one| &mut one.facts).for_each(|facts| facts.events.clear());
                 data(&json!({
                     "self": self.summary.member_id.to_string(),
-                    "members": &*seen,
+                    "members": members,
+                    "events": merge(&seen),
                     "backups": self.backups.page.is_some(),
                     "backup": (self.backups.answer)(&seen),
                 }))
             }
             "backups" => data(&(self.backups.page.as_ref()?)()),
-            "checks" => data(&json!({ "findings": (self.doctor)(&seen().await) })),
+            "checks" => data(&json!({ "findings": (self.doctor)(&self.seen().await) })),
             "history" => page(self.history.text()),
             _ => return None,
         })

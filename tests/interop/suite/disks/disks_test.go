@@ -133,6 +133,10 @@ func TestStalledLeader(t *testing.T) {
 		t.Errorf("not ready after the stall: %d %s", status, text)
 	}
 	kept.renew(t, apis[leader])
+	eventually(t, "events about the slow disk", func() bool {
+		_, text := harness.Fetch(t, "http://"+x.Members[leader].Addr+"/mainstay/events")
+		return strings.Contains(text, `"kind":"slow-disk"`) && strings.Contains(text, `"cause":"slow-disk"`)
+	})
 	x.end(t)
 }
 

@@ -1,5 +1,7 @@
 //! `status` and `health`: print the state of a cluster in a line and a table.
 
+mod events;
+
 use std::time::Duration;
 
 use backup::{Summary, Verdict};
@@ -230,7 +232,9 @@ pub(super) fn table_of(seen: &[Seen], screen: Screen) -> String {
 pub(crate) async fn status(context: Context) -> Done {
     let (seen, alarms) = look(&context).await?;
     let (mut state, mut line) = judge(&seen, &alarms);
-    let backup = super::backup::members::ask(&context.settings()?, &seen).await;
+    let settings = context.settings()?;
+    let (backup, events) =
+        tokio::join!(super::backup::members::ask(&settings, &seen), events::ask(&settings, &seen));
     if let Some(verdict) =
         backup.as_ref().map(|backup| backup.verdict).filter(|verdict| *verdict != Verdict::Current)
     {
@@ -254,8 +258,10 @@ pub(crate) async fn status(context: Context) -> Done {
         if let Some(backup) = &backup {
             output::say(format!("\n{}", answer::text(backup, &backup_line(backup))))?;
         }
+        output::say(events::text(&events.unwrap_or_default(), backup::clock().0, Screen::of_stdout()))?;
     } else {
-        for row in &mut rows {
+        for (row, one) in rows.iter_mut().zip(&seen) {
+            row.fields.extend(events.iter().map(|events| ("events".to_owned(), events::about(one, events))));
             row.fields.extend(backup.iter().map(|backup| ("backup".to_owned(), answer::document(backup))));
         }
         output::rows(context.format, HEADS, rows)?;

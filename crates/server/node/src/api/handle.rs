@@ -12,7 +12,7 @@ use proto::etcdserverpb::AlarmMember;
 use types::{ClusterId, MemberId};
 
 use super::{Outages, Port, SlowWatcher, holders::Holders};
-use crate::{inbox::Inbox, input::Input, peers::PeerInput, release::Release};
+use crate::{core::Events, inbox::Inbox, input::Input, peers::PeerInput, release::Release};
 
 /// Facts and figures that every thread may read at any time without asking the core.
 #[derive(Debug, Default)]
@@ -36,6 +36,7 @@ pub struct Summary {
     /// Milliseconds; 0 = not stalled.
     disk_stalled: AtomicU64,
     outages: Outages,
+    events: Events,
     texts: Mutex<Texts>,
     holders: Holders,
 }
@@ -103,6 +104,11 @@ impl Summary {
     /// Whether this member can serve writes and linearizable reads.
     pub fn outages(&self) -> &Outages {
         &self.outages
+    }
+
+    /// What has happened recently.
+    pub fn events(&self) -> &Events {
+        &self.events
     }
 
     /// The cluster version `X.Y.0`; `None` until it is decided.

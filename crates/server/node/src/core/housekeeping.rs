@@ -2,7 +2,14 @@
 
 use telemetry::log;
 
-use super::{Core, Stop, contact::Contact, leases, membership, meters, raft::leads, versions};
+use super::{
+    Core, Stop,
+    contact::Contact,
+    events::{self, Observation},
+    leases, membership, meters,
+    raft::leads,
+    stall, versions,
+};
 use crate::{api::Error, space::Level};
 
 impl Core {
@@ -37,6 +44,10 @@ impl Core {
         self.refuse_unidentified(unidentified);
         let (local, outbox) = (&self.local, &mut self.outbox);
         let contact = Contact::new(local, &self.state, &*self.peers);
+        events::observe_members(contact);
+        if let Some(stalled) = stall::disk_stalled(&self.journal, local) {
+            events::observe(Observation::Write(stalled), local);
+        }
         self.proposals.expire(&self.raft, contact, outbox);
         for reply_to in self.apply_queue.take_late(local) {
             outbox.reply(reply_to, Err(Error::TimeoutWaitApplied));

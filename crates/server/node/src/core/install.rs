@@ -19,6 +19,7 @@ use types::{
 use super::{
     Core,
     after_flush::AfterFlush,
+    events::Cause,
     meters,
     raft::leads,
     transfer::{begin_transfer, longest_log},
@@ -89,7 +90,7 @@ impl Core {
             installation.has_handed_over = true;
             log!(Info, "the leader transfers leadership: it is still installing a database",
                 "local-member-id" => self.local.member_id.to_string());
-            begin_transfer(target, &mut self.raft, &self.local);
+            begin_transfer(target, Cause::HandedOver, &mut self.raft, &self.local);
         }
     }
 

@@ -5,7 +5,12 @@ use std::time::Duration;
 use consensus::LogStore;
 use telemetry::{log, metrics};
 
-use super::{Core, local::Local, stall};
+use super::{
+    Core,
+    events::{self, Observation},
+    local::Local,
+    stall,
+};
 use crate::api::{Error, Outage};
 
 /// A busy machine alone can delay a member for this long, whatever its election timeout is.
@@ -32,6 +37,7 @@ impl Core {
             self.leadership.outage = outage;
             self.leadership.is_left_behind = false;
             self.local.summary.outages().set(outage);
+            events::observe(Observation::Outage(outage), &self.local);
             let member = self.local.member_id.to_string();
             match outage {
                 Some(why) => log!(Warn, "the member cannot serve",

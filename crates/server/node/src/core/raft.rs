@@ -1,5 +1,7 @@
 //! Processes raft's output (writes, messages, committed entries) and the reports of the log thread.
 
+use std::time::Duration;
+
 use consensus::{AppendWork, Divergence, Message, MessageKind, Ready, RoleKind, SoftState};
 use state::State;
 use telemetry::{log, metrics};
@@ -14,6 +16,7 @@ use super::{
     after_flush::AfterFlush,
     change_queue::{QueuedChange, asks_for_change},
     contact::Contact,
+    events::{self, Observation},
     silence::Heard,
 };
 use crate::{input::LogDone, peers::PeerInput};
@@ -80,6 +83,8 @@ impl Core {
         let leads = soft.role == RoleKind::Leader;
         metrics().server_has_leader.set(i64::from(soft.leader != 0));
         metrics().server_is_leader.set(i64::from(leads));
+        let leader = (soft.leader != 0).then_some(MemberId(soft.leader));
+        events::observe(Observation::Leader(leader, self.raft.basic_status().hard_state.term), &self.local);
         if soft.leader != 0 {
             metrics().server_leader_changes_seen_total.inc();
             self.proposals.leader_found(self.local.now);
@@ -111,6 +116,8 @@ impl Core {
                 if synced {
                     metrics().disk_wal_fsync_duration_seconds.observe(timing.sync_secs);
                 }
+                let took = Duration::try_from_secs_f64(timing.write_secs + timing.sync_secs);
+                events::observe(Observation::Write(took.unwrap_or_default()), &self.local);
                 self.journal.appended(works.len(), hard_state, synced);
                 self.proposals.room = None;
                 for work in works {
@@ -155,6 +162,7 @@ impl Core {
         let snapshots: Vec<_> =
             messages.extract_if(.., |message| message.kind == MessageKind::Snapshot).collect();
         if !messages.is_empty() {
+            events::explain_hand_over(&mut messages, &self.local);
             self.peers.send(messages);
         }
         for message in snapshots {
@@ -174,6 +182,7 @@ impl Core {
             }
             PeerInput::Unreachable(id) => self.raft.report_unreachable(id.0),
             PeerInput::Refused(id) => {
+                events::observe(Observation::Refused(id), &self.local);
                 let contact = Contact::new(&self.local, &self.state, &*self.peers);
                 self.leadership.refused(id, &mut self.raft, contact);
             }
@@ -207,6 +216,7 @@ impl Core {
             let contact = Contact::new(&self.local, &self.state, &*self.peers);
             self.leadership.rival(&message, &mut self.raft, contact);
         }
+        events::observe_message(&message, &self.local);
         let (now, proposals) = (self.local.now, &mut self.proposals);
         if asks_for_change(&message) {
             let committed = self.raft.basic_status().hard_state.commit;

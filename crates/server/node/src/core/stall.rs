@@ -12,6 +12,7 @@ use types::{MemberId, Moment};
 
 use super::{
     Raft,
+    events::{self, Cause, Observation},
     local::Local,
     raft::leads,
     transfer::{begin_transfer, longest_log},
@@ -60,13 +61,14 @@ impl Stall {
         if waits > PATIENCE * timeout {
             log!(Warn, "the leader steps down: its disk is stalled, and it could not transfer leadership",
                 "local-member-id" => local.member_id.to_string(), "stalled" => log::duration(waits));
+            events::observe(Observation::LeaderEnds(Cause::SlowDisk), local);
             raft.resign();
             return false;
         }
         if raft.basic_status().transferee == 0 {
             log!(Warn, "the leader transfers leadership: its disk is stalled",
                 "local-member-id" => local.member_id.to_string(), "stalled" => log::duration(waits));
-            begin_transfer(target, raft, local);
+            begin_transfer(target, Cause::SlowDisk, raft, local);
         }
         true
     }

@@ -17,7 +17,14 @@ use types::{
     mutant::{self, Mutant},
 };
 
-use super::{Raft, contact::Contact, local::Local, raft::leads, silence::Silence};
+use super::{
+    Raft,
+    contact::Contact,
+    events::{self, Cause, Observation},
+    local::Local,
+    raft::leads,
+    silence::Silence,
+};
 
 /// Turns are this part of a tick apart.
 const TURNS_PER_TICK: u32 = 4;
@@ -106,6 +113,7 @@ impl Succession {
         if !contact.cluster.is_removed(leader) {
             self.replaceable = contact.peers.fails_over(leader).then_some(leader);
         } else if self.replaceable == Some(leader) {
+            events::observe(Observation::LeaderEnds(Cause::Removed), contact.local);
             self.give_up(leader, Loss::Removed, raft, contact);
         }
     }

@@ -5,7 +5,14 @@ use proto::etcdserverpb::MoveLeaderResponse;
 use telemetry::log;
 use types::{MemberId, Moment};
 
-use super::{Raft, contact::Contact, local::Local, outbox::Outbox, raft::leads};
+use super::{
+    Raft,
+    contact::Contact,
+    events::{self, Cause, Observation},
+    local::Local,
+    outbox::Outbox,
+    raft::leads,
+};
 use crate::api::{Error, call::Reply, port::ReplyTo};
 
 /// How long the old leader stays after a transfer, in heartbeat intervals. A member that does not know the
@@ -31,7 +38,8 @@ struct PendingTransfer {
 }
 
 /// Asks raft to transfer leadership to `target`.
-pub(super) fn begin_transfer(target: MemberId, raft: &mut Raft, local: &Local) {
+pub(super) fn begin_transfer(target: MemberId, cause: Cause, raft: &mut Raft, local: &Local) {
+    events::observe(Observation::LeaderEnds(cause), local);
     let member = local.member_id.to_string();
     log!(Info, "leadership transfer starting",
         "local-member-id" => member.clone(), "current-leader-member-id" => member,
@@ -77,7 +85,7 @@ impl Transfers {
             return outbox.reply(reply_to, Err(Error::BadLeaderTransferee));
         }
         let local = contact.local;
-        begin_transfer(target, raft, local);
+        begin_transfer(target, Cause::Asked, raft, local);
         self.waiting.push(PendingTransfer { reply_to, target, begun: local.now, deadline: local.deadline() });
         self.leader_is(MemberId(raft.leader()), local, outbox);
     }
@@ -148,7 +156,7 @@ impl Transfers {
             log_failure(local, &Error::Unhealthy);
             return true;
         };
-        begin_transfer(target, raft, local);
+        begin_transfer(target, Cause::Stopping, raft, local);
         self.stop_at = Some(local.deadline());
         false
     }

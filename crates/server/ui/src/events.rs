@@ -1,0 +1,200 @@
+//! Describes the events of a member, and merges those of all members into one list.
+
+use node::{Cause, EventKind, Outage};
+use serde::{Deserialize, Serialize};
+use types::MemberId;
+
+use crate::cluster::Seen;
+
+/// Maximum number of events in the merged list.
+const EVENTS_MAX: usize = 50;
+/// Members notice the same thing at most this many milliseconds apart.
+const SAME_WITHIN_MS: u64 = 10_000;
+
+/// An event, in the form in which members exchange it. Kinds and causes are texts, so that members can pass on
+/// those of newer releases.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Event {
+    /// Milliseconds since 1970, by the clock of the first member that has seen it.
+    pub unix_ms: u64,
+    /// Such as `election`; see `docs/monitoring.md`.
+    pub kind: String,
+    /// The id of the member that it is about, in hex.
+    pub member: String,
+    /// Such as `process-ended`; `None` if it has no cause, or none is known.
+    pub cause: Option<String>,
+    /// The term that a new leader has begun.
+    pub term: Option<u64>,
+    /// A sentence for people, with ids in hex for the members.
+    pub text: String,
+    /// The ids of the members that have seen it.
+    pub seen_by: Vec<String>,
+}
+
+impl Event {
+    pub(crate) fn of(event: &node::Event, witness: MemberId) -> Event {
+        let member = event.member;
+        let (mut cause, mut term) = (None, None);
+        let (kind, text) = match event.kind {
+            EventKind::Elected { term: begun, previous, cause: why } => {
+                (cause, term) = (why.map(name), Some(begun));
+                let previous = previous.map_or_else(|| "the leader".to_owned(), |id| id.to_string());
+                let handed_over =
+                    matches!(why, Some(Cause::Stopping | Cause::SlowDisk | Cause::Asked | Cause::HandedOver));
+                let reason = why.map_or_else(String::new, |why| format!(": {previous} {}", succession(why)));
+                (
+                    if handed_over { "hand-over" } else { "election" },
+                    format!("{member} leads in term {begun}{reason}"),
+                )
+            }
+            EventKind::SteppedDown(why) => {
+                cause = Some(name(why));
+                let reason = if why == Cause::SlowDisk { "has a slow disk" } else { succession(why) };
+                ("stepped-down", format!("{member} has stepped down: it {reason}"))
+            }
+            EventKind::SlowDisk(longest) => {
+                ("slow-disk", format!("{member} has a slow disk: a write took {} ms", longest.as_millis()))
+            }
+            EventKind::DiskRecovered => {
+                ("disk-recovered", format!("{member} has had no slow write for a while"))
+            }
+            EventKind::Down(why) => {
+                cause = Some(name(why));
+                let reason = if why == Cause::ProcessEnded {
+                    "is down: it refuses connections"
+                } else {
+                    "is out of reach"
+                };
+                ("down", format!("{member} {reason}"))
+            }
+            EventKind::Back => ("back", format!("{member} is back")),
+            EventKind::CannotServe(outage) => {
+                cause = Some(match outage {
+                    Outage::NoLeader => "no-leader",
+                    Outage::StalledDisk => name(Cause::SlowDisk),
+                });
+                ("cannot-serve", format!("{member} cannot serve: {outage}"))
+            }
+            EventKind::Serves => ("serves", format!("{member} serves again")),
+        };
+        Event {
+            unix_ms: event.unix_ms,
+            kind: kind.to_owned(),
+            member: member.to_string(),
+            cause: cause.map(str::to_owned),
+            term,
+            text,
+            seen_by: vec![witness.to_string()],
+        }
+    }
+
+    /// Whether a later report of another member is about the same event.
+    fn is_same(&self, later: &Event) -> bool {
+        let is_near = later.unix_ms.saturating_sub(self.unix_ms) <= SAME_WITHIN_MS;
+        self.member == later.member
+            && self.term == later.term
+            && (self.term.is_some() || (self.kind == later.kind && is_near))
+            && !later.seen_by.iter().any(|witness| self.seen_by.contains(witness))
+    }
+
+    /// How much its cause says. For example, a leader that knows it has lost its quorum is only silent to others.
+    fn detail(&self) -> u8 {
+        match self.cause.as_deref() {
+            None => 0,
+            Some(cause) if cause == name(Cause::Silent) => 1,
+            Some(cause) if cause == name(Cause::HandedOver) => 2,
+            Some(_) => 3,
+        }
+    }
+}
+
+fn name(cause: Cause) -> &'static str {
+    match cause {
+        Cause::ProcessEnded => "process-ended",
+        Cause::Silent => "silent",
+        Cause::LostQuorum => "lost-quorum",
+        Cause::Removed => "removed",
+        Cause::Stopping => "stopping",
+        Cause::SlowDisk => "slow-disk",
+        Cause::Asked => "asked",
+        Cause::HandedOver => "handed-over",
+    }
+}
+
+/// What the previous leader did.
+fn succession(cause: Cause) -> &'static str {
+    match cause {
+        Cause::ProcessEnded => "ended (it refused connections)",
+        Cause::Silent => "was silent",
+        Cause::LostQuorum => "lost its quorum",
+        Cause::Removed => "was removed",
+        Cause::Stopping => "handed over before it stopped",
+        Cause::SlowDisk => "handed over because its disk was slow",
+        Cause::Asked => "handed over as an operator asked",
+        Cause::HandedOver => "handed over",
+    }
+}
+
+/// The newest events of all members, the oldest first. What several have seen is one event.
+pub(crate) fn merge(seen: &[Seen]) -> Vec<Event> {
+    let mut reports: Vec<&Event> =
+        seen.iter().flat_map(|one| &one.facts).flat_map(|facts| &facts.events).collect();
+    reports.sort_by_key(|report| report.unix_ms);
+    let mut merged: Vec<Event> = Vec::new();
+    for report in reports {
+        let Some(known) = merged.iter_mut().rfind(|known| known.is_same(report)) else {
+            merged.push(report.clone());
+            continue;
+        };
+        let seen_by = [&known.seen_by[..], &report.seen_by].concat();
+        let best = if report.detail() > known.detail() { report } else { &*known };
+        *known = Event { unix_ms: known.unix_ms, seen_by, ..best.clone() };
+    }
+    merged.drain(..merged.len().saturating_sub(EVENTS_MAX));
+    // It may be the witness that is cut off.
+    for event in merged.iter_mut().filter(|event| event.kind == "down" || event.kind == "back") {
+        event.text = format!("{} (seen by {})", event.text, event.seen_by.join(", "));
+    }
+    merged
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Facts;
+
+    /// The texts of the merged reports: witness, second, member, and what it has seen.
+    fn merged(reports: &[(u64, u64, u64, EventKind)]) -> Vec<String> {
+        let seen = reports.iter().map(|&(witness, second, member, kind)| {
+            let event = node::Event { unix_ms: second * 1000, member: MemberId(member), kind };
+            let facts = Facts { events: vec![Event::of(&event, MemberId(witness))], ..Facts::default() };
+            Seen { id: String::new(), facts: Some(facts), error: None }
+        });
+        merge(&seen.collect::<Vec<_>>()).into_iter().map(|event| event.text).collect()
+    }
+
+    #[test]
+    fn an_election_is_listed_once_with_its_best_cause() {
+        let elected = |term, cause| EventKind::Elected { term, previous: Some(MemberId(1)), cause };
+        let reports = [
+            (3, 1, 2, elected(3, None)),
+            (2, 2, 2, elected(3, Some(Cause::Silent))),
+            (1, 600, 2, elected(3, Some(Cause::LostQuorum))),
+            (3, 3, 2, elected(4, None)),
+        ];
+        assert_eq!(merged(&reports), ["2 leads in term 3: 1 lost its quorum", "2 leads in term 4"]);
+    }
+
+    #[test]
+    fn repeated_failures_stay_separate() {
+        let (ended, silent) = (EventKind::Down(Cause::ProcessEnded), EventKind::Down(Cause::Silent));
+        let reports = [(2, 1, 1, silent), (3, 2, 1, ended), (2, 3, 1, silent), (3, 60, 1, silent)];
+        let expected = [
+            "1 is down: it refuses connections (seen by 2, 3)",
+            "1 is out of reach (seen by 2)",
+            "1 is out of reach (seen by 3)",
+        ];
+        assert_eq!(merged(&reports), expected);
+    }
+}
