@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,7 +32,12 @@ func TestManyKeys(t *testing.T) {
 	r.fill(data)
 	r.send(Reads(data), nil)
 	r.send(Deletions(data)[:1], Watches())
-	data.Lease = dataLease
+}
+
+func TestManyKeysOfALease(t *testing.T) {
+	keys, measured := size(t, "COSTLY_KEYS", 4500)
+	r := start(t, measured)
+	data := Data{Keys: keys, ValueBytes: 100, Lease: dataLease}
 	r.fill(data)
 	r.send(OfLease(data), nil)
 }
@@ -104,7 +110,8 @@ func start(t *testing.T, measured bool) *run {
 	waitMS, _ := size(t, "COSTLY_WAIT_MS", 0)
 	r := &run{t: t, ctx: harness.Context(t, time.Hour), waitMax: time.Duration(waitMS) * time.Millisecond}
 	r.capMiB, _ = size(t, "COSTLY_CAP_MIB", 0)
-	args := []string{"--quota-backend-bytes=" + strconv.Itoa(64<<30)}
+	// The harness would shorten the timeouts.
+	args := []string{"--quota-backend-bytes=" + strconv.Itoa(64<<30), "--heartbeat-interval=100", "--election-timeout=1000"}
 	// Address space that is never used counts too, so this only protects the machine. The cap is for resident memory.
 	places, bins := []harness.Place{capped(2 * r.capMiB)}, []harness.Binary{harness.MustTarget(t)}
 	r.cluster = harness.StartPlacedCluster(t, args, slices.Repeat(places, members), slices.Repeat(bins, members)...)
@@ -151,8 +158,10 @@ func (r *run) fill(data Data) {
 
 // send makes each request while the probes run. Each watch must receive one revision of it.
 func (r *run) send(requests []Request, watches []*pb.WatchCreateRequest) {
+	only, err := regexp.Compile(os.Getenv("COSTLY_ONLY"))
+	r.check(err)
 	for _, request := range requests {
-		if !strings.Contains(request.Name, os.Getenv("COSTLY_ONLY")) {
+		if !only.MatchString(request.Name) {
 			continue
 		}
 		var ours answer

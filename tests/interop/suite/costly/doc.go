@@ -4,10 +4,10 @@
 // By default the data is small, nothing is timed, and each answer must equal that of etcd. These variables select a
 // measurement, without etcd:
 //
-//	COSTLY_KEYS       number of keys with values of 100 bytes, for TestManyKeys
+//	COSTLY_KEYS       number of keys with values of 100 bytes, for TestManyKeys and TestManyKeysOfALease
 //	COSTLY_VALUES     number of values of 1 MiB, for TestLargeValues
 //	COSTLY_MEMBERS    size of the cluster; 1 by default
 //	COSTLY_CAP_MIB    the highest resident memory of a member that passes; ulimit -d is twice that
 //	COSTLY_WAIT_MS    the longest wait that passes; by default waits are only printed
-//	COSTLY_ONLY       sends only the requests whose names contain this text
+//	COSTLY_ONLY       sends only the requests whose names match this regular expression
 package costly
