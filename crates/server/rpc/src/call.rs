@@ -42,6 +42,8 @@ use serve::{
 
 /// Size of the pieces in which a streamed reply is read.
 const PIECE: usize = 64 << 10;
+/// A streamed reply lets other calls run after this many bytes.
+const YIELD_BYTES: usize = 512 << 10;
 /// Replies up to this size are sent as one piece.
 const SMALL: usize = 16 << 10;
 /// Memory of an open call besides its token and its messages, in bytes: its state here and in the core.
@@ -613,7 +615,13 @@ impl Call {
         // read from the store.
         self.hold_bytes(3 * PIECE)?;
         self.send_in_time(first.into(), false).await?;
+        let mut left_at_yield = left;
         while left > 0 {
+            if left_at_yield - left >= YIELD_BYTES {
+                // A fast client may accept many megabytes without a pause, while other calls of this thread wait.
+                tokio::task::yield_now().await;
+                left_at_yield = left;
+            }
             let mut next = Vec::with_capacity(left.min(PIECE));
             next_piece(&mut body, &mut next, PIECE, &mut left).await?;
             self.send_in_time(next.into(), left == 0).await?;
