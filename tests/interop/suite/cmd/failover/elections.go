@@ -104,6 +104,27 @@ func starve(ctx context.Context, c *cluster, leader int) error {
 	})
 }
 
+// starveLeader stops the current leader for 0.1 to 1.5 s at a time. Its followers keep running, so they
+// notice each pause.
+func starveLeader(ctx context.Context, c *cluster, _ int) error {
+	for random := rand.New(rand.NewPCG(1, 0)); ctx.Err() == nil; {
+		v, err := c.agree()
+		if err != nil {
+			return err
+		}
+		leader := c.members[v.leader].Process
+		if err := leader.Signal(syscall.SIGSTOP); err != nil {
+			return err
+		}
+		sleep(ctx, 0.1+1.4*random.Float64())
+		if err := leader.Signal(syscall.SIGCONT); err != nil {
+			return err
+		}
+		sleep(ctx, 0.2)
+	}
+	return nil
+}
+
 func sleep(ctx context.Context, seconds float64) {
 	select {
 	case <-ctx.Done():

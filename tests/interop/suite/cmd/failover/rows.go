@@ -56,6 +56,7 @@ var rows = []row{
 	{"flap", "elections", "a follower's network comes and goes", ofElections, elections(withNetwork, flap)},
 	{"crash-loop", "elections", "a follower is killed and started in turn", ofElections, elections(equipment{}, crashLoop)},
 	{"starve", "elections", "all members are starved of CPU time", ofElections, elections(equipment{}, starve)},
+	{"starve-leader", "elections", "only the current leader is starved", ofElections, elections(equipment{}, starveLeader)},
 }
 
 func kill(t *trial) (figures, error) {
