@@ -101,6 +101,16 @@ impl SimDisk {
         self.lock().used()
     }
 
+    /// Searches all later writes for `markers`, also those that fail or are lost, and after crashes.
+    pub fn look_for(&self, markers: &[&'static [u8]]) {
+        self.lock().markers.wanted = markers.to_vec();
+    }
+
+    /// Takes the markers that were written since the last call, each once.
+    pub fn take_found(&self) -> Vec<&'static [u8]> {
+        std::mem::take(&mut self.lock().markers.found)
+    }
+
     /// The changes that are not durable, in their order.
     pub fn unsynced(&self) -> Vec<Unsynced> {
         self.lock().unsynced()

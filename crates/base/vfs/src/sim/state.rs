@@ -44,6 +44,25 @@ pub(super) struct State {
     pub(super) power_lost: bool,
     /// Limit for the total length of all files.
     pub(super) capacity: Option<u64>,
+    pub(super) markers: Markers,
+}
+
+/// Bytes that writes are searched for.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Markers {
+    pub(super) wanted: Vec<&'static [u8]>,
+    pub(super) found: Vec<&'static [u8]>,
+}
+
+impl Markers {
+    fn search(&mut self, data: &[u8]) {
+        for marker in self.wanted.iter().filter(|marker| !marker.is_empty()) {
+            let is_at = |bytes: &[u8]| bytes[0] == marker[0] && bytes == *marker;
+            if !self.found.contains(marker) && data.windows(marker.len()).any(is_at) {
+                self.found.push(marker);
+            }
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -125,6 +144,7 @@ impl State {
             fired: Vec::new(),
             power_lost: false,
             capacity: None,
+            markers: Markers::default(),
         }
     }
 

@@ -75,7 +75,12 @@ impl State {
         let unsynced: Vec<Unsynced> = pending.iter().map(|(_, what)| what.clone()).collect();
         let orders = pending.into_iter().map(|(order, _)| order);
         let fates: BTreeMap<u64, Fate> = orders.zip(plan.fates(&unsynced)).collect();
-        let mut image = State { next_ino: self.next_ino, capacity: self.capacity, ..State::new() };
+        let mut image = State {
+            next_ino: self.next_ino,
+            capacity: self.capacity,
+            markers: self.markers.clone(),
+            ..State::new()
+        };
         for (ino, inode) in &self.inodes {
             image.inodes.insert(
                 *ino,
@@ -109,6 +114,7 @@ impl State {
             names: std::mem::take(&mut self.names),
             next_order: self.next_order,
             capacity: self.capacity,
+            markers: self.markers.clone(),
             ..State::new()
         };
         self.power_lost = true;

@@ -36,6 +36,9 @@ impl State {
 
     pub(in crate::sim) fn write(&mut self, ino: Ino, data: &[u8], offset: u64) -> io::Result<()> {
         let fault = self.begin(Call::Write)?;
+        if !are_known_zeros(data) {
+            self.markers.search(data);
+        }
         check_end(offset.saturating_add(data.len() as u64))?;
         let len = self.file(ino)?.live.len();
         let (room, full) = self.room(len, offset, data.len());
