@@ -471,7 +471,7 @@ fn open_state(config: &Config, db: &Db) -> Result<State, BootError> {
         },
         lease_checkpoint_persist: config.lease_checkpoint_persist,
     };
-    let state = State::open(db.snapshot(), settings)?;
+    let state = keys::decrypting_ahead(config, db, || State::open(db.snapshot(), settings))?;
     state
         .cluster()
         .check(config.release.version())

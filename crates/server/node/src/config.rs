@@ -107,6 +107,8 @@ pub struct Config {
     /// Size of the reserve file for a full disk, in bytes. Requests that need space are refused when less
     /// than half of this is free on the disk, and accepted again when all of it is free. 0 disables both.
     pub reserve_bytes: u64,
+    /// Whether a second thread decrypts the database while its keys are indexed, if there is a processor for it.
+    pub decrypts_ahead: bool,
     /// Feature gates for the metrics: name, stage, whether it is enabled.
     pub features: Vec<(String, String, bool)>,
     /// Source of lost data during the start. Without one, a damaged member does not start.
@@ -218,6 +220,7 @@ impl Config {
             warning_apply: Duration::from_millis(100),
             backend_cache_bytes: 48 << 20,
             reserve_bytes: 64 << 20,
+            decrypts_ahead: true,
             features: Vec::new(),
             donors: None,
             start_ends: None,

@@ -86,6 +86,8 @@ impl Stepped {
         connect: impl FnOnce(NodeHandle) -> io::Result<Box<dyn Peers>>,
     ) -> Result<Stepped, BootError> {
         let clock = Clock::Manual(clock);
+        // The order of reads must be the same in every run.
+        let config = Config { decrypts_ahead: false, ..config };
         let patient = config.reserve_bytes > 0;
         let ready = make_ready(config, disk, HasPeers::Yes, clock.clone(), connect)?;
         let Ready { repairs, parts, log, backend, reader, space, handle, published } = ready;

@@ -37,7 +37,7 @@ pub struct Cursor {
 const READ_AHEAD_AFTER: u32 = 3;
 /// Maximum number of leaves that are read together. A value that the caller keeps also keeps all of them in
 /// memory.
-const READ_AHEAD_PAGES: usize = 16;
+pub(crate) const READ_AHEAD_PAGES: usize = 16;
 
 #[derive(Clone, Debug)]
 struct Step {
@@ -246,7 +246,8 @@ impl Cursor {
                 .zip(id..)
                 .take_while(|(index, neighbour)| parent.child(*index) == *neighbour)
                 .count();
-            self.ahead = self.snapshot.pages_ahead(id, neighbours as u64);
+            let fed = self.snapshot.store().feed.leaves_from(self.path[0].page.id(), id);
+            self.ahead = fed.unwrap_or_else(|| self.snapshot.pages_ahead(id, neighbours as u64));
         }
         match self.ahead.pop_front() {
             Some(page) => Ok(page),

@@ -140,6 +140,11 @@ impl Db {
         used * self.store.page_size as u64
     }
 
+    /// Whether the file is encrypted.
+    pub fn is_encrypted(&self) -> bool {
+        self.store.file.encrypted().is_some()
+    }
+
     /// Whether there are uncommitted changes.
     pub fn is_changed(&self) -> bool {
         self.changed

@@ -13,6 +13,7 @@ use types::mutant::{self, Mutant};
 use crate::{
     cache::Cache,
     error::{BoltError, UNAUTHENTIC},
+    feed::FeedSlot,
     format::{FIRST_DATA_PAGE, PAGE_HEADER_LEN, PageHeader, PageId, Run, Txid},
     page::{Page, plausible_pages},
     page_file::PageFile,
@@ -28,6 +29,7 @@ pub(crate) struct Store {
     pub(crate) sums: Option<SumTable>,
     /// Whether free pages can be found without reading leaves (see `walk`). Set while the file is opened.
     pub(crate) plain: bool,
+    pub(crate) feed: FeedSlot,
     readers: Mutex<BTreeMap<Txid, Readers>>,
 }
 
@@ -46,6 +48,7 @@ impl Store {
             cache: Cache::new(cache_bytes),
             sums,
             plain: false,
+            feed: FeedSlot::default(),
             readers: Mutex::default(),
         }
     }

@@ -13,7 +13,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError, RwLock},
 };
 
-use vfs::File;
+use vfs::{File, SECTOR_BYTES};
 
 pub use layout::BLOCK_BYTES;
 use layout::{
@@ -93,7 +93,7 @@ impl EncryptedFile {
             // Before the first block too: an earlier process may have written a header and failed to sync it.
             if found != [Some(header); 2] || raw.len()? <= SLOT_BYTES {
                 for offset in HEADER_OFFSETS {
-                    raw.write_all_at(&header.encode(), offset)?;
+                    write_over(&*raw, &header.encode(), offset)?;
                 }
                 raw.sync_data()?;
             }
@@ -180,7 +180,7 @@ impl EncryptedFile {
         first: u64,
         blocks: impl IntoIterator<Item = &'a [u8]>,
     ) -> io::Result<()> {
-        self.encrypt(nonces, first, blocks, |stored, offset| self.raw.write_all_at(stored, offset))
+        self.encrypt(nonces, first, blocks, |stored, offset| write_over(&*self.raw, stored, offset))
     }
 
     /// Makes the file exactly `count` blocks long. New blocks are unreadable until they are written.
@@ -290,6 +290,28 @@ fn version_of(nonce: [u8; NONCE_BYTES]) -> u32 {
 
 fn is_missing(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::UnexpectedEof || vfs::is_unreadable(error)
+}
+
+/// Writes `bytes`, also if they begin or end in a sector that the disk cannot read. It can only replace such a
+/// sector as a whole, so the rest, which is lost already, becomes zeros. Otherwise a bad sector under a free
+/// block would stop every commit.
+fn write_over(file: &dyn File, bytes: &[u8], offset: u64) -> io::Result<()> {
+    let error = match file.write_all_at(bytes, offset) {
+        Err(error) if vfs::is_unreadable(&error) => error,
+        written => return written,
+    };
+    let end = offset + bytes.len() as u64;
+    // Twice, because the transfer from the disk may have failed.
+    let is_lost = |at: u64| (0..2).all(|_| file.read_at(&mut [0], at).is_err_and(|e| vfs::is_unreadable(&e)));
+    let before = if is_lost(offset) { offset % SECTOR_BYTES } else { 0 };
+    let after = if is_lost(end - 1) { end.next_multiple_of(SECTOR_BYTES) - end } else { 0 };
+    if before + after == 0 {
+        return Err(error);
+    }
+    file.write_parts_at(
+        &[&vfs::ZEROS[..before as usize], bytes, &vfs::ZEROS[..after as usize]],
+        offset - before,
+    )
 }
 
 fn read_headers(file: &dyn File) -> io::Result<[Option<Header>; 2]> {

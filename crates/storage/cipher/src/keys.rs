@@ -157,14 +157,15 @@ impl Keys {
 
     /// Makes memory and both copies on disk equal. A start calls this while it has locked the directory: a new
     /// ring is saved, a lost copy is replaced, and changes of the process that ran before are adopted.
+    /// `disk` may have more room than the one with which the keys were loaded.
     ///
     /// # Errors
     /// Like [`Keys::load`].
-    pub fn synchronize(&self) -> Result<(), KeyError> {
+    pub fn synchronize(&self, disk: &dyn Disk) -> Result<(), KeyError> {
         let Some(home) = &self.home else { return Ok(()) };
         let _writing = lock(&self.writing);
         let own = self.held().ring.clone();
-        match KeyRing::read(&*home.disk, &home.member_dir)? {
+        match KeyRing::read(disk, &home.member_dir)? {
             Some((stored, true)) if stored == own => return Ok(()),
             Some((stored, _)) if stored.id != own.id || stored.generation > own.generation => {
                 let adopted = Held::unwrap(stored, &*home.wrapper)?;
@@ -173,7 +174,7 @@ impl Keys {
             Some(_) | None => {}
         }
         let ring = self.held().ring.clone();
-        ring.write(&*home.disk, &home.member_dir)
+        ring.write(disk, &home.member_dir)
     }
 
     /// Begins a rotation: adds a data key, with which everything is encrypted from now on. All data keys are

@@ -23,7 +23,7 @@ fn saved() -> (SimDisk, Arc<Keys>) {
     let disk = SimDisk::new();
     let keys = Keys::generate(Arc::new(disk.clone()), Path::new(MEMBER), source(1, &[]), 7).unwrap();
     assert!(!has_ring(&disk, Path::new(MEMBER)).unwrap());
-    keys.synchronize().unwrap();
+    keys.synchronize(&disk).unwrap();
     disk.make_durable();
     (disk, keys)
 }
@@ -102,6 +102,18 @@ fn changed_moved_and_foreign_blocks_are_refused() {
 }
 
 #[test]
+fn an_unreadable_sector_can_be_overwritten_and_costs_only_the_blocks_in_it() {
+    let (disk, keys) = saved();
+    store(&disk, &keys, "/f", &[7; 6 * BLOCK_BYTES]);
+    // The first header, and the border between the blocks 3 and 4.
+    [0, 32_768].iter().for_each(|at| disk.break_sector(Path::new("/f"), *at).unwrap());
+    let file = open(&*with_keys(Arc::new(disk.clone()), keys), Path::new("/f"), OpenMode::ReadWrite).unwrap();
+    file.write_all_at(&[8; BLOCK_BYTES], 3 * 4096).unwrap();
+    let first_bytes = (0..6).map(|block| file.read_vec_at(1, block * 4096).ok().map(|bytes| bytes[0]));
+    assert_eq!(first_bytes.collect::<Vec<_>>(), [Some(7), Some(7), Some(7), Some(8), None, Some(7)]);
+}
+
+#[test]
 fn other_and_older_rings_are_not_taken_for_damage() {
     let (disk, keys) = saved();
     let older = load(&disk, source(1, &[])).unwrap();
@@ -111,7 +123,7 @@ fn other_and_older_rings_are_not_taken_for_damage() {
         let error = content(&disk, &ring, "/f").unwrap_err();
         assert!(matches!(error.downcast::<KeyError>(), Ok(KeyError::Ring { .. })));
     }
-    older.synchronize().unwrap();
+    older.synchronize(&disk).unwrap();
     assert_eq!(content(&disk, &older, "/f").unwrap(), b"secret");
 }
 
@@ -192,7 +204,7 @@ fn one_copy_of_the_ring_is_enough_and_restores_the_other() {
         overwrite(&disk, other, &[byte ^ 1], at as u64);
         assert!(matches!(load(&disk, source(1, &[])), Err(KeyError::Ring { .. })));
         overwrite(&disk, other, &good, 0);
-        keys.synchronize().unwrap();
+        keys.synchronize(&disk).unwrap();
         assert_eq!(disk.contents(Path::new(path)).unwrap(), good);
     }
 }

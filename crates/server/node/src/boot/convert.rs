@@ -180,7 +180,7 @@ fn convert(config: &Config, from: &Arc<dyn Disk>, to: &Arc<dyn Disk>) -> Result<
 /// Checks the old files like a start, and builds the new ones durably.
 fn build(config: &Config, from: &Arc<dyn Disk>, to: &Arc<dyn Disk>) -> Result<(), BootError> {
     let db = open_locked_by_us(from, &config.db_path(), Some(config.side_dir()))?;
-    let (_wal, log) = Wal::open(Arc::clone(from), &config.wal_dir(), wal_options(config))?;
+    let log = wal::read(&**from, &config.wal_dir(), Some(&config.wal_side_dir()))?;
     let state = open_state(config, &db)?;
     if config.judge_pair(from, DbFacts::of(&state), &log)? != state.applied() {
         return Err(BootError::Mismatch(format!(

@@ -1,9 +1,9 @@
 //! The keys of a directory at a start. Whatever is wrong with them is found before a file is judged, so it is
 //! never taken for damage or for an empty directory.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{io, sync::Arc, thread, time::Duration};
 
-use bolt::BoltError;
+use bolt::{BoltError, Db};
 use cipher::{KeyError, KeySource, Keys};
 use vfs::{Disk, File, LockKind, OpenMode};
 use wal::WalError;
@@ -61,7 +61,24 @@ pub(super) fn save_or_adopt(config: &Config, disk: &dyn Disk) -> Result<(), Boot
     if !cipher::has_ring(disk, &config.member_dir())? && stored_database(config, disk)? == Stored::Clear {
         return Err(KeyError::NotEncrypted { path: config.data_dir.clone() }.into());
     }
-    Ok(keys.synchronize()?)
+    Ok(keys.synchronize(disk)?)
+}
+
+/// Runs `read_rows`, which passes once over all keys of `db`. If that is encrypted, another thread decrypts it
+/// meanwhile.
+pub(super) fn decrypting_ahead<T>(config: &Config, db: &Db, read_rows: impl FnOnce() -> T) -> T {
+    let has_processors = || thread::available_parallelism().is_ok_and(|count| count.get() > 1);
+    let is_worth_it = config.decrypts_ahead && db.is_encrypted() && has_processors();
+    let Some((feed, feeder)) = is_worth_it.then(|| db.snapshot().feed(types::bucket::KEY)).flatten() else {
+        return read_rows();
+    };
+    thread::scope(|scope| {
+        // Dropped before the scope waits for the thread, which ends that.
+        let _feed = feed;
+        // Without the thread, this one loads the pages.
+        let _ = thread::Builder::new().name("decrypt".into()).spawn_scoped(scope, || feeder.run());
+        read_rows()
+    })
 }
 
 /// Takes the lock of the database, which also guards the key ring.

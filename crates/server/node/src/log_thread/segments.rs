@@ -104,7 +104,7 @@ fn retire_keys(keys: &Keys, data_key: u32) {
     }
     match keys.retire_before(data_key) {
         Ok(()) => {
-            log!(Info, "finished the rotation of the data key; older keys are removed", "data-key" => u64::from(data_key));
+            log!(Info, "removed older data keys from the key ring", "data-key" => u64::from(data_key));
         }
         Err(error) => {
             log!(Warn, "cannot remove old data keys from the key ring", "error" => error.to_string());

@@ -7,6 +7,7 @@ use vfs::{File, LockKind, ZEROS};
 use super::{
     BLOCK_BYTES, EncryptedFile,
     layout::{TRAILER_BYTES, clear_len, offset_of},
+    write_over,
 };
 
 const BLOCK: u64 = BLOCK_BYTES as u64;
@@ -89,7 +90,7 @@ impl File for EncryptedFile {
     }
 
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
-        self.write_with(buf, offset, |raw, stored, at| raw.write_all_at(stored, at))
+        self.write_with(buf, offset, write_over)
     }
 
     fn write_if_room_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
@@ -101,7 +102,7 @@ impl File for EncryptedFile {
     }
 
     fn set_len(&self, wanted: u64) -> io::Result<()> {
-        let len = self.extend_to(wanted, |raw, stored, at| raw.write_all_at(stored, at))?;
+        let len = self.extend_to(wanted, write_over)?;
         if len == wanted {
             return Ok(());
         }

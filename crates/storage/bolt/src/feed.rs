@@ -1,0 +1,111 @@
+//! Loads the leaves of a bucket on another thread, for a cursor that reads all of them. A start on an encrypted
+//! file would otherwise spend a third of its time on decryption.
+
+use std::{
+    collections::VecDeque,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        mpsc::{Receiver, SyncSender, sync_channel},
+    },
+};
+
+use crate::{
+    cursor::READ_AHEAD_PAGES,
+    format::{PageId, TREE_DEPTH_MAX},
+    page::Page,
+    snapshot::{BucketRoot, Snapshot},
+};
+
+/// Leaves are passed on in batches of about this size.
+const BATCH_BYTES: usize = 128 << 10;
+/// The most batches that wait for the cursor.
+const BATCHES_MAX: usize = 4;
+
+type Batch = VecDeque<Arc<Page>>;
+
+/// While this exists, cursors on its bucket take leaves from its [`Feeder`], and wait for them.
+#[derive(Debug)]
+pub struct Feed(Snapshot);
+
+/// The loading half of a [`Feed`].
+#[derive(Debug)]
+pub struct Feeder {
+    snapshot: Snapshot,
+    root: PageId,
+    batches: SyncSender<Batch>,
+    batch: Batch,
+    batch_bytes: usize,
+}
+
+/// The receiving half, with the root page of its bucket.
+#[derive(Debug, Default)]
+pub(crate) struct FeedSlot(Mutex<Option<(PageId, Receiver<Batch>)>>);
+
+impl Snapshot {
+    /// Prepares one pass over `bucket` in ascending order. The feeder must be run on another thread, or
+    /// dropped. `None` if the bucket has no pages of its own, or cannot be found.
+    pub fn feed(&self, bucket: &str) -> Option<(Feed, Feeder)> {
+        let Ok(Some(BucketRoot::Page(root))) = self.bucket(bucket.as_bytes()) else { return None };
+        let (batches, receiver) = sync_channel(BATCHES_MAX);
+        *self.store().feed.lock() = Some((root, receiver));
+        let feeder = Feeder { snapshot: self.clone(), root, batches, batch: Batch::new(), batch_bytes: 0 };
+        Some((Feed(self.clone()), feeder))
+    }
+}
+
+impl Drop for Feed {
+    fn drop(&mut self) {
+        *self.0.store().feed.lock() = None;
+    }
+}
+
+impl Feeder {
+    /// Returns when all leaves are passed on, the [`Feed`] is dropped, or a page is invalid. Cursors load what
+    /// is left themselves, and so find that error.
+    pub fn run(mut self) {
+        if let Ok(root) = self.snapshot.page(self.root) {
+            self.subtree(root, 0).and_then(|()| self.pass_on());
+        }
+    }
+
+    fn subtree(&mut self, page: Arc<Page>, level: usize) -> Option<()> {
+        if page.is_leaf() {
+            self.batch_bytes += page.bytes().len();
+            self.batch.push_back(page);
+            return if self.batch_bytes >= BATCH_BYTES { self.pass_on() } else { Some(()) };
+        }
+        let mut ahead = Batch::new();
+        for index in 0..page.count() {
+            let id = page.child(index);
+            if ahead.is_empty() {
+                let later = (index..page.count()).take(READ_AHEAD_PAGES).zip(id..);
+                let neighbours = later.take_while(|(index, next)| page.child(*index) == *next).count();
+                ahead = self.snapshot.pages_ahead(id, neighbours as u64);
+            }
+            let child = ahead.pop_front().or_else(|| self.snapshot.page_to_replace(id).ok());
+            self.subtree(child.filter(|_| level < TREE_DEPTH_MAX)?, level + 1)?;
+        }
+        Some(())
+    }
+
+    fn pass_on(&mut self) -> Option<()> {
+        self.batch_bytes = 0;
+        self.batches.send(std::mem::take(&mut self.batch)).ok()
+    }
+}
+
+impl FeedSlot {
+    /// The leaf `id` of the tree with this `root`, and some of the next ones; `None` if no feeder has it.
+    pub(crate) fn leaves_from(&self, root: PageId, id: PageId) -> Option<Batch> {
+        let slot = self.lock();
+        let (_, batches) = slot.as_ref().filter(|(fed, _)| *fed == root)?;
+        batches.iter().find_map(|mut batch| {
+            batch.drain(..batch.iter().position(|leaf| leaf.id() == id)?);
+            Some(batch)
+        })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<(PageId, Receiver<Batch>)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
