@@ -50,11 +50,11 @@ fn pairs_at(port: &Port, revision: i64) -> Result<BTreeMap<String, String>, node
     Ok(range(port, all)?.kvs.iter().map(|kv| (text(&kv.key), text(&kv.value))).collect())
 }
 
-fn flip_everywhere(file: impl Fn(&Path) -> bool) -> Outcomes {
+fn flip_everywhere(sample: u64, file: impl Fn(&Path) -> bool) -> Outcomes {
     let (disk, pairs) = prepared();
     let path: PathBuf = disk.files().into_iter().find(|path| file(path)).expect("the file is there");
     let len = disk.contents(&path).unwrap().len() as u64;
-    let places: u64 = if env::var_os("MAINSTAY_EXHAUSTIVE").is_some() { 10_000 } else { 120 };
+    let places: u64 = if env::var_os("MAINSTAY_EXHAUSTIVE").is_some() { 10_000 } else { sample };
     let mut outcomes = Outcomes::default();
     for place in 0..places {
         // The bytes are spread over the file, and the bits over the byte.
@@ -81,14 +81,22 @@ fn flip_everywhere(file: impl Fn(&Path) -> bool) -> Outcomes {
 
 #[test]
 fn a_flipped_bit_in_the_db_is_never_served() {
-    let outcomes = flip_everywhere(|path| path.ends_with("member/snap/db"));
+    let outcomes = flip_everywhere(120, |path| path.ends_with("member/snap/db"));
     println!("db: {outcomes:?}");
     assert!(outcomes.refused_to_start + outcomes.refused_to_answer > 0);
 }
 
 #[test]
 fn a_flipped_bit_in_the_wal_is_never_served() {
-    let outcomes = flip_everywhere(|path| path.extension().is_some_and(|e| e == "wal"));
+    let outcomes = flip_everywhere(120, |path| path.extension().is_some_and(|e| e == "wal"));
     println!("WAL: {outcomes:?}");
     assert!(outcomes.refused_to_start > 0);
+}
+
+#[test]
+fn a_flipped_bit_in_encrypted_files_is_never_served() {
+    support::encrypt(true);
+    let db = flip_everywhere(30, |path| path.ends_with("member/snap/db"));
+    let wal = flip_everywhere(30, |path| path.extension().is_some_and(|e| e == "wal"));
+    assert!(db.refused_to_start + db.refused_to_answer > 0 && wal.refused_to_start > 0, "{db:?} {wal:?}");
 }

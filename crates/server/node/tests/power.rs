@@ -65,14 +65,25 @@ fn crash_at(number: u64, total: u64) -> usize {
 
 #[test]
 fn the_power_fails_at_any_io() {
+    fail_at_any_io(false);
+}
+
+#[test]
+fn the_power_fails_at_any_io_of_an_encrypted_member() {
+    fail_at_any_io(true);
+}
+
+fn fail_at_any_io(encrypts: bool) {
+    support::encrypt(encrypts);
     let total = count();
     assert!(total > 200, "only {total} I/Os");
     let exhaustive = env::var_os("MAINSTAY_EXHAUSTIVE").is_some();
-    let step = if exhaustive { 1 } else { (total / 24).max(1) as usize };
+    let step = if exhaustive { 1 } else { (total / if encrypts { 12 } else { 24 }).max(1) as usize };
     // Two threads, because the exhaustive run takes half an hour of processor time.
     let images: usize = std::thread::scope(|scope| {
         let halves = [0, step as u64].map(|offset| {
             scope.spawn(move || {
+                support::encrypt(encrypts);
                 (1 + offset..=total).step_by(2 * step).map(|number| crash_at(number, total)).sum::<usize>()
             })
         });

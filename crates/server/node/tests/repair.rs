@@ -137,7 +137,9 @@ fn used(disk: &SimDisk, path: &Path) -> usize {
 
 #[test]
 fn a_damaged_database_is_replaced_and_the_log_goes_on_from_it() {
-    for (snapshots, behind) in [(false, false), (true, true), (true, false), (false, true)] {
+    let clear = [(false, false, false), (true, true, false), (true, false, false), (false, true, false)];
+    for (snapshots, behind, encrypts) in clear.into_iter().chain([(true, true, true)]) {
+        support::encrypt(encrypts);
         let mut hurt = Hurt::new(snapshots, behind);
         let db = hurt.file("snap/db");
         let len = used(&hurt.victim.disk, &db);
@@ -167,7 +169,8 @@ fn a_damaged_database_is_replaced_and_the_log_goes_on_from_it() {
 
 #[test]
 fn a_damaged_log_is_mended_to_the_byte() {
-    for (snapshots, behind) in [(false, false), (true, true)] {
+    for (snapshots, behind, encrypts) in [(false, false, false), (true, true, false), (true, true, true)] {
+        support::encrypt(encrypts);
         let mut hurt = Hurt::new(snapshots, behind);
         let log = hurt.file(".wal");
         let len = used(&hurt.victim.disk, &log);

@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "a failed test panics")]
 
 mod common;
+#[path = "crash/encrypted.rs"]
+mod encrypted;
 
 use std::{
     io,
@@ -76,7 +78,7 @@ fn batch(random: &mut Random, model: &mut Model, appended: &mut u64) -> Vec<Op> 
 }
 
 fn try_open<D: Disk + Clone + 'static>(disk: &D, options: &Options) -> Result<Db, BoltError> {
-    Db::open(Arc::new(disk.clone()), Path::new(DB_PATH), options.clone())
+    Db::open(opened(disk), Path::new(DB_PATH), options.clone())
 }
 
 fn work<D: Disk + Clone + 'static>(
@@ -358,12 +360,15 @@ fn killed_and_then_the_newest_meta_page_is_lost() {
 
 #[test]
 fn failed_calls_stop_the_writer() {
-    let options = options(1024, 1 << 20, true);
-    for at in 0..io_count(&options, 8) {
+    fail_at_every_io(&options(1024, 1 << 20, true), 8);
+}
+
+fn fail_at_every_io(options: &Options, commits: usize) {
+    for at in 0..io_count(options, commits) {
         for fault in [Fault::Eio, Fault::Enospc, Fault::SyncFails] {
             let disk = disk();
             disk.fail_at(disk.io_count() + at, fault);
-            let outcome = work(&disk, &options, &Model::new(), 5, 8);
+            let outcome = work(&disk, options, &Model::new(), 5, commits);
             let Some(error) = &outcome.error else {
                 assert!(fault == Fault::SyncFails, "io {at} {fault:?} went unnoticed");
                 continue;
@@ -373,7 +378,7 @@ fn failed_calls_stop_the_writer() {
             for plan in [CrashPlan::LoseUnsynced, CrashPlan::KeepUnsynced, CrashPlan::Seeded { seed: at }] {
                 assert_recovers(
                     &disk.crash(plan.clone()),
-                    &options,
+                    options,
                     &outcome,
                     &format!("io {at} {fault:?} {plan:?}"),
                 );

@@ -5,6 +5,7 @@
 mod apply;
 mod databases;
 mod elections;
+mod encryption;
 mod failover;
 mod large;
 mod leases;

@@ -9,9 +9,9 @@ use std::{
 use node::{Caller, Donors, EntryName, NodeHandle, RepairRequest, find_entries};
 use proto::etcdserverpb::SnapshotRequest;
 use types::raft::Entry;
-use vfs::{Disk, OpenMode, SimDisk};
+use vfs::{OpenMode, SimDisk};
 
-use crate::support::{config, run};
+use crate::support::{config, opened, run};
 
 /// See the module.
 #[derive(Clone, Default)]
@@ -54,7 +54,8 @@ impl Donors for Givers {
         let mut state = self.0.lock().unwrap();
         state.request = Some(request.clone());
         let settings = config(Path::new("/data"));
-        let found = state.members.iter().map(|(_, disk)| find_entries(&settings, disk, named, usize::MAX));
+        let disks = state.members.iter().map(|(_, disk)| opened(&settings, Arc::new(disk.clone())).unwrap());
+        let found = disks.map(|disk| find_entries(&settings, &*disk, named, usize::MAX));
         Ok(found.flatten().flatten().collect())
     }
 
@@ -67,6 +68,7 @@ impl Donors for Givers {
         let mut state = self.0.lock().unwrap();
         state.request = Some(request.clone());
         let disk = state.receiver.clone().ok_or("no receiver")?;
+        let disk = opened(&config(Path::new("/data")), Arc::new(disk)).unwrap();
         let mut why = "there are no members".to_string();
         for (handle, _) in &state.members {
             let port = handle.port();
@@ -74,7 +76,7 @@ impl Donors for Givers {
             let image = image.map_err(|error| error.to_string())?;
             let mut content = vec![0; image.len() as usize];
             image.read_at(0, &mut content).map_err(|error| error.to_string())?;
-            let file = disk.open(to, OpenMode::Create).map_err(|error| error.to_string())?;
+            let file = cipher::open(&*disk, to, OpenMode::Create).map_err(|error| error.to_string())?;
             file.write_all_at(&content, 0).map_err(|error| error.to_string())?;
             file.sync_data().map_err(|error| error.to_string())?;
             match judge() {

@@ -150,7 +150,7 @@ fn receive(disk: &Arc<dyn Disk>, index: u64, image: &SnapshotImage) -> std::io::
     let mut content = vec![0; image.len() as usize];
     image.read_at(0, &mut content).map_err(std::io::Error::other)?;
     let (part, whole) = (dir.join("tmp1"), dir.join(format!("{index:016x}.snap.db")));
-    let file = disk.open(&part, OpenMode::Create)?;
+    let file = cipher::open(&**disk, &part, OpenMode::Create)?;
     file.write_all_at(&content, 0)?;
     file.sync_data()?;
     node::check_received(Arc::clone(disk), &part, index).map_err(std::io::Error::other)?;
@@ -274,6 +274,7 @@ fn try_start(
     config: &Config,
     disk: Arc<dyn Disk>,
 ) -> Result<RunningMember, node::BootError> {
+    let disk = crate::support::opened(config, disk)?;
     let (network, own_disk) = (network.clone(), Arc::clone(&disk));
     let connect = move |handle: NodeHandle| -> std::io::Result<Box<dyn Peers>> {
         let own = handle.summary().member_id;

@@ -5,6 +5,7 @@ pub(crate) mod life;
 pub(crate) mod stall;
 
 use std::{
+    cell::Cell,
     future::Future,
     path::Path,
     pin::pin,
@@ -15,7 +16,8 @@ use std::{
 };
 
 use bytes::Bytes;
-use node::{Caller, Config, Error, Port, RunningMember};
+use cipher::{KeySource, LocalKeys};
+use node::{BootError, Caller, Config, Error, Port, RunningMember};
 use proto::etcdserverpb::{CompactionRequest, PutRequest, PutResponse, RangeRequest, RangeResponse};
 use vfs::Disk;
 
@@ -48,6 +50,24 @@ pub(crate) fn run<T>(port: &Port, call: impl Future<Output = T>) -> T {
     }
 }
 
+thread_local! {
+    static ENCRYPTS: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Sets whether the members that this thread starts are encrypted.
+pub(crate) fn encrypt(encrypts: bool) {
+    ENCRYPTS.set(encrypts);
+}
+
+/// `disk`, with the keys of its directory if this thread encrypts.
+pub(crate) fn opened(config: &Config, disk: Arc<dyn Disk>) -> Result<Arc<dyn Disk>, BootError> {
+    if !ENCRYPTS.get() {
+        return Ok(disk);
+    }
+    let keys = LocalKeys::new([1; 32], Vec::new(), cipher::system_randomness());
+    node::open_disk(config, disk, Some(KeySource::new(Arc::new(keys))), 0)
+}
+
 pub(crate) fn config(dir: &Path) -> Config {
     Config { seed: 7, ..Config::new("default", dir) }
 }
@@ -58,7 +78,7 @@ pub(crate) fn start(dir: &Path, disk: Arc<dyn Disk>) -> RunningMember {
 
 /// Starts a member and waits until it has published itself; `None` when the disk fails.
 pub(crate) fn try_start(dir: &Path, disk: Arc<dyn Disk>) -> Option<RunningMember> {
-    let member = node::start(config(dir), disk).ok()?;
+    let member = node::start(config(dir), opened(&config(dir), disk).ok()?).ok()?;
     let deadline = Instant::now() + Duration::from_secs(10);
     while !member.wait_published(Duration::from_millis(20)) {
         if member.has_ended() || Instant::now() > deadline {
@@ -69,7 +89,8 @@ pub(crate) fn try_start(dir: &Path, disk: Arc<dyn Disk>) -> Option<RunningMember
 }
 
 pub(crate) fn start_with(config: Config, disk: Arc<dyn Disk>) -> RunningMember {
-    let member = node::start(config, disk).unwrap_or_else(|e| panic!("{e}"));
+    let member =
+        opened(&config, disk).and_then(|disk| node::start(config, disk)).unwrap_or_else(|e| panic!("{e}"));
     assert!(member.wait_published(Duration::from_secs(10)), "the member did not publish itself");
     member
 }

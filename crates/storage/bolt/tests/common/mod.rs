@@ -2,12 +2,13 @@
 
 #![allow(dead_code, unreachable_pub, reason = "each test binary uses its part")]
 
-use std::{collections::BTreeMap, path::Path, sync::Arc};
+use std::{cell::RefCell, collections::BTreeMap, path::Path, sync::Arc};
 
 use bolt::{Db, Image, Op, Options, Snapshot};
 use bytes::Bytes;
+use cipher::{KeySource, Keys, LocalKeys};
 use proptest::prelude::*;
-use vfs::SimDisk;
+use vfs::{Disk, SimDisk};
 
 pub type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 /// Rows by bucket.
@@ -17,9 +18,29 @@ pub const BUCKETS: [&str; 4] = ["key", "lease", "meta", "auth"];
 pub const DB_PATH: &str = "/d/member/snap/db";
 pub const SIDE_DIR: &str = "/d/member/mainstay";
 
+thread_local! {
+    static KEYS: RefCell<Option<Arc<Keys>>> = const { RefCell::new(None) };
+}
+
+/// Makes the calling test use new keys from now on. Their ring is on a disk of its own.
+pub fn encrypt() -> Arc<Keys> {
+    let source = KeySource::new(Arc::new(LocalKeys::new([1; 32], Vec::new(), cipher::system_randomness())));
+    let keys = Keys::generate(Arc::new(SimDisk::new()), Path::new("/member"), source, 0).unwrap();
+    KEYS.set(Some(Arc::clone(&keys)));
+    keys
+}
+
+/// `disk` with the keys of the calling test, if it has any.
+pub fn opened<D: Disk + Clone + 'static>(disk: &D) -> Arc<dyn Disk> {
+    let disk = Arc::new(disk.clone());
+    match KEYS.with_borrow(Clone::clone) {
+        Some(keys) => cipher::with_keys(disk, keys),
+        None => disk,
+    }
+}
+
 /// A disk with the directory of the database.
 pub fn disk() -> SimDisk {
-    use vfs::Disk;
     let disk = SimDisk::new();
     disk.create_dir_all(Path::new("/d/member/snap")).unwrap();
     disk.make_durable();
@@ -27,7 +48,7 @@ pub fn disk() -> SimDisk {
 }
 
 pub fn open(disk: &SimDisk, options: &Options) -> Db {
-    Db::open(Arc::new(disk.clone()), Path::new(DB_PATH), options.clone()).unwrap()
+    Db::open(opened(disk), Path::new(DB_PATH), options.clone()).unwrap()
 }
 
 pub fn options(page_size: usize, cache_bytes: usize, side: bool) -> Options {

@@ -1,10 +1,12 @@
 //! Helpers for tests of the log: a simulated disk with the directories of a member.
 
 use std::{
+    cell::RefCell,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
+use cipher::{KeySource, Keys, LocalKeys};
 use types::{
     ClusterId, MemberId,
     raft::{ConfState, Entry, HardState},
@@ -14,6 +16,27 @@ use wal::{Metadata, Recovered, SnapshotRecord, Wal, WalError, WalOptions};
 
 pub(crate) const METADATA: Metadata =
     Metadata { node_id: MemberId(0x8e9e_05c5_2164_694d), cluster_id: ClusterId(0xcdf8) };
+
+thread_local! {
+    static KEYS: RefCell<Option<Arc<Keys>>> = const { RefCell::new(None) };
+}
+
+/// Makes the calling test use new keys from now on. Their ring is on a disk of its own.
+pub(crate) fn encrypt() -> Arc<Keys> {
+    let source = KeySource::new(Arc::new(LocalKeys::new([1; 32], Vec::new(), cipher::system_randomness())));
+    let keys = Keys::generate(Arc::new(SimDisk::new()), Path::new("/member"), source, 0).unwrap();
+    KEYS.set(Some(Arc::clone(&keys)));
+    keys
+}
+
+/// `disk` with the keys of the calling test, if it has any.
+pub(crate) fn opened<D: Disk + Clone + 'static>(disk: &D) -> Arc<dyn Disk> {
+    let disk = Arc::new(disk.clone());
+    match KEYS.with_borrow(Clone::clone) {
+        Some(keys) => cipher::with_keys(disk, keys),
+        None => disk,
+    }
+}
 
 pub(crate) fn member() -> &'static Path {
     Path::new("/data/member")
@@ -44,11 +67,11 @@ pub(crate) fn create(disk: &SimDisk, options: &WalOptions) -> Wal {
 }
 
 pub(crate) fn try_create(disk: &SimDisk, options: &WalOptions) -> Result<Wal, WalError> {
-    Wal::create(Arc::new(disk.clone()), &wal_dir(), METADATA, options.clone())
+    Wal::create(opened(disk), &wal_dir(), METADATA, options.clone())
 }
 
 pub(crate) fn open(disk: &SimDisk, options: &WalOptions) -> Result<(Wal, Recovered), WalError> {
-    Wal::open(Arc::new(disk.clone()), &wal_dir(), options.clone())
+    Wal::open(opened(disk), &wal_dir(), options.clone())
 }
 
 /// An entry with `len` bytes of data, derived from its index and term, without a run of zeros.

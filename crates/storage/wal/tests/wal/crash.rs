@@ -175,6 +175,20 @@ fn at_every_call_without_a_side_file() {
     crash_everywhere(false);
 }
 
+#[test]
+fn at_every_call_of_an_encrypted_log() {
+    encrypt();
+    crash_everywhere(true);
+}
+
+#[test]
+fn torn_ends_and_failed_calls_of_an_encrypted_log_without_a_side_file() {
+    encrypt();
+    fail_everywhere(false);
+    a_crash_in_the_repair_changes_nothing();
+    every_read_fault_while_opening_is_an_error_or_harmless();
+}
+
 /// Lets each call of the run fail. The member stops, starts again with what the operating system still shows,
 /// and continues. Everything that it then acknowledges must survive a power loss.
 fn fail_everywhere(side: bool) {

@@ -6,6 +6,7 @@ mod common;
 mod cost;
 mod crash;
 mod damage;
+mod encryption;
 mod etcd;
 mod files;
 mod flips;

@@ -29,11 +29,11 @@ fn log() -> (SimDisk, WalOptions, Vec<Entry>, Vec<Place>) {
     wal.close().unwrap();
     disk.make_durable();
     let mut places = Vec::new();
-    scan(&disk, &wal_dir(), None, |l| {
+    scan(&*opened(&disk), &wal_dir(), None, |l| {
         places.push((l.segment.sequence as usize, l.offset, l.length, l.record.kind()));
     })
     .unwrap();
-    assert_eq!(segments(&disk).len(), 3);
+    assert!(segments(&disk).len() >= 3);
     (disk, options, all, places)
 }
 
@@ -53,7 +53,7 @@ fn every_entry_and_hard_state_can_be_restored() {
         let before = image.contents(&files[segment]).unwrap();
         image.damage(&files[segment], |b| b[offset as usize..(offset + length) as usize].fill(0)).unwrap();
         let Err(WalError::Damaged { lost, .. }) = open(&image, &options) else { panic!("opened") };
-        let result = mend(&image, &wal_dir(), &side_dir(), spare(&all));
+        let result = mend(&*opened(&image), &wal_dir(), &side_dir(), spare(&all));
         // The first two records of a segment are written together.
         let records = if first[segment] <= 2 { 2 } else { 1 };
         assert_eq!(result.unwrap(), records, "{kind:?} at {offset} of segment {segment}, {lost:?}");
@@ -74,7 +74,7 @@ fn a_lost_tail_and_scattered_sectors_are_restored() {
         image.zero_sector(&files[0], 2).unwrap();
         image.zero_sector(&files[0], 4).unwrap();
         assert!(open(&image, &options).is_err());
-        mend(&image, &wal_dir(), &side_dir(), spare(&all)).unwrap();
+        mend(&*opened(&image), &wal_dir(), &side_dir(), spare(&all)).unwrap();
         // The repaired log is durable.
         let image = image.crash(CrashPlan::LoseUnsynced);
         for file in &files {
@@ -98,14 +98,14 @@ fn other_entries_or_too_few_are_refused() {
     other[0].data = vec![1; 300].into();
     for given in [vec![], without, other] {
         let Err(WalError::Damaged { first_lost_index: 1, lost, .. }) =
-            mend(&disk, &wal_dir(), &side_dir(), spare(&given))
+            mend(&*opened(&disk), &wal_dir(), &side_dir(), spare(&given))
         else {
             panic!("mended")
         };
         assert_eq!((lost[0].index, lost[0].term), (1, 1));
         assert_eq!(disk.contents(file).unwrap(), damaged, "nothing was written");
     }
-    assert_eq!(mend(&disk, &wal_dir(), &side_dir(), spare(&all[..1])).unwrap(), 1);
+    assert_eq!(mend(&*opened(&disk), &wal_dir(), &side_dir(), spare(&all[..1])).unwrap(), 1);
     open(&disk, &options).unwrap();
 }
 
@@ -113,12 +113,15 @@ fn other_entries_or_too_few_are_refused() {
 fn intact_and_locked_logs_are_not_changed() {
     let (disk, options, all, _) = log();
     let before = disk.io_count();
-    assert_eq!(mend(&disk, &wal_dir(), &side_dir(), spare(&all)).unwrap(), 0);
+    assert_eq!(mend(&*opened(&disk), &wal_dir(), &side_dir(), spare(&all)).unwrap(), 0);
     assert_eq!(disk.io_count(), before);
     let (_wal, _) = open(&disk, &options).unwrap();
-    assert!(matches!(mend(&disk, &wal_dir(), &side_dir(), spare(&all)), Err(WalError::Locked { .. })));
+    assert!(matches!(
+        mend(&*opened(&disk), &wal_dir(), &side_dir(), spare(&all)),
+        Err(WalError::Locked { .. })
+    ));
     let mut seen = 0;
-    scan(&disk, &wal_dir(), Some(&side_dir()), |l| {
+    scan(&*opened(&disk), &wal_dir(), Some(&side_dir()), |l| {
         assert!(l.named);
         seen += u64::from(matches!(l.record, Record::Entry(_)));
     })
@@ -141,11 +144,14 @@ fn the_head_of_a_single_segment_needs_the_ids_of_the_member() {
     let other = Metadata { node_id: types::MemberId(99), ..owner };
     for metadata in [vec![], vec![other]] {
         let spare = Spare { metadata: &metadata, ..Spare::default() };
-        assert!(matches!(mend(&disk, &wal_dir(), &side_dir(), spare), Err(WalError::Damaged { .. })));
+        assert!(matches!(
+            mend(&*opened(&disk), &wal_dir(), &side_dir(), spare),
+            Err(WalError::Damaged { .. })
+        ));
     }
     let metadata = [other, owner];
     let spare = Spare { metadata: &metadata, ..Spare::default() };
-    assert_eq!(mend(&disk, &wal_dir(), &side_dir(), spare).unwrap(), 2);
+    assert_eq!(mend(&*opened(&disk), &wal_dir(), &side_dir(), spare).unwrap(), 2);
     assert_eq!(disk.contents(file).unwrap(), before);
 }
 
@@ -164,7 +170,7 @@ fn snapshot_records_are_restored_from_snap_files() {
     let file = &segments(&disk)[0];
     let before = disk.contents(file).unwrap();
     let mut place = None;
-    scan(&disk, &wal_dir(), None, |l| {
+    scan(&*opened(&disk), &wal_dir(), None, |l| {
         if l.record == Record::Snapshot(record.clone()) {
             place = Some((l.offset as usize, l.length as usize));
         }
@@ -172,13 +178,24 @@ fn snapshot_records_are_restored_from_snap_files() {
     .unwrap();
     let (offset, length) = place.unwrap();
     disk.damage(file, |bytes| bytes[offset..offset + length].fill(0)).unwrap();
-    assert!(mend(&disk, &wal_dir(), &side_dir(), Spare::default()).is_err());
+    assert!(mend(&*opened(&disk), &wal_dir(), &side_dir(), Spare::default()).is_err());
     let mut other = record.clone();
     other.conf_state.voters.pop();
     let snapshots = [other, record];
     assert_eq!(
-        mend(&disk, &wal_dir(), &side_dir(), Spare { snapshots: &snapshots, ..Spare::default() }).unwrap(),
+        mend(&*opened(&disk), &wal_dir(), &side_dir(), Spare { snapshots: &snapshots, ..Spare::default() })
+            .unwrap(),
         1
     );
     assert_eq!(disk.contents(file).unwrap(), before);
+}
+
+#[test]
+fn an_encrypted_log_is_restored_in_the_same_way() {
+    encrypt();
+    every_entry_and_hard_state_can_be_restored();
+    a_lost_tail_and_scattered_sectors_are_restored();
+    other_entries_or_too_few_are_refused();
+    intact_and_locked_logs_are_not_changed();
+    snapshot_records_are_restored_from_snap_files();
 }
