@@ -105,7 +105,7 @@ impl World {
             self.count("database refused");
         }
         let received =
-            open && whole && crate::receive::receive(&self.machines[to].disk, index, &file).is_ok();
+            open && whole && crate::receive::receive(&self.machines[to].opened, index, &file).is_ok();
         if self.machines[to].disk.power_lost() {
             self.power_lost(to);
         }

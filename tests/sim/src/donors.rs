@@ -4,7 +4,7 @@ use std::{fmt, path::Path, sync::Arc};
 
 use node::{Config, Donors, EntryName, RepairRequest, find_entries};
 use types::raft::Entry;
-use vfs::{Disk, OpenMode, SimDisk};
+use vfs::{Disk, OpenMode};
 
 use crate::{machine::Machine, world::World};
 
@@ -13,9 +13,9 @@ const PIECE: usize = 1 << 20;
 
 /// The reachable members of one that starts.
 pub(crate) struct Givers {
-    others: Vec<(Config, SimDisk)>,
+    others: Vec<(Config, Arc<dyn Disk>)>,
     /// The disk to which databases are written.
-    receiver: SimDisk,
+    receiver: Arc<dyn Disk>,
 }
 
 impl fmt::Debug for Givers {
@@ -26,8 +26,11 @@ impl fmt::Debug for Givers {
 
 impl Donors for Givers {
     fn entries(&self, _: &RepairRequest, named: &[EntryName]) -> Result<Vec<Entry>, String> {
-        let found: Vec<_> =
-            self.others.iter().map(|(config, disk)| find_entries(config, disk, named, usize::MAX)).collect();
+        let found: Vec<_> = self
+            .others
+            .iter()
+            .map(|(config, disk)| find_entries(config, &**disk, named, usize::MAX))
+            .collect();
         if found.is_empty() {
             return Err("no member can be reached".into());
         }
@@ -52,7 +55,7 @@ impl Donors for Givers {
 }
 
 impl Givers {
-    fn copy(&self, config: &Config, disk: &SimDisk, to: &Path) -> Result<(), String> {
+    fn copy(&self, config: &Config, disk: &Arc<dyn Disk>, to: &Path) -> Result<(), String> {
         let options = bolt::Options {
             read_only: true,
             lock: bolt::Lock::Unlocked,
@@ -60,12 +63,11 @@ impl Givers {
             ..bolt::Options::default()
         };
         let text = |error: bolt::BoltError| error.to_string();
-        let db =
-            bolt::Db::open(Arc::new(disk.clone()), &config.snap_dir().join("db"), options).map_err(text)?;
+        let db = bolt::Db::open(Arc::clone(disk), &config.snap_dir().join("db"), options).map_err(text)?;
         let image = db.snapshot().image();
         let failed = |error: std::io::Error| error.to_string();
-        let file = self.receiver.open(to, OpenMode::Create).map_err(failed)?;
-        file.set_len(0).map_err(failed)?;
+        self.receiver.open(to, OpenMode::Create).and_then(|file| file.set_len(0)).map_err(failed)?;
+        let file = cipher::open(&*self.receiver, to, OpenMode::ReadWrite).map_err(failed)?;
         let mut piece = vec![0; PIECE];
         let mut at = 0;
         while at < image.len() {
@@ -89,11 +91,11 @@ impl World {
                 && !self.network.is_cut(place, *other)
                 && !self.network.is_cut(*other, place)
         };
-        let giver = |machine: &Machine| (machine.config.clone(), machine.disk.clone());
+        let giver = |machine: &Machine| (machine.config.clone(), Arc::clone(&machine.opened));
         let others: Vec<_> =
             (0..self.machines.len()).filter(in_reach).map(|other| giver(&self.machines[other])).collect();
         let count = others.len();
-        let receiver = self.machines[place].disk.clone();
+        let receiver = Arc::clone(&self.machines[place].opened);
         self.machines[place].config.donors = Some(Arc::new(Givers { others, receiver }));
         count
     }

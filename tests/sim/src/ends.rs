@@ -21,13 +21,14 @@ impl World {
     pub(crate) fn start(&mut self, place: usize) {
         let life_seed = self.chance.next();
         let machine = &mut self.machines[place];
-        if machine.life.is_some() || machine.gone || !self.may_start(place) {
+        if machine.life.is_some() || machine.gone || !self.may_start(place) || !self.prepare_keys(place) {
             return;
         }
+        let opened = self.machines[place].open_disk();
         let givers = self.bring_givers(place);
         let machine = &mut self.machines[place];
         self.trace.note(self.now, "start", &[place as u64]);
-        match machine.start(self.now, life_seed) {
+        match opened.and_then(|()| machine.start(self.now, life_seed)) {
             Ok(()) => {
                 machine.damages.clear();
                 self.repaired(place);
@@ -97,6 +98,8 @@ impl World {
         self.trace.note(self.now, "ended", &[place as u64]);
         self.count_fired(place);
         self.look_at_writes(place);
+        let checked = self.check_markers(place).and_then(|()| self.check_nonces());
+        self.judge(checked);
         let machine = &mut self.machines[place];
         machine.disk.clear_faults();
         machine.may_fail = false;

@@ -18,6 +18,7 @@ mod damage;
 mod delivery;
 mod donors;
 mod drill;
+mod encryption;
 mod ends;
 mod evidence;
 mod fault_kind;
@@ -44,6 +45,7 @@ mod trace;
 mod watchers;
 mod world;
 
+pub use encryption::Encryption;
 pub use fault_kind::FaultKind;
 pub use load::OpKind;
 pub use mutants::{choose_mutant, choose_no_mutant, mutants};

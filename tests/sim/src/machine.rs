@@ -21,6 +21,7 @@ use crate::{
     call::{Ask, Outcome, Pending, Who},
     check::history::Called,
     damage::{Damage, Hurt},
+    encryption::KeyService,
     network::Endpoint,
     options::Options,
     random::Random,
@@ -41,6 +42,10 @@ pub(crate) struct Machine {
     /// The configured flags, while `config` is changed because the member replaces a lost one.
     pub(crate) flags: Option<Config>,
     pub(crate) disk: SimDisk,
+    /// The disk as the last start has opened it, with the keys of an encrypted member.
+    pub(crate) opened: Arc<dyn Disk>,
+    /// `None` while the member is not encrypted.
+    pub(crate) key_service: Option<Arc<KeyService>>,
     pub(crate) life: Option<Life>,
     /// Number of starts so far.
     pub(crate) lives: u64,
@@ -165,6 +170,8 @@ impl Machine {
             config,
             flags: None,
             disk: SimDisk::new(),
+            opened: Arc::new(SimDisk::new()),
+            key_service: None,
             life: None,
             lives: 0,
             id: MemberId(0),
@@ -215,7 +222,7 @@ impl Machine {
             limits.inline_rows = *random.pick(&[0, 1, 8]);
         }
         self.endpoint = Endpoint::new(self.mixed);
-        let (endpoint, disk): (_, Arc<dyn Disk>) = (self.endpoint.clone(), Arc::new(self.disk.clone()));
+        let (endpoint, disk) = (self.endpoint.clone(), Arc::clone(&self.opened));
         let stepped = Stepped::start(config, disk, time.clone(), |_| Ok(Box::new(endpoint)))?;
         self.id = stepped.handle().summary().member_id;
         let port = stepped.handle().port();

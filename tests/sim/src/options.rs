@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::{fault_kind::FaultKind, load::OpKind, random::Random};
+use crate::{encryption::Encryption, fault_kind::FaultKind, load::OpKind, random::Random};
 
 pub(crate) const MILLIS: u64 = 1_000_000;
 pub(crate) const SECOND: u64 = 1_000 * MILLIS;
@@ -45,6 +45,8 @@ pub struct Options {
     pub lockers: usize,
     /// Whether a process keeps a backup.
     pub backup: bool,
+    /// Which members encrypt their data.
+    pub encryption: Encryption,
     /// Whether an operator adds, promotes and removes members.
     pub membership: bool,
     /// How often each kind of call is made, relative to the others.
@@ -128,6 +130,14 @@ impl Options {
             watchers: r.below(6) as usize,
             lockers: if r.one_in(3) { r.between(2, 6) as usize } else { 0 },
             backup: Random::stream(seed, "backup").one_in(4),
+            encryption: *Random::stream(seed, "encryption").pick(&[
+                Encryption::Off,
+                Encryption::Off,
+                Encryption::Off,
+                Encryption::On,
+                Encryption::On,
+                Encryption::Mixed,
+            ]),
             membership: r.one_in(3),
             ops,
             delay: if slow { r.between(10, 80) * MILLIS } else { r.between(1, 20) * MILLIS / 10 },
@@ -170,6 +180,7 @@ impl Options {
             lockers: 0,
             backup: false,
             small_steps: false,
+            encryption: Encryption::Off,
             membership: false,
             // Without users, because refused calls cost little.
             ops: OpKind::ALL
@@ -213,6 +224,7 @@ impl Options {
             ("watchers", self.watchers > 0),
             ("lockers", self.lockers > 0),
             ("backup", self.backup),
+            ("encryption", self.encryption != Encryption::Off),
             ("loss", self.loss > 0),
             ("duplication", self.duplication > 0),
             ("reordering", self.reordering > 0),
@@ -231,6 +243,7 @@ impl Options {
             "watchers" => self.watchers = 0,
             "lockers" => self.lockers = 0,
             "backup" => self.backup = false,
+            "encryption" => self.encryption = Encryption::Off,
             "loss" => self.loss = 0,
             "duplication" => self.duplication = 0,
             "reordering" => self.reordering = 0,

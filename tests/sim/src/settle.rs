@@ -48,6 +48,8 @@ impl World {
         for place in self.staying() {
             self.write(place)?;
         }
+        self.wait("rotations finish", 2 * patience, World::has_rotated)?;
+        self.compare_keys()?;
         self.wait("all members agree again", patience, World::agrees)?;
         self.compare_members()?;
         self.wait("watchers have everything", patience, World::watchers_are_served)?;

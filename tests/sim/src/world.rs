@@ -1,7 +1,7 @@
 //! The simulated world: machines, network, clients, and the queue of events. Only this module advances the
 //! time.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use consensus::Message;
 use node::{PeerInput, stepping::Part};
@@ -12,6 +12,7 @@ use crate::{
         Checked, Violation, fates::FateChecks, history::History, leases::LeaseChecks, locks::LockChecks,
         raft::RaftChecks, violation,
     },
+    encryption::Secrets,
     load::Load,
     lockers::Locker,
     machine::Machine,
@@ -42,6 +43,8 @@ pub(crate) enum Event {
     Backup,
     /// The operator checks the members.
     Operator,
+    /// A member gets a new data key.
+    Rotate,
     /// A fault occurs.
     Strike,
     /// An additional fault occurs, outside of the regular interval.
@@ -75,6 +78,9 @@ pub(crate) struct World {
     disk_time: Random,
     /// Random numbers for readers of caches.
     pub(crate) cache_chance: Random,
+    /// Random numbers for what happens to keys.
+    pub(crate) key_chance: Random,
+    pub(crate) secrets: Arc<Secrets>,
     pub(crate) load: Load,
     pub(crate) watchers: Vec<Watcher>,
     pub(crate) raft: RaftChecks,
@@ -133,6 +139,8 @@ impl World {
             chance,
             disk_time: Random::stream(seed, "disk"),
             cache_chance: Random::stream(seed, "caches"),
+            key_chance: Random::stream(seed, "keys"),
+            secrets: Secrets::new(seed, options.encryption),
             load: Load::new(seed, &options),
             watchers: Vec::new(),
             raft: RaftChecks::default(),
@@ -163,6 +171,7 @@ impl World {
         world.plan_clients();
         world.plan_lockers();
         world.plan_backups();
+        world.plan_rotation();
         world.heap.plan(10 * SECOND, Event::Strike);
         if world.options.membership || world.options.members > 2 {
             world.heap.plan(12 * SECOND, Event::Operator);
@@ -223,7 +232,8 @@ impl World {
             Event::Watcher { watcher } => self.watcher(watcher),
             Event::Backup => self.backup(),
             Event::Operator => self.operate(),
-            Event::Strike | Event::Accident if self.settling => {}
+            Event::Strike | Event::Accident | Event::Rotate if self.settling => {}
+            Event::Rotate => self.rotate(),
             Event::Accident => self.accident(),
             Event::Strike => {
                 self.strike();

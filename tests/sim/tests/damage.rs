@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeMap, env, ops::RangeInclusive, time::Duration};
 
-use sim::{FaultKind, Options, run_with};
+use sim::{Encryption, FaultKind, Options, run_with};
 
 const KINDS: [FaultKind; 3] = [FaultKind::BitRot, FaultKind::ZeroedSector, FaultKind::SwappedSectors];
 
@@ -32,6 +32,11 @@ fn row(members: usize, kind: FaultKind, seeds: RangeInclusive<u64>) -> Row {
             think: 200_000_000,
             snapshot_count: if seed % 2 == 0 { 50 } else { 10_000 },
             catchup_entries: 50,
+            // With one seed, each size and each kind of damage is encrypted at least once.
+            encryption: match (seed as usize + members / 2 + kind as usize) % 2 {
+                0 => Encryption::On,
+                _ => Encryption::Off,
+            },
             ..Options::steady()
         };
         let report =

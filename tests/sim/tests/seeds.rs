@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use sim::{Options, Report, run, run_with};
+use sim::{Encryption, Options, Report, run, run_with};
 
 /// The number of seeds that run twice. `cargo xtask sim --twice 200` tests more.
 const SEEDS_TWICE: u64 = 6;
@@ -86,4 +86,37 @@ fn backups_restore_what_there_was() {
         restored += report.counters.get("backup restored").copied().unwrap_or(0);
     }
     assert!(restored >= 3, "only {restored} states were restored");
+}
+
+/// Encrypted and clear members in one cluster: the checkers find markers only on the clear disks.
+#[test]
+fn members_rotate_keys_and_are_converted() {
+    let wanted =
+        ["rotation finished", "directory converted", "database received", "marker found on a clear disk"];
+    let mut missing = BTreeSet::from(wanted);
+    for seed in 0..10 {
+        let options = Options {
+            encryption: Encryption::Mixed,
+            faults: vec![sim::FaultKind::Kill, sim::FaultKind::Stop],
+            fault_gap: 3_000_000_000,
+            snapshot_count: 20,
+            catchup_entries: 5,
+            ..Options::steady()
+        };
+        let report =
+            run_with(seed, options, Duration::from_secs(60), false).unwrap_or_else(|f| panic!("{f}"));
+        missing.retain(|what| !report.counters.contains_key(what));
+        if missing.is_empty() {
+            return;
+        }
+    }
+    panic!("never happened: {missing:?}");
+}
+
+#[test]
+fn a_repeated_nonce_is_detected() {
+    let options = Options { encryption: Encryption::WithoutRandomness, ..Options::steady() };
+    let found =
+        run_with(1, options, Duration::from_secs(20), false).expect_err("it goes unnoticed").to_string();
+    assert!(found.contains("a nonce was used twice"), "{found}");
 }
