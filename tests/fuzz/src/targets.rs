@@ -6,6 +6,7 @@ mod apply;
 mod backup;
 mod config;
 mod disk;
+mod encryption;
 mod grpc;
 mod http;
 mod http2;
@@ -39,6 +40,7 @@ pub const TARGETS: &[Target] = &[
     disk::SNAP,
     disk::DB,
     disk::ROWS,
+    encryption::KEY_RING,
     backup::DELTA,
     backup::AGE,
     backup::LISTING,

@@ -20,7 +20,7 @@ use crate::{
 const SEGMENT: &str = "/m/wal/0000000000000000-0000000000000000.wal";
 
 /// Creates a disk with these files.
-fn disk(files: &[(&str, &[u8])]) -> SimDisk {
+pub(super) fn disk(files: &[(&str, &[u8])]) -> SimDisk {
     let disk = SimDisk::new();
     for (path, content) in files {
         let path = Path::new(path);
