@@ -231,13 +231,16 @@ impl Cursor {
     fn next_child(&mut self, branch: usize, index: usize) -> Result<Arc<Page>, BoltError> {
         let parent = &self.path[branch].page;
         let id = parent.child(index);
+        if branch + 2 < self.path.len() {
+            // The child is a branch. A feeder may have passed on its leaves already, so they are kept.
+            return self.snapshot.page(id);
+        }
         while let Some(page) = self.ahead.pop_front() {
             if page.id() == id {
                 return Ok(page);
             }
         }
-        let above_leaf = branch + 2 == self.path.len();
-        if above_leaf && self.leaves_in_row >= READ_AHEAD_AFTER {
+        if self.leaves_in_row >= READ_AHEAD_AFTER {
             if let Some(page) = self.snapshot.store().cache.find(id) {
                 return Ok(page);
             }
