@@ -38,7 +38,7 @@ pub(crate) struct Machine {
     pub(crate) name: String,
     pub(crate) config: Config,
     /// See [`Options::small_steps`].
-    small_steps: bool,
+    pub(crate) small_steps: bool,
     /// The configured flags, while `config` is changed because the member replaces a lost one.
     pub(crate) flags: Option<Config>,
     pub(crate) disk: SimDisk,

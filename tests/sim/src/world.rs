@@ -262,7 +262,8 @@ impl World {
         let Some(life) = &mut machine.life else { return };
         let spins = !life.stepped.has_inputs() && due.is_some_and(|due| due <= self.now);
         life.spins = if spins { life.spins + 1 } else { 0 };
-        if life.spins > SPINS_MAX {
+        // In small steps, a member that catches up needs many turns for each entry.
+        if life.spins > if machine.small_steps { 200 * SPINS_MAX } else { SPINS_MAX } {
             let what = format!("{} wants a turn at once, again and again", machine.name);
             return self.judge(violation(what));
         }
