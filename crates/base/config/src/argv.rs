@@ -84,7 +84,7 @@ fn parse_one<'a>(argv: &mut Argv, arg: &str, flag: &str, rest: &'a [String]) -> 
     Ok(rest)
 }
 
-/// The command line of this process, without the passwords of the discovery service.
+/// The command line of this process, without the passwords of the discovery service and the key command.
 pub fn command_line() -> Vec<String> {
     let args: Vec<String> = std::env::args_os().map(|text| text.to_string_lossy().into_owned()).collect();
     without_passwords(&args)
@@ -108,7 +108,9 @@ pub(crate) fn without_passwords(args: &[String]) -> Vec<String> {
 
 fn hide_password(flag: &str, value: &str) -> String {
     match (flag.trim_start_matches('-'), value.split_once(':')) {
-        ("discovery-password", _) => "left out".to_owned(),
+        ("discovery-password" | "encryption-key-command", _) => "left out".to_owned(),
+        // A key that was given in place of its file has at least as many characters.
+        ("encryption-key-file", _) if value.len() >= 43 && !value.contains('.') => "left out".to_owned(),
         ("discovery-user", Some((name, _))) => format!("{name}:left out"),
         _ => value.to_owned(),
     }
@@ -155,6 +157,13 @@ mod tests {
                      --discovery-user=ann:left out --discovery-user ann:left out --debug";
         let args: Vec<String> = args.split(' ').map(str::to_owned).collect();
         assert_eq!(without_passwords(&args).join(" "), shown);
+        let key = "ab".repeat(32);
+        let args =
+            ["--encryption-key-command=echo a=b", "--encryption-key-file", &key, "--encryption-key-file=k"];
+        assert_eq!(
+            without_passwords(&args.map(str::to_owned)).join(" "),
+            "--encryption-key-command=left out --encryption-key-file left out --encryption-key-file=k"
+        );
     }
 
     #[test]

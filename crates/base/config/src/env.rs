@@ -84,9 +84,11 @@ pub(crate) fn apply(
 }
 
 /// A value for the log. Passwords are left out, also those that only other programs read, such as the start scripts of
-/// containers.
+/// containers. So are the sources of keys: a command may have a password, and a key may be given for its file.
 fn shown<'a>(name: &str, value: &'a str) -> &'a str {
-    let is_secret = name.contains("PASSWORD") || name == "ETCD_DISCOVERY_USER" && value.contains(':');
+    let is_secret = name.contains("PASSWORD")
+        || name.contains("ENCRYPTION_KEY")
+        || name == "ETCD_DISCOVERY_USER" && value.contains(':');
     if is_secret && !value.is_empty() { "left out" } else { value }
 }
 

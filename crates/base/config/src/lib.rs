@@ -39,7 +39,7 @@ pub use notice::{Notice, Severity};
 pub use places::same_places;
 pub use settings::{
     Audit, Auth, AutoCompaction, Backup, Checks, Cluster, ClusterState, Compaction, Discovery,
-    DiscoveryService, Emulate, Keepalive, Limits, Listeners, Log, LogFormat, LogLevel, LogOutput,
+    DiscoveryService, Emulate, Encryption, Keepalive, Limits, Listeners, Log, LogFormat, LogLevel, LogOutput,
     MemberSettings, Monitoring, Raft, Rotation, Settings, Storage, Tls, TlsPolicy, TlsVersion, Tracing,
 };
 pub use table::{FILE_ONLY, GONE, IGNORED, RENAMED, Renamed, Replacement, SECTIONS, Section, flags};

@@ -4,6 +4,7 @@ mod build;
 mod cluster;
 mod compaction;
 mod discovery;
+mod encryption;
 mod in_force;
 mod log;
 mod tls;
@@ -17,6 +18,7 @@ pub use self::{
     cluster::{Cluster, ClusterState},
     compaction::{AutoCompaction, Compaction},
     discovery::{Discovery, DiscoveryService},
+    encryption::Encryption,
     log::{Log, LogFormat, LogLevel, LogOutput, Rotation},
     tls::{Tls, TlsPolicy, TlsVersion},
 };
@@ -58,6 +60,8 @@ pub struct Settings {
     pub monitoring: Monitoring,
     /// Automatic backups; `None` if disabled.
     pub backup: Option<Backup>,
+    /// Encryption at rest; `None` if disabled.
+    pub encryption: Option<Encryption>,
     /// Corruption checks and other periodic work.
     pub checks: Checks,
     /// The feature gates.

@@ -37,6 +37,7 @@ pub const SECTIONS: &[Section] = &[
     Section { title: "Features", flags: operation::FEATURES },
     Section { title: "Unsafe feature", flags: operation::UNSAFE },
     Section { title: "Backups", flags: operation::BACKUP },
+    Section { title: "Encryption at rest", flags: security::ENCRYPTION },
     Section { title: "Mainstay", flags: operation::OWN },
 ];
 

@@ -32,7 +32,7 @@ fn rows(command: &str) -> Vec<Row> {
 }
 
 /// Flags that etcd does not have.
-const OWN: [&str; 13] = [
+const OWN: [&str; 18] = [
     "emulate-version",
     "join",
     "replace-lost-member",
@@ -45,6 +45,11 @@ const OWN: [&str; 13] = [
     "backup-encrypt-to",
     "backup-instance-credentials",
     "backup-login-file",
+    "encryption-key-file",
+    "encryption-key-command",
+    "encryption-kms-socket",
+    "encryption-key-timeout",
+    "encryption-rotate-every",
     "ui",
 ];
 

@@ -3,9 +3,9 @@
 use std::{io, path::Path, time::Duration};
 
 use super::{
-    Audit, Auth, Backup, Checks, Cluster, ClusterState, Discovery, Emulate, Keepalive, Limits, Listeners,
-    Log, MemberSettings, Monitoring, Problem, Raft, Settings, Storage, Tls, TlsPolicy, Tracing, compaction,
-    log, validate,
+    Audit, Auth, Backup, Checks, Cluster, ClusterState, Discovery, Emulate, Encryption, Keepalive, Limits,
+    Listeners, Log, MemberSettings, Monitoring, Problem, Raft, Settings, Storage, Tls, TlsPolicy, Tracing,
+    compaction, log, validate,
 };
 use crate::{
     duration,
@@ -72,6 +72,7 @@ pub(crate) fn build(
     validate::flags(&values, &listeners, advertised, &initial, notices).map_err(with_log)?;
     let tls_policy = TlsPolicy::build(&values).map_err(with_log)?;
     let emulate = emulate(&values).map_err(with_log)?;
+    let encryption = Encryption::build(&values, notices).map_err(with_log)?;
     deprecated(&values, notices);
     notices.extend_from_slice(running);
 
@@ -93,6 +94,7 @@ pub(crate) fn build(
         limits: limits(&values, notices),
         monitoring: monitoring(&values, &log),
         backup: backup(&values),
+        encryption,
         checks: checks(&values, notices),
         gates: values.gates(),
         member,

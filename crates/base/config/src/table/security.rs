@@ -122,3 +122,37 @@ pub(super) const FILE_ONLY: &[Flag] = &[Flag::new(
     "",
     "Allowed common names in client certificates.",
 )];
+
+/// Flags of encryption at rest.
+pub(super) const ENCRYPTION: &[Flag] = &[
+    Flag::new(
+        "encryption-key-file",
+        Kind::Text,
+        "",
+        "File with the key that encrypts the data directory: 32 bytes, raw, hex or base64. Of several lines the first key encrypts, and all decrypt.",
+    ),
+    Flag::new(
+        "encryption-key-command",
+        Kind::Text,
+        "",
+        "Command for /bin/sh that prints what --encryption-key-file would contain.",
+    ),
+    Flag::new(
+        "encryption-kms-socket",
+        Kind::Text,
+        "",
+        "Socket of a Kubernetes KMS v2 plugin that has the key, such as unix:///run/kms.sock.",
+    ),
+    Flag::new(
+        "encryption-key-timeout",
+        Kind::Duration,
+        "10s",
+        "Time limit for the key command, and for each call of the KMS plugin.",
+    ),
+    Flag::new(
+        "encryption-rotate-every",
+        Kind::Duration,
+        "0s",
+        "Age at which the data key is replaced and all data is encrypted again, such as 720h; 0 disables it.",
+    ),
+];

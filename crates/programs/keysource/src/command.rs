@@ -1,0 +1,103 @@
+//! Runs the command that prints keys.
+
+use std::{
+    io::Read,
+    os::unix::process::CommandExt,
+    process::{Command, Stdio},
+    sync::mpsc::{Receiver, channel},
+    thread,
+    time::{Duration, Instant},
+};
+
+use rustix::process::{Pid, Signal, kill_process_group};
+use zeroize::Zeroizing;
+
+use crate::{foreign, parse::INPUT_BYTES_MAX};
+
+/// Interval at which the end of the command is checked, after it has closed its output.
+const POLL: Duration = Duration::from_millis(5);
+/// How long to wait for the rest of the error messages of a command that has failed.
+const STDERR_PATIENCE: Duration = Duration::from_millis(200);
+
+type Output = Zeroizing<Vec<u8>>;
+
+/// Runs `line` with `/bin/sh` and returns its output. After `timeout` it is killed, with all that it has started.
+///
+/// # Errors
+/// The end of a sentence whose subject is the command. It never contains `line`, which may have a password.
+pub(crate) fn output(line: &str, timeout: Duration) -> Result<Output, String> {
+    let deadline = Instant::now() + timeout;
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-c", line]).process_group(0);
+    let child = shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+    let mut child = child.map_err(|error| format!("cannot be started: {error}"))?;
+    let (stdout, stderr) = (collect(child.stdout.take(), false), collect(child.stderr.take(), true));
+    let printed = stdout.recv_timeout(timeout).ok();
+    let is_too_long = printed.as_ref().is_some_and(|bytes| bytes.len() > INPUT_BYTES_MAX);
+    let status = loop {
+        if printed.is_none() || is_too_long || Instant::now() >= deadline {
+            // The shell has not been waited for, so its id still names this group.
+            let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
+            let _ = child.wait();
+            return Err(match is_too_long {
+                true => format!("prints more than {INPUT_BYTES_MAX} bytes"),
+                false => format!("has not ended within {timeout:?}"),
+            });
+        }
+        match child.try_wait().map_err(|error| format!("cannot be waited for: {error}"))? {
+            Some(status) => break status,
+            None => thread::sleep(POLL),
+        }
+    };
+    if status.success() {
+        return Ok(printed.unwrap_or_default());
+    }
+    let stderr = stderr.recv_timeout(STDERR_PATIENCE).unwrap_or_default();
+    let stderr = String::from_utf8_lossy(&stderr);
+    Err(match stderr.lines().rev().find(|line| !line.trim().is_empty()) {
+        Some(last) => format!("has failed ({status}): {}", foreign::text(last)),
+        None => format!("has failed ({status})"),
+    })
+}
+
+/// Reads the beginning of a pipe on another thread. With `drains` it discards the rest, so that the command
+/// does not block.
+fn collect(pipe: Option<impl Read + Send + 'static>, drains: bool) -> Receiver<Output> {
+    let (sender, receiver) = channel();
+    let read = move || {
+        let Some(mut pipe) = pipe else { return };
+        // The buffer never grows, which would leave copies of the keys in freed memory.
+        let mut bytes = Zeroizing::new(Vec::with_capacity(INPUT_BYTES_MAX + 64));
+        if pipe.by_ref().take(INPUT_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).is_ok() {
+            if drains {
+                let _ = std::io::copy(&mut pipe, &mut std::io::sink());
+            }
+            let _ = sender.send(bytes);
+        }
+    };
+    // Without the thread the receiver is disconnected, and the command counts as failed.
+    let _ = thread::Builder::new().name("key-command".into()).spawn(read);
+    receiver
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LONG: Duration = Duration::from_secs(60);
+
+    #[test]
+    fn only_the_output_of_a_command_that_succeeds_counts() {
+        assert_eq!(&output("echo noise >&2; printf 'a b'", LONG).unwrap()[..], b"a b");
+        let error = output("echo a; exit 3", LONG).unwrap_err();
+        assert_eq!(error, "has failed (exit status: 3)");
+        assert_eq!(output("yes", LONG).unwrap_err(), "prints more than 65536 bytes");
+    }
+
+    #[test]
+    fn a_command_that_hangs_is_killed() {
+        for line in ["sleep 600", "exec >&-; sleep 600"] {
+            assert_eq!(output(line, Duration::from_millis(50)).unwrap_err(), "has not ended within 50ms");
+        }
+    }
+}

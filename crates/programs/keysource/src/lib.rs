@@ -1,0 +1,20 @@
+//! The sources of the key that encrypts a directory's data keys: a file, a command, or a plugin of Kubernetes'
+//! KMS protocol (docs/encryption.md).
+//!
+//! A [`Source`] keeps no key. It asks its file, command or plugin each time, so the key can change while a member
+//! serves. All calls block, for a limited time. No message contains a key, or the text of the command.
+
+mod command;
+mod flags;
+mod foreign;
+mod keyfile;
+mod kms;
+mod local;
+mod parse;
+mod report;
+mod source;
+
+pub use flags::{FLAGS, from_flags, words_of};
+pub use keyfile::{add_key, create_key_file};
+pub use report::{KeyReport, Problem, Report};
+pub use source::Source;

@@ -1,0 +1,66 @@
+//! What a member reports about its encryption, to commands and to other members. Like the metrics, it contains
+//! nothing confidential: the reasons of errors are only in the member's log.
+
+use serde::{Deserialize, Serialize};
+
+/// The report of a member.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Report {
+    /// `None` if its directory is in clear.
+    pub key: Option<KeyReport>,
+    /// Whether it keeps a backup that is not encrypted.
+    pub backup_in_clear: bool,
+}
+
+impl Report {
+    /// The page that has it, at a member's client URL.
+    pub const PATH: &str = "/mainstay/encryption";
+    /// The page to which root posts to start a rotation. It answers with the report.
+    pub const ROTATE_PATH: &str = "/mainstay/encryption/rotate";
+}
+
+/// The keys of an encrypted directory.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KeyReport {
+    /// The id of the key that encrypts the data keys.
+    pub key_id: String,
+    /// `file`, `command` or `kms`; empty for a directory that is not in use.
+    pub source: String,
+    /// The number of the data key that encrypts new data, from 1.
+    pub data_key: u32,
+    /// When that was created, in seconds since 1970.
+    pub since: u64,
+    /// How much has been encrypted again, from 0 to 99; `None` if nothing needs an older data key.
+    pub rotation_percent: Option<u8>,
+    /// When the schedule starts the next rotation, in seconds since 1970.
+    pub next_rotation: Option<u64>,
+    /// `None` if the last check has shown that the member could start again.
+    pub problem: Option<Problem>,
+}
+
+impl From<cipher::Status> for KeyReport {
+    fn from(status: cipher::Status) -> KeyReport {
+        let unfinished = (status.old_data_keys > 0).then_some(0);
+        KeyReport {
+            rotation_percent: status.rotation.map(|rotation| rotation.percent).or(unfinished),
+            key_id: status.key_id,
+            data_key: status.data_key,
+            since: status.since,
+            ..KeyReport::default()
+        }
+    }
+}
+
+/// What is wrong with the source of a member's key. The member serves with the data keys in its memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Problem {
+    /// The source does not answer. A start would wait for it.
+    Unavailable,
+    /// The source does not have the key. A start would fail.
+    WrongKey,
+    /// The source has the key, but a rotation or the change to a new key has failed.
+    RotationFailed,
+}
