@@ -1,13 +1,14 @@
 // Tests the page with a cluster of three members under load.
 
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 
 import { isAccessible, launch, link, tab } from './browser.mjs';
-import { Cluster, until } from './cluster.mjs';
+import { Cluster, program, until } from './cluster.mjs';
 import { pod, stored } from './objects.mjs';
 
 const PAGES = ['', 'keys', 'watch', 'space', 'leases', 'access', 'backups', 'checks'];
@@ -224,6 +225,29 @@ test('other sites are refused, and nothing is written', async () => {
 });
 
 // This test must be the last one, because it stops a member.
+test('the overview names the key of an encrypted member', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'mainstay-key-'));
+  const key = join(directory, 'key');
+  const id = execFileSync(program, ['encryption', 'new-key', key, '-o', 'name'], { encoding: 'utf8' }).trim();
+  const encrypted = await Cluster.start(1, ['--encryption-key-file', key]);
+  try {
+    const page = await open('', { width: 360, height: 800 });
+    const table = page.getByRole('table', { name: 'Encryption at rest' });
+    await page.getByRole('table', { name: 'Members' }).waitFor();
+    assert.equal(await table.count(), 0);
+    await page.goto(`${encrypted.members[0].url}/ui/`);
+    await table.getByText(id).waitFor();
+    await table.getByText('Encrypted', { exact: true }).waitFor();
+    await isAccessible(page, 'the overview with encryption');
+    await rm(key);
+    await table.getByText('Key missing from its source').waitFor();
+    await done(page);
+  } finally {
+    await encrypted.stop();
+    await rm(directory, { recursive: true });
+  }
+});
+
 test('the loss of the leader is told', async (t) => {
   // On a slow machine, an election may be in progress.
   const leader = await until('a leader is known', () => cluster.leader());

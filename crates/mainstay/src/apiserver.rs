@@ -83,7 +83,8 @@ fn start_store(dir: &Path, stop: &StopSignal) -> Result<Option<(Running, Socket)
     let listen = rpc::Listen { listeners, ..rpc::Listen::default() };
     let network = Network { listen, ..plan::network_defaults() };
     let plan = Plan { node, peers: None, checks: Checks::default(), network };
-    let running = Running::start(plan, &|| stop.came().is_some()).context("the store does not start")?;
+    let running = Running::start(plan, &crate::storage::Storage::clear(), &|| stop.came().is_some())
+        .context("the store does not start")?;
     Ok(running.map(|running| (running, socket)))
 }
 

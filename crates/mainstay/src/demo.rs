@@ -99,7 +99,11 @@ fn one(stay: bool) -> Result<ExitCode> {
         ..plan::network_defaults()
     };
     let checks = Checks::default();
-    let running = Running::start(Plan { node, peers: None, checks, network }, &|| false)?;
+    let running = Running::start(
+        Plan { node, peers: None, checks, network },
+        &crate::storage::Storage::clear(),
+        &|| false,
+    )?;
     let running = running.context("the member was stopped while it started")?;
     say(format_args!("a member serves {client_url} from {}", dir.0.display()))?;
     // Dropping the runtime closes its connections. Otherwise the member would wait for them when it stops.

@@ -128,10 +128,10 @@ pub(crate) fn ask_cluster(config: &mut node::Config, plan: &PeerPlan) -> Result<
 pub(crate) fn start(
     mut config: node::Config,
     plan: PeerPlan,
+    disk: Arc<dyn Disk>,
 ) -> Result<(node::RunningMember, peer::Server, peer::Questions)> {
     let ways = Arc::new(OnceLock::new());
     let slot = Arc::clone(&ways);
-    let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     let (urls, snap_dir) = (config.advertise_peer_urls.clone(), config.snap_dir());
     let dial_timeout = config.tick * config.election_ticks + DIAL_SLACK;
     let receiving = Arc::clone(&disk);
@@ -147,6 +147,7 @@ pub(crate) fn start(
         let summary = handle.summary();
         let removed = handle.clone();
         let checking = Arc::clone(&receiving);
+        let donation = Donation { config: settings, disk: Arc::clone(&receiving), handle: handle.clone() };
         let transport = peer::Transport::start(peer::Config {
             id: summary.member_id,
             cluster: summary.cluster_id,
@@ -158,7 +159,7 @@ pub(crate) fn start(
             disk: receiving,
             snap_dir,
             check: Arc::new(move |path, index| node::check_received(Arc::clone(&checking), path, index)),
-            donor: Some(Arc::new(Donation { config: settings, handle: handle.clone() })),
+            donor: Some(Arc::new(donation)),
             deliver: Arc::new(move |input| handle.peer_input(input)),
             on_removed: Arc::new(move || removed.removed()),
         })?;

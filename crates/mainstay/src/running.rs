@@ -9,10 +9,10 @@ use std::{
 use anyhow::{Context, Result, bail};
 use serve::Routes;
 use telemetry::{log, span::Tracer};
-use vfs::RealDisk;
 
 use crate::{
     corruption,
+    encryption::{self, KeyThread},
     lookout::{Lookout, Phase},
     network::{announce, rpc_config, serve},
     peers::{self, ToLeader},
@@ -20,6 +20,7 @@ use crate::{
     server::Plan,
     signals::WATCH_INTERVAL,
     site,
+    storage::Storage,
 };
 
 /// How long open calls may continue after a stop, in addition to two election timeouts. That is the maximum
@@ -47,6 +48,8 @@ pub struct Running {
     lookout: Option<Lookout>,
     audit: Option<Arc<rpc::AuditLog>>,
     traces: Option<traces::Exporter>,
+    /// `None` if the directory is in clear.
+    keys: Option<KeyThread>,
 }
 
 impl Running {
@@ -56,7 +59,7 @@ impl Running {
     ///
     /// # Errors
     /// Fails if the directory is unusable, or if a listener cannot be opened.
-    pub fn start(plan: Plan, stop: &dyn Fn() -> bool) -> Result<Option<Running>> {
+    pub fn start(plan: Plan, storage: &Storage, stop: &dyn Fn() -> bool) -> Result<Option<Running>> {
         let Plan { node: mut config, peers, checks, network } = plan;
         // Members that start together would wait for each other if their listeners were open already.
         if let Some(plan) = peers.as_ref().filter(|_| !config.join_existing) {
@@ -73,21 +76,28 @@ impl Running {
         let election_timeout = config.tick * config.election_ticks;
         let patience = config.request_timeout();
         let names = site::names(&config, &network.listen);
-        let check_first = checks.initial && !node::is_new(&config, &RealDisk)?;
+        let check_first = checks.initial && !node::is_new(&config, &*storage.disk)?;
         let (member, routes, questions) = match peers {
-            None => (node::start(config, Arc::new(RealDisk))?, Routes::default(), None),
+            None => (node::start(config, Arc::clone(&storage.disk))?, Routes::default(), None),
             Some(plan) => {
                 if config.join_existing {
                     peers::ask_cluster(&mut config, &plan)?;
                 }
-                let (member, server, questions) = peers::start(config, plan)?;
+                let (member, server, questions) = peers::start(config, plan, Arc::clone(&storage.disk))?;
                 (member, peers::routes(&server), Some(questions))
             }
         };
         let handle = member.handle();
         let counters = Arc::new(OnceLock::new());
-        let site =
-            site::start(&handle, questions.clone(), names, Arc::clone(&counters), crate::backups::known())?;
+        let (encryption, key_requests) = encryption::Handle::new(storage.clone());
+        let site = site::start(
+            &handle,
+            questions.clone(),
+            names,
+            Arc::clone(&counters),
+            crate::backups::known(),
+            encryption.clone(),
+        )?;
         let routes = site.mount_for_members(routes);
         let mut config = rpc_config(&network, election_timeout, &handle, Arc::clone(&counters));
         config.routes = routes;
@@ -160,6 +170,7 @@ impl Running {
         config.insight = Some(site::insight(site.clone()));
         config.routes = site.mount_backup_answer(config.routes, backup::MemberAnswer::PATH);
         config.routes = site.mount_events(config.routes);
+        config.routes = encryption.mount(config.routes, &site);
         if network.ui {
             config.routes = site.mount(config.routes);
             config.page_calls = Some(site::calls(site));
@@ -174,6 +185,7 @@ impl Running {
             Some(to_leader) => rpc::MemberClient::forwarding(&handle, to_leader, patience),
             None => rpc::MemberClient::new(&handle),
         };
+        let keys = encryption.start(key_requests)?;
         let clients = serve(config, sockets, doors, &member)?;
         // Set only once, because this call creates only one server for clients.
         let _ = counters.set(Arc::clone(clients.metrics()));
@@ -196,6 +208,7 @@ impl Running {
             lookout,
             audit,
             traces,
+            keys,
         }))
     }
 
@@ -235,6 +248,7 @@ impl Running {
         if let Some(audit) = &self.audit {
             audit.close();
         }
+        drop(self.keys);
         let summary = self.member.handle().summary();
         let stopped = self.member.stop();
         // The thread ends with the member. A panic was already logged.

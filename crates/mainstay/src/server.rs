@@ -7,7 +7,6 @@ use config::Settings;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use signal_hook::low_level::emulate_default_handler;
 use telemetry::log;
-use vfs::RealDisk;
 
 use crate::{
     backups::{self, Backup},
@@ -25,7 +24,7 @@ use crate::{
     signals::StopSignal,
     starting, systemd,
 };
-pub use crate::{network::Network, running::Running, signals::wait_for_signal};
+pub use crate::{network::Network, running::Running, signals::wait_for_signal, storage::Storage};
 
 /// Maximum number of restarts within a process because of a damaged database.
 const REPAIRS_MAX: u32 = 3;
@@ -51,11 +50,14 @@ pub fn run_server(mut settings: Settings) -> Result<ExitCode> {
     starting::announce(&settings, &plan.node);
     // Signals are caught from now on, so that one during the start is not lost.
     let stop = StopSignal::catch()?;
+    let storage = Storage::open(&plan.node, &settings, |pause| stop.comes_within(pause))?;
     let mut repairs = 0;
     let mut lost = None;
     let (signal, stopped) = loop {
+        let Some(storage) = &storage else { break (stop.came(), Ok(())) };
         let node = plan.node.clone();
-        let Some(running) = start(plan, &settings, std::mem::take(&mut held), lost.take(), &stop)? else {
+        let Some(running) = start(plan, storage, &settings, std::mem::take(&mut held), lost.take(), &stop)?
+        else {
             break (stop.came(), Ok(()));
         };
         if settings.storage.memory_mlock
@@ -130,13 +132,14 @@ pub fn use_all_files() {
 /// before.
 fn start(
     mut plan: Plan,
+    storage: &Storage,
     settings: &Settings,
     held: join::Held,
     lost: Option<anyhow::Error>,
     stop: &StopSignal,
 ) -> Result<Option<Running>> {
     if !settings.cluster.join.is_empty()
-        && node::is_new(&plan.node, &RealDisk)?
+        && node::is_new(&plan.node, &*storage.disk)?
         && !replace::is_unfinished(&plan.node)?
     {
         match join::join(&plan.node, settings, |pause| stop.comes_within(pause))? {
@@ -147,13 +150,13 @@ fn start(
     // The member itself listens there now.
     drop(held);
     if settings.cluster.replace_lost_member {
-        return begin_or_replace(plan, settings, lost, stop);
+        return begin_or_replace(plan, storage, settings, lost, stop);
     }
     let node = plan.node.clone();
-    let started = match begin(plan, stop) {
+    let started = match begin(plan, storage, stop) {
         Err(error) if Doubt::of(&error, settings) == Some(Doubt::Takeover) => {
             match founding::confirm(&node, settings, Doubt::Takeover, |pause| stop.comes_within(pause))? {
-                Confirmed::New => begin(Plan { node: node.clone(), ..plan::plan(settings)? }, stop),
+                Confirmed::New => begin(Plan { node: node.clone(), ..plan::plan(settings)? }, storage, stop),
                 Confirmed::NotNew => Err(error),
                 Confirmed::Stopped => Ok(None),
             }
@@ -169,6 +172,7 @@ fn start(
 /// Starts a member with `--replace-lost-member`. It creates a cluster only if no other member has data.
 fn begin_or_replace(
     plan: Plan,
+    storage: &Storage,
     settings: &Settings,
     mut lost: Option<anyhow::Error>,
     stop: &StopSignal,
@@ -182,7 +186,7 @@ fn begin_or_replace(
     loop {
         if lost.is_none() && !replace::is_unfinished(&node)? {
             let may_found_now = std::mem::take(&mut may_found);
-            match begin(plan_of(node::Config { may_found: may_found_now, ..node.clone() })?, stop) {
+            match begin(plan_of(node::Config { may_found: may_found_now, ..node.clone() })?, storage, stop) {
                 // The members that know of the loss have stopped. The replacement waits for them.
                 Err(error) if was_lost && Doubt::of(&error, settings).is_some() => {}
                 Err(error) if Doubt::of(&error, settings).is_some() => {
@@ -208,7 +212,7 @@ fn begin_or_replace(
             None => why.context("the member cannot be replaced"),
         });
         match replaced? {
-            Replaced::Joins(node) => return begin(plan_of(*node)?, stop),
+            Replaced::Joins(node) => return begin(plan_of(*node)?, storage, stop),
             Replaced::NotYet => {}
             Replaced::Stopped => return Ok(None),
         }
@@ -216,9 +220,9 @@ fn begin_or_replace(
 }
 
 /// Like [`Running::start`]. If another process still has the database open, this waits for it, as in etcd.
-fn begin(mut plan: Plan, stop: &StopSignal) -> Result<Option<Running>> {
+fn begin(mut plan: Plan, storage: &Storage, stop: &StopSignal) -> Result<Option<Running>> {
     plan.node.start_ends = Some(Arc::clone(&stop.flag));
-    let started = Running::start(plan, &|| stop.came().is_some());
+    let started = Running::start(plan, storage, &|| stop.came().is_some());
     let is_locked = |error: &anyhow::Error| {
         error.downcast_ref::<node::BootError>().is_some_and(node::BootError::is_locked)
     };

@@ -11,7 +11,7 @@ use serde_json::json;
 use types::MemberId;
 use ui::{Asked, Backups, MethodTotals, Names, Seen, Site, Sources};
 
-use crate::backups::Known;
+use crate::{backups::Known, encryption};
 
 /// Timeout for the state of another member. Users of the page see a member that is slower as unavailable.
 const PATIENCE: Duration = Duration::from_millis(800);
@@ -46,6 +46,7 @@ pub(crate) fn start(
     names: Names,
     counters: Arc<OnceLock<Arc<rpc::Metrics>>>,
     backups: Option<Arc<Known>>,
+    keys: encryption::Handle,
 ) -> io::Result<Site> {
     let others = questions.map(|questions| Box::new(Others(questions)) as Box<dyn ui::Others>);
     let summary = handle.summary();
@@ -59,7 +60,8 @@ pub(crate) fn start(
         answer: |seen| backup_answer(seen).map(|summary| json!(summary)),
         page: backups.map(|known| Box::new(move || known.tell()) as Box<_>),
     };
-    Site::start(handle.summary(), names, Sources { others, doctor, methods, backups })
+    let encryption = Box::new(move || json!(keys.report()));
+    Site::start(handle.summary(), names, Sources { others, doctor, methods, backups, encryption })
 }
 
 /// Whether the backup of the cluster can be restored, by the answers of its members.
@@ -104,6 +106,7 @@ pub(crate) fn insight(site: Site) -> rpc::Insight {
             rpc::Shown::Space(totals) => site.space(peer, request, totals.count, totals.framed_bytes),
         }),
         guarded: ui::BACKUPS,
+        for_root: keysource::Report::ROTATE_PATH,
     }
 }
 
@@ -130,7 +133,9 @@ fn examine(seen: &[Seen], summary: &node::Summary) -> serde_json::Value {
             (None, None) => return None,
         };
         let learner = one.facts.as_ref().is_some_and(|facts| facts.learner);
-        Some(cli::Known { id: id(&one.id), learner, status })
+        let report =
+            one.facts.as_ref().and_then(|facts| serde_json::from_value(facts.encryption.clone()?).ok());
+        Some(cli::Known { id: id(&one.id), learner, status, encryption: report.unwrap_or_default() })
     });
     cli::findings(
         known.collect(),

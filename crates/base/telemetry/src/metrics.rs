@@ -232,6 +232,11 @@ metrics! {
     grpc_server_handling_seconds: Family<Histogram> = "grpc_server_handling_seconds", "RPC latency; ONLY with --metrics=extensive, so alert etcdGRPCRequestsSlow needs it.", ["grpc_type", "grpc_service", "grpc_method"], BUCKETS_0_005_TO_10;
     promhttp_metric_handler_requests_total: Family<Counter> = "promhttp_metric_handler_requests_total", "Scrapes by HTTP code.", ["code"], &[];
     audit_lines_dropped_total: Counter = "mainstay_audit_lines_dropped_total", "Lines of the audit log that were dropped.", [], &[];
+    encryption_key_info: Family<Gauge> = "mainstay_encryption_key_info", "1 for the key that encrypts the data keys of this member.", ["key_id", "source"], &[];
+    encryption_data_key: Gauge = "mainstay_encryption_data_key", "Number of the data key that encrypts new data; 0 without encryption.", [], &[];
+    encryption_data_key_timestamp_seconds: Gauge = "mainstay_encryption_data_key_timestamp_seconds", "Unix time since which that data key is in use; 0 without encryption.", [], &[];
+    encryption_rotation_remaining_percent: Gauge = "mainstay_encryption_rotation_remaining_percent", "How much of a rotation remains; 0 if no data needs an old data key.", [], &[];
+    encryption_key_source_failing: Gauge = "mainstay_encryption_key_source_failing", "Whether the last check of the key's file, command or plugin has failed.", [], &[];
     backup_writes: Gauge = "mainstay_backup_writes", "Whether this member writes the backup of its cluster.", [], &[];
     backup_safe_timestamp_seconds: Gauge = "mainstay_backup_safe_timestamp_seconds", "Unix time until which every write is in the backup; 0 where another member writes it.", [], &[];
     backup_full_timestamp_seconds: Gauge = "mainstay_backup_full_timestamp_seconds", "Unix time of the last full backup by this member; 0 for none.", [], &[];

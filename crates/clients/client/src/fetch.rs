@@ -19,6 +19,23 @@ const PAGE_BYTES_MAX: u64 = 64 << 20;
 /// # Errors
 /// Fails if there is no complete response in time, or if it is an error.
 pub async fn fetch(endpoint: &Endpoint, settings: &Settings, path: &str) -> Result<String, Error> {
+    exchange(endpoint, settings, "GET", path).await
+}
+
+/// Like [`fetch`], with an empty POST. An error has the text of the response.
+///
+/// # Errors
+/// As [`fetch`].
+pub async fn post(endpoint: &Endpoint, settings: &Settings, path: &str) -> Result<String, Error> {
+    exchange(endpoint, settings, "POST", path).await
+}
+
+async fn exchange(
+    endpoint: &Endpoint,
+    settings: &Settings,
+    method: &str,
+    path: &str,
+) -> Result<String, Error> {
     let broken = |error| Error::from(Status::unavailable(raw::broken_by(&error, endpoint.secure)));
     let authorization = match &settings.token {
         Some(token) if token.contains(|character: char| character.is_ascii_control()) => {
@@ -34,7 +51,7 @@ pub async fn fetch(endpoint: &Endpoint, settings: &Settings, path: &str) -> Resu
         Unconnected::Gone(reason) => Status::unavailable(reason).into(),
     })?;
     // In HTTP/1.0 the body ends with the connection, so no parser for it is necessary.
-    let request = format!("GET {path} HTTP/1.0\r\nHost: {}\r\n{authorization}\r\n", endpoint.authority);
+    let request = format!("{method} {path} HTTP/1.0\r\nHost: {}\r\n{authorization}\r\n", host(endpoint));
     let mut answer = Vec::new();
     let exchange = async {
         stream.write_all(request.as_bytes()).await?;
@@ -53,8 +70,19 @@ pub async fn fetch(endpoint: &Endpoint, settings: &Settings, path: &str) -> Resu
     let answer = String::from_utf8_lossy(&answer);
     match answer.split_once("\r\n\r\n") {
         Some((head, body)) if head.starts_with("HTTP/1.") && head.contains(" 200 ") => Ok(body.to_owned()),
+        Some((_, body)) if method == "POST" && !body.trim().is_empty() => {
+            Err(Status::unavailable(body.trim()).into())
+        }
         Some((head, _)) => Err(Status::unavailable(head.lines().next().unwrap_or_default()).into()),
         None => Err(broken(read.err().unwrap_or_else(|| ErrorKind::UnexpectedEof.into()))),
+    }
+}
+
+/// Members refuse hosts that are not theirs, and the name of a socket in some directory is none.
+fn host(endpoint: &Endpoint) -> &str {
+    match &endpoint.socket {
+        Some(path) if path.as_os_str() != endpoint.authority.as_str() => "localhost",
+        _ => &endpoint.authority,
     }
 }
 

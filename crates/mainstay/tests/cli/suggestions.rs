@@ -15,6 +15,8 @@ const MENTIONS: &[&str] = &[
     "mainstay member add` printed",
     "mainstay apiserver\",",
     "mainstay repair\",",
+    "mainstay encryption enable`",
+    "mainstay encryption disable`",
 ];
 
 /// Texts that only look like commands, or whose flags are put together elsewhere.
@@ -24,6 +26,14 @@ const NO_COMMANDS: &[&str] = &[
     "etcdctl or etcdutl",
     "mainstay server{name}",
     "mainstay g\"",
+    "mainstay encryption {command}` was interrupted",
+    // Labels in encrypted files.
+    "mainstay blocks",
+    "mainstay check\"",
+    "mainstay key id\"",
+    "mainstay keyring\"",
+    "mainstay records\"",
+    "mainstay wrap\"",
 ];
 
 #[test]

@@ -7,9 +7,9 @@ use std::{path::Path, sync::Arc};
 
 use bolt::{BoltError, Db, Lock, Options};
 use bytes::Bytes;
+use etcdutl::LocalFile;
 use mvcc::{MvccError, Store};
 use types::{KeyRange, LeaseId, Revision, bucket};
-use vfs::RealDisk;
 
 use crate::{
     decide::follow::Told,
@@ -25,10 +25,10 @@ fn damaged(path: &Path) -> impl Fn(BoltError) -> Error {
 }
 
 /// Opens a file that no other process writes.
-pub(crate) fn open(path: &Path, write: bool) -> Result<Db> {
+pub(crate) fn open(file: &LocalFile, write: bool) -> Result<Db> {
     let lock = if write { Lock::Exclusive } else { Lock::Unlocked };
     let options = Options { cache_bytes: CACHE_BYTES, read_only: !write, lock, ..Options::default() };
-    Db::open(Arc::new(RealDisk), path, options).map_err(damaged(path))
+    Db::open(Arc::clone(file.disk()), &file.path, options).map_err(damaged(&file.path))
 }
 
 /// All keys of a database.

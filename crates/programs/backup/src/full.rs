@@ -1,11 +1,11 @@
 //! Takes a full: receives a member's snapshot, checks it, and stores it.
 
 use std::{
-    fs::File,
     io::{self, Read},
     path::Path,
 };
 
+use etcdutl::LocalFile;
 use types::{bucket, bucket::auth};
 
 use crate::{
@@ -98,11 +98,12 @@ fn pack(target: &Target, plain: Draft, seal: Seal) -> Result<(Draft, Seal)> {
 }
 
 /// Checks every page and row, and compares the keys with a hash from a member.
-fn check(path: &Path, ask: impl FnOnce(i64) -> Result<Option<HashRecord>>) -> Result<(i64, Seal)> {
+fn check(snapshot: &LocalFile, ask: impl FnOnce(i64) -> Result<Option<HashRecord>>) -> Result<(i64, Seal)> {
     let damaged =
         |what: String| Error::Damaged(format!("the snapshot that a member sent cannot be used: {what}"));
-    let sha256 = digest(path).map_err(damaged)?;
-    let db = database::open(path, false)?;
+    let path = &snapshot.path;
+    let sha256 = digest(snapshot).map_err(damaged)?;
+    let db = database::open(snapshot, false)?;
     let extent = Extent::of(&db)?;
     let Extent { revision, compacted, .. } = extent;
     let mut hash = ask(revision)?;
@@ -118,7 +119,7 @@ fn check(path: &Path, ask: impl FnOnce(i64) -> Result<Option<HashRecord>>) -> Re
         }
     }
     let UsersVersion { revision: auth_revision, is_enabled: auth_enabled } = users(&db, path)?;
-    let bytes = std::fs::metadata(path).map_err(file(path))?.len();
+    let bytes = snapshot.open().and_then(|opened| opened.size()).map_err(file(path))?;
     let told = database::last_revisions(&db, path, compacted, PROOF)?;
     let seal = Seal {
         format: FORMAT,
@@ -138,8 +139,8 @@ fn check(path: &Path, ask: impl FnOnce(i64) -> Result<Option<HashRecord>>) -> Re
 ///
 /// # Errors
 /// Describes the damage.
-fn digest(path: &Path) -> std::result::Result<String, String> {
-    let whole = etcdutl::check_whole(path).map_err(|failure| failure.text)?;
+fn digest(snapshot: &LocalFile) -> std::result::Result<String, String> {
+    let whole = etcdutl::check_whole(snapshot).map_err(|failure| failure.text)?;
     Ok(packing::hexadecimal(&whole.sha256))
 }
 
@@ -185,26 +186,26 @@ pub(crate) fn create_document(
 ///
 /// # Errors
 /// `Object` if it has changed since it was stored.
-pub(crate) fn fetch(target: &Target, full: &Full, to: &Path) -> Result<()> {
+pub(crate) fn fetch(target: &Target, full: &Full, to: &LocalFile) -> Result<()> {
     let name = full.object();
     if full.form == Form::default() {
         target.fetch(&name.to_string(), to)?;
-        compare(target, full, File::open(to).map_err(file(to))?)?;
+        compare(target, full, to.open().map_err(file(&to.path))?)?;
     } else {
-        let packed = Draft(to.with_added_extension("packed"));
+        let packed = Draft(to.beside("packed"));
         target.fetch(&name.to_string(), &packed.0)?;
-        compare(target, full, File::open(&packed.0).map_err(file(&packed.0))?)?;
+        compare(target, full, packed.0.open().map_err(file(&packed.0.path))?)?;
         target.unpack_file(&name, full.form, &packed.0, to)?;
     }
     check_inside(target, full, to)
 }
 
 /// Checks every page and row of an unpacked full backup.
-fn check_inside(target: &Target, full: &Full, path: &Path) -> Result<()> {
+fn check_inside(target: &Target, full: &Full, snapshot: &LocalFile) -> Result<()> {
     let damaged = |reason| target.damaged(&full.object(), reason);
-    digest(path).map_err(damaged)?;
+    digest(snapshot).map_err(damaged)?;
     // Seals of the first release do not say which name they belong to.
-    match Extent::of(&database::open(path, false)?)?.revision {
+    match Extent::of(&database::open(snapshot, false)?)?.revision {
         revision if revision == full.revision() => Ok(()),
         revision => Err(damaged(format!("it has revision {revision}, which does not fit its name"))),
     }
@@ -247,7 +248,8 @@ pub(crate) fn verify(target: &Target, full: &Full, is_deep: bool) -> Result<()> 
     if let (true, Some(path)) = (is_deep, local) {
         compare(target, full, target.open_object(&name)?)?;
         // A writer may remove it meanwhile.
-        check_inside(target, full, &path).map_err(|error| target.open_object(&name).err().unwrap_or(error))
+        check_inside(target, full, &LocalFile::clear(path))
+            .map_err(|error| target.open_object(&name).err().unwrap_or(error))
     } else if is_deep && target.reads(full.form) {
         // That this fails says nothing about the backup.
         let copy = target.scratch().map_err(|error| Error::Misused(error.reason()))?;

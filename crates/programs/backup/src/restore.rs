@@ -7,7 +7,7 @@ mod users;
 
 use std::path::{Path, PathBuf};
 
-use etcdutl::NewMember;
+use etcdutl::{LocalFile, NewMember};
 
 use self::{build::Built, plan::Chosen};
 use crate::{
@@ -72,6 +72,8 @@ pub struct Restored {
 
 /// Name of the folder with the files of a running restore. If the restore is interrupted, the next one removes them.
 const WORKSHOP: &str = "backup.restore.tmp";
+/// Name of the database in it.
+const DATABASE: &str = "db";
 
 /// Creates the data directory for a member of a new cluster. It only reads the backup. `tell` receives lines to print.
 ///
@@ -83,7 +85,8 @@ pub fn restore(restore: &Restore, tell: &dyn Fn(&str)) -> Result<Restored> {
         std::path::absolute(&restore.member.data_dir).map_err(file(Path::new(&restore.member.data_dir)))?;
     let workshop = Workshop::new(&data_dir)?;
     restore.member.check().map_err(misused)?;
-    let (mut chosen, built) = gather(restore, &workshop.0, tell)?;
+    let database = restore.member.file(workshop.0.join(DATABASE));
+    let (mut chosen, built) = gather(restore, &database, tell)?;
     let plan_id = chosen.finish(restore, built.users_time);
     let raised_by = match chosen.plan.raised_to {
         None => 0,
@@ -97,7 +100,7 @@ pub fn restore(restore: &Restore, tell: &dyn Fn(&str)) -> Result<Restored> {
         }
     };
     let member = NewMember { initial_cluster_token: chosen.plan.token.clone(), ..restore.member.clone() };
-    member.start_from(&built.path, raised_by).map_err(misused)?;
+    member.start_from(&built.file, raised_by).map_err(misused)?;
     Ok(Restored {
         begins: chosen.plan.raised_to.unwrap_or(chosen.choice.revision),
         plan: chosen.plan,
@@ -111,36 +114,31 @@ pub fn restore(restore: &Restore, tell: &dyn Fn(&str)) -> Result<Restored> {
 
 /// A database with the keys of a stored state.
 pub(crate) struct Database {
-    pub(crate) path: PathBuf,
+    pub(crate) file: LocalFile,
     pub(crate) lineage: String,
     pub(crate) revision: i64,
     /// See [`Restored::time`].
     pub(crate) time: Option<Time>,
 }
 
-/// Builds the database of a state in `workshop`, as a restore does, for reading its keys. Only reads the target.
+/// Builds the database of a state in `workshop`, as a restore does, for reading its keys. The file is encrypted. Only
+/// reads the target.
 pub(crate) fn database(
     target: Target,
     until: Until,
     lineage: Option<String>,
     workshop: &Path,
 ) -> Result<Database> {
-    let member = NewMember {
-        name: String::new(),
-        data_dir: String::new(),
-        wal_dir: String::new(),
-        advertise_peer_urls: String::new(),
-        initial_cluster: String::new(),
-        initial_cluster_token: String::new(),
-    };
+    let member = NewMember::default();
     let restore = Restore { target, until, lineage, keep_revisions: true, plan: None, member };
-    let (Chosen { plan, time, .. }, built) = gather(&restore, workshop, &|_| {})?;
-    Ok(Database { path: built.path, lineage: plan.lineage, revision: plan.revision, time })
+    let database = LocalFile::scratch(workshop.join(DATABASE)).map_err(file(workshop))?;
+    let (Chosen { plan, time, .. }, built) = gather(&restore, &database, &|_| {})?;
+    Ok(Database { file: built.file, lineage: plan.lineage, revision: plan.revision, time })
 }
 
 /// Chooses the state, and builds its database. Starts again if a writer joins or removes files meanwhile, and if an object is
 /// damaged, as long as others restore the same state.
-fn gather(restore: &Restore, workshop: &Path, tell: &dyn Fn(&str)) -> Result<(Chosen, Built)> {
+fn gather(restore: &Restore, database: &LocalFile, tell: &dyn Fn(&str)) -> Result<(Chosen, Built)> {
     let (mut tries, mut damaged) = (1, Vec::new());
     // The revision that was chosen before any damage was found, and the damage that was found last.
     let (mut wanted, mut last_damage) = (None, None::<String>);
@@ -157,7 +155,7 @@ fn gather(restore: &Restore, workshop: &Path, tell: &dyn Fn(&str)) -> Result<(Ch
                 Some(_) => {}
                 None => wanted = state,
             }
-            build(restore, &archive, chosen?, workshop, tell)
+            build(restore, &archive, chosen?, database, tell)
         });
         match attempt {
             Err(Error::Target { .. } | Error::Gone { .. }) if tries < TRIES => tries += 1,
@@ -194,7 +192,7 @@ fn build(
     restore: &Restore,
     archive: &Archive,
     chosen: Chosen,
-    workshop: &Path,
+    database: &LocalFile,
     tell: &dyn Fn(&str),
 ) -> Result<(Chosen, Built)> {
     let Choice { full, revision, .. } = &chosen.choice;
@@ -214,8 +212,9 @@ fn build(
             ));
         }
     }
+    let workshop = database.path.parent().unwrap_or(&database.path);
     std::fs::create_dir_all(workshop).map_err(file(workshop))?;
-    let mut built = build::build(archive, &chosen.choice, chosen.users, &workshop.join("db"), tell)?;
+    let mut built = build::build(archive, &chosen.choice, chosen.users, database, tell)?;
     let state = archive.catalogue.history(full.name.lineage).and_then(|history| history.state);
     let recorded = state.filter(|state| state.revision == *revision).map(|state| state.time);
     let taken = (full.revision() == *revision && !full.seal.without_quorum).then(|| full.time());

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use bolt::Db;
 use bytes::Bytes;
+pub use etcdutl::LocalFile;
 use prost::Message;
 use proto::mvccpb;
 

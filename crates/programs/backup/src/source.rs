@@ -2,12 +2,12 @@
 
 use std::{
     io::Write,
-    path::Path,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use bytes::Bytes;
 use client::{Client, Replies};
+use etcdutl::LocalFile;
 use proto::etcdserverpb as pb;
 use ring::digest;
 use types::ClusterId;
@@ -172,14 +172,14 @@ impl Source {
 
     /// Writes a member's snapshot to a file. Calls `tell` with the bytes received and the bytes left. Returns the time at
     /// which the first piece arrived.
-    pub(crate) async fn snapshot(&self, path: &Path, mut tell: impl FnMut(u64, u64)) -> Result<Time> {
+    pub(crate) async fn snapshot(&self, to: &LocalFile, mut tell: impl FnMut(u64, u64)) -> Result<Time> {
         let mut pieces: Replies<pb::SnapshotResponse> = self.client.snapshot().await?;
-        let mut out = crate::target::make_file(path).map_err(file(path))?;
+        let mut out = to.create().map_err(file(&to.path))?;
         let (mut begun, mut bytes) = (None, 0);
         let (mut hash, mut last) = (digest::Context::new(&digest::SHA256), Bytes::new());
         while let Some(piece) = pieces.next().await? {
             begun.get_or_insert_with(now);
-            out.write_all(&piece.blob).map_err(file(path))?;
+            out.write_all(&piece.blob).map_err(file(&to.path))?;
             // The last piece is the digest of all previous ones.
             hash.update(&std::mem::replace(&mut last, piece.blob.clone()));
             bytes += piece.blob.len() as u64;

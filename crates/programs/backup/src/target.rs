@@ -17,7 +17,7 @@ use std::{
 
 use bucket::{Bucket, Provider};
 use directory::Directory;
-pub(crate) use directory::make_file;
+use etcdutl::{LocalFile, Stream};
 pub use packing::Packing;
 use scratch::Scratch;
 
@@ -32,6 +32,9 @@ use crate::{
 /// An unfinished file that has not changed for this long was left by a process that was killed.
 const LEFT: Duration = Duration::from_secs(3600);
 
+/// Size of the pieces in which files are copied.
+const COPY_BYTES: usize = 256 << 10;
+
 /// Whether an unfinished file was abandoned. Files with a time in the future are kept, because the clock may have been set
 /// back.
 fn is_left(about: &fs::Metadata) -> bool {
@@ -39,12 +42,12 @@ fn is_left(about: &fs::Metadata) -> bool {
 }
 
 /// An unfinished file. It is removed unless it was stored, because a full disk needs the space.
-pub(crate) struct Draft(pub(crate) PathBuf);
+pub(crate) struct Draft(pub(crate) LocalFile);
 
 impl Drop for Draft {
     fn drop(&mut self) {
         // If the file was stored, it no longer exists.
-        let _ = fs::remove_file(&self.0);
+        let _ = fs::remove_file(&self.0.path);
     }
 }
 
@@ -69,17 +72,17 @@ pub trait Store: Send + Sync {
     /// Reads a whole object.
     fn read(&self, name: &str) -> io::Result<Vec<u8>>;
     /// Copies an object to a new file.
-    fn fetch(&self, name: &str, to: &Path) -> io::Result<()>;
+    fn fetch(&self, name: &str, to: &LocalFile) -> io::Result<()>;
     /// Writes an object. Replaces an existing one.
     fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()>;
     /// Writes an object. Fails with `AlreadyExists` if there is one with other contents.
     fn create(&self, name: &str, bytes: &[u8]) -> io::Result<()>;
-    /// Moves a file into the store, as an object.
-    fn take(&self, name: &str, file: &Path) -> io::Result<()>;
+    /// Moves a file from `draft` into the store, as an object.
+    fn take(&self, name: &str, file: &LocalFile) -> io::Result<()>;
     /// Removes an object. Succeeds if it does not exist.
     fn remove(&self, name: &str) -> io::Result<()>;
-    /// An unused path for a file that is later passed to `take`. Creates its folder if necessary.
-    fn draft(&self) -> io::Result<PathBuf>;
+    /// An unused file that is later passed to `take`. Creates its folder if necessary.
+    fn draft(&self) -> io::Result<LocalFile>;
     /// Removes the unfinished files of killed writers.
     fn tidy(&self) -> io::Result<()>;
     /// Milliseconds between two writes of changes, depending on their cost.
@@ -105,7 +108,7 @@ pub struct Target {
     /// Number of running calls.
     calls: Arc<AtomicUsize>,
     packing: Arc<Packing>,
-    /// For unencrypted files that must not be stored in the target.
+    /// For files that must not be stored in the target.
     scratch: Arc<Scratch>,
     /// The name of the key that makes a cluster the owner. It is kept so that all attempts use the same name.
     pub(crate) claim: Arc<OnceLock<String>>,
@@ -253,18 +256,18 @@ impl Target {
     }
 
     /// Opens an object for reading. One that is not a local file is copied to a temporary one.
-    pub(crate) fn open_object(&self, name: &str) -> Result<fs::File> {
+    pub(crate) fn open_object(&self, name: &str) -> Result<Stream> {
         let action = format!("{name} cannot be read");
         if let Some(directory) = self.directory() {
-            return self.call(&action, |_| fs::File::open(directory.join(name)));
+            return self.call(&action, |_| LocalFile::clear(directory.join(name)).open());
         }
         let copy = self.scratch()?;
         self.fetch(name, &copy.0)?;
-        fs::File::open(&copy.0).map_err(crate::error::file(&copy.0))
+        copy.0.open().map_err(crate::error::file(&copy.0.path))
     }
 
-    pub(crate) fn fetch(&self, name: &str, to: &Path) -> Result<()> {
-        self.call(&format!("{name} cannot be copied to {}", to.display()), |store| store.fetch(name, to))
+    pub(crate) fn fetch(&self, name: &str, to: &LocalFile) -> Result<()> {
+        self.call(&format!("{name} cannot be copied to {}", to.path.display()), |store| store.fetch(name, to))
     }
 
     pub(crate) fn write(&self, name: &str, bytes: &[u8]) -> Result<()> {
@@ -279,7 +282,7 @@ impl Target {
         })
     }
 
-    pub(crate) fn take(&self, name: &str, file: &Path) -> Result<()> {
+    pub(crate) fn take(&self, name: &str, file: &LocalFile) -> Result<()> {
         self.call(&format!("{name} cannot be written"), |store| store.take(name, file))
     }
 
@@ -291,12 +294,12 @@ impl Target {
         self.call("cannot create a temporary file", |store| store.draft().map(Draft))
     }
 
-    /// Like [`Target::draft`], for the unencrypted snapshot of an object with this form.
+    /// Like [`Target::draft`], for the snapshot that becomes an object with this form.
     pub(crate) fn plain_draft(&self, form: Form) -> Result<Draft> {
         if form.age { self.scratch() } else { self.draft() }
     }
 
-    /// An unused path outside the target, which may be read-only.
+    /// An unused, encrypted file outside the target, which may be read-only.
     pub(crate) fn scratch(&self) -> Result<Draft> {
         self.call("cannot create a temporary file", |_| self.scratch.draft().map(Draft))
     }
@@ -325,7 +328,7 @@ mod tests {
         let target = Target::open(dir.path().to_str().unwrap()).unwrap();
         let is_there = |age| {
             let draft = target.plain_draft(Form { gzip: false, age }).unwrap();
-            draft.0.starts_with(dir.path())
+            draft.0.path.starts_with(dir.path())
         };
         assert!(is_there(false) && !is_there(true));
     }

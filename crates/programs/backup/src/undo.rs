@@ -10,6 +10,7 @@ mod compare;
 mod earlier;
 mod journal;
 mod private;
+mod sealing;
 mod write;
 
 use bytes::Bytes;
@@ -43,6 +44,8 @@ pub struct Undo {
     pub include_leased: bool,
     /// Whether the backup may be that of another cluster.
     pub other_cluster: bool,
+    /// The key that encrypts the names of keys in the journal; `None` leaves them in clear.
+    pub key: Option<cipher::KeySource>,
 }
 
 /// What makes a key as it was.
@@ -150,8 +153,10 @@ impl Undo {
             lineage: earlier.lineage.clone(),
             revision: earlier.revision,
             live_revision: live.revision,
+            data_key_bytes: 0,
         };
-        let mut draft = Journal::draft(&private, private.journal(live.cluster_id, &self.prefix), header)?;
+        let path = private.journal(live.cluster_id, &self.prefix);
+        let mut draft = Journal::draft(&private, path, header, self.key.as_ref())?;
         compare::compare(self, &earlier, client, &mut draft, report).await?;
         Ok(Changes { revision: earlier.revision, time: earlier.time, earlier, journal: draft.finish()? })
     }
@@ -184,17 +189,18 @@ impl Undo {
         Journal::open(Private::open()?.journal(self.header(client).await?.cluster_id, &self.prefix))
     }
 
-    /// The differences of an unfinished undo, as they were confirmed. Only the target and the prefix are used.
+    /// The differences of an unfinished undo, as they were confirmed. Only the target, the prefix and the key are used.
     ///
     /// # Errors
     /// `Misused` if there is none; those of a restore; `Cluster`.
     pub async fn resume(&self, client: &Client, report: &dyn Fn(Progress)) -> Result<Changes> {
-        let journal = self.unfinished(client).await?.ok_or_else(|| {
+        let mut journal = self.unfinished(client).await?.ok_or_else(|| {
             let what = "there is no unfinished undo of this prefix in this cluster, for this user and TMPDIR; \
                         without --resume the keys are compared anew";
             Error::Misused(what.to_owned())
         })?;
-        let Header { lineage, revision, live_revision } = journal.header.clone();
+        journal.unlock(self.key.as_ref())?;
+        let Header { lineage, revision, live_revision, .. } = journal.header.clone();
         if self.header(client).await?.revision < live_revision {
             return Err(Error::Misused(format!(
                 "the cluster is no longer at revision {live_revision} or later, so its keys are not those that were \

@@ -10,6 +10,7 @@ macro_rules! run {
 mod backup;
 mod cert;
 mod cluster;
+mod encryption;
 mod keys;
 mod recover;
 mod tools;
@@ -23,6 +24,7 @@ use self::{
     backup::{BACKUP, RESTORE},
     cert::CERT,
     cluster::{BENCH, COMPACT, DEBUG, DOCTOR, FLEET, HEALTH, MEMBER, STATUS, TOP},
+    encryption::ENCRYPTION,
     keys::{DEL, ELECT, GET, KV, LEASE, LOCK, PUT, TXN, WATCH},
     recover::RECOVER,
     tools::{
@@ -71,6 +73,7 @@ pub(crate) static PROGRAM: Program<Run> = Program {
             &HEALTH,
             &MEMBER,
             &COMPACT,
+            &ENCRYPTION,
             &DOCTOR,
             &FLEET,
             &DEBUG,

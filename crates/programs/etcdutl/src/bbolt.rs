@@ -162,7 +162,7 @@ fn unwritten(error: std::io::Error) -> Failure {
 fn check_source(path: &str) -> Result<&Path, Failure> {
     let shown = quote_bytes(path.as_bytes());
     match std::fs::metadata(path) {
-        Ok(_) => Ok(Path::new(path)),
+        Ok(_) => crate::keys::check_clear(Path::new(path)).map(|()| Path::new(path)),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             Err(Failure::new(format!("source database file {shown} doesn't exist")))
         }
@@ -177,5 +177,5 @@ fn check_source(path: &str) -> Result<&Path, Failure> {
 const PATIENCE: Patience = None;
 
 fn open(path: &str) -> Result<Snapshot, Failure> {
-    Ok(dbfile::open(check_source(path)?, For::Reading, PATIENCE)?.snapshot())
+    Ok(dbfile::open(&crate::LocalFile::clear(check_source(path)?), For::Reading, PATIENCE)?.snapshot())
 }

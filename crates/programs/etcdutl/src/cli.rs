@@ -15,7 +15,7 @@ use self::commands::{PROGRAM, RESTORE_FLAGS};
 pub use self::{check::migrate_check, repair::repair};
 
 use crate::{
-    Failure,
+    Failure, Key,
     dbfile::Patience,
     defrag, hashkv,
     logs::Log,
@@ -131,6 +131,10 @@ fn patience(flags: &Flags) -> Patience {
     }
 }
 
+fn key(flags: &Flags) -> Result<Option<cipher::KeySource>, Failure> {
+    keysource::from_flags(flags).map_err(Failure::bad_args)
+}
+
 fn format(flags: &Flags) -> Result<Format, Failure> {
     Format::from_name(flags.text("write-out"))
 }
@@ -145,14 +149,20 @@ fn version(_: &Call<Run>) -> Result<String, Failure> {
 }
 
 fn run_defrag(call: &Call<Run>) -> Result<String, Failure> {
-    defrag::defrag(call.flags.text("data-dir"), patience(&call.flags), Log::Stderr)?;
+    defrag::defrag(
+        call.flags.text("data-dir"),
+        patience(&call.flags),
+        key(&call.flags)?.as_ref(),
+        Log::Stderr,
+    )?;
     Ok(String::new())
 }
 
 fn run_hash_kv(call: &Call<Run>) -> Result<String, Failure> {
     let format = format(&call.flags)?;
     let revision = call.flags.int("rev");
-    let found = hashkv::hash_kv(call.args[0].as_ref(), revision, patience(&call.flags))?;
+    let found =
+        hashkv::hash_kv(call.args[0].as_ref(), revision, patience(&call.flags), key(&call.flags)?.as_ref())?;
     print::hash_kv(format, &found)
 }
 
@@ -163,21 +173,31 @@ fn run_migrate(call: &Call<Run>) -> Result<String, Failure> {
         force: call.flags.bool("force"),
         patience: patience(&call.flags),
     };
-    migrate.run(Log::Stderr)?;
+    migrate.run(key(&call.flags)?.as_ref(), Log::Stderr)?;
     Ok(String::new())
 }
 
 fn run_status(call: &Call<Run>) -> Result<String, Failure> {
-    snapshot_status(call.flags.text("write-out"), patience(&call.flags), &call.args)
+    snapshot_status(
+        call.flags.text("write-out"),
+        patience(&call.flags),
+        key(&call.flags)?.as_ref(),
+        &call.args,
+    )
 }
 
-fn snapshot_status(write_out: &str, patience: Patience, args: &[String]) -> Result<String, Failure> {
+fn snapshot_status(
+    write_out: &str,
+    patience: Patience,
+    key: Key<'_>,
+    args: &[String],
+) -> Result<String, Failure> {
     let [path] = args else {
         return Err(Failure::bad_args("snapshot status requires exactly one argument"));
     };
     crate::dbfile::check_there(path.as_ref())?;
     let format = Format::from_name(write_out)?;
-    print::status(format, &status::status(path.as_ref(), patience)?)
+    print::status(format, &status::status(path.as_ref(), patience, key)?)
 }
 
 /// Runs `snapshot status` for another tool. Returns the text for standard output.
@@ -185,7 +205,7 @@ fn snapshot_status(write_out: &str, patience: Patience, args: &[String]) -> Resu
 /// # Errors
 /// Contains the exit code.
 pub fn snapshot_status_with(write_out: &str, args: &[String]) -> Result<String, Failure> {
-    snapshot_status(write_out, Some(Duration::from_secs(10)), args)
+    snapshot_status(write_out, Some(Duration::from_secs(10)), None, args)
 }
 
 fn run_restore(call: &Call<Run>) -> Result<String, Failure> {
@@ -221,5 +241,5 @@ pub fn snapshot_restore_with(flags: &Flags, args: &[String]) -> Result<(), Failu
         mark_compacted: flags.bool("mark-compacted"),
         keep_old_ids: false,
     };
-    restore.run(Log::Stderr)
+    restore.run(key(flags)?.as_ref(), Log::Stderr)
 }

@@ -16,6 +16,7 @@ use crate::{
     failure::Failure,
     golang::{io_text, path_error},
     kind,
+    local::LocalFile,
 };
 
 /// Interval between attempts to lock a file that another process has locked. There is no notification when it
@@ -38,7 +39,7 @@ pub(crate) enum For {
     Writing,
 }
 
-/// The disk of this machine.
+/// The disk of this machine, without keys. `keys` has those with which databases and logs are opened.
 pub(crate) fn disk() -> Arc<dyn Disk> {
     Arc::new(RealDisk)
 }
@@ -67,10 +68,10 @@ pub(crate) fn db_path(data_dir: &str) -> PathBuf {
 ///
 /// # Errors
 /// As [`wal::read`].
-pub(crate) fn read_log(data_dir: &Path, wal_dir: &Path) -> Result<Recovered, WalError> {
+pub(crate) fn read_log(disk: &dyn Disk, data_dir: &Path, wal_dir: &Path) -> Result<Recovered, WalError> {
     let side_dir = data_dir.join("member/mainstay/wal");
     let side_dir = side_dir.exists().then_some(side_dir);
-    wal::read(&*disk(), wal_dir, side_dir.as_deref())
+    wal::read(disk, wal_dir, side_dir.as_deref())
 }
 
 /// The configuration with which a start finds and checks the files of a member. `wal_dir` is `--wal-dir`.
@@ -89,11 +90,11 @@ pub(crate) fn side_dir(db: &Path) -> Option<PathBuf> {
 ///
 /// # Errors
 /// With the message of bbolt, if it has one.
-pub(crate) fn open(path: &Path, purpose: For, patience: Patience) -> Result<Db, Failure> {
-    open_raw(path, purpose, patience).map_err(|error| {
+pub(crate) fn open(file: &LocalFile, purpose: For, patience: Patience) -> Result<Db, Failure> {
+    open_raw(file, purpose, patience).map_err(|error| {
         let text = text_of(&error);
         let is_none = matches!(&error, BoltError::Invalid { .. }) || text == "unexpected EOF";
-        Failure::new(if is_none { kind::explain(&text, path) } else { text })
+        Failure::new(if is_none { kind::explain(&text, &file.path) } else { text })
     })
 }
 
@@ -101,12 +102,12 @@ pub(crate) fn open(path: &Path, purpose: For, patience: Patience) -> Result<Db, 
 ///
 /// # Errors
 /// Those of `bolt`.
-pub(crate) fn open_raw(path: &Path, purpose: For, patience: Patience) -> Result<Db, BoltError> {
+pub(crate) fn open_raw(file: &LocalFile, purpose: For, patience: Patience) -> Result<Db, BoltError> {
     let begun = Instant::now();
     loop {
         let options = Options {
             cache_bytes: CACHE_BYTES,
-            side_dir: side_dir(path),
+            side_dir: side_dir(&file.path),
             read_only: purpose != For::Writing,
             lock: match purpose {
                 For::Reading => Lock::Shared,
@@ -115,7 +116,7 @@ pub(crate) fn open_raw(path: &Path, purpose: For, patience: Patience) -> Result<
             },
             ..Options::default()
         };
-        match Db::open(disk(), path, options) {
+        match Db::open(Arc::clone(file.disk()), &file.path, options) {
             Err(BoltError::Locked { .. }) if patience.is_none_or(|most| begun.elapsed() < most) => {
                 thread::sleep(LOCK_RETRY);
             }

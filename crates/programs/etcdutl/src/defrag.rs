@@ -19,6 +19,8 @@ use crate::{
     dbfile::{self, For, Patience, text_of},
     failure::Failure,
     golang::path_error,
+    keys::{self, Key},
+    local::LocalFile,
     logs::Log,
     progress::Progress,
 };
@@ -32,17 +34,18 @@ const COMMIT_BYTES: u64 = 16 << 20;
 ///
 /// # Errors
 /// With etcdutl's message. The file is unchanged then.
-pub(crate) fn defrag(data_dir: &str, patience: Patience, log: Log) -> Result<(), Failure> {
+pub(crate) fn defrag(data_dir: &str, patience: Patience, key: Key<'_>, log: Log) -> Result<(), Failure> {
     let path = dbfile::db_path(data_dir);
-    let done = dbfile::check_there(&path).and_then(|()| replace(&path, patience, log));
+    let done = dbfile::check_there(&path)
+        .and_then(|()| keys::for_writing(&dbfile::member(data_dir.as_ref(), None), key))
+        .and_then(|disk| replace(disk, &path, patience, log));
     done.map_err(|error| Failure::new(format!("Failed to defragment etcd data[{data_dir}] ({error})")))
 }
 
-fn replace(path: &Path, patience: Patience, log: Log) -> Result<(), Failure> {
-    let disk = dbfile::disk();
+fn replace(disk: Arc<dyn Disk>, path: &Path, patience: Patience, log: Log) -> Result<(), Failure> {
     let begun = Instant::now();
     let failed = |e: BoltError| Failure::new(text_of(&e));
-    let old = dbfile::open(path, For::Writing, patience)?;
+    let old = dbfile::open(&LocalFile::on(Arc::clone(&disk), path), For::Writing, patience)?;
     let (size, in_use) = (old.size(), old.size_in_use());
     tell_begin(path, size, in_use, log);
     let dir = path.parent().unwrap_or(Path::new("."));

@@ -1,16 +1,15 @@
 //! The SHA-256 at the end of a snapshot file.
 
-use std::{
-    fs::File,
-    io::{self, Read, Seek, SeekFrom},
-    path::Path,
-};
+use std::{io, path::Path, sync::Arc};
 
 use sha2::{Digest, Sha256};
+use vfs::{File, OpenMode};
 
 use crate::{
+    dbfile::{self, For},
     failure::Failure,
     golang::{byte_list, path_error},
+    local::LocalFile,
     progress::Progress,
 };
 
@@ -22,34 +21,61 @@ const SECTOR: u64 = 512;
 const PIECE: usize = 1 << 20;
 
 /// An open snapshot file.
-#[derive(Debug)]
 pub(crate) struct SnapshotFile {
-    file: File,
+    contents: Contents,
     /// Length of the database, in bytes.
     pub(crate) db_len: u64,
     /// Whether a digest follows the database.
     pub(crate) has_digest: bool,
 }
 
+/// Where its bytes come from.
+enum Contents {
+    File(Arc<dyn File>),
+    Image(Box<bolt::Image>),
+}
+
+impl Contents {
+    fn read_exact_at(&self, buffer: &mut [u8], at: u64) -> io::Result<()> {
+        match self {
+            Contents::File(file) => file.read_exact_at(buffer, at),
+            Contents::Image(image) => image.read_at(at, buffer).map(drop).map_err(io::Error::other),
+        }
+    }
+}
+
 impl SnapshotFile {
+    /// Opens what a user wants to restore. Of a member's encrypted database only the pages in use are read, because a
+    /// crash can leave the others unreadable.
+    ///
+    /// # Errors
+    /// As [`SnapshotFile::open`].
+    pub(crate) fn open_to_restore(snapshot: &LocalFile) -> Result<SnapshotFile, Failure> {
+        if snapshot.is_clear() {
+            return SnapshotFile::open(snapshot);
+        }
+        let image = dbfile::open(snapshot, For::ReadingCopy, None)?.snapshot().image();
+        Ok(SnapshotFile { db_len: image.len(), has_digest: false, contents: Contents::Image(image.into()) })
+    }
+
     /// Opens a snapshot file.
     ///
     /// # Errors
     /// With Go's message. A file shorter than a digest is refused.
-    pub(crate) fn open(path: &Path) -> Result<SnapshotFile, Failure> {
+    pub(crate) fn open(snapshot: &LocalFile) -> Result<SnapshotFile, Failure> {
+        let path = &snapshot.path;
         let failed = |doing| move |e: io::Error| Failure::new(path_error(doing, path, &e));
-        let file = File::open(path).map_err(failed("open"))?;
-        let about = file.metadata().map_err(failed("stat"))?;
-        if about.is_dir() {
+        let file = snapshot.open_as(OpenMode::Read).map_err(failed("open"))?;
+        if path.is_dir() {
             return Err(Failure::new(format!("read {}: is a directory", path.display())));
         }
-        let len = about.len();
+        let len = file.len().map_err(failed("stat"))?;
         if len < DIGEST_LEN {
             return Err(Failure::new(format!("seek {}: invalid argument", path.display())));
         }
         let has_digest = len % SECTOR == DIGEST_LEN;
         let db_len = if has_digest { len - DIGEST_LEN } else { len };
-        Ok(SnapshotFile { file, db_len, has_digest })
+        Ok(SnapshotFile { contents: Contents::File(file), db_len, has_digest })
     }
 
     /// Reads the database, passes each chunk to `each`, and returns the digest.
@@ -57,17 +83,16 @@ impl SnapshotFile {
     /// # Errors
     /// When the file cannot be read, and those of `each`.
     pub(crate) fn read_db(
-        &mut self,
+        &self,
         progress: &mut Progress,
         mut each: impl FnMut(&[u8], u64) -> io::Result<()>,
     ) -> io::Result<[u8; 32]> {
-        self.file.seek(SeekFrom::Start(0))?;
         let mut hash = Sha256::new();
         let mut piece = vec![0; PIECE];
         let mut at = 0;
         while at < self.db_len {
             let wanted = (self.db_len - at).min(PIECE as u64) as usize;
-            self.file.read_exact(&mut piece[..wanted])?;
+            self.contents.read_exact_at(&mut piece[..wanted], at)?;
             hash.update(&piece[..wanted]);
             each(&piece[..wanted], at)?;
             at += wanted as u64;
@@ -80,7 +105,7 @@ impl SnapshotFile {
     ///
     /// # Errors
     /// When the file cannot be read.
-    pub(crate) fn digest(&mut self, path: &Path, progress: &mut Progress) -> Result<[u8; 32], Failure> {
+    pub(crate) fn digest(&self, path: &Path, progress: &mut Progress) -> Result<[u8; 32], Failure> {
         self.read_db(progress, |_, _| Ok(())).map_err(|e| Failure::new(path_error("read", path, &e)))
     }
 
@@ -88,10 +113,12 @@ impl SnapshotFile {
     ///
     /// # Errors
     /// With etcdutl's message if they differ, or when the file cannot be read.
-    pub(crate) fn verify(&mut self, path: &Path, progress: &mut Progress) -> Result<[u8; 32], Failure> {
+    pub(crate) fn verify(&self, path: &Path, progress: &mut Progress) -> Result<[u8; 32], Failure> {
         let found = self.digest(path, progress)?;
         let mut expected = [0; 32];
-        self.file.read_exact(&mut expected).map_err(|e| Failure::new(path_error("read", path, &e)))?;
+        self.contents
+            .read_exact_at(&mut expected, self.db_len)
+            .map_err(|e| Failure::new(path_error("read", path, &e)))?;
         match found == expected {
             true => Ok(found),
             false => Err(Failure::new(format!(

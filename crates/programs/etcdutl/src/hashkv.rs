@@ -7,6 +7,7 @@ use mvcc::{KvHash, MvccError, Store};
 use crate::{
     dbfile::{self, For, Patience},
     failure::Failure,
+    keys::{self, Key},
 };
 
 /// Returns the hash over all changes up to `revision`; 0 means the newest one. Only reads the file, whereas
@@ -14,9 +15,14 @@ use crate::{
 ///
 /// # Errors
 /// With etcd's message.
-pub(crate) fn hash_kv(path: &Path, revision: i64, patience: Patience) -> Result<KvHash, Failure> {
+pub(crate) fn hash_kv(
+    path: &Path,
+    revision: i64,
+    patience: Patience,
+    key: Key<'_>,
+) -> Result<KvHash, Failure> {
     dbfile::check_there(path)?;
-    let db = dbfile::open(path, For::Reading, patience)?;
+    let db = dbfile::open(&keys::file(path, key)?, For::Reading, patience)?;
     let failed = |error: MvccError| {
         Failure::new(match error {
             MvccError::Compacted { .. } => "mvcc: required revision has been compacted".to_owned(),

@@ -21,7 +21,9 @@ mod failure;
 mod golang;
 mod hashkv;
 mod intact;
+mod keys;
 mod kind;
+mod local;
 mod logs;
 mod loss;
 mod migrate;
@@ -38,6 +40,8 @@ pub use cli::{
     snapshot_status_with,
 };
 pub use failure::{Code, Failure};
+pub use keys::{Conversion, Key, convert, stored_status};
+pub use local::{LocalFile, Stream};
 pub use restore::NewMember;
 pub use survivor::{Peer, Renewal, Survivor, are_alike};
 pub use whole::{Whole, check_whole};

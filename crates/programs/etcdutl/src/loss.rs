@@ -1,13 +1,17 @@
 //! Reports what a damaged data directory has lost (RELIABILITY.md, P8). Only reads. This is for members that
 //! cannot get the data from other members.
 
-use std::{collections::BTreeSet, fmt::Write, path::Path};
+use std::{collections::BTreeSet, fmt::Write, path::Path, sync::Arc};
 
 use bolt::{Db, Gap, Options};
 use types::{Revision, bucket};
+use vfs::Disk;
 use wal::{LostRecord, Recovered, WalError};
 
-use crate::{Failure, dbfile};
+use crate::{
+    Failure, dbfile,
+    keys::{self, Key},
+};
 
 /// Type of the log records that contain entries (contract/semantics.md 14.9).
 const ENTRY: u8 = 2;
@@ -24,11 +28,13 @@ pub(crate) struct Loss {
 ///
 /// # Errors
 /// When there is nothing to read, or another process has the files open.
-pub(crate) fn read(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Loss, Failure> {
+pub(crate) fn read(data_dir: &Path, wal_dir: Option<&Path>, key: Key<'_>) -> Result<Loss, Failure> {
     dbfile::check_data_dir(data_dir)?;
     let mut loss = Loss { text: String::new(), any: false };
-    let applied = loss.database(data_dir)?;
-    loss.log(&dbfile::member(data_dir, wal_dir), applied)?;
+    let member = dbfile::member(data_dir, wal_dir);
+    let disk = keys::for_reading(&member, key)?;
+    let applied = loss.database(&disk, data_dir)?;
+    loss.log(&disk, &member, applied)?;
     Ok(loss)
 }
 
@@ -45,7 +51,7 @@ impl Loss {
 
     /// Lists the parts of the database that cannot be read. Returns the index of the last applied log entry,
     /// if it can be read.
-    fn database(&mut self, data_dir: &Path) -> Result<Option<u64>, Failure> {
+    fn database(&mut self, disk: &Arc<dyn Disk>, data_dir: &Path) -> Result<Option<u64>, Failure> {
         let path = data_dir.join("member/snap/db");
         let side = data_dir.join("member/mainstay");
         let side_dir = side.exists().then_some(side);
@@ -56,7 +62,7 @@ impl Loss {
         };
         self.line(&format!("database {}: {witness}", path.display()));
         let options = Options { read_only: true, side_dir, ..Options::default() };
-        let db = match Db::open(dbfile::disk(), &path, options) {
+        let db = match Db::open(Arc::clone(disk), &path, options) {
             Ok(db) => db,
             Err(error @ bolt::BoltError::Locked { .. }) => return Err(Failure::new(error.to_string())),
             Err(error) => {
@@ -84,11 +90,16 @@ impl Loss {
         Ok(applied)
     }
 
-    fn log(&mut self, member: &node::Config, applied: Option<u64>) -> Result<(), Failure> {
+    fn log(
+        &mut self,
+        disk: &Arc<dyn Disk>,
+        member: &node::Config,
+        applied: Option<u64>,
+    ) -> Result<(), Failure> {
         let wal_dir = member.wal_dir();
         self.line(&format!("log {}", wal_dir.display()));
-        match dbfile::read_log(&member.data_dir, &wal_dir) {
-            Ok(recovered) => self.readable_log(member, &recovered, applied)?,
+        match dbfile::read_log(&**disk, &member.data_dir, &wal_dir) {
+            Ok(recovered) => self.readable_log(disk, member, &recovered, applied)?,
             Err(error @ WalError::NotFound { .. }) => self.lost(&format!("  all of it is lost: {error}")),
             Err(error @ WalError::Unusable { .. }) => self.lost(&format!("  it cannot be used: {error}")),
             Err(WalError::Damaged { segment, offset, cause, first_lost_index, lost }) => {
@@ -104,6 +115,7 @@ impl Loss {
     /// the other needs. A server does not start with such files.
     fn readable_log(
         &mut self,
+        disk: &Arc<dyn Disk>,
         member: &node::Config,
         log: &Recovered,
         applied: Option<u64>,
@@ -118,7 +130,7 @@ impl Loss {
                 "  its end is lost: entries {}, which the database holds, and all entries after them",
                 run(last + 1, applied)
             ));
-        } else if start > applied && !has_received(member, start)? {
+        } else if start > applied && !has_received(disk, member, start)? {
             self.lost(&format!(
                 "  lost from the database: entries {}, which the log does not hold any more",
                 run(applied + 1, start)
@@ -151,8 +163,8 @@ impl Loss {
 
 /// Whether a start would use a database that was received from a leader. This is the case if the member's own
 /// database is older than the start of the log.
-fn has_received(member: &node::Config, start: u64) -> Result<bool, Failure> {
-    member.has_received(&dbfile::disk(), start).map_err(|error| Failure::new(error.to_string()))
+fn has_received(disk: &Arc<dyn Disk>, member: &node::Config, start: u64) -> Result<bool, Failure> {
+    member.has_received(disk, start).map_err(|error| Failure::new(error.to_string()))
 }
 
 /// Formats the lost keys of a bucket.
@@ -195,7 +207,7 @@ mod tests {
     #[test]
     fn a_wrong_path_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
-        let said = |path: &Path| read(path, None).map(|loss| loss.text).unwrap_err().text;
+        let said = |path: &Path| read(path, None, None).map(|loss| loss.text).unwrap_err().text;
         assert!(
             said(&dir.path().join("nosuch")).ends_with("nosuch is not a data directory: it does not exist")
         );

@@ -16,6 +16,8 @@ use crate::{
     dbfile::{self, For, Patience, text_of},
     failure::Failure,
     golang::join,
+    keys::{self, Key},
+    local::LocalFile,
     logs::Log,
 };
 
@@ -76,10 +78,12 @@ impl Migrate {
     ///
     /// # Errors
     /// With etcd's message. The file is then unchanged.
-    pub(crate) fn run(&self, log: Log) -> Result<(), Failure> {
+    pub(crate) fn run(&self, key: Key<'_>, log: Log) -> Result<(), Failure> {
         let path = dbfile::db_path(&self.data_dir);
         dbfile::check_there(&path)?;
-        let mut db = dbfile::open(&path, For::Writing, self.patience)?;
+        let disk = keys::for_writing(&dbfile::member(self.data_dir.as_ref(), None), key)?;
+        let database = LocalFile::on(disk, &path);
+        let mut db = dbfile::open(&database, For::Writing, self.patience)?;
         let current = self.current(&db, log)?;
         if current == self.target {
             log.info("storage version up-to-date", &[("storage-version", current.cluster_text().into())]);
@@ -88,7 +92,7 @@ impl Migrate {
         let tell = |error: &Failure| {
             log.error("Failed to finalize config", &[("error", error.text.as_str().into())]);
         };
-        let entries = entries(&self.data_dir).inspect_err(tell)?;
+        let entries = entries(&**database.disk(), &self.data_dir).inspect_err(tell)?;
         // A newer version can read all entries, including those of etcd 3.5 that are no longer valid
         // requests.
         let needs = match self.target < current {
@@ -165,9 +169,9 @@ fn steps(from: Version, to: Version) -> Vec<Version> {
 ///
 /// # Errors
 /// When the log cannot be read.
-fn entries(data_dir: &str) -> Result<Vec<Entry>, Failure> {
+fn entries(disk: &dyn vfs::Disk, data_dir: &str) -> Result<Vec<Entry>, Failure> {
     let wal_dir = join(data_dir, "member/wal");
-    match dbfile::read_log(Path::new(data_dir), Path::new(&wal_dir)) {
+    match dbfile::read_log(disk, Path::new(data_dir), Path::new(&wal_dir)) {
         Ok(recovered) => Ok(recovered.entries),
         Err(error) => Err(Failure::new(format!("failed to open wal: {error}"))),
     }

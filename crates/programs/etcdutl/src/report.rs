@@ -23,6 +23,8 @@ use crate::{
     dbfile::{self, For, text_of},
     digest::SnapshotFile,
     failure::Failure,
+    keys::Key,
+    local::LocalFile,
     progress::Progress,
 };
 
@@ -85,7 +87,7 @@ impl Default for Start<'_> {
 ///
 /// # Errors
 /// When the database cannot be read at all. Other problems are part of the report.
-pub(crate) fn read(path: &Path, start: Start<'_>) -> Result<Report, Failure> {
+pub(crate) fn read(path: &Path, start: Start<'_>, key: Key<'_>) -> Result<Report, Failure> {
     dbfile::check_there(path)?;
     let is_dir = path.is_dir();
     if is_dir {
@@ -93,15 +95,23 @@ pub(crate) fn read(path: &Path, start: Start<'_>) -> Result<Report, Failure> {
     }
     let db_path = if is_dir { path.join("member/snap/db") } else { path.to_owned() };
     dbfile::check_there(&db_path)?;
-    let db = dbfile::open(&db_path, For::Reading, Some(std::time::Duration::ZERO))?;
+    let member = node::Config { learners_max: start.learners_max, ..dbfile::member(path, start.wal_dir) };
+    let database = match is_dir {
+        true => LocalFile::on(crate::keys::for_reading(&member, key)?, db_path),
+        false => crate::keys::file(path, key)?,
+    };
+    let db = dbfile::open(&database, For::Reading, Some(std::time::Duration::ZERO))?;
     let snapshot = db.snapshot();
     let mut remarks = remarks::Remarks::default();
-    let mut groups = vec![origin(path, is_dir, &db_path, &mut remarks)?];
+    let mut groups = vec![origin(path, is_dir, &database, &mut remarks)?];
+    if !database.is_clear() {
+        remarks
+            .note("it is encrypted, so etcd cannot open it before `mainstay encryption disable DIRECTORY`");
+    }
     let facts = db::read(&snapshot, &mut remarks);
     groups.extend(facts.groups());
     if is_dir {
-        let member = node::Config { learners_max: start.learners_max, ..dbfile::member(path, start.wal_dir) };
-        groups.extend(log::read(&member, &facts, &mut remarks));
+        groups.extend(log::read(database.disk(), &member, &facts, &mut remarks));
     }
     Ok(Report { groups, remarks: remarks.sorted() })
 }
@@ -109,7 +119,7 @@ pub(crate) fn read(path: &Path, start: Start<'_>) -> Result<Report, Failure> {
 fn origin(
     path: &Path,
     is_dir: bool,
-    db_path: &Path,
+    database: &LocalFile,
     remarks: &mut remarks::Remarks,
 ) -> Result<Group, Failure> {
     let mut facts = vec![("path", path.display().to_string().into())];
@@ -119,14 +129,14 @@ fn origin(
         facts.extend([("kind", "data directory".into()), ("written by", by.into())]);
         return Ok(Group { name: "origin", facts });
     }
-    let mut file = SnapshotFile::open(db_path)?;
+    let file = SnapshotFile::open(database)?;
     facts.push(("kind", if file.has_digest { "snapshot" } else { "database file" }.into()));
     let digest = if !file.has_digest {
         remarks.note(
             "the file carries no SHA-256: restore it with --skip-hash-check, and only if you trust the copy",
         );
         "none"
-    } else if let Err(error) = file.verify(db_path, &mut Progress::new("reading", file.db_len)) {
+    } else if let Err(error) = file.verify(&database.path, &mut Progress::new("reading", file.db_len)) {
         remarks
             .blocks(format!("the SHA-256 at the end of the snapshot is not that of its contents: {error}"));
         "wrong"

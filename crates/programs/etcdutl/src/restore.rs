@@ -21,7 +21,10 @@ use crate::{
     digest::SnapshotFile,
     failure::Failure,
     golang::{join, quote_bytes},
-    intact, kind,
+    intact,
+    keys::{self, Key},
+    kind,
+    local::LocalFile,
     logs::Log,
     progress::Progress,
 };
@@ -65,15 +68,18 @@ impl Restore {
     /// # Errors
     /// With the message of etcdutl, if it has one. If the flags, the target directories or the snapshot are
     /// invalid, nothing has been written.
-    pub(crate) fn run(&self, log: Log) -> Result<(), Failure> {
+    pub(crate) fn run(&self, key: Key<'_>, log: Log) -> Result<(), Failure> {
         if (self.bump_revision > 0) != self.mark_compacted {
             return Err(Failure::bad_args("--mark-compacted required if --revision-bump > 0"));
         }
         let members = self.members(log)?;
         self.check_targets()?;
         self.tell(log, "restoring snapshot");
-        let checked = self.check_snapshot()?;
-        build::build(self, &members, Some(checked), &dbfile::disk(), log)?;
+        let snapshot = keys::file(Path::new(&self.snapshot), key)?;
+        let disk =
+            keys::disk(key.map(|source| keys::generate(self.data_dir().as_ref(), source)).transpose()?);
+        let checked = self.check_snapshot(&snapshot)?;
+        build::build(self, &members, Some((&snapshot, checked)), &disk, log)?;
         self.tell(log, "restored snapshot");
         Ok(())
     }
@@ -136,9 +142,8 @@ impl Restore {
     }
 
     /// Checks the snapshot and returns the digest of its database.
-    fn check_snapshot(&self) -> Result<[u8; 32], Failure> {
-        let path = Path::new(&self.snapshot);
-        let mut file = SnapshotFile::open(path)?;
+    fn check_snapshot(&self, snapshot: &LocalFile) -> Result<[u8; 32], Failure> {
+        let (path, file) = (&snapshot.path, SnapshotFile::open_to_restore(snapshot)?);
         if !file.has_digest && !self.skip_hash_check {
             let text = "snapshot missing hash but --skip-hash-check=false";
             return Err(Failure::new(kind::explain(text, path)));
@@ -148,7 +153,7 @@ impl Restore {
             true => file.digest(path, progress)?,
             false => file.verify(path, progress)?,
         };
-        let db = dbfile::open(path, For::ReadingCopy, None)?;
+        let db = dbfile::open(snapshot, For::ReadingCopy, None)?;
         let snapshot = db.snapshot();
         if snapshot.size() > file.db_len {
             return Err(Failure::new(

@@ -13,6 +13,7 @@ use crate::{
     failure::Failure,
     golang::quote_bytes,
     intact::check_pages,
+    keys::{self, Key},
     progress::Progress,
 };
 
@@ -35,12 +36,13 @@ pub(crate) struct Status {
 ///
 /// # Errors
 /// When the file is damaged, or in use for longer than `patience`.
-pub(crate) fn status(path: &Path, patience: Patience) -> Result<Status, Failure> {
+pub(crate) fn status(path: &Path, patience: Patience, key: Key<'_>) -> Result<Status, Failure> {
     dbfile::check_there(path)?;
-    let db = dbfile::open(path, For::Reading, patience)?;
+    let database = keys::file(path, key)?;
+    let db = dbfile::open(&database, For::Reading, patience)?;
     let snapshot = db.snapshot();
     check_pages(&snapshot)?;
-    let mut file = SnapshotFile::open(path)?;
+    let file = SnapshotFile::open(&database)?;
     if file.has_digest {
         file.verify(path, &mut Progress::new("reading", file.db_len))?;
     }

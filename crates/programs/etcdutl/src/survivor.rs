@@ -15,7 +15,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use self::files::{Files, replay};
-use crate::failure::Failure;
+use crate::{failure::Failure, keys::Key};
 
 pub use self::renew::Renewal;
 
@@ -53,6 +53,9 @@ pub struct Survivor {
     /// Why only a part of the log can be used; empty if it is whole.
     #[serde(default)]
     pub damage: String,
+    /// Whether the directory is encrypted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub encrypted: bool,
 }
 
 /// A member of the cluster in the member list.
@@ -78,8 +81,8 @@ impl Survivor {
     ///
     /// # Errors
     /// When the directory is in use, or has no usable database or no log.
-    pub fn read(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Survivor, Failure> {
-        let (files, state) = Files::open(data_dir, wal_dir)?;
+    pub fn read(data_dir: &Path, wal_dir: Option<&Path>, key: Key<'_>) -> Result<Survivor, Failure> {
+        let (files, state) = Files::open(data_dir, wal_dir, key)?;
         files.survivor(state)
     }
 
@@ -114,11 +117,11 @@ impl Survivor {
 ///
 /// # Errors
 /// As [`Survivor::read`].
-pub fn are_alike(one: &Survivor, other: &Survivor) -> Result<Option<bool>, Failure> {
+pub fn are_alike(one: &Survivor, other: &Survivor, key: Key<'_>) -> Result<Option<bool>, Failure> {
     let index = one.common(other);
     let read = |survivor: &Survivor| {
         let wal_dir = Some(survivor.wal_dir.as_str()).filter(|dir| !dir.is_empty());
-        let (files, mut state) = Files::open(survivor.data_dir.as_ref(), wal_dir.map(AsRef::as_ref))?;
+        let (files, mut state) = Files::open(survivor.data_dir.as_ref(), wal_dir.map(AsRef::as_ref), key)?;
         replay(&mut state, &files.log.entries, index, |_| Ok(()))?;
         Ok::<_, Failure>((files, state))
     };

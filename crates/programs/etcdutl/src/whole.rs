@@ -1,12 +1,11 @@
 //! Checks for other tools that a snapshot file is intact.
 
-use std::path::Path;
-
 use crate::{
     dbfile::{self, For},
     digest::SnapshotFile,
     failure::Failure,
     intact, kind,
+    local::LocalFile,
     progress::Progress,
 };
 
@@ -23,13 +22,13 @@ pub struct Whole {
 ///
 /// # Errors
 /// With etcdutl's message.
-pub fn check_whole(path: &Path) -> Result<Whole, Failure> {
-    let mut file = SnapshotFile::open(path)?;
+pub fn check_whole(snapshot: &LocalFile) -> Result<Whole, Failure> {
+    let (path, file) = (&snapshot.path, SnapshotFile::open(snapshot)?);
     if !file.has_digest {
         return Err(Failure::new(kind::explain("snapshot missing hash", path)));
     }
     let sha256 = file.verify(path, &mut Progress::new("checking", file.db_len))?;
-    let db = dbfile::open(path, For::ReadingCopy, None)?;
+    let db = dbfile::open(snapshot, For::ReadingCopy, None)?;
     let snapshot = db.snapshot();
     if snapshot.size() > file.db_len {
         return Err(Failure::new("snapshot file integrity check failed: the file ends before its last page"));

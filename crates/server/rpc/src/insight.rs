@@ -7,7 +7,7 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use http::{Request, Response, StatusCode, request::Parts};
 use node::{Caller, Totals};
-use proto::etcdserverpb::RangeRequest;
+use proto::etcdserverpb::{AuthUserListRequest, RangeRequest};
 use serve::{Answer, Peer, RequestBody};
 
 use crate::{call::Call, gateway, method::Method, thread::Thread};
@@ -57,6 +57,8 @@ pub struct Insight {
     pub page: InsightPage,
     /// The path of a page in [`crate::Config::routes`] that requires permission to read every key.
     pub guarded: &'static str,
+    /// The path of one that requires the role root.
+    pub for_root: &'static str,
 }
 
 impl Call {
@@ -73,7 +75,7 @@ impl Call {
     }
 }
 
-/// The answer, if the request is for one of the pages, or for the guarded one without permission.
+/// The answer, if the request is for one of the pages, or for a guarded one without permission.
 pub(crate) async fn answer(
     thread: &Rc<Thread>,
     peer: &Peer,
@@ -81,7 +83,7 @@ pub(crate) async fn answer(
 ) -> Option<Answer> {
     let path = request.uri().path();
     let insight = thread.common.insight.as_ref()?;
-    if ![TOP, SPACE, insight.guarded].contains(&path) {
+    if ![TOP, SPACE, insight.guarded, insight.for_root].contains(&path) {
         return None;
     }
     let mut parts = Request::new(()).into_parts().0;
@@ -91,6 +93,11 @@ pub(crate) async fn answer(
     if path == insight.guarded {
         // Without an error the route of the page answers.
         return check_sees_keys(thread, caller).await.err().map(refused);
+    }
+    if path == insight.for_root {
+        // Only root may list users, which the cluster checks as it applies the request.
+        let users = node::AuthCall::UserList(AuthUserListRequest {});
+        return thread.member.port.auth(caller, users).await.err().map(refused);
     }
     let shown = if path == TOP {
         Shown::Busy { with_keys: check_sees_keys(thread, caller).await.is_ok() }

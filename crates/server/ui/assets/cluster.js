@@ -21,6 +21,7 @@ import { counted, sentence } from './text.js';
  * @property {number} sync_seconds 99th percentile of recent log syncs; 0 if there were none
  * @property {number} up_seconds
  * @property {{ member: string, kind: string }[]} alarms
+ * @property {{ key: import('./encryption.js').Key | null } | null} [encryption]
  */
 
 /** @typedef {{ id: string, facts: Facts | null, error: string | null }} Asked the answer of a member; `facts` is null if it reports none */

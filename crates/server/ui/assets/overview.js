@@ -5,6 +5,7 @@ import { answerLines } from './backups.js';
 import { chart } from './chart.js';
 import { backupState, news, view } from './cluster.js';
 import { cards, h, heading, part, put, repeat, show, trouble } from './dom.js';
+import { drawKeys, keysOf } from './encryption.js';
 import { counted, number, plain, size, time, when } from './text.js';
 
 /** @typedef {import('./cluster.js').Member} Member */
@@ -28,14 +29,16 @@ export async function overview(main, _path, signal) {
   const headline = h('section', { class: 'headline', 'aria-label': 'State' });
   const members = h('section', { 'aria-label': 'Members' });
   const backup = h('section', { class: 'sections', 'aria-label': 'Backup' });
+  const encryption = h('section', { class: 'sections', 'aria-label': 'Encryption at rest' });
   const charts = h('section', { class: 'charts', 'aria-label': 'The last half hour' });
   const events = h('section', { class: 'sections', 'aria-label': 'Recent events' });
-  show(main, headline, members, backup, charts, events);
+  show(main, headline, members, backup, encryption, charts, events);
 
   const drawHeadline = part(headline, (/** @type {Headline | { urls: string[] }} */ model) => ('urls' in model ? drawLost(model.urls) : drawState(model)));
   const drawMembers = part(members, drawTable);
   const drawBackup = part(backup, drawAnswer);
   const drawEvents = part(events, drawHappenings);
+  const drawEncryption = part(encryption, drawKeys);
   const draw = () => {
     const now = view();
     if (!now) return;
@@ -46,6 +49,7 @@ export async function overview(main, _path, signal) {
     drawHeadline({ state: now.state, members: now.members.map(({ id, name, learner, error }) => ({ id, name, learner, down: error !== null })) });
     drawMembers(now);
     drawEvents(now.events.slice(-EVENTS_MAX).reverse());
+    drawEncryption(keysOf(now.members));
     drawBackup(now.backup && { verdict: now.backup.verdict, headline: now.backup.headline, details: now.backup.details, next: now.backup.next });
   };
   news.addEventListener('view', draw, { signal });

@@ -46,6 +46,7 @@ assets! {
     "cluster.js" SCRIPT;
     "diff.js" SCRIPT;
     "dom.js" SCRIPT;
+    "encryption.js" SCRIPT;
     "json.js" SCRIPT;
     "keys.js" SCRIPT;
     "kubernetes.js" SCRIPT;

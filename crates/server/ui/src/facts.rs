@@ -48,6 +48,8 @@ pub struct Facts {
     pub backup: Option<serde_json::Value>,
     /// The recent events that it has seen, the oldest first.
     pub events: Vec<Event>,
+    /// Its report on encryption at rest; `None` from earlier releases.
+    pub encryption: Option<serde_json::Value>,
 }
 
 /// An active alarm.
@@ -90,6 +92,7 @@ impl Facts {
                 .iter()
                 .map(|event| Event::of(event, summary.member_id))
                 .collect(),
+            encryption: None,
         }
     }
 }

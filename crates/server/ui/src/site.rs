@@ -61,6 +61,8 @@ pub struct Sources {
     pub methods: Methods,
     /// See [`Backups`].
     pub backups: Backups,
+    /// Returns [`Facts::encryption`].
+    pub encryption: Box<dyn Fn() -> Value + Send + Sync>,
 }
 
 const EVENTS: &str = "/mainstay/events";
@@ -78,6 +80,7 @@ struct Inner {
     names: Names,
     doctor: Doctor,
     backups: Backups,
+    encryption: Box<dyn Fn() -> Value + Send + Sync>,
     busy: Arc<Busy>,
     begun: Instant,
     history: History,
@@ -91,7 +94,7 @@ impl Site {
     /// # Errors
     /// Fails if its thread cannot be started.
     pub fn start(summary: Arc<Summary>, names: Names, sources: Sources) -> io::Result<Site> {
-        let Sources { others, doctor, methods, backups } = sources;
+        let Sources { others, doctor, methods, backups, encryption } = sources;
         let busy = Arc::new(Busy::default());
         let turning = Arc::clone(&busy);
         Ok(Site(Arc::new(Inner {
@@ -100,6 +103,7 @@ impl Site {
             names,
             doctor,
             backups,
+            encryption,
             busy,
             begun: Instant::now(),
             history: History::start(move || turning.turn(methods()))?,
@@ -186,6 +190,11 @@ impl Site {
         refusal.unwrap_or_else(|| data(&json!({ "keys": keys, "bytes": bytes })))
     }
 
+    /// The refusal of a request that names another host, or comes from another site.
+    pub fn refuse_other_sites(&self, peer: &Peer, request: &Parts) -> Option<Response<Bytes>> {
+        refuse_site(&self.0.names, peer.secure, request)
+    }
+
     /// The refusal of a call below [`API`]; `None` if the call is allowed.
     pub fn refuse(&self, peer: &Peer, request: &Parts) -> Option<Response<Bytes>> {
         refuse_call(&self.0.names, peer.secure, request)
@@ -196,6 +205,7 @@ impl Inner {
     fn facts(&self) -> Facts {
         Facts {
             backup: (self.backups.own_answer)(),
+            encryption: Some((self.encryption)()),
             ..Facts::now(&self.summary, self.history.sync_seconds(), self.up())
         }
     }

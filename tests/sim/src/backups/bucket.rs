@@ -4,11 +4,10 @@
 use std::{
     collections::BTreeMap,
     io,
-    path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
 };
 
-use backup::simulated::{Listed, Store};
+use backup::simulated::{Listed, LocalFile, Store};
 
 use crate::random::Random;
 
@@ -154,15 +153,15 @@ impl Store for Bucket {
     }
 
     /// Large full backups are verified as temporary files.
-    fn fetch(&self, name: &str, to: &Path) -> io::Result<()> {
-        std::fs::write(to, self.read(name)?)
+    fn fetch(&self, name: &str, to: &LocalFile) -> io::Result<()> {
+        io::Write::write_all(&mut to.create()?, &self.read(name)?)
     }
 
-    fn take(&self, _: &str, _: &Path) -> io::Result<()> {
+    fn take(&self, _: &str, _: &LocalFile) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    fn draft(&self) -> io::Result<PathBuf> {
+    fn draft(&self) -> io::Result<LocalFile> {
         Err(io::ErrorKind::Unsupported.into())
     }
 

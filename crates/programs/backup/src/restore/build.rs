@@ -2,10 +2,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 use bolt::{BoltError, Db};
+use etcdutl::LocalFile;
 use prost::Message;
 use proto::leasepb;
 use types::{LeaseId, Revision, Write, bucket, bucket::meta};
@@ -25,7 +26,7 @@ const LEASE_SECS: i64 = 3600;
 
 /// A database that a new member can start from.
 pub(super) struct Built {
-    pub(super) path: PathBuf,
+    pub(super) file: LocalFile,
     pub(super) keys: u64,
     /// The last revision that has a row.
     pub(super) last_row: i64,
@@ -37,20 +38,21 @@ pub(super) struct Built {
     pub(super) time: Option<Time>,
 }
 
-/// Builds the database at `path`.
+/// Builds the database in a file.
 pub(super) fn build(
     archive: &Archive,
     choice: &Choice,
     wanted: users::Wanted,
-    path: &Path,
+    to: &LocalFile,
     tell: &dyn Fn(&str),
 ) -> Result<Built> {
-    fetch(archive, choice, path)?;
-    let mut db = database::open(path, true)?;
+    let path = &to.path;
+    fetch(archive, choice, to)?;
+    let mut db = database::open(to, true)?;
     let mut told = rows::add(archive, choice, &mut db)?;
     let users = users::choose(archive, choice, &mut told, wanted, tell)?;
     if users != choice.full {
-        users::replace(archive, &users, &mut db, path)?;
+        users::replace(archive, &users, &mut db, to)?;
     }
     tell("checking the keys");
     let keys = Keys::read(&db)?;
@@ -77,7 +79,7 @@ pub(super) fn build(
     }
     db.commit().map_err(&broken)?;
     Ok(Built {
-        path: path.to_owned(),
+        file: to.clone(),
         keys: keys.count(),
         last_row: extent.last_row,
         compared,
@@ -113,10 +115,11 @@ fn of_full(choice: &Choice, extent: Extent, db: &Db) -> Result<Option<HashRecord
 }
 
 /// Copies the full, compares it with its seal, and removes the digest at its end.
-fn fetch(archive: &Archive, choice: &Choice, path: &Path) -> Result<()> {
-    full::fetch(&archive.target, &choice.full, path)?;
-    let opened = std::fs::OpenOptions::new().write(true).open(path).map_err(file(path))?;
-    let len = opened.metadata().map_err(file(path))?.len();
+fn fetch(archive: &Archive, choice: &Choice, to: &LocalFile) -> Result<()> {
+    full::fetch(&archive.target, &choice.full, to)?;
+    let path = &to.path;
+    let opened = to.open_as(vfs::OpenMode::ReadWrite).map_err(file(path))?;
+    let len = opened.len().map_err(file(path))?;
     opened.set_len(len.saturating_sub(full::DIGEST_LEN)).map_err(file(path))
 }
 

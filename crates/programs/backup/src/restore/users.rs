@@ -1,8 +1,7 @@
 //! Gives a restored database the users, roles and permissions of its moment, or says that it cannot.
 
-use std::path::Path;
-
 use bolt::{BoltError, Db};
+use etcdutl::LocalFile;
 use types::{Write, bucket};
 
 use super::{build::damaged, rows::Told};
@@ -103,10 +102,10 @@ fn read_ahead(archive: &Archive, choice: &Choice, told: &mut Told) -> bool {
 }
 
 /// Replaces the users, roles and permissions of a database by those of a full backup.
-pub(super) fn replace(archive: &Archive, full: &Full, db: &mut Db, path: &Path) -> Result<()> {
-    let other = path.with_extension("users");
+pub(super) fn replace(archive: &Archive, full: &Full, db: &mut Db, beside: &LocalFile) -> Result<()> {
+    let other = beside.beside("users");
     full::fetch(&archive.target, full, &other)?;
-    let broken = damaged(&other);
+    let broken = damaged(&other.path);
     let theirs = database::open(&other, false)?;
     for name in [bucket::AUTH, bucket::AUTH_USERS, bucket::AUTH_ROLES] {
         let rows = |db: &Db| -> std::result::Result<Vec<_>, BoltError> {
@@ -122,5 +121,5 @@ pub(super) fn replace(archive: &Archive, full: &Full, db: &mut Db, path: &Path) 
     }
     db.commit().map_err(&broken)?;
     drop(theirs);
-    std::fs::remove_file(&other).map_err(file(&other))
+    std::fs::remove_file(&other.path).map_err(file(&other.path))
 }

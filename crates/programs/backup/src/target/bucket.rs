@@ -16,13 +16,13 @@ mod variables;
 
 use std::{
     fs, io,
-    path::{Path, PathBuf},
     pin::Pin,
     sync::{Arc, mpsc},
     thread,
 };
 
 use bytes::Bytes;
+use etcdutl::LocalFile;
 use tokio::{runtime, sync::mpsc as queue};
 
 use self::{location::Location, objects::Objects, variables::Variables};
@@ -148,8 +148,8 @@ impl Store for Bucket {
         })
     }
 
-    fn fetch(&self, name: &str, to: &Path) -> io::Result<()> {
-        let (name, mut file) = (name.to_owned(), super::make_file(to).map_err(local)?);
+    fn fetch(&self, name: &str, to: &LocalFile) -> io::Result<()> {
+        let (name, mut file) = (name.to_owned(), to.create().map_err(local)?);
         self.wait(|objects| async move { objects.get(&name, &mut file).await })
     }
 
@@ -163,10 +163,10 @@ impl Store for Bucket {
         self.wait(|objects| async move { objects.create(&name, body).await })
     }
 
-    fn take(&self, name: &str, file: &Path) -> io::Result<()> {
-        let (name, opened) = (name.to_owned(), fs::File::open(file).map_err(local)?);
+    fn take(&self, name: &str, file: &LocalFile) -> io::Result<()> {
+        let (name, opened) = (name.to_owned(), file.open().map_err(local)?);
         self.wait(|objects| async move { objects.upload(&name, opened).await })?;
-        match fs::remove_file(file) {
+        match fs::remove_file(&file.path) {
             // An upload can take hours, so another process may have removed the file as abandoned.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed,
@@ -178,7 +178,7 @@ impl Store for Bucket {
         self.wait(|objects| async move { objects.remove(&name).await })
     }
 
-    fn draft(&self) -> io::Result<PathBuf> {
+    fn draft(&self) -> io::Result<LocalFile> {
         self.scratch.draft().map_err(local)
     }
 

@@ -3,13 +3,15 @@
 use std::{
     fs::{self, File},
     hash::{BuildHasher, RandomState},
-    io::{self, Write},
+    io::{self, BufReader, Write},
     os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt},
     path::{Path, PathBuf},
     sync::atomic::{AtomicU64, Ordering},
 };
 
-use super::{Draft, Listed, Store, is_left};
+use etcdutl::LocalFile;
+
+use super::{COPY_BYTES, Draft, Listed, Store, is_left};
 
 /// Folder for unfinished files, so that they are never listed.
 const WORKSHOP: &str = ".unfinished";
@@ -35,7 +37,7 @@ impl Directory {
     /// Writes an unfinished file with these bytes.
     fn prepare(&self, bytes: &[u8]) -> io::Result<Draft> {
         let draft = Draft(self.draft()?);
-        let mut file = make_file(&draft.0)?;
+        let mut file = make_file(&draft.0.path)?;
         file.write_all(bytes)?;
         file.sync_all()?;
         Ok(draft)
@@ -60,7 +62,7 @@ fn make_folder(folder: &Path) -> io::Result<()> {
 }
 
 /// Creates a file that only its owner can read.
-pub(crate) fn make_file(path: &Path) -> io::Result<File> {
+fn make_file(path: &Path) -> io::Result<File> {
     File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
 }
 
@@ -113,15 +115,19 @@ impl Store for Directory {
         fs::read(self.path.join(name))
     }
 
-    fn fetch(&self, name: &str, to: &Path) -> io::Result<()> {
+    fn fetch(&self, name: &str, to: &LocalFile) -> io::Result<()> {
         // Does not copy the permissions: archives are often read-only, but the copy must be writable.
-        let (mut from, mut to) = (File::open(self.path.join(name))?, make_file(to)?);
-        io::copy(&mut from, &mut to).map(drop)
+        let mut from = File::open(self.path.join(name))?;
+        if to.is_clear() {
+            // The kernel copies between two files.
+            return io::copy(&mut from, &mut make_file(&to.path)?).map(drop);
+        }
+        io::copy(&mut BufReader::with_capacity(COPY_BYTES, from), &mut to.create()?).map(drop)
     }
 
     fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
         let draft = self.prepare(bytes)?;
-        self.place(name, &draft.0)
+        self.place(name, &draft.0.path)
     }
 
     fn create(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
@@ -131,19 +137,19 @@ impl Store for Directory {
         if let Some(folder) = path.parent() {
             make_folder(folder)?;
         }
-        match fs::hard_link(&draft.0, &path) {
+        match fs::hard_link(&draft.0.path, &path) {
             Ok(()) => sync(path.parent().unwrap_or(&self.path)),
             Err(_) if path.exists() => match fs::read(&path)? == bytes {
                 true => Ok(()),
                 false => Err(io::ErrorKind::AlreadyExists.into()),
             },
-            Err(_) => self.place(name, &draft.0),
+            Err(_) => self.place(name, &draft.0.path),
         }
     }
 
-    fn take(&self, name: &str, file: &Path) -> io::Result<()> {
-        File::open(file)?.sync_all()?;
-        self.place(name, file)
+    fn take(&self, name: &str, file: &LocalFile) -> io::Result<()> {
+        File::open(&file.path)?.sync_all()?;
+        self.place(name, &file.path)
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
@@ -157,11 +163,11 @@ impl Store for Directory {
         Ok(())
     }
 
-    fn draft(&self) -> io::Result<PathBuf> {
+    fn draft(&self) -> io::Result<LocalFile> {
         let folder = self.path.join(WORKSHOP);
         make_folder(&folder)?;
         let number = self.written.fetch_add(1, Ordering::Relaxed);
-        Ok(folder.join(format!("{:016x}-{number}", self.writer)))
+        Ok(LocalFile::clear(folder.join(format!("{:016x}-{number}", self.writer))))
     }
 
     fn tidy(&self) -> io::Result<()> {
@@ -202,7 +208,7 @@ mod tests {
         store.create("x/one", b"123").unwrap();
         assert_eq!(store.create("x/one", b"12").unwrap_err().kind(), io::ErrorKind::AlreadyExists);
         let file = store.draft().unwrap();
-        fs::write(&file, b"1234").unwrap();
+        fs::write(&file.path, b"1234").unwrap();
         fs::write(root.join("notes.txt"), b"of somebody").unwrap();
         let sizes =
             || Vec::from_iter(store.list().unwrap().into_iter().map(|object| (object.name, object.bytes)));
@@ -213,7 +219,7 @@ mod tests {
         assert_eq!(names, [("x/one".to_owned(), 3), ("y/two".to_owned(), 4)]);
         fs::set_permissions(root.join("y/two"), fs::Permissions::from_mode(0o444)).unwrap();
         let copy = dir.path().join("copy");
-        store.fetch("y/two", &copy).unwrap();
+        store.fetch("y/two", &LocalFile::clear(&copy)).unwrap();
         assert_eq!(fs::read(&copy).unwrap(), b"1234");
         assert_eq!(fs::metadata(&copy).unwrap().permissions().mode() & 0o777, 0o600);
         for (path, mode) in [("x", 0o700), ("x/one", 0o600)] {

@@ -1,15 +1,15 @@
 //! Packs objects: compresses them with gzip, encrypts them in the age format, or both.
 
 use std::{
-    fs::File,
     io::{self, BufReader, BufWriter, Read, Write},
     path::Path,
 };
 
+use etcdutl::{LocalFile, Stream};
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use ring::digest::{Context, SHA256};
 
-use super::{Target, make_file};
+use super::{COPY_BYTES, Target};
 use crate::{
     age::{self, Identity, Recipient},
     decide::{
@@ -140,7 +140,7 @@ impl Packing {
 
 /// Writes to a file, and counts and hashes the bytes.
 struct Counted {
-    file: BufWriter<File>,
+    file: BufWriter<Stream>,
     hash: Context,
     bytes: u64,
 }
@@ -226,25 +226,31 @@ impl Target {
     }
 
     /// Packs a file. Returns the size and the SHA-256 of the new one.
-    pub(crate) fn pack_file(&self, from: &Path, to: &Path) -> Result<(u64, String)> {
-        let mut plain = File::open(from).map_err(file(from))?;
-        let out = BufWriter::new(make_file(to).map_err(file(to))?);
+    pub(crate) fn pack_file(&self, from: &LocalFile, to: &LocalFile) -> Result<(u64, String)> {
+        let mut plain = BufReader::with_capacity(COPY_BYTES, from.open().map_err(file(&from.path))?);
+        let out = BufWriter::with_capacity(COPY_BYTES, to.create().map_err(file(&to.path))?);
         let out = Counted { file: out, hash: Context::new(&SHA256), bytes: 0 };
-        let mut out = self.packing.pack(&mut plain, out).map_err(file(to))?;
-        out.flush().map_err(file(to))?;
+        let mut out = self.packing.pack(&mut plain, out).map_err(file(&to.path))?;
+        out.flush().map_err(file(&to.path))?;
         Ok((out.bytes, hexadecimal(out.hash.finish().as_ref())))
     }
 
     /// Unpacks a copy of an object.
-    pub(crate) fn unpack_file(&self, name: &Name, form: Form, from: &Path, to: &Path) -> Result<()> {
-        let packed = BufReader::new(File::open(from).map_err(file(from))?);
-        let mut out = make_file(to).map_err(file(to))?;
+    pub(crate) fn unpack_file(
+        &self,
+        name: &Name,
+        form: Form,
+        from: &LocalFile,
+        to: &LocalFile,
+    ) -> Result<()> {
+        let packed = BufReader::with_capacity(COPY_BYTES, from.open().map_err(file(&from.path))?);
+        let mut out = BufWriter::with_capacity(COPY_BYTES, to.create().map_err(file(&to.path))?);
         let unpacked = self.packing.unpack(form, packed).and_then(|mut plain| io::copy(&mut plain, &mut out));
         match unpacked {
-            Ok(_) => Ok(()),
+            Ok(_) => out.flush().map_err(file(&to.path)),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Err(self.locked(name, &error)),
             Err(error) if is_damage(&error) => Err(self.damaged(name, error.to_string())),
-            Err(error) => Err(file(to)(error)),
+            Err(error) => Err(file(&to.path)(error)),
         }
     }
 
@@ -329,15 +335,15 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let key = Identity::new().unwrap();
         let plain = b"the same again and again, ".repeat(10_000);
-        let [from, to, back] = ["from", "to", "back"].map(|name| dir.path().join(name));
-        std::fs::write(&from, &plain).unwrap();
+        let [from, to, back] = ["from", "to", "back"].map(|name| LocalFile::clear(dir.path().join(name)));
+        std::fs::write(&from.path, &plain).unwrap();
         let open = |packing| Target::open(dir.path().to_str().unwrap()).unwrap().packed(packing);
         for form in [1, 2, 3].map(|bits| Form { gzip: bits & 1 != 0, age: bits & 2 != 0 }) {
             let recipient = if form.age { key.recipient().to_string() } else { String::new() };
             let writer = open(Packing::new(form.gzip, &recipient).unwrap());
             let (bytes, sum) = writer.pack_file(&from, &to).unwrap();
             assert_eq!(
-                (std::fs::metadata(&to).unwrap().len(), sha256(File::open(&to).unwrap()).unwrap()),
+                (std::fs::metadata(&to.path).unwrap().len(), sha256(to.open().unwrap()).unwrap()),
                 (bytes, sum)
             );
             assert_eq!(bytes < plain.len() as u64 / 10, form.gzip);
@@ -345,9 +351,9 @@ mod tests {
             assert_eq!(writer.unpack_file(&name, form, &to, &back).is_err(), form.age);
             let reader = open(Packing { identities: vec![key.clone()], ..Packing::default() });
             reader.unpack_file(&name, form, &to, &back).unwrap();
-            assert!(std::fs::read(&back).unwrap() == plain);
-            let packed = std::fs::read(&to).unwrap();
-            std::fs::write(&to, &packed[..packed.len() / 2]).unwrap();
+            assert!(std::fs::read(&back.path).unwrap() == plain);
+            let packed = std::fs::read(&to.path).unwrap();
+            std::fs::write(&to.path, &packed[..packed.len() / 2]).unwrap();
             assert!(matches!(reader.unpack_file(&name, form, &to, &back), Err(Error::Object { .. })));
         }
     }

@@ -1,4 +1,5 @@
-//! Temporary files outside the target: files that are not uploaded yet, and the unencrypted versions of encrypted ones.
+//! Temporary files outside the target: files that are not uploaded yet, and snapshots that are being checked. All are
+//! encrypted, because the temporary folder is often less protected than the store and its backup.
 
 use std::{
     fs,
@@ -8,6 +9,8 @@ use std::{
     path::PathBuf,
     sync::atomic::{AtomicU64, Ordering},
 };
+
+use etcdutl::LocalFile;
 
 use super::is_left;
 
@@ -27,8 +30,8 @@ impl Scratch {
         Scratch { path: std::env::temp_dir().join(name), drafts: AtomicU64::new(0) }
     }
 
-    /// An unused path.
-    pub(super) fn draft(&self) -> io::Result<PathBuf> {
+    /// An unused file.
+    pub(super) fn draft(&self) -> io::Result<LocalFile> {
         match fs::DirBuilder::new().mode(0o700).create(&self.path) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
                 let reason = format!("{}: {error}; TMPDIR names another folder", self.path.display());
@@ -36,7 +39,7 @@ impl Scratch {
             }
             _ => {}
         }
-        Ok(self.path.join(self.drafts.fetch_add(1, Ordering::Relaxed).to_string()))
+        LocalFile::scratch(self.path.join(self.drafts.fetch_add(1, Ordering::Relaxed).to_string()))
     }
 }
 
@@ -70,4 +73,24 @@ pub(super) fn sweep() -> io::Result<()> {
 /// Whether it belongs to the user of this process.
 fn is_own(about: &fs::Metadata) -> bool {
     about.uid() == rustix::process::geteuid().as_raw()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read, Write};
+
+    use super::*;
+    use crate::target::Draft;
+
+    #[test]
+    fn no_draft_is_in_clear() {
+        let scratch = Scratch::new();
+        let (draft, text) = (Draft(scratch.draft().unwrap()), "a secret value, ".repeat(1000));
+        draft.0.create().unwrap().write_all(text.as_bytes()).unwrap();
+        let stored = fs::read(&draft.0.path).unwrap();
+        assert!(stored.len() >= text.len() && !stored.windows(6).any(|bytes| bytes == b"secret"));
+        let mut read = String::new();
+        draft.0.open().unwrap().read_to_string(&mut read).unwrap();
+        assert!(read == text);
+    }
 }

@@ -47,7 +47,7 @@ impl Earlier {
         let scratch = private.scratch()?.guarded();
         let (target, workshop) = (target.clone(), scratch.path.clone());
         let built = blocking(move || restore::database(target, until, lineage, &workshop)).await?;
-        let db = database::open(&built.path, false)?;
+        let db = database::open(&built.file, false)?;
         Ok(Earlier { lineage: built.lineage, revision: built.revision, time: built.time, db })
     }
 

@@ -2,7 +2,8 @@
 //!
 //! It begins with [`Header`] as JSON, padded with spaces. Each entry then has one byte for its outcome and one for its
 //! action, five big-endian 64-bit numbers (`shown`, the two parts of `row`, `lease`, the length of `key`), and the key.
-//! Keys and values of the backup are not in it, because the backup may be encrypted.
+//! Keys and values of the backup are not in it, because the backup may be encrypted. If the user names a key, the
+//! header is followed by a data key, with which the keys of the entries are encrypted (`sealing`).
 //!
 //! Outcomes are not synced. If one is lost, its write is repeated, and finds that the key is already as it was.
 
@@ -14,12 +15,14 @@ use std::{
 };
 
 use bytes::Bytes;
+use cipher::KeySource;
 use serde::{Deserialize, Serialize};
 use types::Revision;
 
 use super::{
     Action, Outcome,
     private::{Private, create},
+    sealing::Sealing,
 };
 use crate::error::{Error, Result, file};
 
@@ -47,6 +50,13 @@ pub(super) struct Header {
     pub(super) revision: i64,
     /// The cluster's revision at the beginning of the comparison.
     pub(super) live_revision: i64,
+    /// Length of the stored data key; 0 if there is none.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(super) data_key_bytes: u64,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 /// A key that differs.
@@ -71,6 +81,9 @@ pub(super) struct Draft {
     file: BufWriter<File>,
     path: PathBuf,
     header: Header,
+    sealing: Option<Sealing>,
+    /// The position of the next entry.
+    at: u64,
 }
 
 /// A complete journal. Until [`Journal::keep`] its file has no name. From then on it is locked.
@@ -79,22 +92,28 @@ pub(super) struct Journal {
     file: File,
     path: PathBuf,
     is_kept: bool,
+    sealing: Option<Sealing>,
 }
 
 impl Draft {
     pub(super) fn add(&mut self, entry: &Entry) -> Result<()> {
+        let mut key = entry.key.to_vec();
+        if let Some(sealing) = self.sealing.as_ref().filter(|_| !key.is_empty()) {
+            sealing.seal(self.at, &mut key)?;
+        }
         let mut bytes = vec![entry.outcome as u8, entry.action as u8];
-        for number in [entry.shown, entry.row.main, entry.row.sub, entry.lease, entry.key.len() as i64] {
+        for number in [entry.shown, entry.row.main, entry.row.sub, entry.lease, key.len() as i64] {
             bytes.extend(number.to_be_bytes());
         }
-        bytes.extend_from_slice(&entry.key);
+        bytes.extend_from_slice(&key);
+        self.at += bytes.len() as u64;
         self.file.write_all(&bytes).map_err(file(&self.path))
     }
 
     pub(super) fn finish(self) -> Result<Journal> {
-        let Draft { file: buffered, path, header } = self;
+        let Draft { file: buffered, path, header, sealing, .. } = self;
         let written = buffered.into_inner().map_err(|error| file(&path)(error.into_error()))?;
-        Ok(Journal { header, file: written, path, is_kept: false })
+        Ok(Journal { header, file: written, path, is_kept: false, sealing })
     }
 }
 
@@ -115,10 +134,18 @@ fn damaged(path: &Path) -> Error {
 
 impl Journal {
     /// Begins a journal that will be kept at `path`.
-    pub(super) fn draft(private: &Private, path: PathBuf, header: Header) -> Result<Draft> {
+    pub(super) fn draft(
+        private: &Private,
+        path: PathBuf,
+        mut header: Header,
+        key: Option<&KeySource>,
+    ) -> Result<Draft> {
+        let (sealing, stored) = key.map(Sealing::new).transpose()?.unzip();
+        let beginning = [vec![0; HEADER_BYTES], stored.unwrap_or_default()].concat();
+        header.data_key_bytes = (beginning.len() - HEADER_BYTES) as u64;
         let mut buffered = BufWriter::new(private.unnamed()?);
-        buffered.write_all(&[0; HEADER_BYTES]).map_err(file(&path))?;
-        Ok(Draft { file: buffered, path, header })
+        buffered.write_all(&beginning).map_err(file(&path))?;
+        Ok(Draft { file: buffered, path, header, sealing, at: beginning.len() as u64 })
     }
 
     /// Opens a kept journal; `None` if there is none.
@@ -139,7 +166,18 @@ impl Journal {
             return fs::remove_file(&path).map(|()| None).map_err(file(&path));
         }
         let header = serde_json::from_slice(&bytes).map_err(|_| damaged(&path))?;
-        Ok(Some(Journal { header, file: opened, path, is_kept: true }))
+        Ok(Some(Journal { header, file: opened, path, is_kept: true, sealing: None }))
+    }
+
+    /// Gets the data key of a kept journal, if it has one. Its entries cannot be read before.
+    pub(super) fn unlock(&mut self, key: Option<&KeySource>) -> Result<()> {
+        if self.header.data_key_bytes > 0 {
+            let mut stored = Vec::new();
+            let reader = Positioned { file: &self.file, at: HEADER_BYTES as u64 };
+            reader.take(self.header.data_key_bytes).read_to_end(&mut stored).map_err(file(&self.path))?;
+            self.sealing = Some(Sealing::load(&stored, key)?);
+        }
+        Ok(())
     }
 
     /// Copies the file to its path. The header is written last, and makes it valid.
@@ -174,16 +212,14 @@ impl Journal {
     }
 
     pub(super) fn entries(&self) -> impl Iterator<Item = Result<Entry>> {
-        let mut at = HEADER_BYTES as u64;
+        let mut at = self.header.data_key_bytes.saturating_add(HEADER_BYTES as u64);
         let mut reader = BufReader::new(Positioned { file: &self.file, at });
-        std::iter::from_fn(move || {
-            let entry = self.read(&mut reader, at).transpose()?;
-            at += entry.as_ref().map_or(0, |entry| (ENTRY_BYTES + entry.key.len()) as u64);
-            Some(entry)
-        })
+        std::iter::from_fn(move || self.read(&mut reader, &mut at).transpose())
     }
 
-    fn read(&self, reader: &mut impl Read, at: u64) -> Result<Option<Entry>> {
+    /// Reads the entry at `position`, and moves that to the next one.
+    fn read(&self, reader: &mut impl Read, position: &mut u64) -> Result<Option<Entry>> {
+        let at = *position;
         let mut next = |length: u64| {
             let mut bytes = Vec::new();
             reader.take(length).read_to_end(&mut bytes).map(|_| bytes).map_err(file(&self.path))
@@ -204,6 +240,12 @@ impl Journal {
         if key.len() as i64 != length {
             return Err(damaged(&self.path));
         }
+        *position += (ENTRY_BYTES + key.len()) as u64;
+        let key = match self.header.data_key_bytes > 0 && !key.is_empty() {
+            true => self.sealing.as_ref().and_then(|sealing| sealing.open(at, key)),
+            false => Some(key),
+        };
+        let key = key.ok_or_else(|| damaged(&self.path))?;
         Ok(Some(Entry { action, outcome, shown, row: Revision::new(main, sub), lease, key: key.into(), at }))
     }
 }
@@ -233,15 +275,20 @@ mod tests {
             shown: n as i64,
             row: Revision::new(7, n as i64),
             lease: -5,
-            key: vec![0xff; n].into(),
+            key: vec![0xee; 4 * n].into(),
             at: 0,
         };
         OUTCOMES.iter().enumerate().map(entry).collect()
     }
 
     fn journal(private: &Private) -> Journal {
-        let header = Header { lineage: "one".into(), revision: i64::MAX, live_revision: i64::MAX };
-        let mut draft = Journal::draft(private, private.journal(1, b""), header).unwrap();
+        journal_with(private, None)
+    }
+
+    fn journal_with(private: &Private, key: Option<&KeySource>) -> Journal {
+        let header =
+            Header { lineage: "one".into(), revision: i64::MAX, live_revision: i64::MAX, data_key_bytes: 0 };
+        let mut draft = Journal::draft(private, private.journal(1, b""), header, key).unwrap();
         entries().iter().for_each(|entry| draft.add(entry).unwrap());
         draft.finish().unwrap()
     }
@@ -268,6 +315,32 @@ mod tests {
         );
         again.remove().unwrap();
         assert!(open().unwrap().is_none());
+    }
+
+    #[test]
+    fn with_a_key_no_name_is_in_clear_and_only_that_key_resumes() {
+        let dir = tempfile::tempdir().unwrap();
+        let private = Private::within(dir.path()).unwrap();
+        let path = private.journal(1, b"");
+        let [right, wrong] = [1, 2].map(|byte| {
+            KeySource::new(std::sync::Arc::new(cipher::LocalKeys::new(
+                [byte; 32],
+                vec![],
+                cipher::system_randomness(),
+            )))
+        });
+        for key in [None, Some(&right)] {
+            journal_with(&private, key).keep().unwrap();
+            assert_eq!(fs::read(&path).unwrap().windows(8).any(|bytes| bytes == [0xee; 8]), key.is_none());
+            let mut again = Journal::open(path.clone()).unwrap().unwrap();
+            assert_eq!([None, Some(&wrong)].map(|other| again.unlock(other).is_ok()), [key.is_none(); 2]);
+            again.unlock(key).unwrap();
+            assert_eq!(
+                again.entries().map(|entry| Entry { at: 0, ..entry.unwrap() }).collect::<Vec<_>>(),
+                entries()
+            );
+            again.remove().unwrap();
+        }
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! The directory of a user's undos, in the temporary directory. It holds journals, and for a moment the database of a
-//! backup in clear.
+//! The directory of a user's undos, in the temporary directory. It holds journals, and for a moment the encrypted
+//! database of a backup.
 
 use std::{
     fs::{self, DirBuilder, File},

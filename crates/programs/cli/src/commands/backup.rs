@@ -26,7 +26,7 @@ pub(crate) use self::{
     get::run as get,
     key::run as new_key,
 };
-use super::recover::quoted;
+use super::{encryption, recover::quoted};
 use crate::{
     context::Context,
     fail::{Done, Failed},
@@ -266,7 +266,9 @@ pub(crate) async fn restore(context: Context) -> Done {
             initial_cluster_token: text("initial-cluster-token"),
             name: name.clone(),
             initial_cluster: cluster.clone(),
-        },
+            keys: None,
+        }
+        .encrypted(encryption::key(&context)?.as_ref())?,
     };
     let begun = std::time::Instant::now();
     let restored = backup::restore(&restore, &|line| output::tell(&format!("{line}\n")))?;
@@ -291,14 +293,15 @@ pub(crate) async fn restore(context: Context) -> Done {
         plain.push_str(&format!("it has every write until {until}\n"));
     }
     plain.push_str(&format!(
-        "start it:  mainstay server --name {} --data-dir {} ...\n",
+        "start it:  mainstay server --name {} --data-dir {}{} ...\n",
         quoted(&name),
-        quoted(&restore.member.data_dir)
+        quoted(&restore.member.data_dir),
+        encryption::key_flags(&context)
     ));
     if let Some(plan) = &restored.plan_id {
         let command = for_others(&text("from"), access(&context), &text("key-file"), plan, &cluster);
         plain.push_str("restore the other members with exactly this --plan: without it they make clusters of their own\n");
-        plain.push_str(&format!("the others: {command}\n"));
+        plain.push_str(&format!("the others: {command}{}\n", encryption::key_flags(&context)));
     }
     output::one(context.format, row, plain)
 }

@@ -1,6 +1,7 @@
 //! `doctor`: finds present and coming problems, from the API and the metrics pages.
 
 mod certificates;
+mod encryption;
 mod finding;
 mod known;
 mod metrics;
@@ -19,6 +20,7 @@ use self::{
 };
 use super::{
     backup::members as keepers,
+    encryption::members as encrypted,
     status::{Quorum, Seen, look},
 };
 use crate::{
@@ -32,7 +34,10 @@ const BEHIND: u64 = 5000;
 
 /// Runs all checks and prints the findings.
 pub(crate) async fn run(context: Context) -> Done {
-    let (found, backup) = examine(&context).await?;
+    let (found, backup, keys) = examine(&context).await?;
+    if context.format == Format::Plain {
+        output::say(encrypted::lines(&keys))?;
+    }
     if let Some(backup) =
         backup.filter(|backup| backup.verdict == Verdict::Current && context.format == Format::Plain)
     {
@@ -46,8 +51,8 @@ pub(super) async fn found(context: &Context) -> Done<serde_json::Value> {
     Ok(known::document(examine(context).await?.0))
 }
 
-/// The findings, and whether the backup that the members keep can be restored.
-async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>)> {
+/// The findings, whether the backup that the members keep can be restored, and their keys.
+async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>, Vec<encrypted::Member>)> {
     let (seen, alarms) = look(context).await?;
     let client = context.connect().await?;
     let mut found = Vec::new();
@@ -75,7 +80,9 @@ async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>)> {
             }),
         }
     }
-    Ok((found, backup))
+    let keys = encrypted::look(&context.settings()?, &seen).await;
+    encryption::check(&keys, &mut found);
+    Ok((found, backup, keys))
 }
 
 fn of_backup(backup: &Summary) -> Option<Finding> {

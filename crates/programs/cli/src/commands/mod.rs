@@ -7,6 +7,7 @@ pub(crate) mod compact;
 pub(crate) mod debug;
 pub(crate) mod disk;
 pub(crate) mod doctor;
+pub(crate) mod encryption;
 pub(crate) mod fleet;
 pub(crate) mod keys;
 pub(crate) mod leases;

@@ -12,7 +12,7 @@ use std::{
 
 use client::{Client, Endpoint};
 use cmdline::words;
-use etcdutl::{Failure, Peer, Renewal, Survivor, are_alike};
+use etcdutl::{Failure, Key, Peer, Renewal, Survivor, are_alike};
 use proto::etcdserverpb as pb;
 use serde_json::{Value, json};
 use tokio::{net::TcpStream, time::timeout};
@@ -22,6 +22,7 @@ use self::{
     judge::{Verdict, judge},
     place::{Live, Place},
 };
+use super::encryption;
 use crate::{
     context::Context,
     fail::{Done, Failed},
@@ -64,9 +65,10 @@ pub(crate) async fn plan(context: Context) -> Done {
     }
     let wal_dir = wal_dir(&context);
     check_one_log(&context.args, wal_dir.as_deref())?;
+    let key = encryption::key(&context)?;
     let (mut left, mut live) = (Vec::new(), Vec::new());
     for word in &context.args {
-        match place::read(word, wal_dir.as_deref(), &context).await? {
+        match place::read(word, wal_dir.as_deref(), key.as_ref(), &context).await? {
             Place::Files(found) => left.extend(found),
             Place::Live(member) => live.push(member),
         }
@@ -87,10 +89,10 @@ pub(crate) async fn plan(context: Context) -> Done {
     rows.extend(live.iter().map(Live::row));
     output::rows(context.format, HEADS, rows)?;
     if context.format == Format::Plain {
-        for line in chosen.map_or_else(Vec::new, |chosen| differences(&left, chosen)) {
+        for line in chosen.map_or_else(Vec::new, |chosen| differences(&left, chosen, key.as_ref())) {
             output::say(format!("\n{line}\n"))?;
         }
-        output::say(format!("\n{}", steps::text(&verdict, &left, &live)))?;
+        output::say(format!("\n{}", steps::text(&verdict, &left, &live, &encryption::key_flags(&context))))?;
     }
     Ok(())
 }
@@ -123,7 +125,7 @@ fn row(survivor: &Survivor, chosen: bool) -> Row {
 
 /// Returns warnings about survivors with different data, although their logs are the same as that of the
 /// chosen one. One of the two is then damaged. Only directories on this machine can be compared.
-fn differences(left: &[Survivor], chosen: usize) -> Vec<String> {
+fn differences(left: &[Survivor], chosen: usize, key: Key<'_>) -> Vec<String> {
     let best = &left[chosen];
     let is_here = |survivor: &&Survivor| Path::new(&survivor.data_dir).join("member").is_dir();
     if !is_here(&best) {
@@ -133,7 +135,7 @@ fn differences(left: &[Survivor], chosen: usize) -> Vec<String> {
     let told = others.filter_map(|other| {
         let name = judge::label(&other.name, &other.id);
         let best_name = judge::label(&best.name, &best.id);
-        match are_alike(best, other) {
+        match are_alike(best, other, key) {
             Ok(Some(false)) => Some(format!(
                 "Warning: {name} and {best_name} hold different data where they should be equal, so one of them is damaged. \
                  Look for a backup (`mainstay backup list --to BACKUP`) before you go on."
@@ -147,10 +149,13 @@ fn differences(left: &[Survivor], chosen: usize) -> Vec<String> {
 
 pub(crate) async fn apply(context: Context) -> Done {
     let (dir, wal_dir) = (PathBuf::from(words::to_os(context.arg(0))), wal_dir(&context));
-    let renewal = Renewal::of(&dir, wal_dir.as_deref(), context.flags.text("state")).map_err(|failure| {
-        let next = format!("mainstay recover plan {}", quoted(context.arg(0)));
-        Failed::from(failure).next(next)
-    })?;
+    let (key, key_flags) = (encryption::key(&context)?, encryption::key_flags(&context));
+    let renewal = Renewal::of(&dir, wal_dir.as_deref(), context.flags.text("state"), key.as_ref()).map_err(
+        |failure| {
+            let next = format!("mainstay recover plan {}{key_flags}", quoted(context.arg(0)));
+            Failed::from(failure).next(next)
+        },
+    )?;
     let survivor = renewal.survivor().clone();
     if let Some(unclear) = check_silence(&context, &survivor).await? {
         return Err(unclear);
@@ -175,7 +180,7 @@ pub(crate) async fn apply(context: Context) -> Done {
         judge::label(&survivor.name, &survivor.id),
         count(i64::try_from(survivor.keys).unwrap_or(i64::MAX), "key"),
         aside.join(" and "),
-        steps::after_apply(&survivor)
+        steps::after_apply(&survivor, &key_flags)
     );
     output::one(context.format, row, plain)
 }

@@ -241,6 +241,11 @@ pub(crate) async fn status(context: Context) -> Done {
         state = state.max(State::Degraded);
         line.push_str(&format!(" \u{b7} backup {}", verdict.name()));
     }
+    let keys = super::encryption::members::look(&context.settings()?, &seen).await;
+    if keys.iter().any(|member| member.key().is_some_and(|key| key.problem.is_some())) {
+        state = state.max(State::Degraded);
+        line.push_str(" \u{b7} key source failing");
+    }
     let mut rows: Vec<Row> = seen.iter().map(|one| row(one, &seen)).collect();
     if context.format == Format::Plain {
         let word = Screen::of_stdout().paint(state.name(), state.tone());
@@ -258,10 +263,15 @@ pub(crate) async fn status(context: Context) -> Done {
         if let Some(backup) = &backup {
             output::say(format!("\n{}", answer::text(backup, &backup_line(backup))))?;
         }
+        if let Some(lines) = Some(super::encryption::members::lines(&keys)).filter(|lines| !lines.is_empty())
+        {
+            output::say(format!("\n{lines}"))?;
+        }
         output::say(events::text(&events.unwrap_or_default(), backup::clock().0, Screen::of_stdout()))?;
     } else {
-        for (row, one) in rows.iter_mut().zip(&seen) {
+        for ((row, one), member) in rows.iter_mut().zip(&seen).zip(&keys) {
             row.fields.extend(events.iter().map(|events| ("events".to_owned(), events::about(one, events))));
+            row.fields.extend(member.key().map(|key| ("encryption".to_owned(), json!(key))));
             row.fields.extend(backup.iter().map(|backup| ("backup".to_owned(), answer::document(backup))));
         }
         output::rows(context.format, HEADS, rows)?;

@@ -2,7 +2,7 @@
 
 use cmdline::{Action, Command, Flag, Kind, Positional};
 
-use super::{BACKUPS, Run, YES};
+use super::{BACKUPS, Run, YES, encryption};
 use crate::commands::backup;
 
 const WHERE: &str =
@@ -146,6 +146,10 @@ static DRILL: Command<Run> = Command {
             "scratch-dir",
             "an empty or missing folder for the member; the system's temporary folder without it",
         ),
+        Flag { help: "file with a key that encrypts the scratch member", ..encryption::KEY_FILE },
+        encryption::KEY_COMMAND,
+        encryption::KMS_SOCKET,
+        encryption::KEY_TIMEOUT,
     ],
     positional: Positional::Never,
     action: run!(backup::drill),
@@ -208,6 +212,10 @@ pub(super) static RESTORE: Command<Run> = Command {
             "initial-advertise-peer-urls",
             "peer URLs of this member, if they are not as in --initial-cluster",
         ),
+        Flag { help: "file with a key that encrypts the new data directory", ..encryption::KEY_FILE },
+        encryption::KEY_COMMAND,
+        encryption::KMS_SOCKET,
+        encryption::KEY_TIMEOUT,
     ],
     positional: Positional::Never,
     action: run!(backup::restore),

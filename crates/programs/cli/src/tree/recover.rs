@@ -2,7 +2,7 @@
 
 use cmdline::{Action, Command, Flag, Positional};
 
-use super::{BACKUPS, Run};
+use super::{BACKUPS, Run, encryption};
 use crate::commands::recover;
 
 const WAL_DIR: Flag = Flag::text("wal-dir", "folder of the log, if it is not in the data directory");
@@ -25,7 +25,13 @@ static PLAN: Command<Run> = Command {
            of a member that is stopped, the endpoint of one that runs, or a file: what this command has printed with `-o json` on \
            another machine. Without survivors, it asks the members at --endpoints, and says what to do next.",
     example: "  mainstay recover plan\n  mainstay recover plan /var/lib/etcd\n  mainstay recover plan /var/lib/etcd -o json > m2.json     # on another machine\n  mainstay recover plan /var/lib/etcd m2.json",
-    flags: &[WAL_DIR],
+    flags: &[
+        WAL_DIR,
+        encryption::KEY_FILE,
+        encryption::KEY_COMMAND,
+        encryption::KMS_SOCKET,
+        encryption::KEY_TIMEOUT,
+    ],
     positional: Positional::Any,
     action: run!(recover::plan),
     ..Command::NEW
@@ -40,6 +46,10 @@ static APPLY: Command<Run> = Command {
     flags: &[
         Flag::text("state", "what the directory held when the plan was made").required(),
         WAL_DIR,
+        encryption::KEY_FILE,
+        encryption::KEY_COMMAND,
+        encryption::KMS_SOCKET,
+        encryption::KEY_TIMEOUT,
         Flag::switch(
             "keep-revisions",
             "continue at the survivor's revision; watchers and caches that have seen later ones then do not notice",

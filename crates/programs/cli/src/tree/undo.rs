@@ -2,7 +2,7 @@
 
 use cmdline::{Action, Command, Flag, Kind, Positional};
 
-use super::{BACKUPS, Run, YES, backup::INSTANCE_CREDENTIALS};
+use super::{BACKUPS, Run, YES, backup::INSTANCE_CREDENTIALS, encryption};
 use crate::commands::backup::undo;
 
 pub(super) static UNDO: Command<Run> = Command {
@@ -35,6 +35,13 @@ pub(super) static UNDO: Command<Run> = Command {
         Flag::switch("dry-run", "list all differences, and write nothing"),
         Flag::switch("resume", "finish an interrupted undo of this prefix, as it was confirmed"),
         Flag::switch("restart", "forget an interrupted undo of this prefix, and compare the keys anew"),
+        Flag {
+            help: "file with a key that encrypts the names of keys in the journal",
+            ..encryption::KEY_FILE
+        },
+        encryption::KEY_COMMAND,
+        encryption::KMS_SOCKET,
+        encryption::KEY_TIMEOUT,
         YES,
     ],
     positional: Positional::Never,

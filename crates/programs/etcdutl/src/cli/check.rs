@@ -16,6 +16,10 @@ const CHECK: Command<Run> = Command {
         Flag::new("output", Kind::Text, "table", "table or json").short('o').values(&["table", "json"]),
         Flag::text("wal-dir", "where the log is, if not in the data directory"),
         Flag::new("max-learners", Kind::Uint, "1", "the --max-learners that the server will have"),
+        keysource::FLAGS[0],
+        keysource::FLAGS[1],
+        keysource::FLAGS[2],
+        keysource::FLAGS[3],
     ],
     positional: Positional::Exactly(1),
     action: Action::Run(Run(run_check)),
@@ -54,7 +58,7 @@ fn run_check(call: &Call<Run>) -> Result<String, Failure> {
         wal_dir: wal_dir.map(AsRef::as_ref),
         learners_max: usize::try_from(call.flags.uint("max-learners")).unwrap_or(usize::MAX),
     };
-    let report = report::read(call.args[0].as_ref(), start)?;
+    let report = report::read(call.args[0].as_ref(), start, super::key(&call.flags)?.as_ref())?;
     let text = if json { report.to_json() } else { report.to_table() };
     if report.blocked() {
         print(&text);

@@ -149,6 +149,11 @@ pub(super) static PROGRAM: Program<Run> = Program {
             )
             .short('w')
             .values(FORMATS),
+            // The help is that of etcdutl.
+            keysource::FLAGS[0].hidden(),
+            keysource::FLAGS[1].hidden(),
+            keysource::FLAGS[2].hidden(),
+            keysource::FLAGS[3].hidden(),
         ],
         commands: &[&COMPLETION, &DEFRAG, &HASHKV, &HELP, &MIGRATE, &SNAPSHOT, &VERSION_COMMAND],
         ..Command::NEW

@@ -15,6 +15,10 @@ pub(super) static PROGRAM: Program<Run> = Program {
         flags: &[
             Flag::new("show-loss", Kind::Bool, "false", "say what is lost"),
             Flag::text("wal-dir", "where the log is, if not in the data directory"),
+            keysource::FLAGS[0],
+            keysource::FLAGS[1],
+            keysource::FLAGS[2],
+            keysource::FLAGS[3],
         ],
         positional: Positional::Exactly(1),
         action: Action::Run(Run(run_repair)),
@@ -39,7 +43,8 @@ fn run_repair(call: &Call<Run>) -> Result<String, Failure> {
         ));
     }
     let wal_dir = Some(call.flags.text("wal-dir")).filter(|dir| !dir.is_empty());
-    let loss = loss::read(call.args[0].as_ref(), wal_dir.map(AsRef::as_ref))?;
+    let loss =
+        loss::read(call.args[0].as_ref(), wal_dir.map(AsRef::as_ref), super::key(&call.flags)?.as_ref())?;
     if loss.any {
         print(&loss.text);
         return Err(Failure::new(

@@ -1,6 +1,6 @@
 //! Collects facts from the log, and from the files next to the database.
 
-use std::{fs, path::Path};
+use std::{fs, path::Path, sync::Arc};
 
 use cluster::{V2Request, V2Tree};
 use node::{Config, DbFacts};
@@ -8,18 +8,19 @@ use proto::etcdserverpb::InternalRaftRequest;
 use serde_json::Value;
 use telemetry::log::size;
 use types::raft::{Entry, EntryKind};
+use vfs::Disk;
 use wal::{Recovered, SegmentName, WalError, snap};
 
 use super::{Group, db::Facts, remarks::Remarks};
-use crate::dbfile::{disk, read_log};
+use crate::dbfile::{self, read_log};
 
 /// Reads the log and lists the directory.
-pub(super) fn read(member: &Config, db: &Facts, remarks: &mut Remarks) -> Vec<Group> {
+pub(super) fn read(disk: &Arc<dyn Disk>, member: &Config, db: &Facts, remarks: &mut Remarks) -> Vec<Group> {
     let mut groups = Vec::new();
     let (data_dir, wal_dir) = (&member.data_dir, member.wal_dir());
-    match read_log(data_dir, &wal_dir) {
+    match read_log(&**disk, data_dir, &wal_dir) {
         Ok(recovered) => {
-            let goes_on = judge_pair(&recovered, member, db, remarks);
+            let goes_on = judge_pair(disk, &recovered, member, db, remarks);
             groups.push(log(&recovered, &wal_dir, (db.applied, goes_on), remarks));
         }
         Err(WalError::NotFound { .. }) => remarks.blocks(format!(
@@ -76,10 +77,16 @@ fn log(
 
 /// Adds the errors that a start would report about the log and the database. Returns the index of the last
 /// entry that a start considers applied, if the database contains one.
-fn judge_pair(recovered: &Recovered, member: &Config, db: &Facts, remarks: &mut Remarks) -> Option<u64> {
+fn judge_pair(
+    disk: &Arc<dyn Disk>,
+    recovered: &Recovered,
+    member: &Config,
+    db: &Facts,
+    remarks: &mut Remarks,
+) -> Option<u64> {
     let (Some(applied), Some(small)) = (db.applied, &db.small) else { return db.applied };
     let facts = DbFacts { applied, cluster: &small.cluster, storage: db.storage };
-    match member.judge_pair(&disk(), facts, recovered) {
+    match member.judge_pair(disk, facts, recovered) {
         Ok(goes_on) => {
             let learners = small.cluster.learners().count();
             if learners > member.learners_max {
@@ -115,7 +122,7 @@ fn segments(dir: &Path) -> (u64, u64) {
     let Ok(entries) = fs::read_dir(dir) else { return (0, 0) };
     let lengths = entries.flatten().filter_map(|entry| {
         SegmentName::parse(&entry.file_name().to_string_lossy())?;
-        entry.metadata().ok().map(|about| about.len())
+        entry.metadata().ok().filter(fs::Metadata::is_file).map(|about| about.len())
     });
     lengths.fold((0, 0), |(count, bytes), len| (count + 1, bytes + len))
 }
@@ -144,8 +151,9 @@ fn beside(data_dir: &Path, remarks: &mut Remarks) -> Group {
     if broken > 0 {
         remarks.surprise(format!("{broken} files were set aside as broken in {}", dir.display()));
     }
-    let snaps = snap::list(&*disk(), &dir).unwrap_or_default();
-    let old_keys = snaps.first().and_then(|name| snap::read(&*disk(), &dir.join(name.file_name())).ok());
+    let snaps = snap::list(&*dbfile::disk(), &dir).unwrap_or_default();
+    let old_keys =
+        snaps.first().and_then(|name| snap::read(&*dbfile::disk(), &dir.join(name.file_name())).ok());
     let old_keys =
         old_keys.and_then(|snapshot| V2Tree::parse(&snapshot.data)).map_or(0, |tree| tree.client_keys());
     if old_keys > 0 {

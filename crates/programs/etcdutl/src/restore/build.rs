@@ -21,6 +21,7 @@ use crate::{
     digest::SnapshotFile,
     failure::Failure,
     golang::path_error,
+    local::LocalFile,
     logs::Log,
     progress::Progress,
 };
@@ -30,8 +31,9 @@ const BUILDING: &str = "tmp.restore.db";
 /// Term of all entries of a new cluster.
 const TERM: u64 = 1;
 
-/// Writes the log and the data directory of one of `members`, which are sorted by id. If `checked` is set, the
-/// snapshot file is copied, and the copy must have this digest. Otherwise, the file is moved.
+/// Writes the log and the data directory of one of `members`, which are sorted by id. They are encrypted if `disk`
+/// has keys. If `checked` is set, that file is copied, and the copy must have this digest. Otherwise, the snapshot
+/// file is moved, and must be encrypted like them.
 ///
 /// # Errors
 /// When a file cannot be written. The files that exist so far are kept: no server starts with a log that has
@@ -39,7 +41,7 @@ const TERM: u64 = 1;
 pub(super) fn build(
     restore: &Restore,
     members: &[Member],
-    checked: Option<[u8; 32]>,
+    checked: Option<(&LocalFile, [u8; 32])>,
     disk: &Arc<dyn Disk>,
     log: Log,
 ) -> Result<(), Failure> {
@@ -48,38 +50,39 @@ pub(super) fn build(
     let start = SnapshotRecord { index: members.len() as u64, term: TERM, conf_state };
     place::log(restore, members, &start, disk)?;
     let snap_dir = PathBuf::from(restore.snap_dir());
-    let building = snap_dir.join(BUILDING);
+    let building = LocalFile::on(Arc::clone(disk), snap_dir.join(BUILDING));
     let snapshot = Path::new(&restore.snapshot);
     match checked {
-        Some(checked) => copy(&**disk, snapshot, &building, checked)?,
+        Some((from, digest)) => copy(from, &building, digest)?,
         None => {
-            disk.rename(snapshot, &building).map_err(|e| Failure::new(path_error("rename", snapshot, &e)))?;
+            disk.rename(snapshot, &building.path)
+                .map_err(|e| Failure::new(path_error("rename", snapshot, &e)))?;
         }
     }
     edit(restore, &building, members, &start.conf_state, log)?;
     let path = snap_dir.join("db");
-    disk.rename(&building, &path)
+    disk.rename(&building.path, &path)
         .and_then(|()| disk.sync_dir(&snap_dir))
         .map_err(|e| Failure::new(path_error("rename", &path, &e)))
 }
 
 /// Copies the database from the snapshot file, without the digest. Checks the copy, since the file may have
 /// changed since the first check.
-fn copy(disk: &dyn Disk, from: &Path, to: &Path, checked: [u8; 32]) -> Result<(), Failure> {
-    let mut source = SnapshotFile::open(from)?;
-    let failed = |e: io::Error| Failure::new(path_error("copy to", to, &e));
-    let target = disk.open(to, OpenMode::CreateNew).map_err(failed)?;
+fn copy(from: &LocalFile, to: &LocalFile, checked: [u8; 32]) -> Result<(), Failure> {
+    let source = SnapshotFile::open_to_restore(from)?;
+    let failed = |e: io::Error| Failure::new(path_error("copy to", &to.path, &e));
+    let target = to.open_as(OpenMode::CreateNew).map_err(failed)?;
     let mut progress = Progress::new("copying", source.db_len);
     source.read_db(&mut progress, |piece, at| target.write_all_at(piece, at)).map_err(failed)?;
     target.sync_data().map_err(failed)?;
     drop(progress);
-    let mut written = SnapshotFile::open(to)?;
-    match written.digest(to, &mut Progress::new("comparing", written.db_len))? == checked {
+    let written = SnapshotFile::open(to)?;
+    match written.digest(&to.path, &mut Progress::new("comparing", written.db_len))? == checked {
         true => Ok(()),
         false => Err(Failure::new(format!(
             "snapshot file integrity check failed: the copy {} is not what was checked in {}",
-            to.display(),
-            from.display()
+            to.path.display(),
+            from.path.display()
         ))),
     }
 }
@@ -88,13 +91,13 @@ fn copy(disk: &dyn Disk, from: &Path, to: &Path, checked: [u8; 32]) -> Result<()
 /// requested revisions.
 fn edit(
     restore: &Restore,
-    path: &Path,
+    database: &LocalFile,
     members: &[Member],
     conf_state: &ConfState,
     log: Log,
 ) -> Result<(), Failure> {
     let failed = |e: bolt::BoltError| Failure::new(text_of(&e));
-    let mut db = dbfile::open(path, For::Writing, None)?;
+    let mut db = dbfile::open(database, For::Writing, None)?;
     log.info("Trimming membership information from the backend...", &[]);
     let rows = membership(&db)?;
     let mut writes = reset_rows(&rows, members);

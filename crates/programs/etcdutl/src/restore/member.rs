@@ -1,13 +1,20 @@
 //! Restores members for other tools.
 
-use std::path::Path;
+use std::{path::PathBuf, sync::Arc};
+
+use cipher::Keys;
 
 use super::{Restore, build};
-use crate::{dbfile, failure::Failure, logs::Log};
+use crate::{
+    failure::Failure,
+    keys::{self, Key},
+    local::LocalFile,
+    logs::Log,
+};
 
 /// A member of a new cluster, with the paths of its files. The fields correspond to the flags of `snapshot
 /// restore`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct NewMember {
     /// `--name`.
     pub name: String,
@@ -21,9 +28,25 @@ pub struct NewMember {
     pub initial_cluster: String,
     /// `--initial-cluster-token`.
     pub initial_cluster_token: String,
+    /// The keys that encrypt its files; `None` leaves them in clear.
+    pub keys: Option<Arc<Keys>>,
 }
 
 impl NewMember {
+    /// The same member with new data keys, if there is a key to encrypt them. Writes nothing.
+    ///
+    /// # Errors
+    /// When the source has no key.
+    pub fn encrypted(self, key: Key<'_>) -> Result<NewMember, Failure> {
+        let keys = key.map(|source| keys::generate(self.data_dir.as_ref(), source)).transpose()?;
+        Ok(NewMember { keys, ..self })
+    }
+
+    /// A file in which to build its database, encrypted with its keys.
+    pub fn file(&self, path: PathBuf) -> LocalFile {
+        LocalFile::on(keys::disk(self.keys.clone()), path)
+    }
+
     /// Checks the settings, and that the directories do not exist yet or are empty.
     ///
     /// # Errors
@@ -34,17 +57,17 @@ impl NewMember {
         restore.check_targets()
     }
 
-    /// Creates the directories from an intact database. The database is moved, so it must be on the same file
-    /// system. `raised_by` is added to the last revision, and all earlier revisions count as compacted. If it
+    /// Creates the directories from an intact database in a [`NewMember::file`]. That is moved, so it must be on the
+    /// same file system. `raised_by` is added to the last revision, and all earlier revisions count as compacted. If it
     /// is 0, revisions are unchanged.
     ///
     /// # Errors
     /// As [`NewMember::check`], and when a file cannot be written.
-    pub fn start_from(&self, database: &Path, raised_by: u64) -> Result<(), Failure> {
-        let restore = self.restore(&database.to_string_lossy(), raised_by);
+    pub fn start_from(&self, database: &LocalFile, raised_by: u64) -> Result<(), Failure> {
+        let restore = self.restore(&database.path.to_string_lossy(), raised_by);
         let members = restore.members(Log::Silent)?;
         restore.check_targets()?;
-        build::build(&restore, &members, None, &dbfile::disk(), Log::Silent)
+        build::build(&restore, &members, None, database.disk(), Log::Silent)
     }
 
     fn restore(&self, snapshot: &str, bump_revision: u64) -> Restore {
@@ -55,6 +78,7 @@ impl NewMember {
             advertise_peer_urls,
             initial_cluster,
             initial_cluster_token,
+            keys: _,
         } = self.clone();
         Restore {
             snapshot: snapshot.to_owned(),

@@ -28,7 +28,7 @@ use crate::{
 /// Part of the names of incomplete directories. If one exists, an interrupted restore has left it.
 pub(super) const UNFINISHED: &str = "restore.tmp";
 
-/// Writes the log, which begins at `start`, and the `.snap` file.
+/// Writes the log, which begins at `start`, the `.snap` file, and the key ring if `disk` has keys.
 ///
 /// # Errors
 /// When a file cannot be written.
@@ -47,6 +47,9 @@ pub(super) fn log(
     };
     let building = begin(&**disk, &whole)?;
     write_snap(&**disk, &building.join(snap_dir), members, start)?;
+    if let Some(keys) = cipher::keys_of(&**disk) {
+        keys.save_in(building.join(snap_dir).parent().unwrap_or(&building))?;
+    }
     let wal_dir = absolute(&join(&restore.wal_dir(), ""))?;
     match wal_dir.strip_prefix(&whole) {
         Ok(inside) if !inside.iter().any(|part| part == "..") => {

@@ -120,16 +120,16 @@ fn a_member_of_a_new_cluster() {
         advertise_peer_urls: "http://127.0.0.1:2".into(),
         ..bench.restore("s.db", "r")
     };
-    restore.run(Log::Silent).unwrap();
+    restore.run(None, Log::Silent).unwrap();
     let db = bench.path("r/member/snap/db");
-    let before = status(&bench.path("s.db"), None).unwrap();
-    let after = status(&db, None).unwrap();
+    let before = status(&bench.path("s.db"), None, None).unwrap();
+    let after = status(&db, None, None).unwrap();
     assert_eq!((after.revision, after.total_key), (302, 299));
     assert_eq!((before.revision, before.total_key, before.version.as_str()), (302, 299, "3.7.0"));
-    assert_eq!(hash_kv(&db, 0, None).unwrap(), hash_kv(&bench.path("s.db"), 0, None).unwrap());
+    assert_eq!(hash_kv(&db, 0, None, None).unwrap(), hash_kv(&bench.path("s.db"), 0, None, None).unwrap());
 
     let log = wal::read(&*dbfile::disk(), &bench.path("r/member/wal"), None).unwrap();
-    let opened = dbfile::open(&db, For::Reading, None).unwrap();
+    let opened = dbfile::open(&crate::LocalFile::clear(&db), For::Reading, None).unwrap();
     let state = crate::report::small_state(&opened.snapshot()).unwrap();
     let ids: Vec<u64> = state.cluster.members().map(|member| member.id.0).collect();
     assert_eq!(ids.len(), 3);
@@ -144,7 +144,7 @@ fn a_member_of_a_new_cluster() {
     assert_eq!(get(meta::TERM), 1_u64.to_be_bytes()[..]);
     let snap = bench.path("r/member/snap/0000000000000001-0000000000000003.snap");
     assert!(wal::snap::read(&*dbfile::disk(), &snap).unwrap().data.starts_with(b"{\"Root\""));
-    let report = report::read(&bench.path("r"), Start::default()).unwrap();
+    let report = report::read(&bench.path("r"), Start::default(), None).unwrap();
     assert!(!report.blocked() && report.remarks.is_empty(), "{:?}", report.remarks);
 }
 
@@ -152,13 +152,13 @@ fn a_member_of_a_new_cluster() {
 fn revisions_are_bumped() {
     let bench = Bench::new();
     let restore = Restore { bump_revision: 1000, mark_compacted: true, ..bench.restore("s.db", "r") };
-    restore.run(Log::Silent).unwrap();
-    let found = hash_kv(&bench.path("r/member/snap/db"), 0, None).unwrap();
+    restore.run(None, Log::Silent).unwrap();
+    let found = hash_kv(&bench.path("r/member/snap/db"), 0, None, None).unwrap();
     assert_eq!((found.revision, found.compacted), (1302, 1302));
     let too_far = Restore { bump_revision: u64::MAX, mark_compacted: true, ..bench.restore("s.db", "r2") };
-    assert!(too_far.run(Log::Silent).unwrap_err().text.contains("too much"));
+    assert!(too_far.run(None, Log::Silent).unwrap_err().text.contains("too much"));
     let alone = Restore { bump_revision: 1, ..bench.restore("s.db", "r3") };
-    assert_eq!(alone.run(Log::Silent).unwrap_err().code, Code::BadArgs);
+    assert_eq!(alone.run(None, Log::Silent).unwrap_err().code, Code::BadArgs);
 }
 
 #[test]
@@ -168,10 +168,10 @@ fn damage_is_refused_before_anything_is_written() {
     let refused = |bytes: &[u8], skip: bool, what: &str| {
         std::fs::write(bench.path("bad.db"), bytes).unwrap();
         let restore = Restore { skip_hash_check: skip, ..bench.restore("bad.db", "target/r") };
-        assert!(restore.run(Log::Silent).is_err(), "{what}");
+        assert!(restore.run(None, Log::Silent).is_err(), "{what}");
         assert!(!bench.path("target").exists(), "{what}: something was written");
     };
-    let opened = dbfile::open(&bench.path("s.db"), For::Reading, None).unwrap();
+    let opened = dbfile::open(&crate::LocalFile::clear(&bench.path("s.db")), For::Reading, None).unwrap();
     let unused = opened.snapshot().unused_pages().unwrap();
     drop(opened);
     let mut in_use = 0;
@@ -199,49 +199,50 @@ fn damage_is_refused_before_anything_is_written() {
 #[test]
 fn a_database_file_needs_skip_hash_check() {
     let bench = Bench::new();
-    let error = bench.restore("copy.db", "r").run(Log::Silent).unwrap_err();
+    let error = bench.restore("copy.db", "r").run(None, Log::Silent).unwrap_err();
     assert_eq!(error.text, "snapshot missing hash but --skip-hash-check=false");
     let skipping = Restore { skip_hash_check: true, ..bench.restore("copy.db", "r") };
-    skipping.run(Log::Silent).unwrap();
+    skipping.run(None, Log::Silent).unwrap();
     // The target directory now exists.
-    let again = skipping.run(Log::Silent).unwrap_err();
+    let again = skipping.run(None, Log::Silent).unwrap_err();
     assert!(again.text.ends_with("not empty or could not be read"), "{again}");
     let elsewhere = Restore { wal_dir: bench.text("r/member/wal"), ..bench.restore("s.db", "r2") };
-    assert!(elsewhere.run(Log::Silent).unwrap_err().text.starts_with("wal-dir "));
+    assert!(elsewhere.run(None, Log::Silent).unwrap_err().text.starts_with("wal-dir "));
 }
 
 #[test]
 fn defragmented_files_are_smaller_with_the_same_rows() {
     let bench = Bench::new();
-    bench.restore("s.db", "r").run(Log::Silent).unwrap();
+    bench.restore("s.db", "r").run(None, Log::Silent).unwrap();
     let path = bench.path("r/member/snap/db");
-    let before = (hash_kv(&path, 0, None).unwrap(), status(&path, None).unwrap());
+    let before = (hash_kv(&path, 0, None, None).unwrap(), status(&path, None, None).unwrap());
     let data_dir = bench.text("r");
     // Only root can change the owner of a file.
     let is_root = std::os::unix::fs::chown(&path, Some(4711), None).is_ok();
-    crate::defrag::defrag(&data_dir, None, Log::Silent).unwrap();
+    crate::defrag::defrag(&data_dir, None, None, Log::Silent).unwrap();
     let owner = std::os::unix::fs::MetadataExt::uid(&std::fs::metadata(&path).unwrap());
     assert_eq!(owner == 4711, is_root);
-    let after = (hash_kv(&path, 0, None).unwrap(), status(&path, None).unwrap());
+    let after = (hash_kv(&path, 0, None, None).unwrap(), status(&path, None, None).unwrap());
     assert_eq!((before.0, before.1.hash), (after.0, after.1.hash));
     assert!(after.1.total_size <= before.1.total_size);
-    let db = dbfile::open(&path, For::Reading, None).unwrap();
-    let held = crate::defrag::defrag(&data_dir, Some(std::time::Duration::ZERO), Log::Silent).unwrap_err();
+    let db = dbfile::open(&crate::LocalFile::clear(&path), For::Reading, None).unwrap();
+    let held =
+        crate::defrag::defrag(&data_dir, Some(std::time::Duration::ZERO), None, Log::Silent).unwrap_err();
     assert!(held.text.contains("timeout"), "{held}");
     drop(db);
-    let absent = crate::defrag::defrag(&bench.text("absent"), None, Log::Silent).unwrap_err();
+    let absent = crate::defrag::defrag(&bench.text("absent"), None, None, Log::Silent).unwrap_err();
     assert!(absent.text.ends_with("no such file or directory)"), "{absent}");
 }
 
 #[test]
 fn storage_versions_migrate_down_and_up() {
     let bench = Bench::new();
-    bench.restore("s.db", "r").run(Log::Silent).unwrap();
-    let stored = || status(&bench.path("r/member/snap/db"), None).unwrap().version;
+    bench.restore("s.db", "r").run(None, Log::Silent).unwrap();
+    let stored = || status(&bench.path("r/member/snap/db"), None, None).unwrap().version;
     let migrate = |minor, force| {
         let target = Version::new(3, minor, 0);
         let data_dir = bench.text("r");
-        crate::migrate::Migrate { data_dir, target, force, patience: None }.run(Log::Silent)
+        crate::migrate::Migrate { data_dir, target, force, patience: None }.run(None, Log::Silent)
     };
     for (minor, version) in [(6, "3.6.0"), (5, ""), (7, "3.7.0"), (7, "3.7.0")] {
         migrate(minor, false).unwrap();
@@ -254,14 +255,14 @@ fn storage_versions_migrate_down_and_up() {
     assert_eq!(stored(), "3.7.0");
     migrate(9, true).unwrap();
     assert_eq!(stored(), "3.9.0");
-    let report = report::read(&bench.path("r"), Start::default()).unwrap();
+    let report = report::read(&bench.path("r"), Start::default(), None).unwrap();
     assert!(report.blocked() && report.to_table().contains("BLOCKS: the storage version is 3.9"));
 }
 
 #[test]
 fn a_report_describes_a_snapshot() {
     let bench = Bench::new();
-    let report = report::read(&bench.path("s.db"), Start::default()).unwrap();
+    let report = report::read(&bench.path("s.db"), Start::default(), None).unwrap();
     assert!(!report.blocked());
     let json: serde_json::Value = serde_json::from_str(&report.to_json()).unwrap();
     assert_eq!(json["origin"]["sha_256"], "right");
@@ -275,14 +276,14 @@ fn a_report_describes_a_snapshot() {
     let mut bytes = std::fs::read(bench.path("s.db")).unwrap();
     bytes[5000] ^= 1;
     std::fs::write(bench.path("bad.db"), bytes).unwrap();
-    assert!(report::read(&bench.path("bad.db"), Start::default()).unwrap().blocked());
-    assert!(report::read(&bench.path("absent"), Start::default()).is_err());
+    assert!(report::read(&bench.path("bad.db"), Start::default(), None).unwrap().blocked());
+    assert!(report::read(&bench.path("absent"), Start::default(), None).is_err());
 }
 
 #[test]
 fn a_report_describes_a_log() {
     let bench = Bench::new();
-    bench.restore("s.db", "r").run(Log::Silent).unwrap();
+    bench.restore("s.db", "r").run(None, Log::Silent).unwrap();
     let segment = bench.path("r/member/wal/0000000000000000-0000000000000000.wal");
     let sound = std::fs::read(&segment).unwrap();
     // The state after a power failure: only the first sector of a long entry was written.
@@ -298,7 +299,7 @@ fn a_report_describes_a_log() {
     let mut torn = std::fs::read(&segment).unwrap();
     torn[sound.len().next_multiple_of(512)..].fill(0);
     std::fs::write(&segment, &torn).unwrap();
-    let report = report::read(&bench.path("r"), Start::default()).unwrap();
+    let report = report::read(&bench.path("r"), Start::default(), None).unwrap();
     assert!(
         !report.blocked() && report.to_table().contains("a power loss interrupted"),
         "{}",
@@ -310,13 +311,13 @@ fn a_report_describes_a_log() {
     let mut damaged = sound.clone();
     damaged[60] ^= 1;
     std::fs::write(&segment, damaged).unwrap();
-    assert!(report::read(&bench.path("r"), Start::default()).unwrap().blocked());
+    assert!(report::read(&bench.path("r"), Start::default(), None).unwrap().blocked());
     std::fs::remove_file(&segment).unwrap();
-    let gone = report::read(&bench.path("r"), Start::default()).unwrap();
+    let gone = report::read(&bench.path("r"), Start::default(), None).unwrap();
     assert!(gone.blocked() && gone.to_json().contains("there is no log"));
     std::fs::create_dir(bench.path("elsewhere")).unwrap();
     std::fs::write(bench.path("elsewhere").join(segment.file_name().unwrap()), sound).unwrap();
     let elsewhere = bench.path("elsewhere");
     let start = Start { wal_dir: Some(&elsewhere), ..Start::default() };
-    assert!(!report::read(&bench.path("r"), start).unwrap().blocked());
+    assert!(!report::read(&bench.path("r"), start, None).unwrap().blocked());
 }

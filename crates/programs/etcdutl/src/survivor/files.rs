@@ -4,6 +4,7 @@ use std::{
     ffi::OsStr,
     fs,
     path::{Path, PathBuf},
+    sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
 
@@ -12,6 +13,7 @@ use cluster::Member;
 use node::{BootError, DbFacts};
 use state::{Settings, State};
 use types::raft::Entry;
+use vfs::Disk;
 use wal::{Recovered, WalError};
 
 use super::{Peer, Survivor, identity, salvage};
@@ -19,12 +21,16 @@ use crate::{
     dbfile::{self, For},
     failure::Failure,
     golang::path_error,
+    keys::{self, Key},
+    local::LocalFile,
 };
 
 /// The open files. While they are open, no member can start with them.
 pub(super) struct Files {
     /// The configuration with which a member would start.
     pub(super) member: node::Config,
+    /// The disk with the keys of the directory, if it has any.
+    pub(super) disk: Arc<dyn Disk>,
     /// Prevents members from starting.
     _lock: Db,
     /// The database that a start would use: the member's own, or one that was received from a leader.
@@ -39,7 +45,11 @@ impl Files {
     ///
     /// # Errors
     /// When they are in use, incomplete or damaged. The message says what can still be done.
-    pub(super) fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(Files, State), Failure> {
+    pub(super) fn open(
+        data_dir: &Path,
+        wal_dir: Option<&Path>,
+        key: Key<'_>,
+    ) -> Result<(Files, State), Failure> {
         dbfile::check_data_dir(data_dir).map_err(|error| {
             // A start knows how to finish an `apply` that was interrupted before its last step.
             match node::is_new(&dbfile::member(data_dir, wal_dir), &*dbfile::disk()) {
@@ -49,29 +59,34 @@ impl Files {
         })?;
         let own = data_dir.join("member/snap/db");
         dbfile::check_there(&own)?;
-        let lock = dbfile::open(&own, For::Reading, Some(Duration::ZERO))?;
+        let disk = keys::for_reading(&dbfile::member(data_dir, wal_dir), key)?;
+        let lock = dbfile::open(&LocalFile::on(Arc::clone(&disk), &own), For::Reading, Some(Duration::ZERO))?;
         let wal_dir = separate_log(data_dir, wal_dir)?;
         // All other members are removed later, so an outdated member list is harmless.
         let member = node::Config { force_new_cluster: true, ..dbfile::member(data_dir, wal_dir.as_deref()) };
-        let state = state_in(&own)?;
-        let pair = dbfile::read_log(data_dir, &member.wal_dir()).map_err(BootError::Wal).and_then(|log| {
-            // The same check as that of a start, which also finds the database that it would use.
-            judge_pair(&member, &state, &log).map(|goes_on| (log, goes_on))
-        });
+        let state = state_in(&disk, &own)?;
+        let pair =
+            dbfile::read_log(&*disk, data_dir, &member.wal_dir()).map_err(BootError::from).and_then(|log| {
+                // The same check as that of a start, which also finds the database that it would use.
+                judge_pair(&disk, &member, &state, &log).map(|goes_on| (log, goes_on))
+            });
         let error = match pair {
             Ok((log, goes_on)) => {
                 let (database, state) = if goes_on <= state.applied() {
                     (own, state)
                 } else {
                     let received = member.snap_dir().join(format!("{:016x}.snap.db", log.start.index));
-                    let state = state_in(&received)?;
+                    let state = state_in(&disk, &received)?;
                     (received, state)
                 };
-                return Ok((Files { member, _lock: lock, database, log, damage: String::new() }, state));
+                return Ok((
+                    Files { member, disk, _lock: lock, database, log, damage: String::new() },
+                    state,
+                ));
             }
             Err(error) => error,
         };
-        let old = old_log(&member);
+        let old = old_log(&disk, &member);
         let damage = match &error {
             _ if old.is_some() => None,
             BootError::Wal(WalError::NotFound { .. }) => {
@@ -88,8 +103,12 @@ impl Files {
             BootError::Database(_) => Some("its database is older than the start of its log"),
             _ => None,
         };
-        match damage.and_then(|damage| Some((damage.to_owned(), salvage::log_after(&member, &state)?))) {
-            Some((damage, log)) => Ok((Files { member, _lock: lock, database: own, log, damage }, state)),
+        match damage
+            .and_then(|damage| Some((damage.to_owned(), salvage::log_after(&*disk, &member, &state)?)))
+        {
+            Some((damage, log)) => {
+                Ok((Files { member, disk, _lock: lock, database: own, log, damage }, state))
+            }
             None => Err(unusable(&member, &own, &error.to_string(), old)),
         }
     }
@@ -104,7 +123,7 @@ impl Files {
         replay(&mut state, entries, u64::MAX, |_| Ok(()))?;
         let mut members: Vec<Peer> = state.cluster().members().map(peer).collect();
         if state.cluster().member(metadata.node_id).is_none() {
-            let own = identity::last_known(&self.member, metadata.node_id, stored);
+            let own = identity::last_known(&*self.disk, &self.member, metadata.node_id, stored);
             members.push(Peer { outside: true, ..peer(&own) });
         }
         let id = metadata.node_id.to_string();
@@ -125,6 +144,7 @@ impl Files {
             state: state_name(&id, &metadata.cluster_id.to_string(), hard_state.term, last),
             written: last_written(&self.member.wal_dir()).unwrap_or_default(),
             damage: self.damage.clone(),
+            encrypted: cipher::keys_of(&*self.disk).is_some(),
             terms,
             id,
         })
@@ -146,13 +166,15 @@ fn peer(member: &Member) -> Peer {
 fn last_written(wal_dir: &Path) -> Option<u64> {
     let files = fs::read_dir(wal_dir).ok()?.flatten();
     let segments = files.filter(|file| file.path().extension() == Some(OsStr::new("wal")));
-    let newest = segments.filter_map(|file| file.metadata().ok()?.modified().ok()).max()?;
+    let newest = segments
+        .filter_map(|file| file.metadata().ok().filter(fs::Metadata::is_file)?.modified().ok())
+        .max()?;
     Some(newest.duration_since(UNIX_EPOCH).ok()?.as_secs())
 }
 
 /// The state in a database file.
-fn state_in(database: &Path) -> Result<State, Failure> {
-    open_state(&dbfile::open(database, For::ReadingCopy, None)?)
+fn state_in(disk: &Arc<dyn Disk>, database: &Path) -> Result<State, Failure> {
+    open_state(&dbfile::open(&LocalFile::on(Arc::clone(disk), database), For::ReadingCopy, None)?)
 }
 
 /// The directory of a log outside of its usual place. `None` if it is in that place, even if the user has
@@ -207,14 +229,14 @@ fn unusable(member: &node::Config, database: &Path, why: &str, old: Option<PathB
 
 /// The log that belongs to the member's own database, if it was renamed. `apply` exchanges a separate log
 /// before the member, and a power loss can come between the two.
-fn old_log(member: &node::Config) -> Option<PathBuf> {
+fn old_log(disk: &Arc<dyn Disk>, member: &node::Config) -> Option<PathBuf> {
     let wal_dir = member.wal_dir.as_ref()?;
-    let state = state_in(&member.snap_dir().join("db")).ok()?;
+    let state = state_in(disk, &member.snap_dir().join("db")).ok()?;
     let names = (1..).map(|number| saved_name(wal_dir, number));
     names.take_while(|path| path.exists()).find(|path| {
         let with = node::Config { wal_dir: Some(path.clone()), ..member.clone() };
-        let log = wal::read(&*dbfile::disk(), path, None);
-        log.is_ok_and(|log| judge_pair(&with, &state, &log).is_ok())
+        let log = wal::read(&**disk, path, None);
+        log.is_ok_and(|log| judge_pair(disk, &with, &state, &log).is_ok())
     })
 }
 
@@ -225,10 +247,15 @@ pub(super) fn saved_name(path: &Path, number: u32) -> PathBuf {
 }
 
 /// [`node::Config::judge_pair`] for the state in a database.
-fn judge_pair(member: &node::Config, state: &State, log: &Recovered) -> Result<u64, BootError> {
+fn judge_pair(
+    disk: &Arc<dyn Disk>,
+    member: &node::Config,
+    state: &State,
+    log: &Recovered,
+) -> Result<u64, BootError> {
     let facts =
         DbFacts { applied: state.applied(), cluster: state.cluster(), storage: state.storage_version() };
-    member.judge_pair(&dbfile::disk(), facts, log)
+    member.judge_pair(disk, facts, log)
 }
 
 /// Reads the state from a database.

@@ -12,10 +12,15 @@ use crate::dbfile;
 const PEER_URL: &str = "http://localhost:2380";
 
 /// The last that the files say about member `id`. `stored` is its row in the database, if that still has one.
-pub(super) fn last_known(config: &node::Config, id: MemberId, stored: Option<Member>) -> Member {
+pub(super) fn last_known(
+    disk: &dyn vfs::Disk,
+    config: &node::Config,
+    id: MemberId,
+    stored: Option<Member>,
+) -> Member {
     let mut own = stored.or_else(|| in_snap_files(config, id)).unwrap_or(Member { id, ..Member::default() });
     // The records before an error are still of use.
-    let _ = wal::scan(&*dbfile::disk(), &config.wal_dir(), None, |located| {
+    let _ = wal::scan(disk, &config.wal_dir(), None, |located| {
         let Record::Entry(entry) = located.record else { return };
         if entry.kind == EntryKind::ConfChange {
             let wire = raftpb::ConfChange::decode(entry.data).ok().filter(|wire| wire.node_id() == id.0);

@@ -24,6 +24,8 @@ use crate::{
     dbfile::{self, For, text_of},
     failure::Failure,
     golang::path_error,
+    keys::{self, Key},
+    local::LocalFile,
     restore::NewMember,
 };
 
@@ -45,8 +47,17 @@ impl Renewal {
     ///
     /// # Errors
     /// When the directory is in use, cannot be read, or its content has changed.
-    pub fn of(data_dir: &Path, wal_dir: Option<&Path>, state: &str) -> Result<Renewal, Failure> {
-        let (files, state_now) = Files::open(data_dir, wal_dir)?;
+    pub fn of(
+        data_dir: &Path,
+        wal_dir: Option<&Path>,
+        state: &str,
+        key: Key<'_>,
+    ) -> Result<Renewal, Failure> {
+        let (files, state_now) = Files::open(data_dir, wal_dir, key)?;
+        if key.is_some() {
+            // It refuses a directory in clear, of which this would write another copy.
+            keys::for_writing(&files.member, key)?;
+        }
         let survivor = files.survivor(state_now)?;
         if survivor.state != state {
             return Err(Failure::new(format!(
@@ -73,10 +84,10 @@ impl Renewal {
     pub fn run(self, token: &str, raised_by: u64) -> Result<Vec<PathBuf>, Failure> {
         let node::Config { data_dir, wal_dir, .. } = &self.files.member;
         let workshop = Workshop::new(data_dir)?;
-        let database = workshop.0.join("db");
-        copy(&self.files.database, &database)?;
-        catch_up(&database, &self.files)?;
         let member = self.member(&workshop.0, token);
+        let database = member.file(workshop.0.join("db"));
+        copy(&self.files.database, &database.path)?;
+        catch_up(&database, &self.files)?;
         member.start_from(&database, raised_by)?;
         let place = data_dir.join("member");
         let renew = || exchange(&workshop.0.join("new/member"), &place);
@@ -97,7 +108,7 @@ impl Renewal {
         Ok(aside)
     }
 
-    /// The only member of the new cluster. It keeps the name and the addresses of the old one.
+    /// The only member of the new cluster. It keeps the name, the addresses and the keys of the old one.
     fn member(&self, workshop: &Path, token: &str) -> NewMember {
         let survivor = &self.survivor;
         let name = if survivor.name.is_empty() { "default" } else { &survivor.name };
@@ -115,6 +126,7 @@ impl Renewal {
             advertise_peer_urls: urls.join(","),
             initial_cluster: pairs.join(","),
             initial_cluster_token: token.to_owned(),
+            keys: cipher::keys_of(&*self.files.disk),
         }
     }
 }
@@ -159,7 +171,7 @@ fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
 
 /// Applies the entries that the database does not contain. The whole log counts as committed, since there is
 /// no other member that could contradict it.
-pub(super) fn catch_up(database: &Path, files: &Files) -> Result<(), Failure> {
+pub(super) fn catch_up(database: &LocalFile, files: &Files) -> Result<(), Failure> {
     let mut db = dbfile::open(database, For::Writing, None)?;
     let mut state = open_state(&db)?;
     replay(&mut state, &files.log.entries, u64::MAX, |state| {

@@ -5,16 +5,14 @@ use state::State;
 use types::raft::{Entry, HardState};
 use wal::{Record, Recovered, Report, SnapshotRecord};
 
-use crate::dbfile;
-
 /// A log that begins at the database, with the readable entries after it that are known to be committed. `None`
 /// if the log does not belong to a member of the database.
-pub(super) fn log_after(config: &node::Config, state: &State) -> Option<Recovered> {
+pub(super) fn log_after(disk: &dyn vfs::Disk, config: &node::Config, state: &State) -> Option<Recovered> {
     let applied = state.applied();
     let (mut metadata, mut hard_state) = (None, HardState::default());
     let mut entries: Vec<Entry> = Vec::new();
     // The scan ends at the damage.
-    let _ = wal::scan(&*dbfile::disk(), &config.wal_dir(), None, |located| match located.record {
+    let _ = wal::scan(disk, &config.wal_dir(), None, |located| match located.record {
         Record::Metadata(found, _) => metadata = Some(found),
         Record::HardState(found) => hard_state = found,
         Record::Entry(entry) => {

@@ -51,8 +51,9 @@ fn member(dir: &Path, name: &str) -> PathBuf {
         advertise_peer_urls: url(name[1..].parse().unwrap()),
         initial_cluster: format!("m1={},m2={},m3={}", url(1), url(2), url(3)),
         initial_cluster_token: "old".to_owned(),
+        keys: None,
     };
-    member.start_from(&database, 0).unwrap();
+    member.start_from(&member.file(database), 0).unwrap();
     data_dir
 }
 
@@ -82,14 +83,17 @@ fn survivors_are_read_and_compared() {
     write(&m1, 2, 4, &[("a", "1"), ("b", "1"), ("b", "2")]);
     write(&m2, 2, 5, &[("a", "1"), ("b", "1")]);
     write(&m3, 2, 4, &[("a", "1"), ("b", "9")]);
-    let [one, two, three] = [&m1, &m2, &m3].map(|dir| Survivor::read(dir, None).unwrap());
+    let [one, two, three] = [&m1, &m2, &m3].map(|dir| Survivor::read(dir, None, None).unwrap());
     assert_eq!((one.name.as_str(), one.last(), one.committed, one.keys), ("m1", (2, 6), 4, 2));
     assert_eq!((one.revision, two.revision), (4, 3));
     assert_eq!((one.cluster == two.cluster, one.members.len()), (true, 3));
     assert_eq!((one.surplus(&two), two.surplus(&one)), (1, 0));
-    assert_eq!((are_alike(&one, &two).unwrap(), are_alike(&two, &one).unwrap()), (Some(true), Some(true)));
     assert_eq!(
-        are_alike(&one, &three).unwrap(),
+        (are_alike(&one, &two, None).unwrap(), are_alike(&two, &one, None).unwrap()),
+        (Some(true), Some(true))
+    );
+    assert_eq!(
+        are_alike(&one, &three, None).unwrap(),
         Some(false),
         "a value differs where the logs say that none does"
     );
@@ -100,19 +104,19 @@ fn a_new_cluster_has_all_that_the_survivor_had() {
     let dir = tempfile::tempdir().unwrap();
     let m1 = member(dir.path(), "m1");
     write(&m1, 2, 4, &[("a", "1"), ("b", "1")]);
-    let planned = Survivor::read(&m1, None).unwrap();
+    let planned = Survivor::read(&m1, None, None).unwrap();
     // The member has run in the meantime.
     write(&m1, 3, 5, &[("c", "1")]);
-    let refused = Renewal::of(&m1, None, &planned.state).map(drop).unwrap_err();
+    let refused = Renewal::of(&m1, None, &planned.state, None).map(drop).unwrap_err();
     assert!(refused.text.contains("something else than when the plan was made"), "{refused}");
     assert_eq!(fs::read_dir(&m1).unwrap().count(), 1, "nothing is left of it");
 
-    let old = Survivor::read(&m1, None).unwrap();
+    let old = Survivor::read(&m1, None, None).unwrap();
     let before = fs::read(m1.join("member/snap/db")).unwrap();
-    let aside = Renewal::of(&m1, None, &old.state).unwrap().run("new", 1000).unwrap();
+    let aside = Renewal::of(&m1, None, &old.state, None).unwrap().run("new", 1000).unwrap();
     assert_eq!(aside, [m1.join("member.lost-1")]);
     assert_eq!(fs::read(m1.join("member.lost-1/snap/db")).unwrap(), before);
-    let new = Survivor::read(&m1, None).unwrap();
+    let new = Survivor::read(&m1, None, None).unwrap();
     assert_eq!((new.keys, new.revision, new.compacted), (3, old.revision + 1000, old.revision + 1000));
     assert_eq!((new.members.len(), new.name.as_str()), (1, "m1"));
     assert_eq!(new.itself().unwrap().peer_urls, ["http://127.0.0.1:1"]);
@@ -139,10 +143,10 @@ fn append(data_dir: &Path, committed: bool, data: &[(EntryKind, Vec<u8>)]) {
 
 /// Applies the whole log to the database.
 fn apply_log(data_dir: &Path) {
-    let (files, _) = Files::open(data_dir, None).unwrap();
+    let (files, _) = Files::open(data_dir, None, None).unwrap();
     let copy = data_dir.join("copy");
     fs::copy(&files.database, &copy).unwrap();
-    renew::catch_up(&copy, &files).unwrap();
+    renew::catch_up(&crate::LocalFile::clear(&copy), &files).unwrap();
     fs::rename(copy, &files.database).unwrap();
 }
 
@@ -152,16 +156,16 @@ fn a_removed_member_is_recovered_under_its_name() {
         let dir = tempfile::tempdir().unwrap();
         let m2 = member(dir.path(), "m2");
         write(&m2, 2, 4, &[("a", "1")]);
-        let id = MemberId(u64::from_str_radix(&Survivor::read(&m2, None).unwrap().id, 16).unwrap());
+        let id = MemberId(u64::from_str_radix(&Survivor::read(&m2, None, None).unwrap().id, 16).unwrap());
         let removal = cluster::Change::Remove(id).to_wire(1).encode_to_vec();
         append(&m2, committed, &[(EntryKind::ConfChange, removal)]);
         if applied {
             apply_log(&m2);
         }
-        let old = Survivor::read(&m2, None).unwrap();
+        let old = Survivor::read(&m2, None, None).unwrap();
         assert!(old.itself().unwrap().outside && old.written > 0, "{old:?}");
-        Renewal::of(&m2, None, &old.state).unwrap().run("new", 0).unwrap();
-        let new = Survivor::read(&m2, None).unwrap();
+        Renewal::of(&m2, None, &old.state, None).unwrap().run("new", 0).unwrap();
+        let new = Survivor::read(&m2, None, None).unwrap();
         assert_eq!((new.keys, new.members.len(), new.name.as_str()), (1, 1, "m2"));
         let own = new.itself().unwrap();
         assert_eq!((own.outside, own.peer_urls.join(",").as_str()), (false, "http://127.0.0.1:2"));
@@ -178,32 +182,32 @@ fn a_database_that_is_ahead_of_its_log_is_recovered() {
     let before = fs::read(&segment).unwrap();
     write(&m1, 2, 5, &[("a", "1"), ("b", "1")]);
     apply_log(&m1);
-    assert_eq!(Survivor::read(&m1, None).unwrap().damage, "");
+    assert_eq!(Survivor::read(&m1, None, None).unwrap().damage, "");
     fs::write(&segment, before).unwrap();
-    let old = Survivor::read(&m1, None).unwrap();
+    let old = Survivor::read(&m1, None, None).unwrap();
     assert_eq!((old.keys, old.last(), old.damage.as_str()), (2, (2, 5), "its log ends before its database"));
-    Renewal::of(&m1, None, &old.state).unwrap().run("new", 0).unwrap();
-    assert_eq!(Survivor::read(&m1, None).unwrap().keys, 2);
+    Renewal::of(&m1, None, &old.state, None).unwrap().run("new", 0).unwrap();
+    assert_eq!(Survivor::read(&m1, None, None).unwrap().keys, 2);
     // Nothing tells to which member this database belongs.
     fs::remove_dir_all(stranger.join("member/wal")).unwrap();
-    assert!(Survivor::read(&stranger, None).unwrap_err().text.contains("there is no log"));
+    assert!(Survivor::read(&stranger, None, None).unwrap_err().text.contains("there is no log"));
 }
 
 #[test]
 fn a_new_cluster_has_no_alarms_of_old_members_and_knows_their_ids() {
     let dir = tempfile::tempdir().unwrap();
     let m1 = member(dir.path(), "m1");
-    let ids = Survivor::read(&m1, None).unwrap().members.into_iter().map(|member| member.id);
+    let ids = Survivor::read(&m1, None, None).unwrap().members.into_iter().map(|member| member.id);
     let ids: Vec<MemberId> = ids.map(|id| MemberId(u64::from_str_radix(&id, 16).unwrap())).collect();
     let alarm = Some(AlarmRequest { action: 1, member_id: ids[0].0, alarm: AlarmType::Nospace as i32 });
     let request = InternalRaftRequest { alarm, ..InternalRaftRequest::default() };
     append(&m1, true, &[(EntryKind::Normal, request.encode_to_vec())]);
     apply_log(&m1);
-    let state = || Files::open(&m1, None).unwrap().1;
+    let state = || Files::open(&m1, None, None).unwrap().1;
     assert_eq!(state().alarms(AlarmType::None).count(), 1);
     for token in ["new", "newer"] {
-        let old = Survivor::read(&m1, None).unwrap();
-        Renewal::of(&m1, None, &old.state).unwrap().run(token, 0).unwrap();
+        let old = Survivor::read(&m1, None, None).unwrap();
+        Renewal::of(&m1, None, &old.state, None).unwrap().run(token, 0).unwrap();
         assert_eq!(state().alarms(AlarmType::None).count(), 0);
         assert!(ids.iter().all(|id| state().cluster().is_removed(*id)));
     }
@@ -216,12 +220,12 @@ fn a_failure_leaves_the_old_log_with_the_old_database() {
     let log = dir.path().join("log");
     fs::rename(m1.join("member/wal"), &log).unwrap();
     let wal_dir = Some(log.as_path());
-    let old = Survivor::read(&m1, wal_dir).unwrap();
+    let old = Survivor::read(&m1, wal_dir, None).unwrap();
     // The name appears to be unused, but no directory can be renamed to it.
     std::os::unix::fs::symlink("absent", m1.join("member.lost-1")).unwrap();
-    let failed = Renewal::of(&m1, wal_dir, &old.state).unwrap().run("new", 0).unwrap_err();
+    let failed = Renewal::of(&m1, wal_dir, &old.state, None).unwrap().run("new", 0).unwrap_err();
     assert!(failed.text.starts_with("rename "), "{failed}");
-    let now = Survivor::read(&m1, wal_dir).unwrap();
+    let now = Survivor::read(&m1, wal_dir, None).unwrap();
     assert_eq!((now.state, now.cluster), (old.state, old.cluster));
     assert!(!dir.path().join("log.lost-1").exists());
 }
@@ -232,11 +236,11 @@ fn a_log_within_the_member_is_refused() {
     let m1 = member(dir.path(), "m1");
     let log = m1.join("member/log");
     fs::rename(m1.join("member/wal"), &log).unwrap();
-    let refused = Survivor::read(&m1, Some(&log)).unwrap_err().text;
+    let refused = Survivor::read(&m1, Some(&log), None).unwrap_err().text;
     assert!(refused.contains("move it to another directory"), "{refused}");
     let outside = dir.path().join("log");
     fs::rename(&log, &outside).unwrap();
-    assert!(Survivor::read(&m1, Some(&outside)).is_ok());
+    assert!(Survivor::read(&m1, Some(&outside), None).is_ok());
 }
 
 #[test]
@@ -244,30 +248,34 @@ fn an_interrupted_exchange_is_explained() {
     let dir = tempfile::tempdir().unwrap();
     let m1 = member(dir.path(), "m1");
     let usual = m1.join("member/wal");
-    assert_eq!(Survivor::read(&m1, Some(&usual)).unwrap().wal_dir, "", "it is replaced with the member");
+    assert_eq!(
+        Survivor::read(&m1, Some(&usual), None).unwrap().wal_dir,
+        "",
+        "it is replaced with the member"
+    );
     let (log, old_log) = (dir.path().join("log"), dir.path().join("log.lost-1"));
     fs::rename(usual, &log).unwrap();
-    let old = Survivor::read(&m1, Some(&log)).unwrap();
+    let old = Survivor::read(&m1, Some(&log), None).unwrap();
     // The path does not end with the name of the directory.
     fs::create_dir(log.join("x")).unwrap();
-    Renewal::of(&m1, Some(&log.join("x/..")), &old.state).unwrap().run("new", 0).unwrap();
+    Renewal::of(&m1, Some(&log.join("x/..")), &old.state, None).unwrap().run("new", 0).unwrap();
     assert!(old_log.join("x").exists());
 
     // The directories after a power loss between the two exchanges.
     fs::rename(m1.join("member"), m1.join("new")).unwrap();
     fs::rename(m1.join("member.lost-1"), m1.join("member")).unwrap();
-    let refused = Survivor::read(&m1, Some(&log)).unwrap_err().text;
+    let refused = Survivor::read(&m1, Some(&log), None).unwrap_err().text;
     let remedy = format!("rename {} to {}", old_log.display(), log.display());
     assert!(refused.contains(&remedy), "{refused}");
     fs::remove_dir_all(&log).unwrap();
-    let refused = Survivor::read(&m1, Some(&log)).unwrap_err().text;
+    let refused = Survivor::read(&m1, Some(&log), None).unwrap_err().text;
     assert!(refused.contains(&remedy), "{refused}");
     fs::rename(&old_log, &log).unwrap();
-    assert_eq!(Survivor::read(&m1, Some(&log)).unwrap().state, old.state);
+    assert_eq!(Survivor::read(&m1, Some(&log), None).unwrap().state, old.state);
 
     fs::create_dir_all(m1.join("recover.tmp/new/member")).unwrap();
     fs::remove_dir_all(m1.join("member")).unwrap();
-    let refused = Survivor::read(&m1, Some(&log)).unwrap_err().text;
+    let refused = Survivor::read(&m1, Some(&log), None).unwrap_err().text;
     assert!(refused.contains("recover.tmp/new/member to"), "{refused}");
 }
 
@@ -275,12 +283,13 @@ fn an_interrupted_exchange_is_explained() {
 fn a_directory_in_use_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let m1 = member(dir.path(), "m1");
-    let state = Survivor::read(&m1, None).unwrap().state;
+    let state = Survivor::read(&m1, None, None).unwrap().state;
     let _running = Db::open(disk(), &m1.join("member/snap/db"), Options::default()).unwrap();
-    for refused in [Survivor::read(&m1, None).map(drop), Renewal::of(&m1, None, &state).map(drop)] {
+    for refused in [Survivor::read(&m1, None, None).map(drop), Renewal::of(&m1, None, &state, None).map(drop)]
+    {
         let text = refused.unwrap_err().text;
         assert!(text.contains("is a member running on it?"), "{text}");
     }
-    let none = Survivor::read(dir.path(), None).unwrap_err();
+    let none = Survivor::read(dir.path(), None, None).unwrap_err();
     assert!(none.text.ends_with("there is no directory `member` in it"), "{none}");
 }

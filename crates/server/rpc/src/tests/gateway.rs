@@ -279,6 +279,7 @@ async fn a_guarded_page_is_for_those_who_may_read_every_key() {
         sample: std::sync::Arc::new(|_| {}),
         page: std::sync::Arc::new(|_, _, _| Response::new(Bytes::new())),
         guarded: "/ui/secret",
+        for_root: "/ui/root",
     });
     setup.routes = serve::Routes::default().page(&[crate::Traffic::All], "/ui/", |_, _| async {
         Response::new(Bytes::from_static(b"shown")).into()

@@ -2,11 +2,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs::File,
     io::{self, Read, Write},
 };
 
 use bytes::Bytes;
+use etcdutl::Stream;
 use http::{Method, StatusCode};
 use object_store::{
     GetOptions, GetRange, GetResult, MultipartId, ObjectStore, PutMode,
@@ -195,8 +195,8 @@ impl Objects {
     }
 
     /// Uploads a file. Large files are uploaded in parts, and the object appears once all of them are complete.
-    pub(super) async fn upload(&self, name: &str, mut file: File) -> io::Result<()> {
-        let length = file.metadata()?.len();
+    pub(super) async fn upload(&self, name: &str, mut file: Stream) -> io::Result<()> {
+        let length = file.size()?;
         let piece = PIECE.max(length / PARTS_MAX + 1);
         if length <= piece {
             return self.put(name, read_piece(&mut file, piece)?).await;
@@ -211,7 +211,13 @@ impl Objects {
         sent
     }
 
-    async fn send_parts(&self, path: &Path, id: &MultipartId, mut file: File, piece: u64) -> io::Result<()> {
+    async fn send_parts(
+        &self,
+        path: &Path,
+        id: &MultipartId,
+        mut file: Stream,
+        piece: u64,
+    ) -> io::Result<()> {
         let (client, mut parts, mut length) = (&self.service.client, Vec::new(), 0);
         loop {
             let body = read_piece(&mut file, piece)?;
@@ -280,7 +286,7 @@ impl Objects {
 }
 
 /// The next bytes of a file; fewer at its end.
-fn read_piece(file: &mut File, most: u64) -> io::Result<Bytes> {
+fn read_piece(file: &mut Stream, most: u64) -> io::Result<Bytes> {
     let mut piece = Vec::new();
     file.take(most).read_to_end(&mut piece)?;
     Ok(piece.into())

@@ -1,5 +1,7 @@
 //! `backup drill`: checks that a backup can be restored, and measures how long that takes.
 
+mod key;
+
 use std::{
     fs::DirBuilder,
     hash::{BuildHasher, RandomState},
@@ -15,6 +17,7 @@ use etcdutl::NewMember;
 use proto::etcdserverpb as pb;
 use serde_json::json;
 
+use self::key::DrillKey;
 use super::{answer, bytes, span, target};
 use crate::{
     context::Context,
@@ -85,8 +88,9 @@ struct Shown {
 
 pub(crate) async fn run(context: Context) -> Done {
     let target = target(&context)?;
+    let key = DrillKey::of(&context)?;
     let mut scratch = scratch(&context)?;
-    let shown = prove(&target, &mut scratch).await;
+    let shown = prove(&target, &key, &mut scratch).await;
     drop(scratch);
     // A forgotten flag says nothing about the backup.
     if shown.as_ref().is_err_and(|failed| failed.code == MISUSED) {
@@ -143,7 +147,7 @@ fn note(target: &Target, shown: &Done<Shown>) {
 }
 
 /// Restores the newest state, and starts a member with it.
-async fn prove(target: &Target, scratch: &mut Scratch) -> Done<Shown> {
+async fn prove(target: &Target, key: &DrillKey, scratch: &mut Scratch) -> Done<Shown> {
     let [clients, peers] =
         ["client", "peer"].map(|name| format!("unix://{}", scratch.sockets.join(name).display()));
     let data_dir = scratch.path.join("data");
@@ -161,13 +165,17 @@ async fn prove(target: &Target, scratch: &mut Scratch) -> Done<Shown> {
             advertise_peer_urls: peers.clone(),
             initial_cluster: format!("{NAME}={peers}"),
             initial_cluster_token: String::new(),
-        },
+            keys: None,
+        }
+        .encrypted(key.source.as_ref())
+        // That says nothing about the backup.
+        .map_err(|failure| Failed::misused(failure.text))?,
     };
     let begun = Instant::now();
     let restored = backup::restore(&restore, &|line| output::tell(&format!("{line}\n")))?;
     let built = begun.elapsed();
     output::tell("starting a member on it\n");
-    scratch.member = Some(start(&data_dir, &clients, &peers, &scratch.path)?);
+    scratch.member = Some(start(&data_dir, &clients, &peers, &scratch.path, key)?);
     let keys = ask(scratch, &clients, &restored).await?;
     if keys != restored.keys {
         return Err(Failed::new(format!("the member has {keys} keys, but the backup has {}", restored.keys)));
@@ -175,7 +183,7 @@ async fn prove(target: &Target, scratch: &mut Scratch) -> Done<Shown> {
     Ok(Shown { restored, keys, built, served: begun.elapsed() })
 }
 
-fn start(data_dir: &Path, clients: &str, peers: &str, folder: &Path) -> Done<Child> {
+fn start(data_dir: &Path, clients: &str, peers: &str, folder: &Path, key: &DrillKey) -> Done<Child> {
     let failed = |error: std::io::Error| Failed::new(format!("a member cannot be started: {error}"));
     let log = std::fs::File::create(folder.join("log")).map_err(failed)?;
     let mut command = Command::new(std::env::current_exe().map_err(failed)?);
@@ -195,6 +203,7 @@ fn start(data_dir: &Path, clients: &str, peers: &str, folder: &Path) -> Done<Chi
     variables.filter(|name| name.to_string_lossy().starts_with("ETCD_")).for_each(|name| {
         command.env_remove(name);
     });
+    key.pass_to(&mut command);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn().map_err(failed)
 }
 

@@ -98,6 +98,7 @@ fn settings(context: &Context) -> Done<Undo> {
         actions,
         include_leased: flags.bool("include-leased"),
         other_cluster: flags.bool("other-cluster"),
+        key: crate::commands::encryption::key(context)?,
     })
 }
 

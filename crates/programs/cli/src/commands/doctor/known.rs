@@ -10,7 +10,7 @@ use super::{
     metrics::Metrics,
     space,
 };
-use crate::commands::status::Seen;
+use crate::commands::{encryption::members::Member, status::Seen};
 
 /// A member and its status.
 #[derive(Clone, Debug)]
@@ -21,6 +21,8 @@ pub struct Known {
     pub learner: bool,
     /// Its status, or why it does not answer.
     pub status: Result<pb::StatusResponse, String>,
+    /// What it reports about its encryption.
+    pub encryption: keysource::Report,
 }
 
 /// The findings, worst first, as objects with `weight`, `what`, `at`, `why` and `next`. `page` contains the metrics of the
@@ -32,9 +34,15 @@ pub fn findings(
     page: &str,
     backup: Option<&backup::Summary>,
 ) -> Value {
+    let encrypted = |one: &Known| Member {
+        name: format!("{:x}", one.id),
+        report: one.status.as_ref().map(|_| one.encryption.clone()).map_err(Clone::clone),
+        ..Member::default()
+    };
+    let keys: Vec<Member> = known.iter().map(encrypted).collect();
     let seen: Vec<Seen> = known
         .into_iter()
-        .map(|Known { id, learner, status }| {
+        .map(|Known { id, learner, status, .. }| {
             // Addresses are not checked, because the client may be on the same machine.
             Seen { id, name: String::new(), learner, endpoint: format!("{id:x}"), status }
         })
@@ -45,6 +53,7 @@ pub fn findings(
     space(&seen, alarms, &mut found);
     from_metrics(&format!("{own:x}"), &Metrics::read(page), &mut found);
     found.extend(backup.and_then(super::of_backup));
+    super::encryption::check(&keys, &mut found);
     document(found)
 }
 
@@ -75,7 +84,8 @@ mod tests {
 
     #[test]
     fn members_that_are_down_come_first_and_are_named_by_their_ids() {
-        let known = |id, status| Known { id, learner: false, status };
+        let known =
+            |id, status| Known { id, learner: false, status, encryption: keysource::Report::default() };
         let well = pb::StatusResponse { leader: 1, db_size: 90, db_size_quota: 100, ..Default::default() };
         let all = vec![known(1, Ok(well.clone())), known(2, Ok(well)), known(0xab, Err("it refuses".into()))];
         let found = findings(all, &[], 1, "", None);

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use client::Client;
 use cmdline::words;
-use etcdutl::Survivor;
+use etcdutl::{Key, Survivor};
 use proto::etcdserverpb as pb;
 use serde_json::{Value, json};
 
@@ -68,11 +68,11 @@ impl Live {
 ///
 /// # Errors
 /// When it leads to no survivor.
-pub(super) async fn read(word: &str, wal_dir: Option<&Path>, context: &Context) -> Done<Place> {
+pub(super) async fn read(word: &str, wal_dir: Option<&Path>, key: Key<'_>, context: &Context) -> Done<Place> {
     let path = words::to_os(word);
     let path = Path::new(&path);
     if path.is_dir() {
-        return Ok(Place::Files(vec![Survivor::read(path, wal_dir)?]));
+        return Ok(Place::Files(vec![Survivor::read(path, wal_dir, key)?]));
     }
     if path.is_file() {
         return Ok(Place::Files(from_file(word, path)?));

@@ -8,8 +8,8 @@ use super::{
 };
 use crate::output::count;
 
-/// The plan as text.
-pub(super) fn text(verdict: &Verdict, left: &[Survivor], live: &[Live]) -> String {
+/// The plan as text. `key_flags` are the flags with which the user has named a key.
+pub(super) fn text(verdict: &Verdict, left: &[Survivor], live: &[Live], key_flags: &str) -> String {
     let (all, present) = voters(left, live);
     let number = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
     let verb = if present.len() == 1 { "is" } else { "are" };
@@ -29,13 +29,14 @@ pub(super) fn text(verdict: &Verdict, left: &[Survivor], live: &[Live]) -> Strin
             let mut text =
                 format!("{here}, and {} must run. {}\n\n", all.len() / 2 + 1, choice(left, *chosen));
             text.push_str(&format!(
-                "On the machine of {}, with no member running on {}:\n\n  mainstay recover apply {}{} --state {}\n\n{}",
+                "On the machine of {}, with no member running on {}:\n\n  mainstay recover apply {}{}{} --state {}\n\n{}",
                 label(&best.name, &best.id),
                 best.data_dir,
                 quoted(&best.data_dir),
                 wal_flag(best),
+                key_flags_of(best, key_flags),
                 best.state,
-                after_apply(best)
+                after_apply(best, key_flags)
             ));
             text
         }
@@ -93,10 +94,10 @@ fn choice(left: &[Survivor], chosen: usize) -> String {
 }
 
 /// The steps after `apply`: the survivor starts, and the others join it.
-pub(super) fn after_apply(survivor: &Survivor) -> String {
+pub(super) fn after_apply(survivor: &Survivor, key_flags: &str) -> String {
     let Some(own) = survivor.itself() else { return String::new() };
-    let wal = wal_flag(survivor);
-    let mut text = format!("Then start it:\n\n  {}{wal}\n", start(own, &survivor.data_dir));
+    let (wal, key) = (wal_flag(survivor), key_flags_of(survivor, key_flags));
+    let mut text = format!("Then start it:\n\n  {}{wal}{key}\n", start(own, &survivor.data_dir));
     let others: Vec<&Peer> = survivor.members.iter().filter(|member| member.id != survivor.id).collect();
     let url = own.client_urls.first();
     if let Some(url) = url.filter(|_| !others.is_empty()) {
@@ -104,7 +105,7 @@ pub(super) fn after_apply(survivor: &Survivor) -> String {
             "\nThen, each on its own machine with an empty data directory, the members that join it:\n\n",
         );
         for other in others {
-            text.push_str(&format!("  {} --join {}\n", start(other, "DIRECTORY"), quoted(url)));
+            text.push_str(&format!("  {} --join {}{key}\n", start(other, "DIRECTORY"), quoted(url)));
         }
         if config::Url::parse(url).is_ok_and(|url| url.is_local()) {
             text.push_str(&format!(
@@ -116,6 +117,15 @@ pub(super) fn after_apply(survivor: &Survivor) -> String {
     }
     text.push_str("\nAdd their other flags, such as those for certificates.\n");
     text
+}
+
+/// The flags for the key of an encrypted survivor. One from another machine has been read without them.
+fn key_flags_of<'a>(survivor: &Survivor, given: &'a str) -> &'a str {
+    match given {
+        _ if !survivor.encrypted => "",
+        "" => " --encryption-key-file FILE",
+        given => given,
+    }
 }
 
 fn wal_flag(survivor: &Survivor) -> String {
@@ -168,7 +178,7 @@ mod tests {
         let mut left = [survivor(1, (5, 20)), survivor(2, (4, 30))];
         left[0].state = "5-20-abc".into();
         left[0].members[3].client_urls = vec!["https://db4.example:2379".into()];
-        let text = text(&Verdict::Renew { chosen: 0 }, &left, &[]);
+        let text = text(&Verdict::Renew { chosen: 0 }, &left, &[], "");
         for part in [
             "2 of 5 voting members are left, and 3 must run. m1 has the most.",
             "m2 has entries of the log that m1 lacks (27);",
@@ -186,9 +196,9 @@ mod tests {
     fn an_address_that_only_this_machine_reaches_is_explained() {
         let mut survivor = survivor(1, (5, 20));
         let note = "cannot be reached from other machines";
-        assert!(!after_apply(&survivor).contains(note));
+        assert!(!after_apply(&survivor, "").contains(note));
         survivor.members[0].client_urls = vec!["http://localhost:2379".into()];
-        assert!(after_apply(&survivor).contains(&format!("\nhttp://localhost:2379 {note}.")));
+        assert!(after_apply(&survivor, "").contains(&format!("\nhttp://localhost:2379 {note}.")));
     }
 
     #[test]

@@ -14,7 +14,7 @@ struct Member {
 impl Member {
     fn new() -> Member {
         let bench = Bench::new();
-        bench.restore("s.db", "r").run(Log::Silent).unwrap();
+        bench.restore("s.db", "r").run(None, Log::Silent).unwrap();
         Member { bench }
     }
 
@@ -28,13 +28,13 @@ impl Member {
 
     /// The reason why a server would not start, as `migrate check` reports it. Empty if it would start.
     fn blocks(&self) -> String {
-        let report = report::read(&self.bench.path("r"), Start::default()).unwrap();
+        let report = report::read(&self.bench.path("r"), Start::default(), None).unwrap();
         if report.blocked() { report.to_table() } else { String::new() }
     }
 
     /// The losses that `repair --show-loss` reports; empty if there are none.
     fn loss(&self) -> String {
-        let loss = loss::read(&self.bench.path("r"), None).unwrap();
+        let loss = loss::read(&self.bench.path("r"), None, None).unwrap();
         if loss.any { loss.text } else { String::new() }
     }
 }
@@ -86,7 +86,7 @@ fn a_log_without_its_committed_entries() {
 fn a_database_of_another_cluster() {
     let member = Member::new();
     let other = Restore { initial_cluster_token: "other".into(), ..member.bench.restore("s.db", "other") };
-    other.run(Log::Silent).unwrap();
+    other.run(None, Log::Silent).unwrap();
     fs::copy(member.bench.path("other/member/snap/db"), member.db()).unwrap();
     assert!(member.blocks().contains("they are of different members or clusters"), "{}", member.blocks());
 }
@@ -96,7 +96,7 @@ fn etcd_35_entries_about_its_members_are_accepted() {
     let member = Member::new();
     let migrate = |minor| {
         let (data_dir, target) = (member.bench.text("r"), Version::new(3, minor, 0));
-        Migrate { data_dir, target, force: false, patience: None }.run(Log::Silent)
+        Migrate { data_dir, target, force: false, patience: None }.run(None, Log::Silent)
     };
     migrate(5).unwrap();
     let (mut wal, recovered) = member.log();

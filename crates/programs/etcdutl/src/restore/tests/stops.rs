@@ -74,7 +74,8 @@ fn restore_until(restore: &Restore, stop: usize) -> bool {
     let disk: Arc<dyn Disk> = Arc::new(Stopping { changes: AtomicUsize::new(0), stop });
     let members = restore.members(Log::Silent).unwrap();
     restore.check_targets().unwrap();
-    let checked = restore.check_snapshot().unwrap();
+    let snapshot = crate::LocalFile::clear(&restore.snapshot);
+    let checked = (&snapshot, restore.check_snapshot(&snapshot).unwrap());
     build::build(restore, &members, Some(checked), &disk, Log::Silent).is_ok()
 }
 
@@ -98,7 +99,7 @@ fn stop_everywhere(is_there: bool, wal_dir: &str) {
         let (data_dir, log) = (bench.path(&target), PathBuf::from(restore.wal_dir()));
         if log.exists() {
             refused += 1;
-            assert!(restore.run(Log::Silent).is_err(), "stopped at {stop}: restored over a log");
+            assert!(restore.run(None, Log::Silent).is_err(), "stopped at {stop}: restored over a log");
             let config = dbfile::member(&data_dir, Some(&log));
             // The first attempt to start also writes files.
             for _ in 0..2 {
@@ -109,7 +110,7 @@ fn stop_everywhere(is_there: bool, wal_dir: &str) {
             undone += 1;
             let seen = if is_there { data_dir.join("member") } else { data_dir };
             assert!(!seen.exists(), "stopped at {stop}: it looks like a member's");
-            restore.run(Log::Silent).unwrap();
+            restore.run(None, Log::Silent).unwrap();
         }
     }
     assert!(undone > 3 && refused > 1, "{undone} stops before the log, {refused} behind it");
@@ -128,7 +129,8 @@ fn only_the_checked_snapshot_is_restored() {
     let bench = Bench::new();
     let restore = bench.restore("s.db", "r");
     let members = restore.members(Log::Silent).unwrap();
-    let checked = restore.check_snapshot().unwrap();
+    let snapshot = crate::LocalFile::clear(&restore.snapshot);
+    let checked = (&snapshot, restore.check_snapshot(&snapshot).unwrap());
     let mut bytes = fs::read(&restore.snapshot).unwrap();
     let value = bytes.windows(100).position(|bytes| bytes == [b'v'; 100]).unwrap();
     bytes[value] = b'w';

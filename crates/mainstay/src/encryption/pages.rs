@@ -1,0 +1,47 @@
+//! The pages with which `mainstay encryption` reads the report of a member and starts a rotation.
+
+use http::{HeaderValue, Method, Response, StatusCode, header::CONTENT_TYPE};
+use keysource::Report;
+use serde_json::json;
+use serve::{Answer, Routes, Traffic};
+use ui::Site;
+
+use super::Handle;
+
+impl Handle {
+    /// Adds both pages. `rpc` lets only root reach [`Report::ROTATE_PATH`]; `site` refuses what other sites make a
+    /// browser send.
+    pub(crate) fn mount(&self, routes: Routes, site: &Site) -> Routes {
+        [(Report::PATH, Method::GET), (Report::ROTATE_PATH, Method::POST)].into_iter().fold(
+            routes,
+            |routes, (path, method)| {
+                let (handle, site) = (self.clone(), site.clone());
+                routes.page(&[Traffic::All, Traffic::Http], path, move |peer, request| {
+                    let (request, _) = request.into_parts();
+                    let refusal = match site.refuse_other_sites(&peer, &request) {
+                        None if request.method != method => {
+                            Some(Answer::error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed"))
+                        }
+                        refusal => refusal.map(Answer::from),
+                    };
+                    let handle = handle.clone();
+                    async move {
+                        match refusal {
+                            Some(refusal) => refusal,
+                            None => handle.answer(path == Report::ROTATE_PATH).await,
+                        }
+                    }
+                })
+            },
+        )
+    }
+
+    async fn answer(&self, rotates: bool) -> Answer {
+        if rotates && let Err(why) = self.rotate().await {
+            return Answer::error(StatusCode::CONFLICT, &why);
+        }
+        let mut response = Response::new(bytes::Bytes::from(json!(self.report()).to_string()));
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        response.into()
+    }
+}

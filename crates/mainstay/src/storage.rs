@@ -1,0 +1,82 @@
+//! Opens the disk of a member. Its start, its donors, the snapshots of peers, joins and replacements all write through
+//! this one disk, which has the keys if the directory is encrypted. Code that only asks whether files exist, or keeps
+//! notes without keys and values, may use the plain disk.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use anyhow::Result;
+use cipher::KeySource;
+use config::Settings;
+use keysource::Source;
+use node::BootError;
+use telemetry::log;
+use vfs::{Disk, RealDisk};
+
+use crate::encryption::{self, Encryption};
+
+/// The first and the longest pause between two attempts to get a key.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// Time after which the wait is logged again.
+const AGAIN: Duration = Duration::from_secs(30);
+
+/// The disk of a member. It stays valid when the member starts again in this process, so that needs no key source.
+#[derive(Clone)]
+pub struct Storage {
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) encryption: Option<Encryption>,
+    /// Whether the member keeps a backup that is not encrypted.
+    pub(crate) backup_in_clear: bool,
+}
+
+impl Storage {
+    /// The disk for a directory in clear. A start refuses an encrypted one with it.
+    pub(crate) fn clear() -> Storage {
+        Storage { disk: Arc::new(RealDisk), encryption: None, backup_in_clear: false }
+    }
+
+    /// Gets the keys of the directory, or makes keys for a new one. Writes nothing. Waits while the key source does
+    /// not answer, because a plugin may start after the member. Returns `None` if `pause` has returned `true`.
+    ///
+    /// # Errors
+    /// Fails if the key is wrong, missing for an encrypted directory, or given for one in clear.
+    pub(crate) fn open(
+        config: &node::Config,
+        settings: &Settings,
+        pause: impl Fn(Duration) -> bool,
+    ) -> Result<Option<Storage>> {
+        let source = settings.encryption.as_ref().map(Source::new).transpose();
+        let source = source.map_err(anyhow::Error::msg)?.map(Arc::new);
+        let (mut wait, mut logged) = (PAUSE_MIN, None::<Instant>);
+        let disk = loop {
+            let wrapper = source.clone().map(|source| KeySource::new(source));
+            match node::open_disk(config, Arc::new(RealDisk), wrapper, encryption::now()) {
+                Err(BootError::Keys(error)) if error.is_unavailable() => {
+                    if logged.is_none_or(|at| at.elapsed() >= AGAIN) {
+                        log!(Warn, "waiting for the encryption key", "error" => error.to_string());
+                        logged = Some(Instant::now());
+                    }
+                }
+                opened => break opened?,
+            }
+            if pause(wait) {
+                return Ok(None);
+            }
+            wait = PAUSE_MAX.min(2 * wait);
+        };
+        let rotate_every = settings.encryption.as_ref().and_then(|wanted| wanted.rotate_every);
+        let encryption = source.zip(cipher::keys_of(&*disk)).map(|(source, keys)| Encryption {
+            source,
+            keys,
+            rotate_every,
+        });
+        let backup_in_clear = settings.backup.as_ref().is_some_and(|backup| backup.encrypt_to.is_empty());
+        if encryption.is_some() && backup_in_clear {
+            log!(Warn, "the data directory is encrypted, but the backup is not: set --backup-encrypt-to");
+        }
+        Ok(Some(Storage { disk, encryption, backup_in_clear }))
+    }
+}

@@ -1,0 +1,59 @@
+//! The key that encrypts the member of a drill: the user's, or a random one if the backup is encrypted. What is
+//! encrypted in the backup then never lies in clear in the temporary directory.
+
+use std::{process::Command, sync::Arc};
+
+use cipher::{KeyBytes, KeySource, LocalKeys};
+use cmdline::words;
+
+use crate::{
+    commands::encryption,
+    context::Context,
+    fail::{Done, Failed},
+};
+
+/// The variable in which the member gets a random key, which must not be in a file or in its arguments.
+const VARIABLE: &str = "MAINSTAY_DRILL_KEY";
+
+/// See the module.
+#[derive(Default)]
+pub(super) struct DrillKey {
+    /// `None` for a member in clear.
+    pub(super) source: Option<KeySource>,
+    /// The member's flags for it.
+    flags: Vec<String>,
+    /// The value of [`VARIABLE`].
+    random: Option<String>,
+}
+
+impl DrillKey {
+    pub(super) fn of(context: &Context) -> Done<DrillKey> {
+        if let Some(source) = encryption::key(context)? {
+            let given = keysource::words_of(&context.flags);
+            let mut flags: Vec<_> = given.iter().map(|(name, value)| format!("--{name}={value}")).collect();
+            flags.push(format!(
+                "--encryption-key-timeout={}ns",
+                context.flags.nanos("encryption-key-timeout")
+            ));
+            return Ok(DrillKey { source: Some(source), flags, random: None });
+        }
+        if context.flags.text("key-file").is_empty() {
+            return Ok(DrillKey::default());
+        }
+        let (mut key, random) = (KeyBytes::default(), cipher::system_randomness());
+        random
+            .fill(&mut key)
+            .map_err(|error| Failed::new(format!("there is no key for the member: {error}")))?;
+        Ok(DrillKey {
+            source: Some(KeySource::new(Arc::new(LocalKeys::new(key, Vec::new(), random)))),
+            flags: vec![format!("--encryption-key-command=echo ${VARIABLE}")],
+            random: Some(key.iter().map(|byte| format!("{byte:02x}")).collect()),
+        })
+    }
+
+    /// Adds the key to the command that starts the member.
+    pub(super) fn pass_to(&self, member: &mut Command) {
+        member.args(self.flags.iter().map(|flag| words::to_os(flag)));
+        member.envs(self.random.iter().map(|key| (VARIABLE, key)));
+    }
+}

@@ -1,0 +1,271 @@
+//! `encryption`: keys, rotations and conversions.
+
+pub(super) mod members;
+
+use std::{
+    io::ErrorKind,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use cipher::KeySource;
+use client::{Endpoint, Settings};
+use cmdline::words;
+use etcdutl::Conversion;
+use keysource::{KeyReport, Problem, Report};
+use serde_json::{Value, json};
+
+use self::members::Member;
+use super::{recover::quoted, status::members as statuses};
+use crate::{
+    context::Context,
+    fail::{Done, Failed, UNHEALTHY},
+    output::{self, Format, Row, shown},
+};
+
+const HEADS: &[&str] = &["MEMBER", "KEY", "SOURCE", "DATA KEY", "SINCE", "STATE"];
+/// Interval at which `rotate --wait` asks the members.
+const POLL: Duration = Duration::from_millis(200);
+/// Minimum timeout for the start of a rotation, which waits for the key source.
+const ROTATE_PATIENCE: Duration = Duration::from_secs(60);
+
+/// The source of the key that the flags name.
+pub(super) fn key(context: &Context) -> Done<Option<KeySource>> {
+    keysource::from_flags(&context.flags).map_err(Failed::misused)
+}
+
+/// The flags that name the key, for a command that is printed. A key command may have a password, and is left out.
+pub(super) fn key_flags(context: &Context) -> String {
+    let flag = |(name, value): (&str, &str)| match name {
+        "encryption-key-command" => format!(" --{name} COMMAND"),
+        _ => format!(" --{name} {}", quoted(value)),
+    };
+    keysource::words_of(&context.flags).into_iter().map(flag).collect()
+}
+
+fn path_of(word: &str) -> PathBuf {
+    words::to_os(word).into()
+}
+
+pub(crate) async fn new_key(context: Context) -> Done {
+    let (name, adds) = (context.arg(0), context.flags.bool("add"));
+    let written =
+        if adds { keysource::add_key(&path_of(name)) } else { keysource::create_key_file(&path_of(name)) };
+    let id = written.map_err(|error| match error.kind() {
+        ErrorKind::AlreadyExists => Failed::new(format!("{name} exists, and data may need the key in it"))
+            .next(format!("mainstay encryption new-key {} --add", quoted(name))),
+        _ => Failed::new(format!("no key was written to {name}: {error}")),
+    })?;
+    let row = Row::new([("key_id", json!(id)), ("file", json!(name))], vec![id.clone()]);
+    let next = match adds {
+        true => "The older keys can be removed from it once `mainstay encryption status` shows this one.\n",
+        false => "",
+    };
+    let plain = format!(
+        "{id}\nKeep a copy of {name} in a safe place, away from the data, which is lost without it.\n{next}"
+    );
+    output::one(context.format, row, plain)
+}
+
+pub(crate) async fn enable(context: Context) -> Done {
+    convert(&context, true)
+}
+
+pub(crate) async fn disable(context: Context) -> Done {
+    convert(&context, false)
+}
+
+fn convert(context: &Context, encrypt: bool) -> Done {
+    let source = key(context)?.ok_or_else(|| {
+        Failed::misused("the key is missing").next(
+            "--encryption-key-file FILE, --encryption-key-command COMMAND or --encryption-kms-socket SOCKET",
+        )
+    })?;
+    let name = context.arg(0);
+    let wal_dir = Some(context.flags.text("wal-dir")).filter(|dir| !dir.is_empty()).map(path_of);
+    let conversion = etcdutl::convert(&path_of(name), wal_dir.as_deref(), source, encrypt)?;
+    for left in leftovers(&path_of(name), wal_dir.as_deref()).iter().filter(|_| encrypt) {
+        let left = shown(left.as_os_str().as_encoded_bytes());
+        output::tell(&format!(
+            "Warning: {left} was not converted, and may have data in clear: remove it if you can\n"
+        ));
+    }
+    let changed = !matches!(conversion, Conversion::Unchanged);
+    let is = if changed { "is now" } else { "was already" };
+    let key_id = etcdutl::stored_status(&path_of(name))?.map(|status| status.key_id);
+    let plain = match &key_id {
+        Some(id) => format!(
+            "{name} {is} encrypted, with the key {}.\nStart its member with{}\n",
+            shown(id.as_bytes()),
+            key_flags(context)
+        ),
+        None => format!(
+            "{name} {is} in clear. Start its member without the flags for a key, or start etcd on it.\n"
+        ),
+    };
+    let fields = [("directory", json!(name)), ("key_id", json!(key_id)), ("changed", json!(changed))];
+    output::one(context.format, Row::new(fields, vec![name.to_owned()]), plain)
+}
+
+/// What lies beside a member's files: the directories that a replacement or a recovery has set aside, and copies that
+/// users have made.
+fn leftovers(data_dir: &Path, wal_dir: Option<&Path>) -> Vec<PathBuf> {
+    let entries =
+        |dir: &Path| std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    // The member's own notes are shorter than any database.
+    let may_have_data =
+        |path: &PathBuf| path.metadata().is_ok_and(|about| about.is_dir() || about.len() > 4096);
+    let is_own = |path: &PathBuf| {
+        ["member", "fixtures", "lost+found"].iter().any(|name| path.ends_with(name))
+            || wal_dir.is_some_and(|dir| dir.canonicalize().ok() == path.canonicalize().ok())
+    };
+    let old_logs = wal_dir.into_iter().flat_map(|dir| {
+        (1..)
+            .map(|number| dir.with_added_extension(format!("lost-{number}")))
+            .take_while(|path| path.exists())
+    });
+    let mut found: Vec<PathBuf> =
+        entries(data_dir).filter(may_have_data).filter(|path| !is_own(path)).chain(old_logs).collect();
+    found.sort_unstable();
+    found.dedup();
+    found
+}
+
+pub(crate) async fn status(context: Context) -> Done {
+    let members = match context.args.first() {
+        Some(name) => vec![of_directory(name, &path_of(name))?],
+        None => ask(&context).await?.1,
+    };
+    print(&context, &members)?;
+    let is_well =
+        |member: &Member| member.report.is_ok() && member.key().is_none_or(|key| key.problem.is_none());
+    if members.iter().all(is_well) { Ok(()) } else { Err(Failed::quietly(UNHEALTHY)) }
+}
+
+fn of_directory(name: &str, path: &Path) -> Done<Member> {
+    let key = etcdutl::stored_status(path)?.map(KeyReport::from);
+    Ok(Member { name: name.to_owned(), report: Ok(Report { key, ..Report::default() }), ..Member::default() })
+}
+
+/// The settings with the user's token, and the members with their reports.
+async fn ask(context: &Context) -> Done<(Settings, Vec<Member>)> {
+    let client = context.connect().await?;
+    let settings = Settings { token: client.token(), ..client.settings().clone() };
+    let members = match context.flags.text("http-endpoints") {
+        "" => statuses(&client).await?.iter().map(Member::of).collect(),
+        list => {
+            let at = |place: &str| Member {
+                name: place.to_owned(),
+                endpoint: place.to_owned(),
+                ..Member::default()
+            };
+            list.split(',').map(str::trim).map(at).collect()
+        }
+    };
+    let members = members::ask(&settings, members, context.timeout()).await;
+    Ok((settings, members))
+}
+
+pub(crate) async fn rotate(context: Context) -> Done {
+    let (settings, mut members) = ask(&context).await?;
+    let is_named = |member: &Member, name: &String| [&member.name, &member.id].contains(&name);
+    if let Some(name) = context.args.iter().find(|name| !members.iter().any(|member| is_named(member, name)))
+    {
+        return Err(Failed::new(format!("there is no member {name:?}")).next("mainstay encryption status"));
+    }
+    members.retain(|member| match context.args.is_empty() {
+        true => member.report.is_err() || member.key().is_some(),
+        false => context.args.iter().any(|name| is_named(member, name)),
+    });
+    if members.is_empty() {
+        return Err(Failed::new("no member is encrypted").next("mainstay encryption enable --help"));
+    }
+    for member in members.iter_mut().filter(|member| member.report.is_ok()) {
+        member.report = begin(&settings, &member.endpoint).await;
+    }
+    let is_busy = |member: &Member| member.key().is_some_and(|key| key.rotation_percent.is_some());
+    while context.flags.bool("wait") && members.iter().any(is_busy) {
+        tokio::time::sleep(POLL).await;
+        members = members::ask(&settings, members, context.timeout()).await;
+    }
+    print(&context, &members)?;
+    let failed: Vec<String> =
+        members.iter().filter(|member| member.report.is_err()).map(|member| member.name.clone()).collect();
+    match failed.is_empty() {
+        true => Ok(()),
+        false => Err(Failed::new(format!("the rotation is not confirmed for {}", failed.join(", ")))
+            .next("the same command for these members, when the reasons above are gone")),
+    }
+}
+
+async fn begin(settings: &Settings, place: &str) -> Result<Report, String> {
+    let endpoint = Endpoint::parse(place, settings.secure).map_err(|error| error.to_string())?;
+    let request_timeout = settings.request_timeout.max(Some(ROTATE_PATIENCE));
+    let posted =
+        client::post(&endpoint, &Settings { request_timeout, ..settings.clone() }, Report::ROTATE_PATH).await;
+    let text = posted.map_err(|error| {
+        // Refusals of the gateway are JSON.
+        let what = Failed::from(error).what;
+        let message = what.find('{').and_then(|at| serde_json::from_str::<Value>(&what[at..]).ok());
+        match message.as_ref().and_then(|refusal| refusal["message"].as_str()) {
+            Some(message)
+                if ["permission denied", "user name is empty"].iter().any(|part| message.contains(part)) =>
+            {
+                format!("{message}: --user must name a user with the role root")
+            }
+            Some(message) => message.to_owned(),
+            None => what,
+        }
+    })?;
+    serde_json::from_str(&text).map_err(|error| format!("its answer is not a report: {error}"))
+}
+
+fn print(context: &Context, members: &[Member]) -> Done {
+    output::rows(context.format, HEADS, members.iter().map(row).collect())?;
+    if context.format != Format::Plain {
+        return Ok(());
+    }
+    let reasons = members.iter().filter_map(|member| {
+        let problem = member.key().and_then(|key| key.problem).map(members::explain);
+        let reason = member.report.as_ref().err().map(|reason| shown(reason.as_bytes()));
+        Some(format!(
+            "\n{}: {}",
+            member.name,
+            reason.or(problem.map(|(what, next)| format!("{what}; {next}")))?
+        ))
+    });
+    let reasons: String = reasons.collect();
+    if reasons.is_empty() { Ok(()) } else { output::say(format!("{reasons}\n")) }
+}
+
+fn row(member: &Member) -> Row {
+    let mut cells = vec![String::new(); HEADS.len()];
+    cells[0].clone_from(&member.name);
+    cells[5] = match (&member.report, member.key()) {
+        (Err(_), _) => "unknown".to_owned(),
+        (Ok(_), None) => "not encrypted".to_owned(),
+        (Ok(_), Some(key)) => {
+            let facts = [
+                shown(key.key_id.as_bytes()),
+                shown(key.source.as_bytes()),
+                key.data_key.to_string(),
+                members::since(key),
+            ];
+            cells.splice(1..5, facts);
+            match (key.problem, key.rotation_percent) {
+                (Some(Problem::Unavailable), _) => "source unavailable".to_owned(),
+                (Some(Problem::WrongKey), _) => "key missing".to_owned(),
+                (Some(Problem::RotationFailed), _) => "rotation failed".to_owned(),
+                (None, Some(percent)) => format!("rotating, {percent} %"),
+                (None, None) => "encrypted".to_owned(),
+            }
+        }
+    };
+    let fields = [
+        ("member", json!(member.name)),
+        ("encrypted", json!(member.report.as_ref().ok().map(|report| report.key.is_some()))),
+        ("key", json!(member.key())),
+        ("error", json!(member.report.as_ref().err())),
+    ];
+    Row::new(fields, cells)
+}

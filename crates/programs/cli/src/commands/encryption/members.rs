@@ -1,0 +1,125 @@
+//! Asks members about their encryption, for `encryption`, `status` and `doctor`.
+
+use std::time::Duration;
+
+use backup::Time;
+use client::{Endpoint, Settings, fetch};
+use keysource::{KeyReport, Problem, Report};
+use tokio::task::JoinSet;
+
+use crate::{commands::status::Seen, fail::Failed, output::shown};
+
+/// Timeout for `status` and `doctor`. It is short because they must also work while members are down.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// A member with its report, or the reason why there is none.
+#[derive(Clone, Debug)]
+pub(in crate::commands) struct Member {
+    /// Fit for a terminal.
+    pub(in crate::commands) name: String,
+    pub(in crate::commands) id: String,
+    pub(in crate::commands) endpoint: String,
+    pub(in crate::commands) report: Result<Report, String>,
+}
+
+impl Default for Member {
+    fn default() -> Member {
+        Member {
+            name: String::new(),
+            id: String::new(),
+            endpoint: String::new(),
+            report: Ok(Report::default()),
+        }
+    }
+}
+
+impl Member {
+    /// A member that has not been asked yet.
+    pub(in crate::commands) fn of(seen: &Seen) -> Member {
+        Member {
+            name: seen.label(),
+            id: format!("{:x}", seen.id),
+            endpoint: seen.endpoint.clone(),
+            report: seen.status.as_ref().map(|_| Report::default()).map_err(Clone::clone),
+        }
+    }
+
+    pub(in crate::commands) fn key(&self) -> Option<&KeyReport> {
+        self.report.as_ref().ok()?.key.as_ref()
+    }
+}
+
+/// The reports of the members that answer.
+pub(in crate::commands) async fn look(settings: &Settings, seen: &[Seen]) -> Vec<Member> {
+    ask(settings, seen.iter().map(Member::of).collect(), PATIENCE).await
+}
+
+/// Replaces the reports of the members that have not failed yet.
+pub(super) async fn ask(settings: &Settings, mut members: Vec<Member>, patience: Duration) -> Vec<Member> {
+    let settings = Settings { dial_timeout: patience, request_timeout: Some(patience), ..settings.clone() };
+    let mut asked = JoinSet::new();
+    for (at, member) in members.iter().enumerate().filter(|(_, member)| member.report.is_ok()) {
+        let (settings, place) = (settings.clone(), member.endpoint.clone());
+        asked.spawn(async move { (at, report(&settings, &place).await) });
+    }
+    for (at, report) in asked.join_all().await {
+        members[at].report = report;
+    }
+    members
+}
+
+async fn report(settings: &Settings, place: &str) -> Result<Report, String> {
+    let endpoint = Endpoint::parse(place, settings.secure).map_err(|error| error.to_string())?;
+    match fetch(&endpoint, settings, Report::PATH).await.map_err(|error| Failed::from(error).what) {
+        Ok(text) => {
+            serde_json::from_str(&text).map_err(|error| format!("its answer is not a report: {error}"))
+        }
+        // etcd and earlier releases have neither the page nor encryption.
+        Err(what) if what.starts_with("HTTP/") && what.contains(" 404") => Ok(Report::default()),
+        Err(what) => {
+            Err(format!("{what}; --http-endpoints names the addresses of --listen-client-http-urls"))
+        }
+    }
+}
+
+pub(super) fn since(key: &KeyReport) -> String {
+    Time(key.since.saturating_mul(1000)).to_string()
+}
+
+/// The problem, and its remedy.
+pub(in crate::commands) fn explain(problem: Problem) -> (&'static str, &'static str) {
+    match problem {
+        Problem::Unavailable => (
+            "the source of the encryption key does not answer",
+            "the member's log has the reason; do not restart it before that is mended",
+        ),
+        Problem::WrongKey => (
+            "the source of the encryption key no longer has the key in use",
+            "do not restart the member: put the key back, or adopt the source's key with `mainstay encryption rotate`",
+        ),
+        Problem::RotationFailed => {
+            ("a change of the encryption keys has failed", "the member's log has the reason")
+        }
+    }
+}
+
+/// A line for each member; empty if none is known to be encrypted.
+pub(in crate::commands) fn lines(members: &[Member]) -> String {
+    if members.iter().all(|member| member.key().is_none()) {
+        return String::new();
+    }
+    let line = |member: &Member| {
+        let state = match (&member.report, member.key()) {
+            (Err(_), _) => "unknown".to_owned(),
+            (Ok(_), None) => "off".to_owned(),
+            (Ok(_), Some(key)) => {
+                let mut state = format!("key {}, since {}", shown(key.key_id.as_bytes()), since(key));
+                state.extend(key.rotation_percent.map(|percent| format!(", rotating ({percent} %)")));
+                state.extend(key.problem.map(|problem| format!("; {}", explain(problem).0)));
+                state
+            }
+        };
+        format!("encryption of {}: {state}\n", member.name)
+    };
+    members.iter().map(line).collect()
+}

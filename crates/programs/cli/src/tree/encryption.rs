@@ -1,0 +1,92 @@
+//! Commands for encryption at rest.
+
+use cmdline::{Action, Command, Flag, Positional};
+use keysource::FLAGS;
+
+use super::{CLUSTER, Run};
+use crate::commands::encryption;
+
+pub(super) const KEY_FILE: Flag = FLAGS[0];
+pub(super) const KEY_COMMAND: Flag = FLAGS[1];
+pub(super) const KMS_SOCKET: Flag = FLAGS[2];
+pub(super) const KEY_TIMEOUT: Flag = FLAGS[3];
+
+const HTTP_ENDPOINTS: Flag = Flag::text(
+    "http-endpoints",
+    "ask these addresses, with commas between them; for members with --listen-client-http-urls",
+);
+const CONVERT: &[Flag] = &[
+    KEY_FILE,
+    KEY_COMMAND,
+    KMS_SOCKET,
+    KEY_TIMEOUT,
+    Flag::text("wal-dir", "directory of the log, if it is not in the data directory"),
+];
+
+pub(super) static ENCRYPTION: Command<Run> = Command {
+    name: "encryption",
+    short: "Encrypt data directories, and rotate their keys",
+    long: "Encrypt data directories, and rotate their keys. A member with --encryption-key-file, --encryption-key-command or \
+           --encryption-kms-socket writes no keys, values or password hashes in clear. Each member decides that for itself.",
+    group: CLUSTER,
+    commands: &[&NEW_KEY, &STATUS, &ROTATE, &ENABLE, &DISABLE],
+    ..Command::NEW
+};
+
+static NEW_KEY: Command<Run> = Command {
+    name: "new-key",
+    usage: "FILE",
+    short: "Write a random key for --encryption-key-file",
+    example: "  mainstay encryption new-key /etc/mainstay/key\n  mainstay encryption new-key /etc/mainstay/key --add",
+    flags: &[Flag::switch(
+        "add",
+        "put it before the keys that the file has; a member that runs changes to it",
+    )],
+    positional: Positional::Exactly(1),
+    action: run!(encryption::new_key),
+    ..Command::NEW
+};
+
+static STATUS: Command<Run> = Command {
+    name: "status",
+    usage: "[DIRECTORY]",
+    short: "Show which key each member uses, or which one a data directory needs",
+    flags: &[HTTP_ENDPOINTS],
+    positional: Positional::Between(0, 1),
+    action: run!(encryption::status),
+    ..Command::NEW
+};
+
+static ROTATE: Command<Run> = Command {
+    name: "rotate",
+    usage: "[MEMBER...]",
+    short: "Encrypt all data again with a new data key, while the members serve",
+    long: "Give every encrypted member, or those that are named, a new data key under the key that its source has now. The old \
+           key is not needed from then on. Each member encrypts its data again in the background, and resumes after a restart. \
+           With authentication, this needs the role root.",
+    flags: &[Flag::switch("wait", "wait until no data needs an old data key"), HTTP_ENDPOINTS],
+    positional: Positional::Any,
+    action: run!(encryption::rotate),
+    ..Command::NEW
+};
+
+static ENABLE: Command<Run> = Command {
+    name: "enable",
+    usage: "DIRECTORY",
+    short: "Encrypt a data directory that is not in use",
+    example: "  mainstay encryption enable /var/lib/etcd --encryption-key-file /etc/mainstay/key",
+    flags: CONVERT,
+    positional: Positional::Exactly(1),
+    action: run!(encryption::enable),
+    ..Command::NEW
+};
+
+static DISABLE: Command<Run> = Command {
+    name: "disable",
+    usage: "DIRECTORY",
+    short: "Decrypt a data directory that is not in use, so that etcd can open it",
+    flags: CONVERT,
+    positional: Positional::Exactly(1),
+    action: run!(encryption::disable),
+    ..Command::NEW
+};

@@ -1,0 +1,123 @@
+//! Databases and snapshots on this machine, each with the keys that it is encrypted with, if any.
+
+use std::{
+    fmt,
+    io::{self, Read, Write},
+    path::PathBuf,
+    sync::Arc,
+};
+
+use vfs::{Disk, File, OpenMode, RealDisk};
+
+/// A path, and the disk through which its contents are read and written.
+#[derive(Clone)]
+pub struct LocalFile {
+    /// Its path.
+    pub path: PathBuf,
+    disk: Arc<dyn Disk>,
+}
+
+impl fmt::Debug for LocalFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.path.fmt(f)
+    }
+}
+
+impl LocalFile {
+    /// An ordinary file.
+    pub fn clear(path: impl Into<PathBuf>) -> LocalFile {
+        LocalFile::on(Arc::new(RealDisk), path)
+    }
+
+    /// A file that is encrypted if the disk has keys.
+    pub(crate) fn on(disk: Arc<dyn Disk>, path: impl Into<PathBuf>) -> LocalFile {
+        LocalFile { path: path.into(), disk }
+    }
+
+    /// A temporary file that is encrypted with a random key. The key is only in memory, so what a killed process
+    /// leaves cannot be read.
+    ///
+    /// # Errors
+    /// If the system gives no random numbers.
+    pub fn scratch(path: impl Into<PathBuf>) -> io::Result<LocalFile> {
+        Ok(LocalFile::on(cipher::scratch(Arc::new(RealDisk)).map_err(io::Error::other)?, path))
+    }
+
+    /// Another file of the same kind, whose name has one more extension.
+    #[must_use]
+    pub fn beside(&self, extension: &str) -> LocalFile {
+        LocalFile { path: self.path.with_added_extension(extension), ..self.clone() }
+    }
+
+    /// Whether other processes can read its contents at its path.
+    pub fn is_clear(&self) -> bool {
+        cipher::keys_of(&*self.disk).is_none()
+    }
+
+    /// The disk with which `bolt` opens it.
+    pub fn disk(&self) -> &Arc<dyn Disk> {
+        &self.disk
+    }
+
+    /// Opens its contents.
+    ///
+    /// # Errors
+    /// Those of the disk.
+    pub fn open_as(&self, mode: OpenMode) -> io::Result<Arc<dyn File>> {
+        cipher::open(&*self.disk, &self.path, mode)
+    }
+
+    /// Opens it for reading from its beginning.
+    ///
+    /// # Errors
+    /// Those of the disk.
+    pub fn open(&self) -> io::Result<Stream> {
+        Ok(Stream { file: self.open_as(OpenMode::Read)?, at: 0 })
+    }
+
+    /// Creates or empties it. Only its owner can read a new file.
+    ///
+    /// # Errors
+    /// Those of the disk.
+    pub fn create(&self) -> io::Result<Stream> {
+        // An earlier file may have another key.
+        self.disk.open(&self.path, OpenMode::Create)?.set_len(0)?;
+        Ok(Stream { file: self.open_as(OpenMode::Create)?, at: 0 })
+    }
+}
+
+/// An open [`LocalFile`] with a position. It has no buffer.
+pub struct Stream {
+    file: Arc<dyn File>,
+    at: u64,
+}
+
+impl Stream {
+    /// The length of the contents, in bytes.
+    ///
+    /// # Errors
+    /// Those of the disk.
+    pub fn size(&self) -> io::Result<u64> {
+        self.file.len()
+    }
+}
+
+impl Read for Stream {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.file.read_at(buffer, self.at)?;
+        self.at += length as u64;
+        Ok(length)
+    }
+}
+
+impl Write for Stream {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.file.write_all_at(bytes, self.at)?;
+        self.at += bytes.len() as u64;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
