@@ -24,6 +24,10 @@ tls:
   clientSecret: ""
   peerSecret: ""
 
+# A Secret whose entry `key` encrypts the volumes. Set at the installation: a volume in clear must be converted first.
+encryption:
+  keySecret: ""
+
 resources: {}
 nodeSelector: {}
 tolerations: []

@@ -86,6 +86,10 @@ spec:
             - name: ETCD_PEER_CLIENT_CERT_AUTH
               value: "true"
             {{- end }}
+            {{- if (.Values.encryption).keySecret }}
+            - name: ETCD_ENCRYPTION_KEY_FILE
+              value: /etc/encryption/key
+            {{- end }}
             {{- range $name, $value := .Values.env }}
             - name: {{ $name }}
               value: {{ $value | quote }}
@@ -139,8 +143,18 @@ spec:
               mountPath: /etc/tls/peer
               readOnly: true
             {{- end }}
-      {{- if or .Values.tls.clientSecret .Values.tls.peerSecret }}
+            {{- if (.Values.encryption).keySecret }}
+            - name: encryption-key
+              mountPath: /etc/encryption
+              readOnly: true
+            {{- end }}
+      {{- if or .Values.tls.clientSecret .Values.tls.peerSecret (.Values.encryption).keySecret }}
       volumes:
+        {{- with (.Values.encryption).keySecret }}
+        - name: encryption-key
+          secret:
+            secretName: {{ . }}
+        {{- end }}
         {{- with .Values.tls.clientSecret }}
         - name: client-tls
           secret:

@@ -27,6 +27,7 @@ imagePullSecrets: [{name: login}]
 storage: {size: 20Gi, className: fast}
 env: {ETCD_QUOTA_BACKEND_BYTES: "8589934592"}
 tls: {clientSecret: client-certificate, peerSecret: peer-certificate}
+encryption: {keySecret: encryption-key}
 resources: {limits: {memory: 2Gi}, requests: {cpu: "1"}}
 nodeSelector: {disk: nvme}
 tolerations: [{key: etcd, operator: Exists, effect: NoSchedule}]
@@ -43,6 +44,10 @@ func TestChartRenders(t *testing.T) {
 			pod := set.Spec.Template
 			if set.Spec.ServiceName == "" || services[set.Spec.ServiceName].Spec.ClusterIP != core.ClusterIPNone {
 				t.Errorf("pods get no names of %q", set.Spec.ServiceName)
+			}
+			hasKey := slices.Contains(pod.Spec.Containers[0].Env, core.EnvVar{Name: "ETCD_ENCRYPTION_KEY_FILE", Value: "/etc/encryption/key"})
+			if hasKey != (values == everything) || len(pod.Spec.Volumes)+1 != len(pod.Spec.Containers[0].VolumeMounts) {
+				t.Errorf("the key is given: %t; the volumes are %v", hasKey, pod.Spec.Volumes)
 			}
 			ports := map[string]bool{}
 			for _, port := range pod.Spec.Containers[0].Ports {
