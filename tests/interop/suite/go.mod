@@ -21,6 +21,7 @@ require (
 	k8s.io/api v0.35.3
 	k8s.io/apimachinery v0.35.3
 	k8s.io/client-go v0.35.3
+	k8s.io/kms v0.35.3
 	sigs.k8s.io/yaml v1.6.0
 )
 

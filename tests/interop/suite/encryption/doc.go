@@ -1,0 +1,3 @@
+// Package encryption tests encryption at rest with real processes: what reaches the files, mixed
+// clusters, key sources and rotations. reader.py decrypts a directory by the format's page alone.
+package encryption
