@@ -2,6 +2,7 @@
 //! lines to compare. [`backup`] and [`kubernetes`] do the same for backups and for the API server.
 
 pub mod backup;
+pub mod encrypted;
 mod facts;
 pub mod kubernetes;
 mod make;

@@ -34,6 +34,19 @@ fn a_snapshot() {
     opens(Kind::Snapshot);
 }
 
+#[test]
+fn an_encrypted_member() {
+    if compat::recording().is_some() {
+        stored::encrypted::store();
+    }
+    let sample = stored::encrypted::sample();
+    let dir = sample.unpack();
+    let ring = fs::read(dir.path().join("data/member/keyring")).expect("there is a key ring");
+    assert!(ring.starts_with(b"mainstay keyring\x02\0\0\0"), "the sample has another format");
+    let server = stored::encrypted::open(dir.path(), &[]).unwrap_or_else(|exit| panic!("{exit:?}"));
+    assert_eq!(stored::facts(&server.client()), sample.expected());
+}
+
 fn opens(kind: Kind) {
     if let Some(release) = compat::recording() {
         stored::store(&release, kind);
