@@ -1,15 +1,15 @@
-//! The write-ahead log: the core's queue to it, and the log thread, which owns the WAL. Jobs that arrive during
-//! a sync are written together before the next one.
+//! The write-ahead log: the log thread, which owns the WAL, and its jobs, which the core sends through
+//! [`Journal`]. Jobs that arrive during a sync are written together before the next one.
 //!
 //! A hard state that only moves the commit index is not written on its own: no decision depends on it before
 //! the next sync, every batch ends with the newest hard state anyway, and a separate write would cost the
 //! next batch a second sync.
 
+mod journal;
 mod segments;
 mod snapshots;
 
 use std::{
-    collections::VecDeque,
     path::PathBuf,
     sync::Arc,
     time::{Duration, Instant},
@@ -18,14 +18,16 @@ use std::{
 use consensus::{AppendWork, Message};
 use telemetry::log;
 use types::{
-    Moment,
     mutant::{self, Mutant},
-    raft::{Entry, HardState, Snapshot, data_len},
+    raft::{HardState, Snapshot},
 };
 use vfs::Disk;
 use wal::{SegmentPreparer, Wal};
 
-pub(crate) use self::segments::{SegmentJob, SegmentKeeper};
+pub(crate) use self::{
+    journal::Journal,
+    segments::{SegmentJob, SegmentKeeper},
+};
 
 use crate::{
     inbox::Inbox,
@@ -35,10 +37,6 @@ use crate::{
 
 /// A sync that takes longer is logged (upstream: server/storage/wal/wal.go, `warnSyncDuration`).
 const SYNC_EXPECTED: Duration = Duration::from_secs(1);
-/// Size of the entries that may be applied before the log has them, and the estimated memory of each besides its
-/// data.
-const AHEAD_BYTES_MAX: u64 = 64 << 20;
-const ENTRY_COST: u64 = 256;
 
 /// A job of the log thread. Jobs are done in order.
 #[derive(Debug)]
@@ -63,164 +61,6 @@ pub(crate) enum LogJob {
     SyncSide,
     /// Stop after all earlier jobs.
     Stop,
-}
-
-/// The core's half: the queue to the log thread, with the appends that it has not finished yet.
-pub(crate) struct Journal {
-    thread: Worker<LogJob>,
-    /// The current hard state of raft.
-    hard_state: HardState,
-    /// Whether the log thread lacks it, because only its commit index has changed since the last append.
-    is_held: bool,
-    /// The commit index of the last durable hard state.
-    durable_commit: u64,
-    /// When each unfinished append was passed on, in order.
-    appends: VecDeque<Moment>,
-    /// The number of their entries, and their size in bytes.
-    entries: u64,
-    bytes: u64,
-    /// Bytes of entries since the last raft snapshot was requested. A start must read them all.
-    bytes_since_snapshot: u64,
-    /// Bytes of entries since old files were last removed.
-    bytes_since_purge: u64,
-}
-
-impl Journal {
-    pub(crate) fn new(thread: Worker<LogJob>, hard_state: HardState, bytes_since_snapshot: u64) -> Journal {
-        Journal {
-            thread,
-            hard_state,
-            is_held: false,
-            durable_commit: hard_state.commit,
-            appends: VecDeque::new(),
-            entries: 0,
-            bytes: 0,
-            bytes_since_snapshot,
-            bytes_since_purge: 0,
-        }
-    }
-
-    /// Passes entries and hard state to the log thread.
-    pub(crate) fn append(&mut self, work: AppendWork, must_sync: bool, now: Moment) {
-        if let Some(hard_state) = work.hard_state {
-            self.hard_state = hard_state;
-        }
-        let only_commits = work.entries.is_empty() && work.snapshot.is_none() && work.responses.is_empty();
-        if only_commits && !must_sync {
-            // The next append writes it. Passing it on alone would wake both threads after each batch, for
-            // nothing: its acknowledgement only repeats those of earlier appends of this term.
-            self.is_held = true;
-            return;
-        }
-        let bytes = data_len(&work.entries);
-        self.entries += work.entries.len() as u64;
-        self.bytes += bytes;
-        self.bytes_since_snapshot += bytes;
-        self.bytes_since_purge += bytes;
-        self.send(work, must_sync, now);
-    }
-
-    /// Makes the current hard state durable, without new entries.
-    pub(crate) fn sync_hard_state(&mut self, now: Moment) {
-        self.send(AppendWork::default(), true, now);
-    }
-
-    fn send(&mut self, work: AppendWork, must_sync: bool, now: Moment) {
-        self.is_held = false;
-        self.appends.push_back(now);
-        self.thread.send(LogJob::Append { work: Box::new(work), hard_state: self.hard_state, must_sync });
-    }
-
-    /// The log thread has finished `count` appends, the last of them with `hard_state`.
-    pub(crate) fn appended(&mut self, count: usize, hard_state: HardState, synced: bool) {
-        self.appends.drain(..count);
-        if synced {
-            self.durable_commit = hard_state.commit;
-        }
-    }
-
-    /// Counts entries that are now in the log.
-    pub(crate) fn written(&mut self, entries: &[Entry]) {
-        self.entries -= entries.len() as u64;
-        self.bytes -= data_len(entries);
-    }
-
-    /// The commit index of the last durable hard state.
-    pub(crate) fn durable_commit(&self) -> u64 {
-        self.durable_commit
-    }
-
-    /// Whether there are no unfinished appends.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.appends.is_empty()
-    }
-
-    /// When the oldest unfinished append was passed on.
-    pub(crate) fn waits_since(&self) -> Option<Moment> {
-        self.appends.front().copied()
-    }
-
-    /// Whether the state may get further ahead of this log. Applied entries and their rows stay in memory until
-    /// the log has them.
-    pub(crate) fn has_room(&self) -> bool {
-        self.bytes + self.entries * ENTRY_COST < AHEAD_BYTES_MAX
-    }
-
-    /// Bytes of entries in unfinished appends.
-    pub(crate) fn bytes(&self) -> u64 {
-        self.bytes
-    }
-
-    pub(crate) fn bytes_since_snapshot(&self) -> u64 {
-        self.bytes_since_snapshot
-    }
-
-    pub(crate) fn bytes_since_purge(&self) -> u64 {
-        self.bytes_since_purge
-    }
-
-    /// Saves a raft snapshot, so that the log can begin there afterwards.
-    pub(crate) fn save_snapshot(&mut self, snapshot: Snapshot) {
-        self.bytes_since_snapshot = 0;
-        self.thread.send(LogJob::Snapshot(Box::new(snapshot)));
-    }
-
-    /// Removes old segments and `.snap` files; 0 keeps all. Entries from `below` on are always kept. Also
-    /// removes databases received for indexes up to `held`.
-    pub(crate) fn purge(&mut self, keep_segments: usize, keep_snaps: usize, below: u64, held: u64) {
-        self.bytes_since_purge = 0;
-        self.thread.send(LogJob::Purge { keep_segments, keep_snaps, below, held });
-    }
-
-    /// Asks whether the database of a leader's snapshot still exists. The answer contains the message.
-    pub(crate) fn find_received(&self, message: Message) {
-        self.thread.send(LogJob::FindReceived(Box::new(message)));
-    }
-
-    /// Removes the database received for `index`.
-    pub(crate) fn remove_received(&self, index: u64) {
-        self.thread.send(LogJob::RemoveReceived { index });
-    }
-
-    /// See [`LogJob::LeaveOldKeys`].
-    pub(crate) fn leave_old_keys(&self, data_key: u32, below: u64, may_retire: bool) {
-        self.thread.send(LogJob::LeaveOldKeys { data_key, below, may_retire });
-    }
-
-    /// Makes the side file durable.
-    pub(crate) fn sync_side(&self) {
-        self.thread.send(LogJob::SyncSide);
-    }
-
-    /// Stops the log thread after all earlier jobs. Returns `false` when it has panicked.
-    pub(crate) fn stop(&mut self) -> bool {
-        if self.is_held {
-            let (work, hard_state) = (Box::default(), self.hard_state);
-            self.thread.send(LogJob::Append { work, hard_state, must_sync: false });
-        }
-        self.thread.send(LogJob::Stop);
-        self.thread.join()
-    }
 }
 
 /// The owner of the WAL.
