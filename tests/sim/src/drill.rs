@@ -51,6 +51,9 @@ impl World {
         };
         let (tick, timeout) = (options.tick.as_nanos() as u64, options.election_timeout());
         let hop = options.delay + options.disk_delay;
+        // Earlier pauses make members patient.
+        let was_calm = options.faults.is_empty() && options.loss == 0 && options.reordering == 0;
+        let silence_max = if was_calm { timeout + tick * 3 / 2 } else { 2 * timeout - tick };
         let drift = options.drift;
         let slowest_clock = |span: u64| span + span / (1_000_000 - drift) * drift;
         let others: Vec<usize> = (0..self.machines.len()).filter(|place| *place != leader).collect();
@@ -64,7 +67,7 @@ impl World {
             LeaderKilled | LeaderPaused => {
                 // The first writes are anywhere on their way when the leader is lost.
                 let lost_at = self.now + self.chance.below(3 * hop);
-                let silence = if trouble == LeaderKilled { 0 } else { timeout + tick * 3 / 2 };
+                let silence = if trouble == LeaderKilled { 0 } else { silence_max };
                 let bar = slowest_clock(silence + election);
                 others.iter().for_each(|place| self.probe(*place, write()));
                 while self.heap.next_at().is_some_and(|at| at < lost_at) {

@@ -57,7 +57,7 @@ impl Leadership {
             raft.tick();
         }
         let may_lead = stall::disk_stalled(journal, contact.local).is_none();
-        self.succession.look(raft, &self.silence, may_lead, contact);
+        self.succession.look(raft, &mut self.silence, may_lead, contact);
         self.first_election.hasten(raft, contact);
     }
 

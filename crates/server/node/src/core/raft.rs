@@ -257,7 +257,7 @@ impl Core {
         use consensus::Error;
         let heard = Heard::of(&message);
         let stepped = self.raft.step(message);
-        self.leadership.silence.heard(heard, &self.raft, self.local.now);
+        self.leadership.silence.heard(heard, &self.raft, &self.local);
         if !leads(&self.raft) && self.state.leases().is_primary() {
             // Must happen now and not at the next ready, because later inputs of this turn must not renew a
             // lease.

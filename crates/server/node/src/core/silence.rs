@@ -1,4 +1,7 @@
 //! Measures how long this member has been out of touch: with the leader, or with a quorum if it leads itself.
+//!
+//! Where members pause and come back, as on a starved machine, a short limit of silence would cause one needless
+//! election after another. So each such pause makes this member patient for a while.
 
 use std::time::Duration;
 
@@ -6,6 +9,9 @@ use consensus::{Message, MessageKind};
 use types::Moment;
 
 use super::{Raft, contact::Contact, local::Local, raft::leads, timers::TICKS_MADE_UP_MAX};
+
+/// Election timeouts for which a pause makes this member patient.
+const PATIENT_TIMEOUTS: u32 = 600;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -18,6 +24,11 @@ pub(super) struct Silence {
     answers: Vec<(u64, Moment)>,
     /// The highest term so far.
     term: u64,
+    /// The last leader that was followed, or 0, and the time of its last message.
+    leader: (u64, Moment),
+    /// The same for a leader that was given up for its silence, until it is heard again.
+    missing: Option<(u64, Moment)>,
+    patient_until: Moment,
 }
 
 /// What [`Silence::heard`] must know of a message, which raft has consumed by then.
@@ -40,9 +51,26 @@ impl Silence {
         self.since.map_or(Duration::ZERO, |since| now.since(since))
     }
 
-    /// When it will have lasted for `duration`.
-    pub(super) fn reaches(&self, duration: Duration) -> Option<Moment> {
-        self.since.map(|since| since + duration)
+    /// When a follower gives up its leader, unless it hears from it. That is more than an election timeout after
+    /// the last message, so that the other followers grant pre-votes by then, even if theirs came a tick later.
+    /// A patient one waits for as long as raft would at most.
+    pub(super) fn limit(&self, local: &Local) -> Option<Moment> {
+        let (since, timeout, tick) = (self.since?, local.config.election_timeout(), local.config.tick);
+        let usual = timeout + tick * 3 / 2;
+        Some(since + if since < self.patient_until { usual.max(2 * timeout - tick) } else { usual })
+    }
+
+    /// The leader was given up at its [`Silence::limit`].
+    pub(super) fn limit_reached(&mut self) {
+        self.missing = Some(self.leader);
+    }
+
+    /// A member was silent for this long, and is back. After a much longer time, no patience would have helped.
+    fn paused(&mut self, pause: Duration, local: &Local) {
+        let timeout = local.config.election_timeout();
+        if (timeout / 2..2 * timeout).contains(&pause) {
+            self.patient_until = local.now + timeout * PATIENT_TIMEOUTS;
+        }
     }
 
     /// Raft has learned of a new leader.
@@ -52,10 +80,19 @@ impl Silence {
     }
 
     /// Raft has handled a message.
-    pub(super) fn heard(&mut self, Heard { kind, from, term }: Heard, raft: &Raft, now: Moment) {
+    pub(super) fn heard(&mut self, Heard { kind, from, term }: Heard, raft: &Raft, local: &Local) {
         use MessageKind::{Append, AppendResp, Heartbeat, HeartbeatResp, Snapshot};
+        let now = local.now;
+        if let Some((_, at)) = self.missing.take_if(|(id, _)| *id == from) {
+            self.paused(now.since(at), local);
+        }
         match kind {
             Append | Heartbeat | Snapshot if from == raft.leader() && term == raft.current_term() => {
+                let (last, at) = std::mem::replace(&mut self.leader, (from, now));
+                // A leader that this member has not followed without a break has not paused.
+                if last == from && self.term == term {
+                    self.paused(now.since(at), local);
+                }
                 self.since = Some(now);
             }
             AppendResp | HeartbeatResp if leads(raft) && term == raft.current_term() => {
@@ -73,8 +110,9 @@ impl Silence {
     pub(super) fn look(&mut self, local: &Local) {
         let gap = local.now.since(std::mem::replace(&mut self.looked_at, local.now));
         let delay = gap.saturating_sub(local.config.tick * TICKS_MADE_UP_MAX);
-        if !delay.is_zero() {
-            self.since = self.since.map(|since| (since + delay).min(local.now));
+        if let Some(since) = self.since.filter(|_| !delay.is_zero()) {
+            self.since = Some((since + delay).min(local.now));
+            self.paused(gap, local);
         }
     }
 

@@ -85,12 +85,6 @@ impl Vacancy {
     }
 }
 
-/// The silence after which a follower gives up its leader. It exceeds an election timeout, so that the other
-/// followers grant pre-votes by then, even if their last heartbeat came a tick later.
-fn silence_max(local: &Local) -> Duration {
-    local.config.election_timeout() + local.config.tick * 3 / 2
-}
-
 /// The leader, if this member follows one and may use pre-votes.
 fn followed(raft: &Raft, local: &Local) -> Option<MemberId> {
     (local.config.pre_vote && raft.leader() != 0 && !leads(raft)).then(|| MemberId(raft.leader()))
@@ -100,7 +94,7 @@ impl Succession {
     /// When [`Succession::look`] must be called next.
     pub(super) fn next(&self, raft: &Raft, silence: &Silence, local: &Local) -> Option<Moment> {
         match followed(raft, local) {
-            Some(_) => silence.reaches(silence_max(local)),
+            Some(_) => silence.limit(local),
             None => self.vacancy.as_ref()?.turn_at,
         }
     }
@@ -129,11 +123,18 @@ impl Succession {
     }
 
     /// Gives up a silent leader, and campaigns if it is this member's turn and it `may_lead`.
-    pub(super) fn look(&mut self, raft: &mut Raft, silence: &Silence, may_lead: bool, contact: Contact<'_>) {
+    pub(super) fn look(
+        &mut self,
+        raft: &mut Raft,
+        silence: &mut Silence,
+        may_lead: bool,
+        contact: Contact<'_>,
+    ) {
         let local = contact.local;
         if let Some(leader) = followed(raft, local)
-            && silence.duration(local.now) >= silence_max(local)
+            && silence.limit(local).is_some_and(|limit| limit <= local.now)
         {
+            silence.limit_reached();
             self.give_up(leader, Loss::Silent, raft, contact);
         }
         self.vacancy.take_if(|vacancy| raft.leader() != 0 || vacancy.until <= local.now);

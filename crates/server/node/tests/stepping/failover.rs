@@ -167,6 +167,25 @@ fn a_pause_of_the_member_itself_is_no_silence_of_the_leader() {
 }
 
 #[test]
+fn a_leader_that_has_paused_before_gets_more_time() {
+    // After the third it has been given up, and the fourth is too long for any patience.
+    for (pause, millis) in [(300, 1150), (500, 1900), (1400, 1900), (2100, 1150)] {
+        let mut follower = Follower::first(true);
+        follower.pass(pause, false);
+        follower.pass(100, true);
+        follower.sent(MessageKind::PreVote);
+        assert_eq!(follower.until_campaign(), millis, "{pause}");
+    }
+    let mut follower = Follower::first(true);
+    follower.pass(500, false);
+    for _ in 0..601 {
+        follower.pass(1000, true);
+        follower.sent(MessageKind::PreVote);
+    }
+    assert_eq!(follower.until_campaign(), 1150, "patience ends");
+}
+
+#[test]
 fn a_pre_vote_that_came_before_the_evidence_is_answered_after_it() {
     let mut follower = Follower::first(false);
     follower.rival(0);
