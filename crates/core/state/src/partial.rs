@@ -136,10 +136,10 @@ impl Partial {
                 (left, *next) = (left - 1, *next + 1);
                 match element {
                     Selected::Operation(Some(Request::RequestRange(range))) => {
-                        store.check_txn_read(range.revision)?
+                        store.check_txn_read(range.revision)?;
                     }
                     Selected::Operation(Some(Request::RequestPut(put))) => {
-                        kv::check_put(store, leases, put.into())?
+                        kv::check_put(store, leases, put.into())?;
                     }
                     Selected::Operation(Some(Request::RequestDeleteRange(delete))) => {
                         *changes += store.count(&kv::range_of(delete), 0)? as usize;

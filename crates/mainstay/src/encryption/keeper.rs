@@ -125,7 +125,7 @@ impl Keeper {
         let mut interval = if self.encryption.source.kind() == "file" { CHECK_FILE } else { CHECK_SERVICE };
         match checked {
             Ok(()) if self.problem.take().is_some() => {
-                log!(Info, "the source of the encryption key works again")
+                log!(Info, "the source of the encryption key works again");
             }
             Ok(()) => {}
             Err((problem, why)) => {

@@ -174,7 +174,7 @@ impl<'a> SegmentKeys<'a> {
         let Segment { name, path, .. } = self.segment;
         match (record, &self.keys) {
             (Record::Key(key), Some(keys)) => {
-                self.current = Some(keys.record_key(*key, name.sequence, path)?)
+                self.current = Some(keys.record_key(*key, name.sequence, path)?);
             }
             (Record::Key(_), None) => return Err(KeyError::KeyRequired { path: path.clone() }.into()),
             (_, Some(_)) if self.current.is_none() && record.kind().is_content() => {

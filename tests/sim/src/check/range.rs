@@ -36,7 +36,7 @@ pub(crate) fn answer(request: &RangeRequest, mut pairs: Vec<KeyValue>) -> RangeR
         (SortOrder::None, SortTarget::Key) => {}
         (SortOrder::Descend, SortTarget::Key) => pairs.reverse(),
         (SortOrder::Descend, SortTarget::Value) if !request.keys_only => {
-            pairs.sort_by(|a, b| b.value.cmp(&a.value))
+            pairs.sort_by(|a, b| b.value.cmp(&a.value));
         }
         other => unreachable!("the load does not sort by {other:?}"),
     }

@@ -171,7 +171,7 @@ fn damage_is_refused_before_anything_is_written() {
         assert!(restore.run(None, Log::Silent).is_err(), "{what}");
         assert!(!bench.path("target").exists(), "{what}: something was written");
     };
-    let opened = dbfile::open(&crate::LocalFile::clear(&bench.path("s.db")), For::Reading, None).unwrap();
+    let opened = dbfile::open(&crate::LocalFile::clear(bench.path("s.db")), For::Reading, None).unwrap();
     let unused = opened.snapshot().unused_pages().unwrap();
     drop(opened);
     let mut in_use = 0;

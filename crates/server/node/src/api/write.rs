@@ -53,7 +53,7 @@ impl Draft {
         let helps = matches!(operation, Operation::Compaction(_) | Operation::Alarm(_));
         let mut kept_keys = None;
         let cost = cost(operation, &mut |key| {
-            kept_keys.get_or_insert_with(Box::<Vec<_>>::default).push(key.clone())
+            kept_keys.get_or_insert_with(Box::<Vec<_>>::default).push(key.clone());
         });
         Draft { entry, cost: cost as u64, helps, kept_keys }
     }

@@ -285,7 +285,7 @@ impl LargeReads {
         }
         let mut rests = VecDeque::new();
         let split = |(operation, RangeAnswer { rows, more, count, rest, .. })| {
-            let rest_bytes = rest.as_ref().map_or(0, |rest: &Box<state::RangeRest>| rest.framed_bytes);
+            let rest_bytes = rest.as_deref().map_or(0, |rest| rest.framed_bytes);
             rests.extend(rest);
             MissingRows { operation, rows, rest_bytes, more, count }
         };

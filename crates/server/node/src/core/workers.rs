@@ -50,7 +50,7 @@ impl Core {
                 self.answer_read(answer);
             }
             ReadDone::Step { owner: JobOwner::Entry(index), result: Ok(job) } => {
-                self.state.job_finished(index, job)
+                self.state.job_finished(index, job);
             }
             ReadDone::Step { owner: JobOwner::Entry(index), result: Err(failure) } => {
                 self.mark_damaged();

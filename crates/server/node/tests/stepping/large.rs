@@ -232,7 +232,7 @@ fn a_large_transaction_lets_other_calls_run_in_between() {
             match response.response.unwrap() {
                 Response::ResponseRange(range) => assert_eq!((range.kvs.len(), range.count), (9_000, 9_000)),
                 Response::ResponseDeleteRange(done) => {
-                    assert_eq!((done.prev_kvs.len(), done.deleted), (9_000, 9_000))
+                    assert_eq!((done.prev_kvs.len(), done.deleted), (9_000, 9_000));
                 }
                 other => panic!("{other:?}"),
             }
