@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"strconv"
 	"sync"
@@ -158,7 +159,11 @@ func TestRotationCost(t *testing.T) {
 	for range rounds {
 		usual := steady(t, c, func() { time.Sleep(5 * time.Second) })
 		begun := time.Now()
-		during := steady(t, c, func() { run(t, "encryption", "rotate", "--wait", "--endpoints", s.Addr) })
+		during := steady(t, c, func() {
+			// It takes longer than other commands may.
+			rotate := exec.CommandContext(t.Context(), harness.MustTarget(t).Path, "encryption", "rotate", "--wait", "--endpoints", s.Addr)
+			must(t, rotate.Run())
+		})
 		one, other := quantile(usual, 0.99), quantile(during, 0.99)
 		t.Logf("p99 of puts: usually %.2f ms, %.2f ms during a rotation of %.1f s: %.2f times; longest %.1f and %.1f ms",
 			one, other, time.Since(begun).Seconds(), other/one, slices.Max(usual), slices.Max(during))
