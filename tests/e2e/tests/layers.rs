@@ -18,10 +18,8 @@ const FLOORS: [(&str, &[&str]); 9] = [
         &["mainstay-client", "mainstay-cache", "mainstay-controller", "mainstay-registry", "client"],
     ),
     ("crates/server", &["serve", "node", "peer", "rpc", "ui", "traces"]),
-    (
-        "crates/programs",
-        &["discovery", "keysource", "etcdutl", "backup", "etcdctl", "cli", "proxy", "apiserver"],
-    ),
+    ("crates/programs", &["discovery", "keysource", "etcdutl", "backup", "etcdctl", "cli", "proxy"]),
+    ("crates/kubernetes", &["apiserver"]),
     ("crates", &["mainstay"]),
     ("tests", &["sim", "e2e", "compat"]),
     ("", &["xtask"]),
