@@ -367,6 +367,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: projected}
 spec:
+  serviceAccountName: default
   volumes:
   - name: all
     projected:
