@@ -1,0 +1,223 @@
+// Command judge sends generated requests to the real kube-apiserver and to Mainstay's, and reports
+// where they answer differently. docs/testing-interop.md describes it.
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"mainstay.dev/tests/interop/judge/cases"
+	"mainstay.dev/tests/interop/judge/protobuf"
+	"mainstay.dev/tests/interop/judge/servers"
+	"mainstay.dev/tests/interop/judge/tables"
+	"mainstay.dev/tests/interop/judge/tree"
+	"mainstay.dev/tests/interop/judge/verdicts"
+)
+
+var (
+	binary    = flag.String("bin", os.Getenv("MAINSTAY_BIN"), "Mainstay's binary; default: target/debug/mainstay")
+	real      = flag.String("real", os.Getenv("KUBE_APISERVER"), "the real kube-apiserver: a program to start, or the URL of one that runs on this machine")
+	cache     = flag.String("cache", "", "directory for the real server's replies; default: target/judge")
+	refresh   = flag.Bool("refresh", false, "ask the real server again, even if its reply is cached")
+	examples  = flag.String("examples", "", "directory of examples; default: tests/interop/judge/examples")
+	kinds     = flag.String("kinds", "", "kinds or groups, with commas: Pod,apps,core,networking,Custom; default: all")
+	seed      = flag.Uint64("seed", 1, "seed of the generator")
+	count     = flag.Int("n", 1000, "number of cases")
+	phase     = flag.String("phase", "", "regular expression for phases: example, create, update, status, scale, sequence...")
+	field     = flag.String("field", "", "regular expression for the field with the mistake, such as 'volumes..\\.csi'")
+	mistake   = flag.String("mistake", "", "regular expression for the type of mistake")
+	aspects   = flag.String("show", strings.Join(verdicts.Aspects, ","), "aspects whose differences are listed")
+	groups    = flag.Int("top", 15, "most groups that are listed for each aspect")
+	width     = flag.Int("width", 300, "most characters of a line of an example")
+	byMistake = flag.Bool("by-mistake", false, "group by kind, field and type of mistake, instead of by cause")
+	only      = flag.String("case", "", "run only the case with this ID, and print its requests and verdicts; give the flags that made it")
+	unreached = flag.Bool("unreached", false, "list the fields that no example has, and exit")
+	workers   = flag.Int("workers", 3, "resources that are judged at the same time")
+)
+
+func main() {
+	flag.Parse()
+	if err := run(); err != nil {
+		fmt.Fprintln(os.Stderr, "judge:", err)
+		os.Exit(1)
+	}
+}
+
+func run() error {
+	root, err := repository()
+	if err != nil {
+		return err
+	}
+	for variable, fallback := range map[*string]string{binary: "target/debug/mainstay", cache: "target/judge", examples: "tests/interop/judge/examples"} {
+		if *variable == "" {
+			*variable = filepath.Join(root, fallback)
+		}
+	}
+	t, err := tables.Load(root)
+	if err != nil {
+		return err
+	}
+	codec := &protobuf.Codec{Tables: t}
+	corpus, err := cases.Load(t, *examples)
+	if err != nil {
+		return err
+	}
+	selection, err := selected(corpus, codec)
+	if err != nil {
+		return err
+	}
+	if *unreached {
+		fmt.Println(strings.Join(corpus.Unreached(selection.Kinds), "\n"))
+		return withoutExamples(corpus, selection)
+	}
+	suites := corpus.Generate(selection)
+	theirs, err := realServer(codec)
+	if err != nil {
+		return err
+	}
+	defer theirs.Server.Stop()
+	ours, err := servers.Start(*binary, "", codec, servers.Isolated)
+	if err != nil {
+		return err
+	}
+	defer ours.Stop()
+	if err := errors.Join(theirs.Server.Prepare(corpus.Fixtures), ours.Prepare(corpus.Fixtures)); err != nil {
+		return err
+	}
+	report := &verdicts.Report{}
+	err = inParallel(suites, *workers, func(suite *cases.Suite) error { return judge(suite, theirs, ours, report) })
+	report.WriteDifferences(os.Stdout, verdicts.Listing{Aspects: strings.Split(*aspects, ","), ByMistake: *byMistake, Groups: *groups, Width: *width})
+	fmt.Println()
+	report.WriteFigures(os.Stdout)
+	fmt.Printf("%d fields are in no example (-unreached lists them)\n", len(corpus.Unreached(selection.Kinds)))
+	if report.Invalid != nil {
+		slices.Sort(report.Invalid)
+		err = errors.Join(err, fmt.Errorf("the real server refuses examples:\n%s", strings.Join(report.Invalid, "\n")))
+	}
+	if !report.Total().Passes() {
+		err = errors.Join(err, errors.New("the figures are outside of the limits"))
+	}
+	return errors.Join(err, withoutExamples(corpus, selection))
+}
+
+// judge runs a suite on both servers.
+func judge(suite *cases.Suite, theirs servers.Cached, ours *servers.Server, report *verdicts.Report) error {
+	if *only != "" {
+		suite.Cases = slices.DeleteFunc(suite.Cases, func(one *cases.Case) bool { return verdicts.ID(suite, one) != *only })
+		if len(suite.Cases) == 0 {
+			return nil
+		}
+	}
+	realReplies, err := theirs.Run(suite)
+	if err != nil {
+		return fmt.Errorf("the real server: %w", err)
+	}
+	ourReplies, err := ours.Run(suite.Setup, suite.Cases)
+	if err != nil {
+		return fmt.Errorf("our server: %w", err)
+	}
+	for i, one := range suite.Cases {
+		r, o := verdicts.Of(suite.Setup, one, realReplies[i]), verdicts.Of(suite.Setup, one, ourReplies[i])
+		report.Add(suite, one, r, o)
+		if *only != "" {
+			fmt.Printf("setup: %s\n", tree.Text(suite.Setup))
+			for step := range min(len(r), len(o)) {
+				fmt.Printf("\nstep %d: %s\nreal: %s\nours: %s\n", step, tree.Text(one.Requests[step]), tree.Text(r[step]), tree.Text(o[step]))
+			}
+		}
+	}
+	return nil
+}
+
+// inParallel runs the suites of each resource in order, and several resources at a time. A resource
+// ends at its first error.
+func inParallel(suites []*cases.Suite, workers int, run func(*cases.Suite) error) error {
+	byResource := map[string][]*cases.Suite{}
+	for _, suite := range suites {
+		byResource[suite.Resource] = append(byResource[suite.Resource], suite)
+	}
+	resources := tree.Keys(byResource)
+	failures := make([]error, len(resources))
+	slots := make(chan struct{}, workers)
+	var group sync.WaitGroup
+	for i, resource := range resources {
+		slots <- struct{}{}
+		group.Go(func() {
+			defer func() { <-slots }()
+			for _, suite := range byResource[resource] {
+				if failures[i] = run(suite); failures[i] != nil {
+					return
+				}
+			}
+		})
+	}
+	group.Wait()
+	return errors.Join(failures...)
+}
+
+func realServer(codec *protobuf.Codec) (theirs servers.Cached, err error) {
+	switch {
+	case *real == "":
+		return theirs, errors.New("name the real kube-apiserver with -real or KUBE_APISERVER")
+	case strings.HasPrefix(*real, "https://"):
+		theirs.Server = servers.Connect(*real, codec)
+	default:
+		if theirs.Server, err = servers.Start(*binary, *real, codec, servers.Isolated); err != nil {
+			return theirs, err
+		}
+	}
+	var version any
+	text, err := theirs.Server.Get("/version", "")
+	if err = errors.Join(err, tree.Decode(text, &version)); err != nil {
+		theirs.Server.Stop()
+	}
+	theirs.Directory, theirs.Refresh = filepath.Join(*cache, tree.String(version, "gitVersion")), *refresh
+	return theirs, err
+}
+
+func selected(corpus *cases.Corpus, codec *protobuf.Codec) (cases.Selection, error) {
+	selection := cases.Selection{Seed: *seed, Count: *count, Encodes: func(body any) bool { _, err := codec.Encode(body); return err == nil }}
+	var failures [3]error
+	selection.Phase, failures[0] = regexp.Compile(*phase)
+	selection.Field, failures[1] = regexp.Compile(*field)
+	selection.Mistake, failures[2] = regexp.Compile(*mistake)
+	for name := range strings.SplitSeq(*kinds, ",") {
+		matching := slices.DeleteFunc(corpus.Kinds(), func(kind string) bool {
+			parts := strings.Split("core/"+kind, "/")
+			group := parts[len(parts)-3]
+			return name != "" && name != kind && name != parts[len(parts)-1] && name != group && !strings.HasPrefix(group, name+".")
+		})
+		if len(matching) == 0 {
+			return selection, fmt.Errorf("%q is neither a kind nor a group", name)
+		}
+		selection.Kinds = append(selection.Kinds, matching...)
+	}
+	slices.Sort(selection.Kinds)
+	selection.Kinds = slices.Compact(selection.Kinds)
+	return selection, errors.Join(failures[:]...)
+}
+
+func withoutExamples(corpus *cases.Corpus, selection cases.Selection) error {
+	if missing := corpus.Missing(selection.Kinds); len(missing) > 0 {
+		return fmt.Errorf("kinds without an example: %s", strings.Join(missing, " "))
+	}
+	return nil
+}
+
+// repository finds the repository's root from the working directory.
+func repository() (string, error) {
+	directory, err := os.Getwd()
+	for ; err == nil && directory != "/"; directory = filepath.Dir(directory) {
+		if _, err := os.Stat(filepath.Join(directory, "crates/kubernetes")); err == nil {
+			return directory, nil
+		}
+	}
+	return "", errors.New("run this program inside of Mainstay's repository")
+}

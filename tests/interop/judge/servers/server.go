@@ -1,0 +1,202 @@
+// Package servers starts API servers, and runs cases on them.
+package servers
+
+import (
+	"bytes"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"mainstay.dev/tests/interop/judge/protobuf"
+)
+
+// Token belongs to the user `judge`, who may do everything.
+const Token = "judge-token"
+
+// Isolated is the flag for runs of generated cases. Webhooks and policies are off, so that a stored
+// example neither acts on other cases nor makes a server call out. ServiceAccount is off as in envtest.
+const Isolated = "--disable-admission-plugins=ServiceAccount,MutatingAdmissionWebhook,ValidatingAdmissionWebhook,MutatingAdmissionPolicy,ValidatingAdmissionPolicy"
+
+// commonFlags are given to every server.
+var commonFlags = []string{
+	"--bind-address=127.0.0.1", "--advertise-address=192.0.2.1", "--authorization-mode=RBAC", "--token-auth-file=tokens.csv", "--cert-dir=certs",
+	"--service-account-issuer=https://kubernetes.default.svc", "--service-account-key-file=sa.pub", "--service-account-signing-key-file=sa.key",
+	"--service-cluster-ip-range=10.0.0.0/16", "--allow-privileged=true",
+}
+
+// Server is a running API server.
+type Server struct {
+	// URL is where the server listens; StoreURL is where the real server's store does.
+	URL, StoreURL string
+	client        *http.Client
+	codec         *protobuf.Codec
+	directory     string
+	processes     []*exec.Cmd
+}
+
+// Connect uses a server on this machine that was started with the flags that Start gives, and with Isolated.
+func Connect(url string, codec *protobuf.Codec) *Server {
+	// The servers make their own certificates, and listen on loopback only.
+	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, MaxIdleConnsPerHost: 16, DisableCompression: true}
+	client := &http.Client{Transport: transport, Timeout: 2 * time.Minute, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	return &Server{URL: url, client: client, codec: codec}
+}
+
+// Start starts Mainstay's API server; or, if `kubernetes` is not empty, that program on Mainstay's
+// store. The codec is needed only for requests in protobuf.
+func Start(mainstay, kubernetes string, codec *protobuf.Codec, flags ...string) (*Server, error) {
+	ports, err := freePorts(3)
+	if err != nil {
+		return nil, err
+	}
+	s := Connect(fmt.Sprint("https://127.0.0.1:", ports[0]), codec)
+	if s.directory, err = os.MkdirTemp("/dev/shm", "judge-"); err != nil {
+		if s.directory, err = os.MkdirTemp("", "judge-"); err != nil {
+			return nil, err
+		}
+	}
+	flags = slices.Concat(commonFlags, flags, []string{fmt.Sprint("--secure-port=", ports[0])})
+	err = s.writeCredentials()
+	if kubernetes == "" {
+		// Under this name no controllers run, as with the real server.
+		err = errors.Join(err, s.spawn(mainstay, "kube-apiserver", append(flags, "--data-dir=store")...))
+	} else {
+		store, peer := fmt.Sprint("http://127.0.0.1:", ports[1]), fmt.Sprint("http://127.0.0.1:", ports[2])
+		s.StoreURL = store
+		err = errors.Join(err, s.spawn(mainstay, "etcd", "--data-dir=store", "--listen-client-urls="+store, "--advertise-client-urls="+store,
+			"--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--initial-cluster=default="+peer),
+			s.spawn(kubernetes, "kube-apiserver", append(flags, "--etcd-servers="+store, "--profiling=false", "--enable-priority-and-fairness=false")...))
+	}
+	if err == nil {
+		err = s.awaitReady()
+	}
+	if err != nil {
+		err = fmt.Errorf("%w\n%s", err, s.Log())
+		s.Stop()
+		return nil, err
+	}
+	return s, nil
+}
+
+func (s *Server) writeCredentials() error {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return err
+	}
+	private, errPrivate := x509.MarshalECPrivateKey(key)
+	public, errPublic := x509.MarshalPKIXPublicKey(key.Public())
+	write := func(name string, content []byte) error {
+		return os.WriteFile(filepath.Join(s.directory, name), content, 0o600)
+	}
+	return errors.Join(errPrivate, errPublic, write("tokens.csv", []byte(Token+",judge,judge-uid,system:masters\n")),
+		write("sa.key", pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: private})),
+		write("sa.pub", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: public})))
+}
+
+// spawn runs a program under another name.
+func (s *Server) spawn(program, name string, flags ...string) error {
+	program, err := filepath.Abs(program)
+	if err != nil {
+		return err
+	}
+	log, err := os.OpenFile(filepath.Join(s.directory, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	command := exec.Command(program, flags...)
+	command.Args[0], command.Dir, command.Stdout, command.Stderr = name, s.directory, log, log
+	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if err := command.Start(); err != nil {
+		return err
+	}
+	s.processes = append(s.processes, command)
+	return nil
+}
+
+func (s *Server) awaitReady() error {
+	for deadline := time.Now().Add(3 * time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+		if response, _, err := s.call("GET", "/readyz", "", "", nil); err == nil && response.StatusCode == http.StatusOK {
+			return nil
+		}
+		for _, process := range s.processes {
+			if pid, _ := syscall.Wait4(process.Process.Pid, nil, syscall.WNOHANG, nil); pid > 0 {
+				return fmt.Errorf("%s has exited", process.Path)
+			}
+		}
+	}
+	return errors.New("the server is not ready after three minutes")
+}
+
+// Log returns the end of what a started server has written.
+func (s *Server) Log() string {
+	log, _ := os.ReadFile(filepath.Join(s.directory, "log"))
+	return string(log[max(0, len(log)-3000):])
+}
+
+// Stop ends what Start has started, and removes its data.
+func (s *Server) Stop() {
+	for _, process := range s.processes {
+		_ = process.Process.Kill()
+		_ = process.Wait()
+	}
+	if s.directory != "" {
+		_ = os.RemoveAll(s.directory)
+	}
+}
+
+// Get returns the body of a page that must exist.
+func (s *Server) Get(path, accept string) ([]byte, error) {
+	response, body, err := s.call("GET", path, "", accept, nil)
+	if err == nil && response.StatusCode != http.StatusOK {
+		err = fmt.Errorf("GET %s: %s", path, response.Status)
+	}
+	return body, err
+}
+
+func (s *Server) call(method, path, contentType, accept string, body []byte) (*http.Response, []byte, error) {
+	request, err := http.NewRequest(method, s.URL+path, bytes.NewReader(body))
+	if err != nil {
+		return nil, nil, err
+	}
+	request.Header = http.Header{"Authorization": {"Bearer " + Token}, "User-Agent": {"judge"}}
+	if body != nil {
+		request.Header.Set("Content-Type", contentType)
+	}
+	if accept != "" {
+		request.Header.Set("Accept", accept)
+	}
+	response, err := s.client.Do(request)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer response.Body.Close()
+	reply, err := io.ReadAll(response.Body)
+	return response, reply, err
+}
+
+func freePorts(count int) (ports []int, err error) {
+	for range count {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return nil, err
+		}
+		defer listener.Close()
+		ports = append(ports, listener.Addr().(*net.TCPAddr).Port)
+	}
+	return ports, nil
+}
