@@ -9,7 +9,7 @@ use std::{
 
 /// The folders from the lowest to the highest, with their crates. A crate may depend on earlier crates of its
 /// own folder, and on all crates of lower folders.
-const FLOORS: [(&str, &[&str]); 9] = [
+const FLOORS: [(&str, &[&str]); 10] = [
     ("crates/base", &["types", "prefetch", "vfs", "telemetry", "http2", "tls", "proto", "config", "cmdline"]),
     ("crates/storage", &["cipher", "wal", "bolt"]),
     ("crates/core", &["mvcc", "lease", "auth", "cluster", "consensus", "watch", "state"]),
@@ -19,7 +19,7 @@ const FLOORS: [(&str, &[&str]); 9] = [
     ),
     ("crates/server", &["serve", "node", "peer", "rpc", "ui", "traces"]),
     ("crates/programs", &["discovery", "keysource", "etcdutl", "backup", "etcdctl", "cli", "proxy"]),
-    ("crates/kubernetes", &["apiserver"]),
+    ("crates/kubernetes", &["kube-model", "kube-cel", "kube-validation", "apiserver"]),
     ("crates", &["mainstay"]),
     ("tests", &["sim", "e2e", "compat"]),
     ("", &["xtask"]),
@@ -104,7 +104,12 @@ fn dependencies(manifest: &str, ours: &BTreeSet<&str>) -> BTreeSet<String> {
 /// The folder that contains a crate.
 fn folder(name: &str) -> PathBuf {
     let (floor, _) = FLOORS.iter().find(|(_, crates)| crates.contains(&name)).expect("the crate has a floor");
-    root().join(floor).join(name)
+    root().join(floor).join(folder_name(name))
+}
+
+/// The crates in `crates/kubernetes` have a prefix that their folders lack.
+fn folder_name(name: &str) -> &str {
+    name.strip_prefix("kube-").unwrap_or(name)
 }
 
 #[test]
@@ -116,7 +121,7 @@ fn dependencies_point_down_only() {
             .unwrap()
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())
             .collect();
-        let listed: BTreeSet<String> = crates.iter().map(ToString::to_string).collect();
+        let listed: BTreeSet<String> = crates.iter().map(|name| folder_name(name).to_owned()).collect();
         assert_eq!(on_disk, listed, "FLOORS and the folder {floor} contain different crates");
     }
 

@@ -31,11 +31,10 @@ use crate::{
     status::Result,
 };
 
-pub(crate) use conditions::{check as check_conditions, compile as compile_condition};
 pub(crate) use derived::Derived;
 pub(crate) use lookup::one;
 pub(crate) use plugins::{Charge, FINALIZERS, Turns, hard, is_known, used};
-pub(crate) use policies::{Policies, form_of_variables};
+pub(crate) use policies::Policies;
 pub(crate) use webhooks::Hooks;
 
 /// The API group of policies and webhooks.

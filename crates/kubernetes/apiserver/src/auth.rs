@@ -10,7 +10,8 @@ mod rights;
 
 pub(crate) use accounts::Accounts;
 pub(crate) use aggregation::aggregate;
-pub(crate) use authentication::{MASTERS, Tokens, User, authenticate};
+pub(crate) use authentication::{MASTERS, Tokens, authenticate};
 pub(crate) use authorization::{authorize, is_cleanup, may_grant, rules_of};
 pub(crate) use impersonation::impersonate;
+pub(crate) use kube_model::user::User;
 pub(crate) use rights::Rights;

@@ -155,7 +155,7 @@ fn custom(shared: &Shared, catalog: &Catalog, resource: &Resource) -> Vec<Resour
     let mut custom = Vec::new();
     for entry in shared.store.cache.any().prefix(&prefix) {
         let name = String::from_utf8_lossy(&entry.key[prefix.len()..]).into_owned();
-        if let Some(same) = known.remove(&(name, entry.mod_revision)) {
+        if let Some(same) = known.remove(&(name, entry.mod_revision.0)) {
             custom.extend(same);
             continue;
         }
@@ -170,7 +170,7 @@ fn custom(shared: &Shared, catalog: &Catalog, resource: &Resource) -> Vec<Resour
 
 /// The custom resources that are served now, by the name and the revision of their definition. They are used
 /// again while their definition is unchanged, since it takes long to compile schemas.
-fn by_definition(catalog: &Catalog) -> BTreeMap<&(String, Revision), Vec<Resource>> {
+fn by_definition(catalog: &Catalog) -> BTreeMap<&(String, i64), Vec<Resource>> {
     let mut known: BTreeMap<_, Vec<Resource>> = BTreeMap::new();
     let versions = catalog.groups.iter().flat_map(|group| &group.versions);
     for resource in versions.flat_map(|version| &version.resources) {

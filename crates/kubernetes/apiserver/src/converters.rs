@@ -5,6 +5,7 @@
 
 use std::{borrow::Cow, sync::Arc, time::Duration};
 
+use kube_model::{custom, webhook::Converter};
 use mainstay_client::{Changes, Entry, Event};
 use serde_json::{Value, json};
 
@@ -13,9 +14,8 @@ use crate::{
     codec,
     conversion::convert,
     engine::new_uid,
-    object::{at, copy, list, remove, set, text},
-    outbound::{self, Address, REVIEWS},
-    schema,
+    object::{at, copy, remove, set, text},
+    outbound,
     shared::Shared,
     status::{Result, Status},
 };
@@ -32,75 +32,57 @@ const IDENTITY: [(&str, &str); 4] = [
     ("UID", "metadata.uid"),
 ];
 
-/// The conversion webhook of a definition.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Converter {
-    address: Address,
-    review: &'static str,
+async fn ask(converter: &Converter, shared: &Shared, objects: &[&Value], wanted: &str) -> Result<Vec<Value>> {
+    let uid = new_uid()?;
+    let question = json!({
+        "kind": "ConversionReview", "apiVersion": format!("apiextensions.k8s.io/{}", converter.review),
+        "request": {"uid": uid, "desiredAPIVersion": wanted, "objects": objects},
+    });
+    let answer = outbound::ask(shared, &converter.address, &question, TIME).await;
+    let converted = answer.and_then(|answer| read(converter, answer, &uid, objects, wanted));
+    converted.map_err(|why| {
+        let first = objects.first().copied().unwrap_or(&Value::Null);
+        let message = format!(
+            "conversion webhook for {}, Kind={} failed: {why}",
+            text(first, "apiVersion"),
+            text(first, "kind")
+        );
+        Status { code: 500, reason: "", message, details: None }
+    })
 }
 
-impl Converter {
-    /// `None` for definitions without a webhook: their versions differ only in name.
-    pub(crate) fn of(definition: &Value) -> Option<Converter> {
-        let conversion =
-            at(definition, "spec.conversion").filter(|own| text(own, "strategy") == "Webhook")?;
-        let review = outbound::review(list(conversion, "webhook.conversionReviewVersions"));
-        let address = at(conversion, "webhook.clientConfig").map(Address::read)?;
-        Some(Converter { address, review: review.unwrap_or(REVIEWS[0]) })
+/// The converted objects of a response, with their original metadata.
+fn read(
+    converter: &Converter,
+    mut answer: Value,
+    uid: &str,
+    objects: &[&Value],
+    wanted: &str,
+) -> std::result::Result<Vec<Value>, String> {
+    let response = answer.get_mut("response").filter(|response| !response.is_null());
+    let response = response.ok_or("no response provided")?;
+    if converter.review == "v1" && text(response, "uid") != uid {
+        return Err(format!("expected response.uid={uid:?}, got {:?}", text(response, "uid")));
     }
-
-    async fn convert(&self, shared: &Shared, objects: &[&Value], wanted: &str) -> Result<Vec<Value>> {
-        let uid = new_uid()?;
-        let question = json!({
-            "kind": "ConversionReview", "apiVersion": format!("apiextensions.k8s.io/{}", self.review),
-            "request": {"uid": uid, "desiredAPIVersion": wanted, "objects": objects},
-        });
-        let answer = outbound::ask(shared, &self.address, &question, TIME).await;
-        let converted = answer.and_then(|answer| self.read(answer, &uid, objects, wanted));
-        converted.map_err(|why| {
-            let first = objects.first().copied().unwrap_or(&Value::Null);
-            let message = format!(
-                "conversion webhook for {}, Kind={} failed: {why}",
-                text(first, "apiVersion"),
-                text(first, "kind")
-            );
-            Status { code: 500, reason: "", message, details: None }
+    match (text(response, "result.status"), text(response, "result.message")) {
+        ("Success", _) => {}
+        (other, "") => return Err(format!("response.result.status was '{other}', not 'Success'")),
+        (_, why) => return Err(why.to_owned()),
+    }
+    let converted = match response["convertedObjects"].take() {
+        Value::Array(converted) => converted,
+        _ => Vec::new(),
+    };
+    if converted.len() != objects.len() {
+        return Err(format!("it returned {} objects, expected {}", converted.len(), objects.len()));
+    }
+    let pairs = converted.into_iter().zip(objects).enumerate();
+    pairs
+        .map(|(index, (new, old))| {
+            restored(new, old, wanted)
+                .map_err(|why| format!("invalid converted object at index {index}: {why}"))
         })
-    }
-
-    /// The converted objects of a response, with their original metadata.
-    fn read(
-        &self,
-        mut answer: Value,
-        uid: &str,
-        objects: &[&Value],
-        wanted: &str,
-    ) -> std::result::Result<Vec<Value>, String> {
-        let response = answer.get_mut("response").filter(|response| !response.is_null());
-        let response = response.ok_or("no response provided")?;
-        if self.review == "v1" && text(response, "uid") != uid {
-            return Err(format!("expected response.uid={uid:?}, got {:?}", text(response, "uid")));
-        }
-        match (text(response, "result.status"), text(response, "result.message")) {
-            ("Success", _) => {}
-            (other, "") => return Err(format!("response.result.status was '{other}', not 'Success'")),
-            (_, why) => return Err(why.to_owned()),
-        }
-        let converted = match response["convertedObjects"].take() {
-            Value::Array(converted) => converted,
-            _ => Vec::new(),
-        };
-        if converted.len() != objects.len() {
-            return Err(format!("it returned {} objects, expected {}", converted.len(), objects.len()));
-        }
-        let pairs = converted.into_iter().zip(objects).enumerate();
-        pairs
-            .map(|(index, (new, old))| {
-                restored(new, old, wanted)
-                    .map_err(|why| format!("invalid converted object at index {index}: {why}"))
-            })
-            .collect()
-    }
+        .collect()
 }
 
 /// A converted object with its original metadata, except for labels and annotations: the webhook may change those.
@@ -141,7 +123,7 @@ pub(crate) async fn bring(shared: &Shared, resource: &Resource, objects: &mut [V
     for part in others.chunks_mut(OBJECTS_MAX) {
         if let Some(converter) = &resource.converter {
             let given: Vec<&Value> = part.iter().map(|object| &**object).collect();
-            let converted = converter.convert(shared, &given, &wanted).await?;
+            let converted = ask(converter, shared, &given, &wanted).await?;
             part.iter_mut().zip(converted).for_each(|(object, converted)| **object = converted);
         }
         for object in part.iter_mut() {
@@ -149,8 +131,8 @@ pub(crate) async fn bring(shared: &Shared, resource: &Resource, objects: &mut [V
             convert(&resource.kind, &before, &wanted, object);
             set(object, "apiVersion", wanted.as_str());
             if let Schema::Custom(schema) = &resource.schema {
-                schema::prune(&schema.root, object, true, "", &mut Vec::new());
-                schema::fill_in(&schema.root, object, true);
+                custom::prune(&schema.root, object, true, "", &mut Vec::new());
+                custom::fill_in(&schema.root, object, true);
             }
         }
     }
@@ -170,7 +152,7 @@ pub(crate) async fn stored<'v>(
     let Some(converter) = resource.converter.as_ref().filter(|_| wanted != resource.api_version()) else {
         return Ok(Cow::Borrowed(object));
     };
-    let converted = converter.convert(shared, &[object], &wanted).await?;
+    let converted = ask(converter, shared, &[object], &wanted).await?;
     Ok(converted.into_iter().next().map_or(Cow::Borrowed(object), Cow::Owned))
 }
 

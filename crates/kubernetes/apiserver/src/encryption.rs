@@ -11,14 +11,13 @@ use ring::rand::{SecureRandom, SystemRandom};
 use serde_json::Value;
 
 use crate::{
-    catalog::{Catalog, Resource},
+    catalog::{self, Catalog, Resource},
+    codec::is_sealed,
     object::{list, text},
     yaml,
 };
 
 const BLOCK: usize = 16;
-/// The prefix of all encrypted values.
-const MARK: &[u8] = b"k8s:enc:";
 const KIND: &str = "EncryptionConfiguration";
 
 /// The encrypted resources and their providers, in the order of the file. No entry covers a later one.
@@ -162,7 +161,7 @@ impl Encryption {
         // Compares the group of the storage: events are served in two groups, but stored in one.
         let rule =
             self.0.iter().find(|(pattern, _)| pattern.covers(&resource.plural, &resource.storage.group));
-        resource.storage.cipher = rule.map(|(_, cipher)| Arc::clone(cipher));
+        resource.storage.cipher = rule.map(|(_, cipher)| Arc::clone(cipher) as _);
     }
 
     /// The names that are in a built-in group, and match none of its resources, such as `secret`.
@@ -210,10 +209,10 @@ impl Way {
     }
 }
 
-impl Cipher {
+impl catalog::Cipher for Cipher {
     /// # Errors
     /// When the system has no random numbers.
-    pub(crate) fn seal(&self, plain: Vec<u8>) -> Result<Vec<u8>, &'static str> {
+    fn seal(&self, plain: Vec<u8>) -> Result<Vec<u8>, &'static str> {
         let Some(Way::Aes { mark, key }) = self.ways.first() else { return Ok(plain) };
         let mut last = [0; BLOCK];
         SystemRandom::new().fill(&mut last).map_err(|_| "the system has no random numbers")?;
@@ -232,7 +231,7 @@ impl Cipher {
     }
 
     /// Whether the first provider has written this value.
-    pub(crate) fn is_current(&self, stored: &[u8]) -> bool {
+    fn is_current(&self, stored: &[u8]) -> bool {
         match self.ways.first() {
             Some(Way::Aes { mark, .. }) => stored.starts_with(mark),
             _ => !is_sealed(stored),
@@ -241,7 +240,7 @@ impl Cipher {
 
     /// # Errors
     /// When no provider can decrypt it.
-    pub(crate) fn open(&self, stored: &[u8]) -> Result<Vec<u8>, &'static str> {
+    fn open(&self, stored: &[u8]) -> Result<Vec<u8>, &'static str> {
         let mut opened = Err("no provider of the encryption configuration can read it");
         // Several keys can have the same name.
         for way in &self.ways {
@@ -258,7 +257,9 @@ impl Cipher {
         }
         opened
     }
+}
 
+impl Cipher {
     fn decrypt(key: &[u8], sealed: &[u8]) -> Result<Vec<u8>, &'static str> {
         let aes = Aes::new(key);
         let (first, rest) = sealed.split_first_chunk::<BLOCK>().ok_or("it is too short")?;
@@ -280,11 +281,6 @@ impl Cipher {
         out.truncate(len);
         Ok(out)
     }
-}
-
-/// Whether a stored value is encrypted.
-pub(crate) fn is_sealed(stored: &[u8]) -> bool {
-    stored.starts_with(MARK)
 }
 
 /// AES with one of the three key lengths.
@@ -326,6 +322,7 @@ impl Aes {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::catalog::Cipher as _;
 
     fn config(providers: &str) -> Result<Encryption, String> {
         let text = format!(
@@ -408,7 +405,7 @@ mod tests {
         Encryption::parse(text.as_bytes())
     }
 
-    fn of_secrets(encryption: &Encryption) -> Arc<Cipher> {
+    fn of_secrets(encryption: &Encryption) -> Arc<dyn catalog::Cipher> {
         let mut secrets = (**Catalog::built_in().resource("", "v1", "secrets").unwrap()).clone();
         encryption.apply(&mut secrets);
         secrets.storage.cipher.unwrap()

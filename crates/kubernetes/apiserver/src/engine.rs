@@ -28,24 +28,24 @@ use tokio::time::timeout;
 
 use crate::{
     auth::User,
-    catalog::{Encoding, Resource, Schema},
+    catalog::{Encoding, Resource},
     codec::{self, Validation},
     converters,
-    fields::{Applied, Node},
+    fields::Applied,
     query::Query,
     request::Target,
     shared::Shared,
     status::{Named, Result, Status},
-    types::Kind,
 };
 
 pub(crate) use addresses::Addresses;
 pub(crate) use create::{create, generated, prepared};
 pub(crate) use delete::{Deletion, FOREGROUND, ORPHAN, delete, delete_collection};
 pub(crate) use finish::new_uid;
+pub(crate) use kube_model::{fields::with_node, user::user_info};
 pub(crate) use list::{list, list_copied};
 pub(crate) use patch::{PatchKind, patch};
-pub(crate) use reviews::{review, user_info};
+pub(crate) use reviews::review;
 pub(crate) use scale::scale_of;
 pub(crate) use subresources::{ask_node, create_below, get_below, is_of_node};
 pub(crate) use told::Told;
@@ -202,17 +202,6 @@ impl<'a> Call<'a> {
 /// Limits the time of a write. Each of its attempts can wait for several webhooks.
 async fn in_time<T>(write: impl Future<Output = Result<T>>) -> Result<T> {
     timeout(WRITE_TIME, write).await.unwrap_or_else(|_| Err(Status::timeout()))
-}
-
-/// Calls `work` with the schema of the resource.
-pub(crate) fn with_node<T>(resource: &Resource, work: impl FnOnce(Node<'_>) -> T) -> T {
-    match &resource.schema {
-        Schema::BuiltIn(id) => {
-            let kind = Kind::Struct(*id);
-            work(Node::typed(&kind))
-        }
-        Schema::Custom(schema) => work(Node::schema(&schema.root)),
-    }
 }
 
 /// # Errors

@@ -251,7 +251,7 @@ impl Incoming<'_> {
             }
             return self.finish(engine::patch(call, kind, &bytes).await?);
         }
-        let media = Media::of_body(&self.parts.headers)?;
+        let media = media::of_body(&self.parts.headers)?;
         let (kind, version) = match self.resource.subresource(&target.subresource) {
             Some(sub) if !sub.version.is_empty() => {
                 (sub.kind.as_str(), crate::catalog::api_version(&sub.group, &sub.version))
@@ -280,7 +280,7 @@ impl Incoming<'_> {
         let body = match bytes.is_empty() {
             true => None,
             false => {
-                Some(read_body(Media::of_body(&self.parts.headers)?, &bytes, "DeleteOptions", "v1")?.object)
+                Some(read_body(media::of_body(&self.parts.headers)?, &bytes, "DeleteOptions", "v1")?.object)
             }
         };
         let deletion = Deletion::read(self.call, body.as_ref())?;

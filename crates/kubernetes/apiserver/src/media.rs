@@ -4,48 +4,18 @@ use http::{HeaderMap, HeaderValue, header};
 
 use crate::status::{Result, Status};
 
-pub(crate) const JSON: &str = "application/json";
-pub(crate) const YAML: &str = "application/yaml";
-pub(crate) const PROTOBUF: &str = "application/vnd.kubernetes.protobuf";
+pub(crate) use kube_model::codec::{JSON, Media, PROTOBUF, YAML};
+
 const ALL: [&str; 3] = [JSON, YAML, PROTOBUF];
 
-/// The encoding of an object.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Media {
-    #[default]
-    Json,
-    Yaml,
-    Protobuf,
-}
-
-impl Media {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Media::Json => JSON,
-            Media::Yaml => YAML,
-            Media::Protobuf => PROTOBUF,
-        }
-    }
-
-    fn named(name: &str) -> Option<Media> {
-        Some(match name {
-            JSON | "application/*" | "*/*" | "" => Media::Json,
-            YAML | "text/yaml" | "application/x-yaml" => Media::Yaml,
-            PROTOBUF => Media::Protobuf,
-            _ => return None,
-        })
-    }
-
-    /// The encoding of the request body.
-    ///
-    /// # Errors
-    /// `UnsupportedMediaType` when the content type is not supported.
-    pub(crate) fn of_body(headers: &HeaderMap) -> Result<Media> {
-        let text =
-            headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        let name = text.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
-        Media::named(&name).filter(|_| !name.contains('*')).ok_or_else(|| Status::unsupported_media(&ALL))
-    }
+/// The encoding of the request body.
+///
+/// # Errors
+/// `UnsupportedMediaType` when the content type is not supported.
+pub(crate) fn of_body(headers: &HeaderMap) -> Result<Media> {
+    let text = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let name = text.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+    Media::named(&name).filter(|_| !name.contains('*')).ok_or_else(|| Status::unsupported_media(&ALL))
 }
 
 /// The form in which objects are shown.

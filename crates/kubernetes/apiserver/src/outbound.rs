@@ -1,6 +1,5 @@
 //! Calls webhooks over HTTPS. The address and the timeout come from the object that configures the webhook.
 
-mod address;
 mod service;
 
 use std::{
@@ -27,7 +26,7 @@ use tokio_rustls::TlsConnector;
 
 use crate::shared::Shared;
 
-pub(crate) use address::{Address, Url};
+pub(crate) use kube_model::webhook::{Address, Url, review};
 
 /// Largest response of a webhook, in bytes. It can contain a whole object in base64, or a page of converted
 /// objects.
@@ -37,14 +36,6 @@ const REFUSAL_MAX: usize = 1 << 10;
 /// Maximum number of cached TLS configurations.
 const TRUSTED_MAX: usize = 64;
 const AGENT: &str = "kube-apiserver-admission";
-/// Supported versions of reviews, which are the requests to webhooks.
-pub(crate) const REVIEWS: [&str; 2] = ["v1", "v1beta1"];
-
-/// The review version for a webhook: the first one in its list that is supported.
-pub(crate) fn review(versions: &[Value]) -> Option<&'static str> {
-    versions.iter().find_map(|own| REVIEWS.into_iter().find(|known| own == known))
-}
-
 /// Opens connections to webhooks.
 #[derive(Debug, Default)]
 pub(crate) struct Outbound {

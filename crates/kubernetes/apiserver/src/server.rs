@@ -36,7 +36,7 @@ const STORE_PAUSE: Duration = Duration::from_millis(100);
 /// Maximum number of network threads. More do not help, since requests mostly wait for the store.
 const THREADS_MAX: usize = 4;
 /// The stack of threads that handle objects, with room for the deepest object, schema and expression.
-pub(crate) const STACK_BYTES: usize = 16 << 20;
+pub(crate) const STACK_BYTES: usize = kube_model::object::STACK_BYTES;
 
 /// Why the server does not start.
 #[derive(Debug, thiserror::Error)]

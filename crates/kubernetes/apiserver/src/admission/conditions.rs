@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-use serde_json::{Value, json};
+pub(crate) use kube_validation::expressions::compile;
+use serde_json::Value;
 
 use super::{Asked, review::request};
 use crate::{
@@ -11,28 +12,8 @@ use crate::{
     cel::{ANY, Authority, COST_MAX, Form, Judge, Program, Val},
     object::{list, text},
     request::Target,
-    status::{Cause, Result},
+    status::Result,
 };
-
-/// Maximum number of conditions of a webhook or a policy.
-const CONDITIONS_MAX: usize = 64;
-
-/// Variables of expressions. Policies also have `variables`, and `params` if they take parameters.
-pub(crate) const NAMES: [&str; 5] = ["object", "oldObject", "request", "namespaceObject", "authorizer"];
-
-/// Compiles an expression about a write.
-///
-/// # Errors
-/// Why the expression is invalid.
-pub(crate) fn compile(
-    source: &str,
-    others: &[(&str, Form<'_>)],
-    kind: &str,
-) -> std::result::Result<Program, String> {
-    let names: Vec<(&str, Form<'_>)> =
-        NAMES.into_iter().map(|name| (name, Form::Any)).chain(others.iter().copied()).collect();
-    Program::compile(source, &names, kind)
-}
 
 /// `matchConditions`: the write matches only if all of them are true.
 #[derive(Clone, Debug, Default)]
@@ -130,34 +111,5 @@ impl<'a> Facts<'a> {
             ("params", Val::of(params, &ANY)),
             ("authorizer", Val::Authority(Authority::new(judge, call.target).into())),
         ])
-    }
-}
-
-/// Validates `matchConditions`.
-pub(crate) fn check(holder: &Value, path: &str, others: &[(&str, Form<'_>)], causes: &mut Vec<Cause>) {
-    let path = format!("{path}.matchConditions");
-    let conditions = list(holder, "matchConditions");
-    if conditions.len() > CONDITIONS_MAX {
-        let message = format!("Too many: {}: must have at most {CONDITIONS_MAX} items", conditions.len());
-        causes.push(Cause { reason: "FieldValueTooMany", field: path.clone(), message });
-    }
-    for (index, condition) in conditions.iter().enumerate() {
-        let here = format!("{path}[{index}]");
-        let (name, source) = (text(condition, "name"), text(condition, "expression").trim());
-        match source {
-            "" => causes.push(Cause::required(format!("{here}.expression"), "")),
-            source => {
-                if let Err(why) = compile(source, others, "bool") {
-                    causes.push(Cause::invalid(format!("{here}.expression"), &json!(source), &why));
-                }
-            }
-        }
-        if name.is_empty() {
-            causes.push(Cause::required(format!("{here}.name"), ""));
-        } else if let Some(why) = crate::names::qualified(name) {
-            causes.push(Cause::invalid(format!("{here}.name"), &json!(name), &why));
-        } else if conditions[..index].iter().any(|other| text(other, "name") == name) {
-            causes.push(Cause::duplicate(format!("{here}.name"), &json!(name)));
-        }
     }
 }

@@ -1,6 +1,6 @@
 //! The common parts of validating and mutating admission policies: conditions, variables, bindings and parameters.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{
     Asked, Derived, GROUP,
@@ -36,12 +36,6 @@ impl Default for Policies {
             mutating_bindings: Derived::new(GROUP, "mutatingadmissionpolicybindings"),
         }
     }
-}
-
-/// The schema of `variables`, with those that are already defined.
-pub(crate) fn form_of_variables<'t>(names: impl Iterator<Item = &'t str>) -> Value {
-    let properties: serde_json::Map<String, Value> = names.map(|name| (name.to_owned(), json!({}))).collect();
-    json!({"type": "object", "properties": properties})
 }
 
 /// The error for a write that a policy refuses.

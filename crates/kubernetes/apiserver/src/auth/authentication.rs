@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, fs, path::Path};
 
 use http::{HeaderMap, header};
+use kube_model::user::User;
 use serve::{Credential, Peer};
 use telemetry::log;
 use tls::der::Names;
@@ -19,29 +20,6 @@ const AUTHENTICATED: &str = "system:authenticated";
 
 /// Tells audits which credential a user has shown.
 const CREDENTIAL: &str = "authentication.kubernetes.io/credential-id";
-
-/// The user of a request.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct User {
-    pub(crate) name: String,
-    pub(crate) uid: String,
-    pub(crate) groups: Vec<String>,
-    pub(crate) extra: BTreeMap<String, Vec<String>>,
-}
-
-impl User {
-    pub(crate) fn anonymous() -> User {
-        User {
-            name: "system:anonymous".to_owned(),
-            groups: vec!["system:unauthenticated".to_owned()],
-            ..User::default()
-        }
-    }
-
-    pub(crate) fn is_in(&self, group: &str) -> bool {
-        self.groups.iter().any(|own| own == group)
-    }
-}
 
 /// The tokens of `--token-auth-file`.
 #[derive(Debug, Default)]

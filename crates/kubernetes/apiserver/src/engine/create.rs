@@ -174,7 +174,7 @@ async fn definition_is_open(call: &Call<'_>, object: &str, asks: bool) -> Result
         .ok_or_else(Status::unknown_path)?;
     let key = call.shared.store.key(&definitions.storage, "", name);
     if !asks {
-        return Ok(Some((key, *revision)));
+        return Ok(Some((key, Revision(*revision))));
     }
     let entry = call.shared.store.client.get(&key).await?.ok_or_else(Status::unknown_path)?;
     if object::is_deleting(&codec::glance(definitions, &entry.value, entry.mod_revision.0, &["metadata"])?) {

@@ -166,7 +166,7 @@ fn complete(call: &Call<'_>, object: &mut Value, old: Option<&Value>) -> Result<
             }
         }
         Schema::Custom(schema) => {
-            causes.extend(schema.judge(object, old));
+            causes.extend(schema.validator.validate(&schema.root, object, old));
             causes.extend(call.resource.scale.iter().flat_map(|paths| scale::check(paths, object)));
         }
     }

@@ -1,6 +1,7 @@
 //! Reviews: objects that ask about users, rights or tokens. The answer is in their status, and they are not
 //! stored.
 
+use kube_model::user::user_info;
 use serde_json::{Value, json};
 
 use super::Call;
@@ -75,18 +76,6 @@ async fn token(call: &Call<'_>, review: &Value) -> Result<Value> {
         }
         None => json!({"user": {}, "error": "the token is unknown, has expired, or is for other audiences"}),
     })
-}
-
-/// A user as `UserInfo`.
-pub(crate) fn user_info(user: &User) -> Value {
-    let mut info = json!({"username": user.name, "groups": user.groups});
-    if !user.uid.is_empty() {
-        info["uid"] = user.uid.as_str().into();
-    }
-    if !user.extra.is_empty() {
-        info["extra"] = json!(user.extra);
-    }
-    info
 }
 
 fn access(call: &Call<'_>, user: &User, object: &Value) -> Value {

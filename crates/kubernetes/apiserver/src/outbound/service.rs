@@ -3,7 +3,8 @@
 
 use serde_json::Value;
 
-use super::address::Wanted;
+use kube_model::webhook::Wanted;
+
 use crate::{
     admission::one,
     background,

@@ -1,0 +1,82 @@
+//! The variable `authorizer`, with which expressions can check rights.
+
+use std::{fmt, rc::Rc};
+
+use super::{eval::Outcome, value::Val};
+use kube_model::request::Target;
+
+/// Cost of `check`, in the unit of `looks`. The budget of an expression is enough for two checks.
+const CHECK: usize = 3_500_000;
+
+/// Checks a right of the user, or of a service account (namespace and name). An error contains the reason.
+pub type Judge<'v> = dyn Fn(&Target, Option<(&str, &str)>) -> Result<(), String> + 'v;
+
+/// A check that is being built, such as `authorizer.group("apps").resource("deployments")`.
+#[derive(Clone)]
+pub struct Authority<'v> {
+    judge: &'v Judge<'v>,
+    account: Option<(String, String)>,
+    target: Target,
+    /// The target of the current request.
+    own: &'v Target,
+}
+
+impl fmt::Debug for Authority<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Authority").field("target", &self.target).finish_non_exhaustive()
+    }
+}
+
+impl<'v> Authority<'v> {
+    pub fn new(judge: &'v Judge<'v>, own: &'v Target) -> Authority<'v> {
+        Authority { judge, account: None, target: Target::default(), own }
+    }
+
+    /// `authorizer.requestResource`.
+    pub(super) fn field(&self, name: &str) -> Option<Val<'v>> {
+        let of_request = || Authority { target: self.own.clone(), ..self.clone() };
+        (name == "requestResource").then(|| Val::Authority(Rc::new(of_request())))
+    }
+}
+
+/// The cost of a call in addition to its arguments, in bytes or elements that are read.
+pub(super) fn looks(name: &str) -> usize {
+    if name == "check" { CHECK } else { 0 }
+}
+
+pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
+    if let [Val::Decision(why)] = args {
+        return Some(Ok(match name {
+            "allowed" => Val::Bool(why.is_none()),
+            "reason" => Val::text(why.as_deref().unwrap_or_default().to_owned()),
+            "errored" => Val::Bool(false),
+            "error" => Val::text(""),
+            _ => return None,
+        }));
+    }
+    let [Val::Authority(authority), rest @ ..] = args else { return None };
+    let mut next = (**authority).clone();
+    match (name, rest) {
+        ("check", [Val::Text(verb)]) => {
+            let target = Target { verb: verb.to_string().into(), ..next.target };
+            let account = next.account.as_ref().map(|(namespace, name)| (namespace.as_str(), name.as_str()));
+            return Some(Ok(Val::Decision((next.judge)(&target, account).err().map(Rc::from))));
+        }
+        ("serviceAccount", [Val::Text(namespace), Val::Text(name)]) => {
+            next.account = Some((namespace.to_string(), name.to_string()));
+        }
+        ("path", [Val::Text(path)]) => next.target.path = path.to_string(),
+        ("group", [Val::Text(group)]) => {
+            (next.target.group, next.target.version, next.target.is_resource) =
+                (group.to_string(), "*".to_owned(), true);
+        }
+        ("resource", [Val::Text(text)]) => next.target.resource = text.to_string(),
+        ("subresource", [Val::Text(text)]) => next.target.subresource = text.to_string(),
+        ("namespace", [Val::Text(text)]) => next.target.namespace = text.to_string(),
+        // Selectors have no effect on RBAC.
+        ("fieldSelector" | "labelSelector", [Val::Text(_)]) => {}
+        ("name", [Val::Text(text)]) => next.target.name = text.to_string(),
+        _ => return None,
+    }
+    Some(Ok(Val::Authority(Rc::new(next))))
+}

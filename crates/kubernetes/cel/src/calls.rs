@@ -1,0 +1,370 @@
+//! The list of functions, and the functions that work on all types.
+
+use std::rc::Rc;
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+
+use super::{
+    authority,
+    eval::{Outcome, Run, Trouble},
+    formats, links, lists, network, operators, strings,
+    syntax::{Expr, Node},
+    times,
+    value::{Val, count},
+    versions,
+};
+use kube_model::{clock::Moment, quantity};
+
+/// Namespaces of functions, such as `sets` in `sets.contains`.
+pub(super) const SPACES: [&str; 7] = ["optional", "format", "sets", "ip", "lists", "strings", "jsonpatch"];
+
+/// Names of types, which are also values.
+const TYPES: [&str; 10] =
+    ["bool", "int", "uint", "double", "string", "bytes", "list", "map", "null_type", "type"];
+
+/// Functions with the minimum and maximum number of arguments.
+pub(super) const GLOBAL: &[(&str, usize, usize)] = &[
+    ("size", 1, 1),
+    ("int", 1, 1),
+    ("uint", 1, 1),
+    ("double", 1, 1),
+    ("string", 1, 1),
+    ("bool", 1, 1),
+    ("bytes", 1, 1),
+    ("dyn", 1, 1),
+    ("type", 1, 1),
+    ("duration", 1, 1),
+    ("timestamp", 1, 1),
+    ("matches", 2, 2),
+    ("optional.of", 1, 1),
+    ("optional.ofNonZeroValue", 1, 1),
+    ("optional.none", 0, 0),
+    ("sets.contains", 2, 2),
+    ("sets.equivalent", 2, 2),
+    ("sets.intersects", 2, 2),
+    ("format.named", 1, 1),
+    ("lists.range", 1, 1),
+    ("strings.quote", 1, 1),
+    ("jsonpatch.escapeKey", 1, 1),
+    ("url", 1, 1),
+    ("isURL", 1, 1),
+    ("ip", 1, 1),
+    ("isIP", 1, 1),
+    ("ip.isCanonical", 1, 1),
+    ("cidr", 1, 1),
+    ("isCIDR", 1, 1),
+    ("quantity", 1, 1),
+    ("isQuantity", 1, 1),
+    ("sign", 1, 1),
+    ("semver", 1, 2),
+    ("isSemver", 1, 2),
+];
+
+/// Methods with the minimum and maximum number of arguments, without the receiver.
+pub(super) const METHODS: &[(&str, usize, usize)] = &[
+    ("size", 0, 0),
+    ("contains", 1, 1),
+    ("startsWith", 1, 1),
+    ("endsWith", 1, 1),
+    ("matches", 1, 1),
+    ("charAt", 1, 1),
+    ("indexOf", 1, 2),
+    ("lastIndexOf", 1, 2),
+    ("lowerAscii", 0, 0),
+    ("upperAscii", 0, 0),
+    ("replace", 2, 3),
+    ("split", 1, 2),
+    ("substring", 1, 2),
+    ("trim", 0, 0),
+    ("join", 0, 1),
+    ("format", 1, 1),
+    ("find", 1, 1),
+    ("findAll", 1, 2),
+    ("isSorted", 0, 0),
+    ("sum", 0, 0),
+    ("min", 0, 0),
+    ("max", 0, 0),
+    ("includes", 1, 1),
+    ("reverse", 0, 0),
+    ("distinct", 0, 0),
+    ("sort", 0, 0),
+    ("first", 0, 0),
+    ("last", 0, 0),
+    ("slice", 2, 2),
+    ("flatten", 0, 1),
+    ("fieldSelector", 1, 1),
+    ("labelSelector", 1, 1),
+    ("hasValue", 0, 0),
+    ("value", 0, 0),
+    ("or", 1, 1),
+    ("orValue", 1, 1),
+    ("getFullYear", 0, 1),
+    ("getMonth", 0, 1),
+    ("getDate", 0, 1),
+    ("getDayOfMonth", 0, 1),
+    ("getDayOfWeek", 0, 1),
+    ("getDayOfYear", 0, 1),
+    ("getHours", 0, 1),
+    ("getMinutes", 0, 1),
+    ("getSeconds", 0, 1),
+    ("getMilliseconds", 0, 1),
+    ("getScheme", 0, 0),
+    ("getHost", 0, 0),
+    ("getHostname", 0, 0),
+    ("getPort", 0, 0),
+    ("getEscapedPath", 0, 0),
+    ("getQuery", 0, 0),
+    ("family", 0, 0),
+    ("isUnspecified", 0, 0),
+    ("isLoopback", 0, 0),
+    ("isLinkLocalMulticast", 0, 0),
+    ("isLinkLocalUnicast", 0, 0),
+    ("isGlobalUnicast", 0, 0),
+    ("containsIP", 1, 1),
+    ("containsCIDR", 1, 1),
+    ("ip", 0, 0),
+    ("masked", 0, 0),
+    ("prefixLength", 0, 0),
+    ("sign", 0, 0),
+    ("isInteger", 0, 0),
+    ("asInteger", 0, 0),
+    ("asApproximateFloat", 0, 0),
+    ("add", 1, 1),
+    ("sub", 1, 1),
+    ("isGreaterThan", 1, 1),
+    ("isLessThan", 1, 1),
+    ("compareTo", 1, 1),
+    ("validate", 1, 1),
+    ("major", 0, 0),
+    ("minor", 0, 0),
+    ("patch", 0, 0),
+    ("path", 1, 1),
+    ("group", 1, 1),
+    ("serviceAccount", 2, 2),
+    ("resource", 1, 1),
+    ("subresource", 1, 1),
+    ("namespace", 1, 1),
+    ("name", 1, 1),
+    ("check", 1, 1),
+    ("allowed", 0, 0),
+    ("reason", 0, 0),
+    ("errored", 0, 0),
+    ("error", 0, 0),
+];
+
+pub(super) fn type_named(name: &str) -> Option<&'static str> {
+    TYPES.into_iter().find(|known| *known == name)
+}
+
+/// The namespace of a function, if `target` is one.
+pub(super) fn space_of(target: Option<&Node>) -> Option<&'static str> {
+    match target.map(|node| &node.expr) {
+        Some(Expr::Name(name)) => SPACES.into_iter().find(|space| space == name),
+        _ => None,
+    }
+}
+
+pub(super) fn call<'v>(
+    run: &mut Run<'v>,
+    name: &str,
+    target: Option<&'v Node>,
+    nodes: &'v [Node],
+) -> Outcome<'v> {
+    let space = space_of(target).filter(|space| run.name(space).is_none());
+    let mut args = Vec::new();
+    if let Some(target) = target.filter(|_| space.is_none()) {
+        args.push(run.eval(target)?);
+    }
+    for node in nodes {
+        args.push(run.eval(node)?);
+    }
+    run.pay(args.iter().map(Val::size).sum::<usize>() + authority::looks(name))?;
+    let full = space.map_or_else(|| name.to_owned(), |space| format!("{space}.{name}"));
+    if let Some(of_format) = space.filter(|space| *space == "format").and_then(|_| formats::named(name)) {
+        return Ok(Val::Format(of_format));
+    }
+    let made = basic(&full, &args)
+        .or_else(|| strings::call(run, &full, &args))
+        .or_else(|| lists::call(&full, &args))
+        .or_else(|| times::call(&full, &args))
+        .or_else(|| network::call(&full, &args))
+        .or_else(|| links::call(&full, &args))
+        .or_else(|| formats::call(&full, &args))
+        .or_else(|| amounts(&full, &args))
+        .or_else(|| versions::call(&full, &args))
+        .or_else(|| authority::call(&full, &args));
+    let made = made.unwrap_or_else(|| Err(operators::no_overload(name)))?;
+    run.pay(made.size())?;
+    Ok(made)
+}
+
+/// Conversions, sizes and optional values.
+fn basic<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
+    Some(match (name, args) {
+        ("size", [Val::Text(text)]) => Ok(Val::Int(text.chars().count() as i64)),
+        ("size", [value @ (Val::Bytes(_) | Val::List(_) | Val::Map(_))]) => Ok(Val::Int(value.size() as i64)),
+        ("dyn", [value]) => Ok(value.clone()),
+        ("type", [value]) => Ok(Val::Type(value.kind())),
+        ("int" | "uint" | "double", [value]) => number(name, value),
+        ("string", [Val::Bytes(bytes)]) => match String::from_utf8(bytes.to_vec()) {
+            Ok(text) => Ok(Val::text(text)),
+            Err(_) => Err("invalid UTF-8 in bytes, cannot convert to string".into()),
+        },
+        ("string", [Val::Double(number)]) => Ok(Val::text(strings::general(*number))),
+        ("string", [value @ (Val::Text(_) | Val::Bool(_) | Val::Int(_) | Val::Uint(_))])
+        | ("string", [value @ (Val::Time(_) | Val::Span(_) | Val::Address(_) | Val::Network(..))]) => {
+            Ok(Val::text(shown(value)))
+        }
+        ("bool", [Val::Bool(flag)]) => Ok(Val::Bool(*flag)),
+        ("bool", [Val::Text(text)]) => match text.as_ref() {
+            "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(Val::Bool(true)),
+            "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(Val::Bool(false)),
+            _ => Err(format!("type conversion error from string to bool: {text:?}").into()),
+        },
+        ("bytes", [Val::Text(text)]) => Ok(Val::Bytes(Rc::new(text.as_bytes().to_vec()))),
+        ("bytes", [Val::Bytes(bytes)]) => Ok(Val::Bytes(Rc::clone(bytes))),
+        ("optional.of", [value]) => Ok(Val::some(value.clone())),
+        ("optional.ofNonZeroValue", [value]) if value.is_zero() => Ok(Val::Optional(None)),
+        ("optional.ofNonZeroValue", [value]) => Ok(Val::some(value.clone())),
+        ("optional.none", []) => Ok(Val::Optional(None)),
+        ("jsonpatch.escapeKey", [Val::Text(key)]) => Ok(Val::text(key.replace('~', "~0").replace('/', "~1"))),
+        ("hasValue", [Val::Optional(value)]) => Ok(Val::Bool(value.is_some())),
+        ("value", [Val::Optional(Some(value))]) => Ok((**value).clone()),
+        ("value", [Val::Optional(None)]) => Err("optional.none() dereference".into()),
+        ("or", [value @ Val::Optional(Some(_)), _]) => Ok(value.clone()),
+        ("or", [Val::Optional(None), other @ Val::Optional(_)]) => Ok(other.clone()),
+        ("orValue", [Val::Optional(Some(value)), _]) => Ok((**value).clone()),
+        ("orValue", [Val::Optional(None), other]) => Ok(other.clone()),
+        _ => return None,
+    })
+}
+
+fn number<'v>(name: &str, value: &Val<'v>) -> Outcome<'v> {
+    let wrong = || Trouble::from(format!("type conversion error from '{}' to '{name}'", value.kind()));
+    let whole = match value {
+        Val::Int(number) => Some(i128::from(*number)),
+        Val::Uint(number) => Some(i128::from(*number)),
+        Val::Double(number) if name == "uint" && *number < 0.0 => Some(-1),
+        Val::Double(number) if number.abs() < 1e20 => Some(*number as i128),
+        Val::Time(time) if name == "int" => Some(i128::from(time.seconds)),
+        Val::Text(text) if name != "double" => text.parse().ok(),
+        _ => None,
+    };
+    match (name, value) {
+        ("double", Val::Double(number)) => Ok(Val::Double(*number)),
+        ("double", Val::Text(text)) => text.parse().map(Val::Double).map_err(|_| wrong()),
+        ("double", Val::Int(number)) => Ok(Val::Double(*number as f64)),
+        ("double", Val::Uint(number)) => Ok(Val::Double(*number as f64)),
+        ("int", _) => {
+            let number = i64::try_from(whole.ok_or_else(wrong)?);
+            number.map(Val::Int).map_err(|_| "integer overflow".into())
+        }
+        ("uint", _) => {
+            let number = u64::try_from(whole.ok_or_else(wrong)?);
+            number.map(Val::Uint).map_err(|_| "unsigned integer overflow".into())
+        }
+        _ => Err(wrong()),
+    }
+}
+
+/// Functions on quantities, such as `500m`.
+fn amounts<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
+    const ONE: i128 = 1_000_000_000;
+    let as_amount = |value: &Val<'_>| match value {
+        Val::Quantity(amount) => Some(*amount),
+        Val::Int(number) => Some(i128::from(*number) * ONE),
+        _ => None,
+    };
+    Some(match (name, args) {
+        ("quantity", [Val::Text(text)]) => quantity::billionths(text).map(Val::Quantity).ok_or_else(|| {
+            "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
+                .into()
+        }),
+        ("isQuantity", [Val::Text(text)]) => Ok(Val::Bool(quantity::billionths(text).is_some())),
+        ("sign", [Val::Quantity(amount)]) => Ok(Val::Int(amount.signum() as i64)),
+        ("isInteger", [Val::Quantity(amount)]) => Ok(Val::Bool(amount % ONE == 0)),
+        ("asInteger", [Val::Quantity(amount)]) => match i64::try_from(amount / ONE) {
+            Ok(number) if amount % ONE == 0 => Ok(Val::Int(number)),
+            _ => Err("cannot convert value to integer".into()),
+        },
+        ("asApproximateFloat", [Val::Quantity(amount)]) => Ok(Val::Double(*amount as f64 / ONE as f64)),
+        ("add", [Val::Quantity(a), b]) => Ok(Val::Quantity(a.saturating_add(as_amount(b)?))),
+        ("sub", [Val::Quantity(a), b]) => Ok(Val::Quantity(a.saturating_sub(as_amount(b)?))),
+        ("isGreaterThan", [Val::Quantity(a), Val::Quantity(b)]) => Ok(Val::Bool(a > b)),
+        ("isLessThan", [Val::Quantity(a), Val::Quantity(b)]) => Ok(Val::Bool(a < b)),
+        ("compareTo", [Val::Quantity(a), Val::Quantity(b)]) => Ok(Val::Int(a.cmp(b) as i64)),
+        _ => return None,
+    })
+}
+
+/// Converts a value to text. Stops at the maximum length of a text, since a value can contain the same part
+/// many times.
+pub(super) fn shown(value: &Val<'_>) -> String {
+    let mut out = String::new();
+    show(value, false, &mut out);
+    out
+}
+
+fn show(value: &Val<'_>, quoted: bool, out: &mut String) {
+    if out.len() > strings::LENGTH_MAX || !count(value.size()) {
+        return;
+    }
+    let text = match value {
+        Val::Null => "null".to_owned(),
+        Val::Bool(flag) => flag.to_string(),
+        Val::Int(number) => number.to_string(),
+        Val::Uint(number) => number.to_string(),
+        Val::Double(number) if number.is_infinite() => {
+            if *number > 0.0 { "Infinity" } else { "-Infinity" }.to_owned()
+        }
+        Val::Double(number) => number.to_string(),
+        Val::Text(text) if quoted => format!("{text:?}"),
+        Val::Text(text) => text.to_string(),
+        Val::Bytes(bytes) => STANDARD.encode(&**bytes),
+        Val::List(list) => {
+            out.push('[');
+            for (at, item) in list.iter().enumerate() {
+                out.push_str(if at > 0 { ", " } else { "" });
+                show(&item, true, out);
+            }
+            "]".to_owned()
+        }
+        Val::Map(map) => {
+            out.push('{');
+            for (at, (key, value)) in map.entries().enumerate() {
+                out.push_str(if at > 0 { ", " } else { "" });
+                show(&key, true, out);
+                out.push_str(": ");
+                show(&value, true, out);
+            }
+            "}".to_owned()
+        }
+        Val::Time(time) => time_text(*time),
+        Val::Span(span) => times::span_text(*span),
+        Val::Type(name) => (*name).to_owned(),
+        Val::Optional(Some(value)) => {
+            out.push_str("optional(");
+            show(value, false, out);
+            ")".to_owned()
+        }
+        Val::Optional(None) => "optional.none()".to_owned(),
+        Val::Quantity(amount) => format!("{}", *amount as f64 / 1e9),
+        Val::Address(address) => address.to_string(),
+        Val::Network(address, length) => format!("{address}/{length}"),
+        Val::Link(link) => link.text.clone(),
+        Val::Format(format) => format.name.to_owned(),
+        Val::Version(version) => version.text.clone(),
+        Val::Authority(_) | Val::Decision(_) => value.kind().to_owned(),
+    };
+    out.push_str(&text);
+}
+
+/// Formats a time, with fractions of a second if there are any.
+fn time_text(time: Moment) -> String {
+    let text = time.text();
+    if time.nanos == 0 {
+        return text;
+    }
+    let parts = format!("{:09}", time.nanos);
+    format!("{}.{}Z", text.trim_end_matches('Z'), parts.trim_end_matches('0'))
+}

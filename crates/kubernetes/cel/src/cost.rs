@@ -1,0 +1,336 @@
+//! Estimates the maximum cost of an expression from the schema. Kubernetes refuses definitions with rules that could cost too
+//! much, so this estimate returns the same numbers, including its peculiarities. Parts that cannot be estimated have a small
+//! cost.
+
+mod calls;
+mod size;
+
+use self::{
+    calls::sorting,
+    size::{LETTER, NONE, ONE, Size, UNKNOWN, scaled},
+};
+use super::{
+    check::Kinds,
+    names::unescaped,
+    syntax::{Each, Expr, Literal, Node, Operator, Way},
+};
+use crate::sizes;
+use serde_json::Value;
+
+/// Cost of creating a list, a map or a message.
+const LIST: u64 = 10;
+const MAP: u64 = 30;
+const MESSAGE: u64 = 40;
+
+/// The place in the schema that a value comes from.
+#[derive(Clone, Copy, Debug)]
+enum Place<'s> {
+    /// The expression has created the value.
+    Made,
+    /// The schema does not describe the value.
+    Lost,
+    /// A key of a map.
+    Key,
+    At(&'s Value),
+}
+
+/// A step from a value to a part of it.
+enum Step<'n> {
+    Field(&'n str),
+    Element,
+    Key,
+    Position,
+}
+
+/// The estimate for a value: the cost of computing it, and what is known about it.
+#[derive(Clone, Copy, Debug)]
+struct Known<'s> {
+    cost: u64,
+    kind: Option<&'static str>,
+    size: Option<Size>,
+    /// The sizes of the keys and values, if the expression has created the list or map.
+    entries: Option<(Size, Size)>,
+    place: Place<'s>,
+}
+
+impl Known<'_> {
+    fn size(&self) -> Size {
+        let is_long = matches!(self.kind, Some("string" | "bytes" | "list" | "map"));
+        self.size.unwrap_or(if is_long { UNKNOWN } else { ONE })
+    }
+
+    fn is_text(&self) -> bool {
+        matches!(self.kind, Some("string" | "bytes"))
+    }
+}
+
+struct Local<'n, 's> {
+    name: &'n str,
+    place: Place<'s>,
+    size: Option<Size>,
+    entries: Option<(Size, Size)>,
+}
+
+struct Estimate<'n, 's> {
+    /// The schema of `self`.
+    root: &'s Value,
+    kinds: &'n Kinds,
+    locals: Vec<Local<'n, 's>>,
+}
+
+/// The maximum cost of an expression. `kinds` are the types of its parts, and `root` is the schema of `self`.
+pub(super) fn most(node: &Node, kinds: &Kinds, root: &Value) -> u64 {
+    Estimate { root, kinds, locals: Vec::new() }.of(node).cost
+}
+
+fn sum(parts: &[Known<'_>]) -> u64 {
+    parts.iter().fold(0, |sum, part| sum.saturating_add(part.cost))
+}
+
+/// The size of any one of the parts.
+fn any(parts: &[Known<'_>]) -> Size {
+    parts.iter().map(Known::size).reduce(Size::or).unwrap_or(NONE)
+}
+
+impl<'n, 's> Estimate<'n, 's> {
+    /// The estimate for a value that the expression creates.
+    fn made(&self, node: &Node, cost: u64, size: Option<Size>) -> Known<'s> {
+        let kind = self.kinds.get(&std::ptr::from_ref(node).addr()).copied().flatten();
+        let is_long = matches!(kind, None | Some("string" | "bytes" | "list" | "map"));
+        let size = size.or((!is_long).then_some(ONE));
+        Known { cost, kind, size, entries: None, place: Place::Made }
+    }
+
+    /// The estimate for a value in the object.
+    fn found(&self, node: &Node, cost: u64, place: Place<'s>) -> Known<'s> {
+        let (kind, size) = match place {
+            Place::At(schema) => (sizes::kind(schema), Some(Size::up_to(sizes::most(schema)))),
+            Place::Key => (Some("string"), Some(NONE)),
+            Place::Made | Place::Lost => (None, None),
+        };
+        let made = self.made(node, cost, size);
+        Known { kind: kind.or(made.kind), place, ..made }
+    }
+
+    /// The place after a step. As in Kubernetes, steps from a created value begin at the root of the schema.
+    fn step(&self, from: Place<'s>, step: &Step<'_>) -> Place<'s> {
+        let schema = match from {
+            Place::Made => return Place::At(self.root),
+            Place::Lost | Place::Key => return Place::Lost,
+            Place::At(schema) => schema,
+        };
+        let is_map = schema.get("additionalProperties").is_some_and(Value::is_object);
+        let next = match step {
+            Step::Field(name) => schema
+                .get("properties")
+                .and_then(|fields| fields.get(name).or_else(|| fields.get(&unescaped(name)?))),
+            Step::Element if is_map => schema.get("additionalProperties"),
+            Step::Element => schema.get("items"),
+            Step::Key if is_map => return Place::Key,
+            Step::Key | Step::Position => None,
+        };
+        next.map_or(Place::Lost, Place::At)
+    }
+
+    fn all(&mut self, nodes: impl Iterator<Item = &'n Node>) -> Vec<Known<'s>> {
+        nodes.map(|node| self.of(node)).collect()
+    }
+
+    fn of(&mut self, node: &'n Node) -> Known<'s> {
+        match &node.expr {
+            Expr::Literal(literal) => {
+                let size = match literal {
+                    Literal::Text(text) => Size::exactly(text.chars().count()),
+                    Literal::Bytes(bytes) => Size::exactly(bytes.len()),
+                    _ => ONE,
+                };
+                self.made(node, 0, Some(size))
+            }
+            Expr::Name(name) => match self.locals.iter().rev().find(|local| local.name == name) {
+                None => self.found(node, 1, Place::At(self.root)),
+                Some(local) => {
+                    let found = self.found(node, 1, local.place);
+                    Known { size: found.size.or(local.size), entries: local.entries, ..found }
+                }
+            },
+            Expr::Select { of, field, way } => {
+                let of = self.of(of);
+                match way {
+                    Way::Test => self.made(node, of.cost, None),
+                    Way::May => self.made(node, of.cost.saturating_add(1), None),
+                    Way::Must => {
+                        let own = u64::from(of.kind == Some("map"));
+                        let place = self.step(of.place, &Step::Field(field));
+                        self.found(node, of.cost.saturating_add(own), place)
+                    }
+                }
+            }
+            Expr::Index { of, at, optional } => {
+                let (of, at) = (self.of(of), self.of(at));
+                let cost = of.cost.saturating_add(at.cost).saturating_add(1);
+                if *optional {
+                    return self.made(node, cost, None);
+                }
+                let found = self.found(node, cost, self.step(of.place, &Step::Element));
+                Known { size: of.entries.map(|(_, value)| value).or(found.size), ..found }
+            }
+            Expr::Call { name, target, args } => self.call(node, name, target.as_deref(), args),
+            Expr::List(items) => {
+                let items = self.all(items.iter().map(|(_, item)| item));
+                let made =
+                    self.made(node, sum(&items).saturating_add(LIST), Some(Size::exactly(items.len())));
+                Known { entries: Some((ONE, any(&items))), ..made }
+            }
+            Expr::Map(entries) => {
+                let keys = self.all(entries.iter().map(|(_, key, _)| key));
+                let values = self.all(entries.iter().map(|(_, _, value)| value));
+                let cost = sum(&keys).saturating_add(sum(&values)).saturating_add(MAP);
+                let made = self.made(node, cost, Some(Size::exactly(keys.len())));
+                Known { entries: Some((any(&keys), any(&values))), ..made }
+            }
+            Expr::Message { fields, .. } => {
+                let values = self.all(fields.iter().map(|(_, _, value)| value));
+                self.made(node, sum(&values).saturating_add(MESSAGE), None)
+            }
+            Expr::Each { kind, of, names, args } => self.each(node, *kind, of, names, args),
+            Expr::Negative(of) if matches!(of.expr, Expr::Literal(_)) => self.made(node, 0, None),
+            Expr::Not(of) | Expr::Negative(of) => {
+                let cost = self.of(of).cost.saturating_add(1);
+                self.made(node, cost, None)
+            }
+            Expr::Binary(operator, left, right) => {
+                let (left, right) = (self.of(left), self.of(right));
+                self.binary(node, *operator, &left, &right)
+            }
+            Expr::And(nodes) | Expr::Or(nodes) => {
+                let cost = sum(&self.all(nodes.iter()));
+                self.made(node, cost, None)
+            }
+            Expr::If(nodes) => {
+                let [condition, yes, no] = &**nodes;
+                let (condition, yes, no) = (self.of(condition), self.of(yes), self.of(no));
+                let cost = condition.cost.saturating_add(yes.cost.max(no.cost));
+                let made = self.made(node, cost, Some(yes.size().or(no.size())));
+                Known { kind: made.kind.or(yes.kind), entries: both(yes.entries, no.entries), ..made }
+            }
+        }
+    }
+
+    fn binary(&self, node: &Node, operator: Operator, left: &Known<'s>, right: &Known<'s>) -> Known<'s> {
+        let args = left.cost.saturating_add(right.cost);
+        let are_texts = left.is_text() && right.is_text();
+        let less = left.size().most.min(right.size().most);
+        let (own, size) = match operator {
+            Operator::In if right.kind == Some("list") => (right.size().most, None),
+            Operator::Equal | Operator::Unequal => (scaled(less, LETTER), None),
+            Operator::Less | Operator::LessOrEqual | Operator::Greater | Operator::GreaterOrEqual
+                if are_texts =>
+            {
+                (scaled(less, LETTER), None)
+            }
+            Operator::Add if are_texts => {
+                let size = left.size().and(right.size());
+                (size.scan(LETTER), Some(size))
+            }
+            Operator::Add if left.kind == Some("list") => (1, Some(left.size().and(right.size()))),
+            _ => (1, None),
+        };
+        let made = self.made(node, args.saturating_add(own), size);
+        let is_sum = operator == Operator::Add;
+        Known { entries: both(left.entries, right.entries).filter(|_| is_sum), ..made }
+    }
+
+    fn each(
+        &mut self,
+        node: &'n Node,
+        kind: Each,
+        of: &'n Node,
+        names: &'n [String],
+        args: &'n [Node],
+    ) -> Known<'s> {
+        let of = self.of(of);
+        if let Each::Optional { flat } = kind {
+            return self.optional(node, &of, names, args, flat);
+        }
+        let is_list = of.kind == Some("list");
+        let depth = self.locals.len();
+        let (key, value) = of.entries.unzip();
+        let (at, element) = (if is_list { Step::Position } else { Step::Key }, Step::Element);
+        match names {
+            [one] => {
+                let (size, step) = if is_list { (value, &element) } else { (key, &at) };
+                let place = self.step(of.place, step);
+                self.locals.push(Local { name: one, place, size, entries: None });
+            }
+            [first, second, ..] => {
+                let places = (self.step(of.place, &at), self.step(of.place, &element));
+                self.locals.push(Local { name: first, place: places.0, size: key, entries: None });
+                self.locals.push(Local { name: second, place: places.1, size: value, entries: None });
+            }
+            [] => {}
+        }
+        let inner = self.all(args.iter());
+        let one = self.locals.get(depth).map(|local| self.found(node, 0, local.place).size.or(local.size));
+        self.locals.truncate(depth);
+        let (last, filter) =
+            (inner.last().map_or(0, |last| last.cost), if inner.len() > 1 { inner[0].cost } else { 0 });
+        // The additional cost of each iteration, and of the whole macro.
+        let (turn, around) = match kind {
+            Each::All => (3, 1),
+            Each::Exists => (4, 1),
+            Each::ExistsOne => (2, 2),
+            Each::Filter => (13, LIST + 1),
+            Each::TransformMap => (3, MAP + 1),
+            Each::Map => (12, LIST + 1),
+            // `sortBy` binds the list to a variable, and computes the keys with `map`.
+            Each::SortBy => (12, 2 * LIST + 3),
+            Each::Optional { .. } => (0, 0),
+        };
+        let count = of.size();
+        let turns = count.most.saturating_mul(last.saturating_add(filter).saturating_add(turn));
+        let cost = of.cost.saturating_add(turns).saturating_add(around);
+        let made = |cost, size| self.made(node, cost, Some(size));
+        match kind {
+            Each::Map => {
+                let size = inner.last().map_or(NONE, Known::size).or(NONE);
+                Known { entries: Some((ONE, size)), ..made(cost, count) }
+            }
+            Each::Filter => {
+                let size = one.flatten().unwrap_or(UNKNOWN).or(NONE);
+                Known { entries: Some((ONE, size)), ..made(cost, count) }
+            }
+            Each::TransformMap => made(cost, count),
+            Each::SortBy => {
+                let (own, size) = sorting(count, inner.last().is_some_and(Known::is_text));
+                self.made(node, cost.saturating_add(own), size)
+            }
+            _ => self.made(node, cost, None),
+        }
+    }
+
+    /// The estimate for `optMap`, which checks if there is a value, binds it to a variable, and wraps the result.
+    fn optional(
+        &mut self,
+        node: &'n Node,
+        of: &Known<'s>,
+        names: &'n [String],
+        args: &'n [Node],
+        flat: bool,
+    ) -> Known<'s> {
+        let depth = self.locals.len();
+        self.locals.extend(names.iter().map(|name| Local {
+            name,
+            place: Place::Lost,
+            size: None,
+            entries: None,
+        }));
+        let inner = sum(&self.all(args.iter()));
+        self.locals.truncate(depth);
+        let own = LIST + 2 + u64::from(!flat);
+        self.made(node, of.cost.saturating_mul(2).saturating_add(inner).saturating_add(own), None)
+    }
+}
+
+fn both(one: Option<(Size, Size)>, other: Option<(Size, Size)>) -> Option<(Size, Size)> {
+    one.zip(other).map(|(one, other)| (one.0.or(other.0), one.1.or(other.1)))
+}

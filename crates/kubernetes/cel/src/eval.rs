@@ -1,0 +1,272 @@
+//! Evaluates expressions.
+
+use std::{collections::BTreeMap, rc::Rc};
+
+use regex::Regex;
+
+use super::{
+    calls, macros,
+    operators::{self, binary},
+    patterns::compiled,
+    syntax::{Expr, Literal, Node, Way},
+    value::{Entries, Map, Val, compared},
+};
+
+/// Maximum number of compiled regular expressions that are kept.
+const PATTERNS_MAX: usize = 50;
+/// Number of bytes or elements that can be read for the cost of one step.
+const LOOKS: usize = 10;
+
+/// Why an evaluation has failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Trouble {
+    /// The budget is exhausted.
+    Cost,
+    /// Any other error.
+    Other(String),
+}
+
+impl std::fmt::Display for Trouble {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Trouble::Cost => f.write_str("operation cancelled: actual cost limit exceeded"),
+            Trouble::Other(why) => f.write_str(why),
+        }
+    }
+}
+
+impl From<String> for Trouble {
+    fn from(why: String) -> Trouble {
+        Trouble::Other(why)
+    }
+}
+
+impl From<&str> for Trouble {
+    fn from(why: &str) -> Trouble {
+        Trouble::Other(why.to_owned())
+    }
+}
+
+/// Compiled regular expressions by pattern.
+pub type Patterns = BTreeMap<String, Rc<Regex>>;
+
+pub(super) type Outcome<'v> = Result<Val<'v>, Trouble>;
+
+pub(super) struct Run<'v> {
+    /// The variables. Inner ones come last.
+    pub(super) names: Vec<(&'v str, Val<'v>)>,
+    pub(super) left: u64,
+    pub(super) patterns: Patterns,
+}
+
+impl<'v> Run<'v> {
+    pub(super) fn new(names: &[(&'v str, Val<'v>)], left: u64, patterns: Patterns) -> Run<'v> {
+        compared(left.saturating_mul(LOOKS as u64));
+        Run { names: names.to_vec(), left, patterns }
+    }
+
+    /// Subtracts the cost of one step from the budget. `looks` is the number of bytes or elements that the
+    /// step reads.
+    pub(super) fn pay(&mut self, looks: usize) -> Result<(), Trouble> {
+        let cost = 1 + (looks / LOOKS) as u64 + compared(u64::MAX) / LOOKS as u64;
+        let left = self.left.checked_sub(cost);
+        self.left = left.unwrap_or_default();
+        compared(self.left.saturating_mul(LOOKS as u64));
+        left.map(drop).ok_or(Trouble::Cost)
+    }
+
+    pub(super) fn eval(&mut self, node: &'v Node) -> Outcome<'v> {
+        match &node.expr {
+            Expr::Literal(literal) => {
+                if let Literal::Bytes(bytes) = literal {
+                    self.pay(bytes.len())?;
+                }
+                Ok(constant(literal))
+            }
+            Expr::Name(name) => {
+                self.pay(0)?;
+                self.name(name).ok_or_else(|| format!("no such attribute(s): {name}").into())
+            }
+            Expr::Select { of, field, way } => {
+                let of = self.eval(of)?;
+                self.pay(0)?;
+                select(&of, &Val::text(field.as_str()), *way)
+            }
+            Expr::Index { of, at, optional } => {
+                let (of, at) = (self.eval(of)?, self.eval(at)?);
+                self.pay(at.size())?;
+                select(&of, &at, if *optional { Way::May } else { Way::Must })
+            }
+            Expr::Call { name, target, args } => calls::call(self, name, target.as_deref(), args),
+            Expr::List(items) => {
+                self.pay(items.len() + 100)?;
+                let mut list = Vec::new();
+                for (optional, item) in items {
+                    list.extend(self.element(*optional, item)?);
+                }
+                Ok(Val::list(list))
+            }
+            Expr::Map(entries) => {
+                self.pay(entries.len() + 300)?;
+                let mut map: Vec<(Val<'v>, Val<'v>)> = Vec::new();
+                for (optional, key, value) in entries {
+                    let key = self.eval(key)?;
+                    if !matches!(key, Val::Bool(_) | Val::Int(_) | Val::Uint(_) | Val::Text(_)) {
+                        return Err(format!("unsupported key type: {}", key.kind()).into());
+                    }
+                    if map.iter().any(|(known, _)| known.same(&key)) {
+                        return Err("Failed with repeated key".into());
+                    }
+                    if let Some(value) = self.element(*optional, value)? {
+                        map.push((key, value));
+                    }
+                    self.pay(map.len())?;
+                }
+                Ok(Val::map(map))
+            }
+            Expr::Message { name, fields } => {
+                self.pay(fields.len() + 400)?;
+                let mut parts = Vec::new();
+                for (optional, field, value) in fields {
+                    let value = self.element(*optional, value)?;
+                    parts.extend(value.map(|value| (Val::text(field.as_str()), value)));
+                }
+                Ok(Val::Map(Map::Made(name, Rc::new(parts))))
+            }
+            Expr::Each { kind, of, names, args } => macros::each(self, *kind, of, names, args),
+            Expr::Not(of) => match self.eval(of)? {
+                Val::Bool(flag) => Ok(Val::Bool(!flag)),
+                _ => Err(operators::no_overload("!_")),
+            },
+            Expr::Negative(of) => {
+                self.pay(0)?;
+                operators::negative(&self.eval(of)?)
+            }
+            Expr::Binary(operator, left, right) => {
+                let (left, right) = (self.eval(left)?, self.eval(right)?);
+                self.pay(operators::looks(*operator, &left, &right))?;
+                binary(*operator, &left, &right)
+            }
+            Expr::And(nodes) => self.chain(nodes, false),
+            Expr::Or(nodes) => self.chain(nodes, true),
+            Expr::If(nodes) => {
+                let [condition, yes, no] = &**nodes;
+                self.pay(0)?;
+                match self.eval(condition)? {
+                    Val::Bool(true) => self.eval(yes),
+                    Val::Bool(false) => self.eval(no),
+                    _ => Err(operators::no_overload("_?_:_")),
+                }
+            }
+        }
+    }
+
+    pub(super) fn name(&self, wanted: &str) -> Option<Val<'v>> {
+        let known = self.names.iter().rev().find(|(name, _)| *name == wanted).map(|(_, value)| value.clone());
+        known.or_else(|| calls::type_named(wanted).map(Val::Type))
+    }
+
+    /// The value of an element in a list or map literal. Optional elements (`?x`) are left out if they have
+    /// no value.
+    fn element(&mut self, optional: bool, node: &'v Node) -> Result<Option<Val<'v>>, Trouble> {
+        let value = self.eval(node)?;
+        match (optional, value) {
+            (false, value) => Ok(Some(value)),
+            (true, Val::Optional(value)) => Ok(value.map(|value| (*value).clone())),
+            (true, _) => Err("cannot initialize an optional element from a value that is none".into()),
+        }
+    }
+
+    /// Evaluates `&&` or `||`. A single operand can decide the result, even if others fail. An error is
+    /// returned only if no operand decides.
+    fn chain(&mut self, nodes: &'v [Node], decides: bool) -> Outcome<'v> {
+        let (mut failed, name) = (None, if decides { "_||_" } else { "_&&_" });
+        for node in nodes {
+            match self.eval(node) {
+                Ok(Val::Bool(flag)) if flag == decides => return Ok(Val::Bool(decides)),
+                Ok(Val::Bool(_)) => {}
+                Err(Trouble::Cost) => return Err(Trouble::Cost),
+                Err(trouble) => failed = failed.or(Some(trouble)),
+                Ok(_) => failed = failed.or_else(|| Some(operators::no_overload(name))),
+            }
+        }
+        failed.map_or(Ok(Val::Bool(!decides)), Err)
+    }
+
+    /// Returns a compiled regular expression. Each pattern is compiled only once.
+    pub(super) fn pattern(&mut self, text: &str) -> Result<Rc<Regex>, Trouble> {
+        if let Some(known) = self.patterns.get(text) {
+            return Ok(Rc::clone(known));
+        }
+        self.pay(text.len() * 100)?;
+        let regex = Rc::new(compiled(text).map_err(|error| format!("error parsing regexp: {error}"))?);
+        if self.patterns.len() < PATTERNS_MAX {
+            self.patterns.insert(text.to_owned(), Rc::clone(&regex));
+        }
+        Ok(regex)
+    }
+}
+
+fn constant(literal: &Literal) -> Val<'_> {
+    match literal {
+        Literal::Null => Val::Null,
+        Literal::Bool(flag) => Val::Bool(*flag),
+        Literal::Int(number) => Val::Int(*number),
+        Literal::Uint(number) => Val::Uint(*number),
+        Literal::Double(number) => Val::Double(*number),
+        Literal::Text(text) => Val::text(text.as_str()),
+        Literal::Bytes(bytes) => Val::Bytes(Rc::new(bytes.clone())),
+    }
+}
+
+/// Returns a field or an element.
+pub(super) fn select<'v>(of: &Val<'v>, key: &Val<'v>, way: Way) -> Outcome<'v> {
+    let shown = || match key {
+        Val::List(_) | Val::Map(_) | Val::Optional(_) => key.kind().to_owned(),
+        other => calls::shown(other),
+    };
+    let found = match of {
+        Val::Optional(None) if way == Way::Test => return Ok(Val::Bool(false)),
+        Val::Optional(None) => return Ok(Val::Optional(None)),
+        Val::Optional(Some(inner)) => {
+            // A field of an optional value is also optional.
+            let way = if way == Way::Must { Way::May } else { way };
+            return select(inner, key, way);
+        }
+        // A null field of an object counts as absent.
+        Val::Map(map) => map.get(key).filter(|value| !matches!(value, Val::Null) || !map.has_fields()),
+        Val::List(list) => {
+            let at = match key {
+                Val::Int(at) => usize::try_from(*at).ok(),
+                Val::Uint(at) => usize::try_from(*at).ok(),
+                Val::Double(at) if at.fract() == 0.0 && *at >= 0.0 => Some(*at as usize),
+                _ => return Err(operators::no_overload("_[_]")),
+            };
+            let item = at.and_then(|at| list.get(at));
+            if item.is_none() && way == Way::Must {
+                return Err(format!("index out of bounds: {}", shown()).into());
+            }
+            item
+        }
+        Val::Authority(authority) => key.as_text().and_then(|name| authority.field(name)),
+        other => return Err(format!("no such overload: {} has no field {}", other.kind(), shown()).into()),
+    };
+    match (way, found) {
+        (Way::Test, found) => Ok(Val::Bool(found.is_some())),
+        (Way::Must, Some(value)) => Ok(value),
+        (Way::Must, None) => Err(format!("no such key: {}", shown()).into()),
+        (Way::May, Some(value)) => Ok(Val::some(value)),
+        (Way::May, None) => Ok(Val::Optional(None)),
+    }
+}
+
+/// The elements of a list with their indexes, or the entries of a map with their keys.
+pub(super) fn entries<'a, 'v>(of: &'a Val<'v>) -> Result<Entries<'a, 'v>, Trouble> {
+    match of {
+        Val::List(list) => {
+            Ok(Box::new(list.iter().enumerate().map(|(at, item)| (Val::Int(at as i64), item))))
+        }
+        Val::Map(map) => Ok(map.entries()),
+        other => Err(format!("got '{}', expected iterable type", other.kind()).into()),
+    }
+}

@@ -1,0 +1,149 @@
+//! The Common Expression Language as Kubernetes uses it: in rules of schemas, conditions of webhooks and
+//! admission policies.
+//!
+//! Each evaluation has a budget. Every step and every value has a cost, and an expression that exceeds the
+//! budget is stopped.
+
+#![allow(missing_docs, reason = "the variants are named as the types of the language")]
+
+mod authority;
+mod calls;
+mod check;
+mod cost;
+mod eval;
+mod formats;
+mod json;
+mod lexer;
+mod links;
+mod lists;
+mod macros;
+mod names;
+mod network;
+mod operators;
+mod parser;
+mod patterns;
+pub mod sizes;
+mod strings;
+mod syntax;
+mod text;
+mod times;
+mod value;
+mod versions;
+
+pub use authority::{Authority, Judge};
+pub use check::{Form, MUTATING};
+pub use eval::{Patterns, Trouble};
+pub use json::{config, operations};
+pub use patterns::compiled;
+pub use times::span;
+pub use value::{ANY, Val};
+
+use lexer::Fault;
+use serde_json::Value;
+use syntax::Node;
+
+/// Maximum cost of one expression. The value and the unit are those of Kubernetes.
+pub const CALL_COST_MAX: u64 = 1_000_000;
+
+/// Maximum cost of all expressions of a schema or policy for one object.
+pub const COST_MAX: u64 = 10_000_000;
+
+/// Longest message of a `messageExpression`, in bytes.
+const MESSAGE_MAX: usize = 5 << 10;
+
+/// Maximum nesting depth of the result of an expression. Other expressions can use the result.
+const LEVELS_MAX: usize = 100;
+
+/// A compiled expression.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Program {
+    root: Node,
+}
+
+impl Program {
+    /// Compiles an expression. `names` are the variables that it may use, with their types as far as known.
+    /// `result` is the required type of the result; if empty, any type is allowed. The element type in `list(JSONPatch)` is
+    /// checked only when the expression is evaluated.
+    ///
+    /// # Errors
+    /// The position and the reason, formatted as in Kubernetes.
+    pub fn compile(text: &str, names: &[(&str, Form<'_>)], result: &str) -> Result<Program, String> {
+        let shown = |fault: Fault| show(text, &fault);
+        let root = parser::parse(text).map_err(shown)?;
+        let kind = check::check(&root, names).map_err(shown)?;
+        let wanted = result.split_once('(').map_or(result, |(wanted, _)| wanted);
+        if !wanted.is_empty() && kind.is_some_and(|kind| kind != wanted) {
+            return Err(format!("must evaluate to {result}"));
+        }
+        Ok(Program { root })
+    }
+
+    /// The maximum cost of the expression for a `self` that matches `schema`.
+    pub fn cost_max(&self, names: &[(&str, Form<'_>)], schema: &Value) -> u64 {
+        check::kinds(&self.root, names).map_or(0, |kinds| cost::most(&self.root, &kinds, schema))
+    }
+
+    /// Whether the expression uses a variable.
+    pub fn uses(&self, name: &str) -> bool {
+        self.root.uses(name)
+    }
+
+    /// Evaluates the expression, and subtracts the cost from `budget`.
+    ///
+    /// # Errors
+    /// When the evaluation fails, or costs too much.
+    pub fn run<'v>(&'v self, names: &[(&'v str, Val<'v>)], budget: &mut u64) -> Result<Val<'v>, Trouble> {
+        self.run_with(names, budget, &mut Patterns::new())
+    }
+
+    /// Like [`Program::run`], for repeated evaluations, such as one for each element of a list. `patterns`
+    /// keeps the compiled regular expressions, whose cost is then counted only once.
+    ///
+    /// # Errors
+    /// As for [`Program::run`].
+    pub fn run_with<'v>(
+        &'v self,
+        names: &[(&'v str, Val<'v>)],
+        budget: &mut u64,
+        patterns: &mut Patterns,
+    ) -> Result<Val<'v>, Trouble> {
+        let limit = CALL_COST_MAX.min(*budget);
+        let mut run = eval::Run::new(names, limit, std::mem::take(patterns));
+        let value = run.eval(&self.root).and_then(|value| match value.fits(LEVELS_MAX) {
+            true => Ok(value),
+            false => Err(format!("the value is nested too deeply: it may have {LEVELS_MAX} levels").into()),
+        });
+        // The cost of the last comparison has not been checked yet.
+        let paid = run.pay(0);
+        *budget -= limit - run.left;
+        *patterns = run.patterns;
+        paid.and(value)
+    }
+
+    /// Evaluates a `messageExpression`. Returns `None` if the result is not a valid message; the default
+    /// message is then used.
+    pub fn message<'v>(&'v self, names: &[(&'v str, Val<'v>)], budget: &mut u64) -> Option<String> {
+        let made = self.run(names, budget).ok()?;
+        let text = made.as_text()?.trim();
+        let fits = !text.is_empty() && text.len() <= MESSAGE_MAX && !text.contains('\n');
+        fits.then(|| text.to_owned())
+    }
+}
+
+/// Formats an error with the line that it is in, as Kubernetes does.
+fn show(text: &str, fault: &Fault) -> String {
+    let before = &text[..fault.at.min(text.len())];
+    let start = before.rfind('\n').map_or(0, |at| at + 1);
+    let column = before[start..].chars().count();
+    let line = text[start..].lines().next().unwrap_or_default();
+    let number = before.matches('\n').count() + 1;
+    format!(
+        "compilation failed: ERROR: <input>:{number}:{}: {}\n | {line}\n | {}^",
+        column + 1,
+        fault.why,
+        ".".repeat(column)
+    )
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,79 @@
+//! URLs.
+
+use http::Uri;
+
+use super::{
+    eval::{Outcome, Trouble},
+    value::{Val, count},
+};
+use kube_model::query::Query;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Link {
+    pub(super) text: String,
+    scheme: String,
+    /// The host with its port.
+    host: String,
+    path: String,
+    query: String,
+}
+
+/// Parses an absolute URL or an absolute path.
+fn link(text: &str) -> Option<Link> {
+    let uri: Uri = text.parse().ok()?;
+    if !text.starts_with('/') && uri.scheme().is_none() {
+        return None;
+    }
+    let host = uri.authority().map(|authority| authority.as_str()).unwrap_or_default();
+    let path = if text.starts_with('/') || text.splitn(4, '/').count() > 3 { uri.path() } else { "" };
+    Some(Link {
+        text: text.to_owned(),
+        scheme: uri.scheme_str().unwrap_or_default().to_owned(),
+        host: host.rsplit('@').next().unwrap_or_default().to_owned(),
+        path: path.to_owned(),
+        query: uri.query().unwrap_or_default().to_owned(),
+    })
+}
+
+pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
+    let link = match (name, args) {
+        ("isURL", [Val::Text(text)]) => return Some(Ok(Val::Bool(link(text).is_some()))),
+        ("url", [Val::Text(text)]) => {
+            let made = link(text).map(|link| Val::Link(link.into()));
+            return Some(made.ok_or_else(|| {
+                format!(
+                    "URL parse error during conversion from string: parse {text:?}: invalid URI for request"
+                )
+                .into()
+            }));
+        }
+        (_, [Val::Link(link)]) => link,
+        _ => return None,
+    };
+    // The port follows the brackets of an IPv6 address.
+    let bracket = link.host.rfind(']').map_or(0, |at| at + 1);
+    let colon = link.host[bracket..].find(':').map(|at| bracket + at);
+    let (name_of_host, port) =
+        colon.map_or((link.host.as_str(), ""), |at| (&link.host[..at], &link.host[at + 1..]));
+    let own = |text: &str| Val::text(text.to_owned());
+    Some(Ok(match name {
+        "getScheme" => own(&link.scheme),
+        "getHost" => own(&link.host),
+        "getHostname" => own(name_of_host.trim_matches(['[', ']'])),
+        "getPort" => own(port),
+        "getEscapedPath" => own(&link.path),
+        "getQuery" => {
+            let query = Query::parse(&link.query);
+            let mut names: Vec<&str> = query.names().collect();
+            // The whole query is searched for each name.
+            if !count(names.len() * names.len()) {
+                return Some(Err(Trouble::Cost));
+            }
+            names.sort_unstable();
+            names.dedup();
+            let values = |name: &str| Val::list(query.all(name).map(own).collect());
+            Val::map(names.into_iter().map(|name| (own(name), values(name))).collect())
+        }
+        _ => return None,
+    }))
+}

@@ -1,0 +1,122 @@
+//! Functions on times and durations.
+
+use super::{
+    eval::{Outcome, Trouble},
+    operators::moved,
+    value::Val,
+};
+use kube_model::clock::Moment;
+
+const DAY: i64 = 24 * 60 * 60;
+const UNITS: [(&str, f64); 7] =
+    [("ns", 1.0), ("us", 1e3), ("µs", 1e3), ("ms", 1e6), ("s", 1e9), ("m", 60e9), ("h", 3600e9)];
+
+/// Parses a duration such as `1h30m` or `-1.5s`. The result is in nanoseconds.
+pub fn span(text: &str) -> Option<i64> {
+    let (sign, mut rest) = match text.strip_prefix('-') {
+        Some(rest) => (-1.0, rest),
+        None => (1.0, text.strip_prefix('+').unwrap_or(text)),
+    };
+    if rest == "0" {
+        return Some(0);
+    }
+    if rest.is_empty() {
+        return None;
+    }
+    let mut total = 0.0;
+    while !rest.is_empty() {
+        let end = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
+        let number: f64 = rest[..end].parse().ok()?;
+        let behind = &rest[end..];
+        let unit_end = behind.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(behind.len());
+        let (_, size) = UNITS.into_iter().find(|(unit, _)| *unit == &behind[..unit_end])?;
+        total += number * size;
+        rest = &behind[unit_end..];
+    }
+    (total < i64::MAX as f64).then_some((sign * total).round() as i64)
+}
+
+/// Formats a duration in seconds, as `string()` does.
+pub(super) fn span_text(span: i64) -> String {
+    let (sign, size) = (if span < 0 { "-" } else { "" }, span.unsigned_abs());
+    let parts = format!("{:09}", size % 1_000_000_000);
+    let parts = parts.trim_end_matches('0');
+    let point = if parts.is_empty() { "" } else { "." };
+    format!("{sign}{}{point}{parts}s", size / 1_000_000_000)
+}
+
+pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
+    Some(match (name, args) {
+        ("duration", [Val::Text(text)]) => {
+            span(text).map(Val::Span).ok_or_else(|| format!("invalid duration {text:?}").into())
+        }
+        ("duration", [Val::Span(span)]) => Ok(Val::Span(*span)),
+        ("timestamp", [Val::Text(text)]) => {
+            Moment::parse(text).map(Val::Time).ok_or_else(|| format!("invalid timestamp {text:?}").into())
+        }
+        ("timestamp", [Val::Time(time)]) => Ok(Val::Time(*time)),
+        ("timestamp", [Val::Int(seconds)]) => moved(Moment { seconds: *seconds, nanos: 0 }, 0),
+        (_, [Val::Time(time), rest @ ..]) if name.starts_with("get") => {
+            let zone = match rest {
+                [] => Ok(0),
+                [Val::Text(zone)] => offset(zone),
+                _ => return None,
+            };
+            zone.and_then(|zone| part(name, Moment { seconds: time.seconds + zone, nanos: time.nanos }))
+        }
+        (_, [Val::Span(span)]) => {
+            let unit = match name {
+                "getHours" => 3_600_000_000_000,
+                "getMinutes" => 60_000_000_000,
+                "getSeconds" => 1_000_000_000,
+                "getMilliseconds" => 1_000_000,
+                _ => return None,
+            };
+            Ok(Val::Int(span / unit))
+        }
+        _ => return None,
+    })
+}
+
+/// The offset of a time zone from UTC, in seconds.
+fn offset(zone: &str) -> Result<i64, Trouble> {
+    let unknown = || Trouble::from(format!("unknown time zone {zone}: take UTC or an offset such as +02:00"));
+    if matches!(zone, "" | "UTC" | "Etc/UTC") {
+        return Ok(0);
+    }
+    let (sign, rest) = match zone.strip_prefix('-') {
+        Some(rest) => (-1, rest),
+        None => (1, zone.strip_prefix('+').unwrap_or(zone)),
+    };
+    let (hours, minutes) = rest.split_once(':').ok_or_else(unknown)?;
+    let number = |text: &str, most: i64| {
+        text.parse::<i64>().ok().filter(|number| (0..most).contains(number)).ok_or_else(unknown)
+    };
+    Ok(sign * (number(hours, 24)? * 3600 + number(minutes, 60)? * 60))
+}
+
+fn part<'v>(name: &str, time: Moment) -> Outcome<'v> {
+    let text = time.text();
+    let digits = |from: usize, to: usize| {
+        let digits = text.get(from..to).and_then(|digits| digits.parse::<i64>().ok());
+        digits.ok_or_else(|| Trouble::from("the time has no date"))
+    };
+    let day = time.seconds.div_euclid(DAY);
+    Ok(Val::Int(match name {
+        "getFullYear" => digits(0, 4)?,
+        "getMonth" => digits(5, 7)? - 1,
+        "getDate" => digits(8, 10)?,
+        "getDayOfMonth" => digits(8, 10)? - 1,
+        // The first of January 1970 was a Thursday.
+        "getDayOfWeek" => (day + 4).rem_euclid(7),
+        "getDayOfYear" => {
+            let first = text.get(..4).and_then(|year| Moment::parse(&format!("{year}-01-01T00:00:00Z")));
+            day - first.ok_or("the time has no date")?.seconds.div_euclid(DAY)
+        }
+        "getHours" => digits(11, 13)?,
+        "getMinutes" => digits(14, 16)?,
+        "getSeconds" => digits(17, 19)?,
+        "getMilliseconds" => i64::from(time.nanos / 1_000_000),
+        _ => return Err(super::operators::no_overload(name)),
+    }))
+}

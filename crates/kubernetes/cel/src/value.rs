@@ -1,0 +1,438 @@
+//! Values in expressions. Objects are not copied: a field is converted to a value when it is accessed.
+
+use std::{cell::Cell, cmp::Ordering, net::IpAddr, rc::Rc};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use serde_json::{Map as JsonMap, Value};
+
+use super::{names::unescaped, text::Text, times};
+use kube_model::clock::Moment;
+
+thread_local! {
+    /// The cost of comparisons since the last payment, and its limit. Comparisons have their own counter
+    /// because they recurse into lists and maps, which can contain the same values many times.
+    static COMPARED: Cell<(u64, u64)> = const { Cell::new((0, u64::MAX)) };
+}
+
+/// Adds the cost of comparing this many bytes. Returns whether the limit still allows it.
+pub(super) fn count(bytes: usize) -> bool {
+    let (done, most) = COMPARED.get();
+    let done = done.saturating_add(1 + (bytes / 8) as u64);
+    COMPARED.set((done, most));
+    done <= most
+}
+
+/// Whether the limit for comparisons is exceeded. Their results are then wrong, but the evaluation fails at
+/// the next payment.
+pub(super) fn is_spent() -> bool {
+    let (done, most) = COMPARED.get();
+    done > most
+}
+
+/// Returns the cost of comparisons since the last call, and sets the limit for the next ones.
+pub(super) fn compared(most: u64) -> u64 {
+    COMPARED.replace((0, most)).0
+}
+
+/// A schema without any information.
+pub static ANY: Value = Value::Null;
+
+#[derive(Clone, Debug)]
+pub enum Val<'v> {
+    Null,
+    Bool(bool),
+    Int(i64),
+    Uint(u64),
+    Double(f64),
+    Text(Text<'v>),
+    Bytes(Rc<Vec<u8>>),
+    List(List<'v>),
+    Map(Map<'v>),
+    Time(Moment),
+    /// A duration in nanoseconds.
+    Span(i64),
+    Type(&'static str),
+    Optional(Option<Rc<Val<'v>>>),
+    /// A quantity in billionths.
+    Quantity(i128),
+    Address(IpAddr),
+    Network(IpAddr, u8),
+    Link(Rc<super::links::Link>),
+    Format(&'static super::formats::Format),
+    Version(Rc<super::versions::Version>),
+    Authority(Rc<super::authority::Authority<'v>>),
+    /// The reason why something is not allowed. `None` if it is allowed.
+    Decision(Option<Rc<str>>),
+}
+
+/// Keys with their values.
+pub(super) type Entries<'a, 'v> = Box<dyn Iterator<Item = (Val<'v>, Val<'v>)> + 'a>;
+
+#[derive(Clone, Debug)]
+pub enum List<'v> {
+    Made(Rc<Vec<Val<'v>>>),
+    /// A part of an object, with the schema of the list.
+    Given(&'v [Value], &'v Value),
+}
+
+#[derive(Clone, Debug)]
+pub enum Map<'v> {
+    /// Created by an expression. The name is the type of a message, and empty for a map.
+    Made(&'v str, Rc<Vec<(Val<'v>, Val<'v>)>>),
+    /// A part of an object, with its schema.
+    Given(&'v JsonMap<String, Value>, &'v Value),
+}
+
+fn word<'v>(schema: &'v Value, name: &str) -> &'v str {
+    schema.get(name).and_then(Value::as_str).unwrap_or_default()
+}
+
+impl<'v> Val<'v> {
+    /// Converts a part of an object. The schema distinguishes strings from times.
+    pub fn of(value: &'v Value, schema: &'v Value) -> Val<'v> {
+        match value {
+            Value::Null => Val::Null,
+            Value::Bool(flag) => Val::Bool(*flag),
+            Value::Number(number) if word(schema, "type") == "number" => {
+                Val::Double(number.as_f64().unwrap_or_default())
+            }
+            Value::Number(number) => match (number.as_i64(), number.as_f64()) {
+                (Some(number), _) => Val::Int(number),
+                (None, Some(number)) if word(schema, "type") == "integer" => Val::Int(number as i64),
+                (None, number) => Val::Double(number.unwrap_or_default()),
+            },
+            Value::String(text) => Val::formatted(text, word(schema, "format")),
+            Value::Array(list) => Val::List(List::Given(list, schema)),
+            Value::Object(map) => Val::Map(Map::Given(map, schema)),
+        }
+    }
+
+    fn formatted(text: &'v str, format: &str) -> Val<'v> {
+        let plain = || Val::Text(Text::Given(text));
+        if !format.is_empty() {
+            // A field is parsed again each time it is accessed, so this has a cost.
+            count(text.len());
+        }
+        match format {
+            "byte" => STANDARD.decode(text).map_or_else(|_| plain(), |bytes| Val::Bytes(Rc::new(bytes))),
+            "date" => Moment::parse(&format!("{text}T00:00:00Z")).map_or_else(plain, Val::Time),
+            "date-time" | "datetime" => Moment::parse(text).map_or_else(plain, Val::Time),
+            "duration" => times::span(text).map_or_else(plain, Val::Span),
+            _ => plain(),
+        }
+    }
+
+    pub fn text(text: impl Into<Text<'v>>) -> Val<'v> {
+        Val::Text(text.into())
+    }
+
+    pub fn list(items: Vec<Val<'v>>) -> Val<'v> {
+        Val::List(List::Made(Rc::new(items)))
+    }
+
+    pub fn map(entries: Vec<(Val<'v>, Val<'v>)>) -> Val<'v> {
+        Val::Map(Map::Made("", Rc::new(entries)))
+    }
+
+    pub fn some(value: Val<'v>) -> Val<'v> {
+        Val::Optional(Some(Rc::new(value)))
+    }
+
+    /// The name of the type in `type()` and in errors.
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Val::Null => "null_type",
+            Val::Bool(_) => "bool",
+            Val::Int(_) => "int",
+            Val::Uint(_) => "uint",
+            Val::Double(_) => "double",
+            Val::Text(_) => "string",
+            Val::Bytes(_) => "bytes",
+            Val::List(_) => "list",
+            Val::Map(_) => "map",
+            Val::Time(_) => "google.protobuf.Timestamp",
+            Val::Span(_) => "google.protobuf.Duration",
+            Val::Type(_) => "type",
+            Val::Optional(_) => "optional_type",
+            Val::Quantity(_) => "kubernetes.Quantity",
+            Val::Address(_) => "net.IP",
+            Val::Network(..) => "net.CIDR",
+            Val::Link(_) => "kubernetes.URL",
+            Val::Format(_) => "kubernetes.NamedFormat",
+            Val::Version(_) => "kubernetes.Semver",
+            Val::Authority(_) => "kubernetes.authorization.Authorizer",
+            Val::Decision(_) => "kubernetes.authorization.Decision",
+        }
+    }
+
+    /// Whether this is the zero value of its type, such as null, zero or an empty list.
+    pub fn is_zero(&self) -> bool {
+        match self {
+            Val::Null | Val::Optional(None) => true,
+            Val::Bool(flag) => !flag,
+            Val::Int(number) | Val::Span(number) => *number == 0,
+            Val::Uint(number) => *number == 0,
+            Val::Double(number) => *number == 0.0,
+            Val::Text(text) => text.is_empty(),
+            Val::Bytes(bytes) => bytes.is_empty(),
+            Val::List(list) => list.len() == 0,
+            Val::Map(map) => map.len() == 0,
+            _ => false,
+        }
+    }
+
+    /// The size in bytes or elements, from which the cost of reading the value is computed.
+    pub fn size(&self) -> usize {
+        match self {
+            Val::Text(text) => text.len(),
+            Val::Bytes(bytes) => bytes.len(),
+            Val::List(list) => list.len(),
+            Val::Map(map) => map.len(),
+            _ => 1,
+        }
+    }
+
+    /// Whether the lists, maps and optional values that the expression has created are nested at most this
+    /// deeply.
+    pub(super) fn fits(&self, levels: usize) -> bool {
+        let inner = |value: &Val<'_>| levels > 0 && value.fits(levels - 1);
+        count(0)
+            && match self {
+                // A policy keeps the results of its variables, so their memory has a cost.
+                Val::List(List::Made(items)) => count(2 * size_of_val(&items[..])) && items.iter().all(inner),
+                Val::Map(Map::Made(_, entries)) => entries.iter().all(|(_, value)| inner(value)),
+                Val::Optional(Some(value)) => inner(value),
+                _ => true,
+            }
+    }
+
+    /// The order of two values. `None` if they cannot be compared.
+    pub fn order(&self, other: &Val<'_>) -> Option<Ordering> {
+        if count(self.size().min(other.size())) { self.rank(other) } else { None }
+    }
+
+    /// Like [`Val::order`], without counting the cost.
+    pub(super) fn rank(&self, other: &Val<'_>) -> Option<Ordering> {
+        match (self, other) {
+            (Val::Bool(a), Val::Bool(b)) => Some(a.cmp(b)),
+            (Val::Text(a), Val::Text(b)) => Some(a.as_ref().cmp(b.as_ref())),
+            (Val::Bytes(a), Val::Bytes(b)) => Some(a.cmp(b)),
+            (Val::Time(a), Val::Time(b)) => Some(a.cmp(b)),
+            (Val::Span(a), Val::Span(b)) => Some(a.cmp(b)),
+            (Val::Quantity(a), Val::Quantity(b)) => Some(a.cmp(b)),
+            _ => numbers(self, other),
+        }
+    }
+
+    /// Whether two values are equal. Values of different types are not, except for numbers.
+    pub fn same(&self, other: &Val<'_>) -> bool {
+        if !count(0) {
+            return false;
+        }
+        match (self, other) {
+            (Val::Null, Val::Null) => true,
+            (Val::Type(a), Val::Type(b)) => a == b,
+            (Val::List(a), Val::List(b)) => a.same(b),
+            (Val::Map(a), Val::Map(b)) => {
+                a.len() == b.len()
+                    && a.entries().all(|(key, value)| b.get(&key).is_some_and(|other| value.same(&other)))
+            }
+            (Val::Optional(a), Val::Optional(b)) => match (a, b) {
+                (Some(a), Some(b)) => a.same(b),
+                (None, None) => true,
+                _ => false,
+            },
+            (Val::Address(a), Val::Address(b)) => a == b,
+            (Val::Network(a, n), Val::Network(b, m)) => a == b && n == m,
+            (Val::Link(a), Val::Link(b)) => a == b,
+            (Val::Format(a), Val::Format(b)) => a.name == b.name,
+            (Val::Version(a), Val::Version(b)) => a.order(b) == Ordering::Equal,
+            _ => self.order(other) == Some(Ordering::Equal),
+        }
+    }
+
+    /// The text of a string. `None` for other types.
+    pub fn as_text(&self) -> Option<&str> {
+        match self {
+            Val::Text(text) => Some(text),
+            _ => None,
+        }
+    }
+}
+
+/// Compares numbers by value, also if they have different types.
+fn numbers(a: &Val<'_>, b: &Val<'_>) -> Option<Ordering> {
+    let whole = |value: &Val<'_>| match value {
+        Val::Int(number) => Some(i128::from(*number)),
+        Val::Uint(number) => Some(i128::from(*number)),
+        _ => None,
+    };
+    let broken = |value: &Val<'_>| match value {
+        Val::Double(number) => Some(*number),
+        other => whole(other).map(|number| number as f64),
+    };
+    match (whole(a), whole(b)) {
+        (Some(a), Some(b)) => Some(a.cmp(&b)),
+        _ => broken(a)?.partial_cmp(&broken(b)?),
+    }
+}
+
+impl<'v> List<'v> {
+    pub fn len(&self) -> usize {
+        match self {
+            List::Made(items) => items.len(),
+            List::Given(items, _) => items.len(),
+        }
+    }
+
+    pub fn get(&self, at: usize) -> Option<Val<'v>> {
+        match self {
+            List::Made(items) => items.get(at).cloned(),
+            List::Given(items, schema) => Some(Val::of(items.get(at)?, schema.get("items").unwrap_or(&ANY))),
+        }
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = Val<'v>> + '_ {
+        (0..self.len()).filter_map(|at| self.get(at))
+    }
+
+    /// The list type of the schema. In a `set` or `map`, the order of the elements does not matter.
+    fn kind(&self) -> &'v str {
+        match self {
+            List::Made(_) => "",
+            List::Given(_, schema) => word(schema, "x-kubernetes-list-type"),
+        }
+    }
+
+    /// The values of the keys that identify an element of a `map` list.
+    fn key(&self, item: &Val<'v>) -> Vec<Option<Val<'v>>> {
+        let List::Given(_, schema) = self else { return Vec::new() };
+        let keys = schema.get("x-kubernetes-list-map-keys").and_then(Value::as_array).into_iter().flatten();
+        let Val::Map(map) = item else { return Vec::new() };
+        keys.map(|key| map.get(&Val::text(key.as_str().unwrap_or_default()))).collect()
+    }
+
+    fn same(&self, other: &List<'_>) -> bool {
+        if self.len() != other.len() {
+            return false;
+        }
+        if matches!(self.kind(), "set" | "map") {
+            // The elements are usually in the same order, so the same position is compared first.
+            return self.iter().enumerate().all(|(at, item)| {
+                other.get(at).is_some_and(|other| item.same(&other))
+                    || other.iter().any(|other| item.same(&other))
+            });
+        }
+        self.iter().zip(other.iter()).all(|(a, b)| a.same(&b))
+    }
+
+    /// Concatenates two lists. A `set` has no duplicates, and a `map` list has one element for each key.
+    pub fn join(&self, other: &List<'v>) -> Vec<Val<'v>> {
+        let mut items: Vec<Val<'v>> = self.iter().collect();
+        let same_key = |a: &Val<'v>, b: &Val<'v>| {
+            let pairs = self.key(a).into_iter().zip(self.key(b));
+            pairs.into_iter().all(|pair| match pair {
+                (Some(a), Some(b)) => a.same(&b),
+                (a, b) => a.is_none() && b.is_none(),
+            })
+        };
+        for item in other.iter().take_while(|_| !is_spent()) {
+            let known = match self.kind() {
+                "set" => items.iter().position(|known| known.same(&item)),
+                "map" => items.iter().position(|known| same_key(known, &item)),
+                _ => None,
+            };
+            match known {
+                Some(at) => items[at] = item,
+                None => items.push(item),
+            }
+        }
+        items
+    }
+}
+
+impl<'v> Map<'v> {
+    pub fn len(&self) -> usize {
+        match self {
+            Map::Made(_, entries) => entries.len(),
+            Map::Given(map, _) => map.len(),
+        }
+    }
+
+    pub fn get(&self, key: &Val<'_>) -> Option<Val<'v>> {
+        match self {
+            Map::Made(_, entries) => {
+                entries.iter().find(|(known, _)| known.same(key)).map(|(_, value)| value.clone())
+            }
+            Map::Given(map, schema) => {
+                let name = key.as_text()?;
+                let properties = schema.get("properties").and_then(Value::as_object);
+                let named = |name: &str| {
+                    let value = map.get(name)?;
+                    let known = properties.and_then(|properties| properties.get(name));
+                    let others = schema.get("additionalProperties").filter(|others| others.is_object());
+                    Some(Val::of(value, known.or(others).unwrap_or(&ANY)))
+                };
+                named(name).or_else(|| {
+                    // Names of properties can be escaped. The keys of other maps are not.
+                    let name = unescaped(name)?;
+                    properties?.get(&name)?;
+                    named(&name)
+                })
+            }
+        }
+    }
+
+    /// The type of a message; empty for maps.
+    pub(super) fn name(&self) -> &'v str {
+        match self {
+            Map::Made(name, _) => name,
+            Map::Given(..) => "",
+        }
+    }
+
+    /// Whether the schema has named properties, rather than values of a single type.
+    pub(super) fn has_fields(&self) -> bool {
+        matches!(self, Map::Given(_, schema) if schema.get("properties").is_some())
+    }
+
+    pub(super) fn entries(&self) -> Entries<'_, 'v> {
+        match self {
+            Map::Made(_, entries) => Box::new(entries.iter().cloned()),
+            Map::Given(map, _) => Box::new(map.keys().filter_map(|name| {
+                let key = Val::text(name.as_str());
+                let value = self.get(&key)?;
+                Some((key, value))
+            })),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn values_follow_the_schema() {
+        let schema = json!({"properties": {"n": {"type": "number"}, "t": {"type": "string", "format": "date-time"},
+            "a-b": {"type": "integer"}, "s": {"x-kubernetes-list-type": "set"}}});
+        let object = json!({"n": 1, "t": "2026-12-21T00:00:00Z", "a-b": 2, "s": [1, 2]});
+        let Val::Map(map) = Val::of(&object, &schema) else { panic!() };
+        let get = |name: &str| map.get(&Val::text(name.to_owned())).unwrap();
+        assert!(matches!(get("n"), Val::Double(_)) && matches!(get("t"), Val::Time(_)));
+        assert!(matches!(get("a__dash__b"), Val::Int(2)) && matches!(get("a-b"), Val::Int(2)));
+        let (Val::List(set), two) = (get("s"), json!([2, 1])) else { panic!() };
+        assert!(Val::List(set.clone()).same(&Val::of(&two, &ANY)));
+        assert_eq!(set.join(&List::Given(two.as_array().unwrap(), &ANY)).len(), 2);
+    }
+
+    #[test]
+    fn numbers_of_different_types_can_be_equal() {
+        assert!(Val::Int(1).same(&Val::Double(1.0)) && Val::Uint(1).same(&Val::Int(1)));
+        assert!(!Val::Int(1).same(&Val::text("1")) && !Val::Double(f64::NAN).same(&Val::Double(f64::NAN)));
+        assert_eq!(Val::Int(-1).order(&Val::Uint(u64::MAX)), Some(Ordering::Less));
+        assert_eq!(Val::Int(1).order(&Val::Bool(true)), None);
+    }
+}

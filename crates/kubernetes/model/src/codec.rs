@@ -1,0 +1,292 @@
+//! Decodes and encodes objects, for clients and for the store.
+
+mod envelope;
+mod media;
+mod stored;
+
+use serde_json::{Value, json};
+
+use self::envelope::{envelope, open_envelope};
+pub use self::{
+    envelope::{ENVELOPE_TAIL, envelope_head},
+    media::{JSON, Media, PROTOBUF, YAML},
+    stored::{glance, has_old_version, is_sealed, load, message, put_json, seal, store},
+};
+use crate::{
+    catalog::{Resource, Schema, split_api_version},
+    custom, json,
+    object::{self, set, text},
+    protobuf::{self, put_bytes},
+    status::{Result, Status},
+    typed::{self, Unknown},
+    types::TYPES,
+    yaml,
+};
+
+/// How unknown and duplicate fields are treated.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Validation {
+    Strict,
+    #[default]
+    Warn,
+    Ignore,
+}
+
+/// A decoded request body, with the paths of duplicate fields.
+#[derive(Debug, Default)]
+pub struct Body {
+    pub object: Value,
+    pub duplicates: Vec<String>,
+}
+
+/// Decodes a request body. `kind` and `version` are the defaults for a body without them.
+///
+/// # Errors
+/// `BadRequest` for a body that cannot be decoded.
+pub fn read_body(media: Media, bytes: &[u8], kind: &str, version: &str) -> Result<Body> {
+    let unreadable = |why: String| {
+        Status::bad_request(format!(
+            "the object provided is unrecognized (must be of type {kind}): couldn't get version/kind; json parse error: {why}"
+        ))
+    };
+    let mut body = match media {
+        Media::Json => {
+            let read = json::read(bytes).map_err(|error| unreadable(error.to_string()))?;
+            Body { object: read.value, duplicates: read.duplicates }
+        }
+        Media::Yaml => {
+            let object = yaml::read(bytes)
+                .map_err(|why| Status::bad_request(format!("error decoding YAML: {why}")))?;
+            Body { object, duplicates: Vec::new() }
+        }
+        Media::Protobuf => Body {
+            object: open_envelope(bytes, kind, version, typed::STRUCTURES_MAX)?,
+            duplicates: Vec::new(),
+        },
+    };
+    if !body.object.is_object() {
+        return Err(unreadable("it is not an object".to_owned()));
+    }
+    // Messages in protobuf contain JSON, and the decoder of each counts only its own levels.
+    object::check_depth(&body.object)
+        .and_then(|()| object::check_paths_at(0, &body.object))
+        .map_err(Status::bad_request)?;
+    for (name, usual) in [("kind", kind), ("apiVersion", version)] {
+        if text(&body.object, name).is_empty() {
+            set(&mut body.object, name, usual);
+        }
+    }
+    Ok(body)
+}
+
+/// Converts the object of a client to the schema of its kind. The second value contains warnings.
+///
+/// # Errors
+/// `BadRequest` for values of the wrong type, and in strict validation for unknown and duplicate fields.
+pub fn shape(resource: &Resource, body: Body, validation: Validation) -> Result<(Value, Vec<String>)> {
+    let (kind, version) = (&resource.kind, &resource.version);
+    let wrong = |why: String| {
+        Status::bad_request(format!("{kind} in version {version:?} cannot be handled as a {kind}: {why}"))
+    };
+    let given = text(&body.object, "kind");
+    if given != kind {
+        return Err(Status::bad_request(format!(
+            "the kind in the data ({given}) does not match the expected kind ({kind})"
+        )));
+    }
+    let (given, expected) = (text(&body.object, "apiVersion"), resource.api_version());
+    if given != expected {
+        return Err(Status::bad_request(format!(
+            "the API version in the data ({given}) does not match the expected API version ({expected})"
+        )));
+    }
+    let mut unknown = Unknown::new();
+    let object = shaped(resource, body.object, &mut unknown).map_err(wrong)?;
+    let problems = judge(&unknown, &body.duplicates, validation).map_err(wrong)?;
+    Ok((object, problems))
+}
+
+/// Returns warnings for unknown and duplicate fields.
+///
+/// # Errors
+/// In strict validation, such fields are an error.
+pub fn judge(
+    unknown: &Unknown,
+    duplicates: &[String],
+    validation: Validation,
+) -> std::result::Result<Vec<String>, String> {
+    let unknown = unknown.iter().map(|path| format!("unknown field {path:?}"));
+    let problems: Vec<String> =
+        unknown.chain(duplicates.iter().map(|path| format!("duplicate field {path:?}"))).collect();
+    match validation {
+        Validation::Strict if !problems.is_empty() => {
+            Err(format!("strict decoding error: {}", problems.join(", ")))
+        }
+        Validation::Ignore => Ok(Vec::new()),
+        _ => Ok(problems),
+    }
+}
+
+/// Converts an object to the schema of its kind, and collects unknown fields.
+pub fn shaped(
+    resource: &Resource,
+    object: Value,
+    unknown: &mut Unknown,
+) -> std::result::Result<Value, String> {
+    match &resource.schema {
+        Schema::BuiltIn(id) => typed::read(*id, object, unknown),
+        Schema::Custom(schema) => {
+            let mut object = object;
+            let metadata = object::remove(&mut object, "metadata").unwrap_or_else(|| json!({}));
+            let id = TYPES.named("meta.v1.ObjectMeta").ok_or("no type of metadata")?;
+            let mut of_metadata = Unknown::new();
+            let metadata = if metadata.is_null() { json!({}) } else { metadata };
+            set(&mut object, "metadata", typed::read(id, metadata, &mut of_metadata)?);
+            unknown.extend(of_metadata.into_iter().map(|path| format!("metadata.{path}")));
+            custom::prune(&schema.root, &mut object, true, "", unknown);
+            if !custom::fill_in(&schema.root, &mut object, true) {
+                let most = custom::DEFAULTS_MAX >> 20;
+                return Err(format!("its defaults take more than {most} MiB: it needs fewer empty objects"));
+            }
+            Ok(object)
+        }
+    }
+}
+
+/// Encodes an object as JSON with a line break at the end.
+fn json_line(object: &Value) -> Result<Vec<u8>> {
+    let mut line = serde_json::to_vec(object).map_err(Status::internal)?;
+    line.push(b'\n');
+    Ok(line)
+}
+
+/// Encodes an object for a client. Only built-in kinds can be encoded in protobuf.
+pub fn write(media: Media, object: &Value, pretty: bool) -> Result<Vec<u8>> {
+    match media {
+        Media::Json if pretty => Ok(format!("{object:#}\n").into_bytes()),
+        Media::Json => json_line(object),
+        Media::Yaml => Ok(yaml::write(object).into_bytes()),
+        Media::Protobuf => {
+            let (kind, version) = (text(object, "kind"), text(object, "apiVersion"));
+            let (group, number) = split_api_version(version);
+            let metadata = kind.starts_with("PartialObjectMetadata") || kind == "Status";
+            let id = match metadata {
+                true => TYPES.named(&format!("meta.v1.{kind}")),
+                false => TYPES.of_kind(group, number, kind),
+            };
+            let id = id.ok_or_else(|| Status::internal(format!("{kind} has no form in protobuf")))?;
+            Ok(envelope(kind, version, &protobuf::encode(id, object)))
+        }
+    }
+}
+
+/// Encodes an event of a watch.
+pub fn write_event(media: Media, kind: &str, object: &Value) -> Result<Vec<u8>> {
+    if media != Media::Protobuf {
+        return Ok(format!("{{\"type\":{kind:?},\"object\":{object}}}\n").into_bytes());
+    }
+    event_of(kind, &write(media, object, false)?)
+}
+
+/// Like [`write_event`], for an object that is already encoded.
+pub fn write_message_event(resource: &Resource, kind: &str, message: &[u8]) -> Result<Vec<u8>> {
+    event_of(kind, &envelope(&resource.kind, &resource.api_version(), message))
+}
+
+/// Encodes a watch event in protobuf, with its length as prefix.
+fn event_of(kind: &str, object: &[u8]) -> Result<Vec<u8>> {
+    let mut inner = Vec::new();
+    put_bytes(&mut inner, 1, object);
+    let mut event = Vec::new();
+    put_bytes(&mut event, 1, kind.as_bytes());
+    put_bytes(&mut event, 2, &inner);
+    let len = u32::try_from(event.len()).map_err(Status::internal)?;
+    Ok([&len.to_be_bytes(), &event[..]].concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::Catalog;
+
+    fn pods() -> std::sync::Arc<Resource> {
+        Catalog::built_in().resource("", "v1", "pods").unwrap().clone()
+    }
+
+    #[test]
+    fn stored_objects_come_back() {
+        let pods = pods();
+        let body = read_body(
+            Media::Json,
+            br#"{"metadata": {"name": "a", "resourceVersion": "5"}, "spec": {"containers": []}}"#,
+            "Pod",
+            "v1",
+        )
+        .unwrap();
+        let (pod, warnings) = shape(&pods, body, Validation::Warn).unwrap();
+        assert!(warnings.is_empty());
+        let bytes = store(&pods, &pod).unwrap();
+        assert!(bytes.starts_with(b"k8s\0\x0a\x09\x0a\x02v1\x12\x03Pod"));
+        let again = load(&pods, &bytes, 7).unwrap();
+        assert_eq!(again["metadata"], json!({"name": "a", "resourceVersion": "7"}));
+        assert_eq!((&again["kind"], &again["apiVersion"]), (&json!("Pod"), &json!("v1")));
+        assert!(load(&pods, b"k8s\0\xff", 7).is_err() && load(&pods, b"{", 7).is_err());
+        // For protobuf clients the resource version is appended.
+        let Schema::BuiltIn(id) = pods.schema else { panic!("a pod is built in") };
+        let told = message(&pods, id, &bytes, 7).unwrap();
+        assert!(told.ends_with(b"\x0a\x03\x32\x017") && told.len() < bytes.len());
+        // A client can send what it has read.
+        let sent = write(Media::Protobuf, &again, false).unwrap();
+        assert_eq!(read_body(Media::Protobuf, &sent, "Pod", "v1").unwrap().object, again);
+    }
+
+    #[test]
+    fn copied_stateful_sets_name_the_kind_of_their_claims() {
+        let catalog = Catalog::built_in();
+        let sets = catalog.resource("apps", "v1", "statefulsets").unwrap();
+        let Schema::BuiltIn(id) = sets.schema else { panic!("a stateful set is built in") };
+        let set = br#"{"metadata": {"name": "a"}, "spec": {"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}}"#;
+        let body = read_body(Media::Json, set, "StatefulSet", "apps/v1").unwrap();
+        let (set, _) = shape(sets, body, Validation::Warn).unwrap();
+        let (bytes, mut copied) = (store(sets, &set).unwrap(), Vec::new());
+        put_json(sets, id, &bytes, 7, true, &mut copied).unwrap();
+        let copied: Value = serde_json::from_slice(&copied).unwrap();
+        assert_eq!(copied, load(sets, &bytes, 7).unwrap());
+        assert_eq!(copied["spec"]["volumeClaimTemplates"][0]["kind"], "PersistentVolumeClaim");
+    }
+
+    #[test]
+    fn unknown_fields_are_reported() {
+        let pods = pods();
+        let body = || {
+            read_body(Media::Json, br#"{"spec": {"x": 1, "nodeName": "a", "nodeName": "b"}}"#, "Pod", "v1")
+                .unwrap()
+        };
+        let strict = shape(&pods, body(), Validation::Strict).unwrap_err();
+        assert_eq!(
+            strict.message,
+            "Pod in version \"v1\" cannot be handled as a Pod: strict decoding error: unknown field \"spec.x\", duplicate field \"spec.nodeName\""
+        );
+        assert_eq!(shape(&pods, body(), Validation::Warn).unwrap().1.len(), 2);
+        assert!(shape(&pods, body(), Validation::Ignore).unwrap().1.is_empty());
+        let other = read_body(Media::Json, br#"{"kind": "Pod", "apiVersion": "v2"}"#, "Pod", "v1").unwrap();
+        let error = shape(&pods, other, Validation::Warn).unwrap_err();
+        assert_eq!(
+            error.message,
+            "the API version in the data (v2) does not match the expected API version (v1)"
+        );
+        assert_eq!(read_body(Media::Json, b"[", "Pod", "v1").unwrap_err().code, 400);
+    }
+
+    #[test]
+    fn events_of_watches() {
+        let object = json!({"kind": "ConfigMap", "apiVersion": "v1", "metadata": {"name": "a"}});
+        assert_eq!(
+            write_event(Media::Json, "ADDED", &json!({})).unwrap(),
+            b"{\"type\":\"ADDED\",\"object\":{}}\n"
+        );
+        let frame = write_event(Media::Protobuf, "ADDED", &object).unwrap();
+        assert_eq!(frame.len(), 4 + u32::from_be_bytes(frame[..4].try_into().unwrap()) as usize);
+        assert!(frame.windows(4).any(|part| part == envelope::MAGIC));
+    }
+}

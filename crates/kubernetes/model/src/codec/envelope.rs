@@ -1,0 +1,82 @@
+//! The envelope of objects in protobuf: it names their version and kind.
+
+use std::borrow::Cow;
+
+use serde_json::Value;
+
+use crate::{
+    catalog::split_api_version,
+    object::set,
+    protobuf::{self, Fields, Wire, put_bytes, put_varint},
+    status::{Result, Status},
+    types::TYPES,
+};
+
+/// The prefix of objects in protobuf.
+pub(super) const MAGIC: &[u8] = b"k8s\0";
+
+/// Wraps a protobuf message in the envelope that names its kind and version (`runtime.Unknown`).
+pub(super) fn envelope(kind: &str, version: &str, message: &[u8]) -> Vec<u8> {
+    let mut out = envelope_head(kind, version);
+    put_varint(&mut out, message.len() as u64);
+    out.extend_from_slice(message);
+    out.extend_from_slice(ENVELOPE_TAIL);
+    out
+}
+
+/// The part of an envelope before the length of the message.
+pub fn envelope_head(kind: &str, version: &str) -> Vec<u8> {
+    let mut meta = Vec::new();
+    put_bytes(&mut meta, 1, version.as_bytes());
+    put_bytes(&mut meta, 2, kind.as_bytes());
+    let mut out = MAGIC.to_vec();
+    put_bytes(&mut out, 1, &meta);
+    // The tag of the second field, which has a length.
+    out.push(0x12);
+    out
+}
+
+/// The part of an envelope after the message: two empty strings that describe its encoding.
+pub const ENVELOPE_TAIL: &[u8] = b"\x1a\0\x22\0";
+
+/// The content of an envelope: version, kind, message.
+pub(super) type Parts<'a> = (Option<Cow<'a, str>>, Option<Cow<'a, str>>, &'a [u8]);
+
+pub(super) fn parts_of(bytes: &[u8]) -> std::result::Result<Parts<'_>, String> {
+    let bytes = bytes.strip_prefix(MAGIC).ok_or("it does not begin with k8s and a zero")?;
+    let (mut message, mut version, mut kind) = (&[][..], None, None);
+    for field in Fields(bytes) {
+        match field? {
+            (1, Wire::Bytes(meta)) => {
+                for field in Fields(meta) {
+                    match field? {
+                        (1, Wire::Bytes(name)) if !name.is_empty() => {
+                            version = Some(String::from_utf8_lossy(name));
+                        }
+                        (2, Wire::Bytes(name)) if !name.is_empty() => {
+                            kind = Some(String::from_utf8_lossy(name));
+                        }
+                        _ => {}
+                    }
+                }
+            }
+            (2, Wire::Bytes(bytes)) => message = bytes,
+            _ => {}
+        }
+    }
+    Ok((version, kind, message))
+}
+
+/// Decodes an object with at most `most` structures.
+pub(super) fn open_envelope(bytes: &[u8], kind: &str, version: &str, most: usize) -> Result<Value> {
+    let wrong = |why: &str| Status::bad_request(format!("the body is not a {kind} in protobuf: {why}"));
+    let (named_version, named_kind, message) = parts_of(bytes).map_err(|why| wrong(&why))?;
+    let (version, kind) = (named_version.unwrap_or(version.into()), named_kind.unwrap_or(kind.into()));
+    let (group, number) = split_api_version(&version);
+    let id = TYPES.of_kind(group, number, &kind).or_else(|| TYPES.named(&format!("meta.v1.{kind}")));
+    let id = id.ok_or_else(|| wrong("the kind has no form in protobuf"))?;
+    let mut object = protobuf::decode_up_to(most, id, message).map_err(|why| wrong(&why))?;
+    set(&mut object, "apiVersion", &*version);
+    set(&mut object, "kind", &*kind);
+    Ok(object)
+}

@@ -1,0 +1,206 @@
+//! The stored form of objects.
+
+use std::borrow::Cow;
+
+use serde_json::Value;
+
+use super::{
+    envelope::{MAGIC, envelope, open_envelope, parts_of},
+    json_line,
+};
+use crate::{
+    catalog::{Encoding, Resource, Schema, api_version},
+    conversion::convert,
+    custom,
+    object::{self, set, text},
+    protobuf::{self, put_bytes},
+    status::{Result, Status},
+    types::{TYPES, TypeId},
+};
+
+/// The stored form of an object. It has no resource version, which is the revision of its key.
+///
+/// # Errors
+/// `InternalError` when it cannot be encrypted.
+pub fn store(resource: &Resource, object: &Value) -> Result<Vec<u8>> {
+    let version = api_version(&resource.storage.group, &resource.storage.version);
+    let mut object = Cow::Borrowed(object);
+    if object::at(&object, "metadata.resourceVersion").is_some() || resource.api_version() != version {
+        let object = object.to_mut();
+        object::remove(object, "metadata.resourceVersion");
+        convert(&resource.kind, &resource.api_version(), &version, object);
+        set(object, "apiVersion", version.as_str());
+    }
+    let id = TYPES.of_kind(&resource.storage.group, &resource.storage.version, &resource.kind);
+    let bytes = match id.filter(|_| resource.storage.encoding == Encoding::Protobuf) {
+        Some(id) => envelope(&resource.kind, &version, &protobuf::encode(id, &object)),
+        // The trailing newline is part of the format of Kubernetes.
+        None => json_line(&object)?,
+    };
+    seal(resource, bytes)
+}
+
+/// Encrypts an encoded object, if its resource is encrypted.
+///
+/// # Errors
+/// `InternalError` when the system has no random numbers.
+pub fn seal(resource: &Resource, bytes: Vec<u8>) -> Result<Vec<u8>> {
+    match &resource.storage.cipher {
+        Some(cipher) => cipher.seal(bytes).map_err(Status::internal),
+        None => Ok(bytes),
+    }
+}
+
+/// The prefix of all encrypted values.
+const SEALED: &[u8] = b"k8s:enc:";
+
+/// Whether a stored value is encrypted.
+pub fn is_sealed(stored: &[u8]) -> bool {
+    stored.starts_with(SEALED)
+}
+
+fn unreadable(resource: &Resource, why: &str) -> Status {
+    Status::internal(format!("a stored {} cannot be read: {why}", resource.kind))
+}
+
+/// Decrypts stored bytes.
+fn opened<'a>(resource: &Resource, bytes: &'a [u8]) -> Result<Cow<'a, [u8]>> {
+    match &resource.storage.cipher {
+        Some(cipher) => cipher.open(bytes).map(Cow::Owned).map_err(|why| unreadable(resource, why)),
+        None if is_sealed(bytes) => {
+            Err(unreadable(resource, "it is encrypted: --encryption-provider-config must name the key"))
+        }
+        None => Ok(Cow::Borrowed(bytes)),
+    }
+}
+
+/// Returns the protobuf message of a stored object. `None` if the object is stored as JSON or in another version, and has to be
+/// decoded.
+fn current<'a>(resource: &Resource, plain: &'a [u8]) -> std::result::Result<Option<&'a [u8]>, String> {
+    if !plain.starts_with(MAGIC) {
+        return Ok(None);
+    }
+    let (version, _, message) = parts_of(plain)?;
+    Ok(version.is_some_and(|version| version == resource.api_version()).then_some(message))
+}
+
+/// Field numbers: `metadata` in every kind, and `resourceVersion` in it.
+const METADATA: u32 = 1;
+const RESOURCE_VERSION: u32 = 6;
+
+/// Returns a stored object as a protobuf message. Most objects are stored as one, so that only the resource
+/// version has to be added.
+///
+/// # Errors
+/// As for [`load`].
+pub fn message(resource: &Resource, id: TypeId, bytes: &[u8], revision: i64) -> Result<Vec<u8>> {
+    let plain = opened(resource, bytes)?;
+    let Some(message) = current(resource, &plain).map_err(|why| unreadable(resource, &why))? else {
+        return Ok(protobuf::encode(id, &load(resource, bytes, revision)?));
+    };
+    let mut metadata = Vec::new();
+    put_bytes(&mut metadata, RESOURCE_VERSION, revision.to_string().as_bytes());
+    // Protobuf decoders merge repeated occurrences of an embedded message.
+    let mut out = Vec::with_capacity(message.len() + metadata.len() + 2);
+    out.extend_from_slice(message);
+    put_bytes(&mut out, METADATA, &metadata);
+    Ok(out)
+}
+
+/// Appends a stored object of a built-in kind as JSON, with its kind and version if `named`.
+///
+/// # Errors
+/// As for [`load`].
+pub fn put_json(
+    resource: &Resource,
+    id: TypeId,
+    bytes: &[u8],
+    revision: i64,
+    named: bool,
+    out: &mut Vec<u8>,
+) -> Result<()> {
+    let plain = opened(resource, bytes)?;
+    let start = out.len();
+    // The message lacks the kind of the claims in a stateful set, so these are decoded: `load` adds the kind.
+    if resource.kind != "StatefulSet"
+        && let Ok(Some(message)) = current(resource, &plain)
+    {
+        let begin = if named {
+            format!("\"kind\":\"{}\",\"apiVersion\":\"{}\"", resource.kind, resource.api_version())
+        } else {
+            String::new()
+        };
+        if protobuf::write_json(id, message, &begin, revision, out).is_ok() {
+            return Ok(());
+        }
+        out.truncate(start);
+    }
+    let mut object = load(resource, bytes, revision)?;
+    if let (false, Value::Object(map)) = (named, &mut object) {
+        map.remove("kind");
+        map.remove("apiVersion");
+    }
+    serde_json::to_writer(out, &object).map_err(Status::internal)
+}
+
+/// Decodes only the given fields of a stored object, or all fields if `names` is empty. `managedFields` are left out.
+///
+/// # Errors
+/// As for [`load`].
+pub fn glance(resource: &Resource, bytes: &[u8], revision: i64, names: &[&str]) -> Result<Value> {
+    let plain = opened(resource, bytes)?;
+    if let (Schema::BuiltIn(id), Ok(Some(message))) = (&resource.schema, current(resource, &plain)) {
+        let wrong = |why: String| unreadable(resource, &why);
+        let part = protobuf::part(*id, message, names).map_err(wrong)?;
+        let mut object = protobuf::decode(*id, &part).map_err(wrong)?;
+        set(&mut object, "metadata.resourceVersion", revision.to_string());
+        set(&mut object, "kind", resource.kind.as_str());
+        set(&mut object, "apiVersion", resource.api_version());
+        return Ok(object);
+    }
+    load(resource, bytes, revision)
+}
+
+/// Whether a custom resource is stored in another version than new ones.
+///
+/// # Errors
+/// `InternalError` when the bytes cannot be decoded.
+pub fn has_old_version(resource: &Resource, bytes: &[u8]) -> Result<bool> {
+    if matches!(resource.schema, Schema::BuiltIn(_)) {
+        return Ok(false);
+    }
+    let object: Value = serde_json::from_slice(&opened(resource, bytes)?).map_err(Status::internal)?;
+    Ok(text(&object, "apiVersion") != api_version(&resource.storage.group, &resource.storage.version))
+}
+
+/// Decodes a stored object, in the version of the resource. An object that needs a conversion webhook keeps its stored version;
+/// the server converts it later.
+///
+/// # Errors
+/// `InternalError` when the bytes cannot be decoded.
+pub fn load(resource: &Resource, bytes: &[u8], revision: i64) -> Result<Value> {
+    let version = resource.api_version();
+    let bytes = &*opened(resource, bytes)?;
+    let mut object = if bytes.starts_with(MAGIC) {
+        open_envelope(bytes, &resource.kind, &version, usize::MAX)
+    } else {
+        serde_json::from_slice(bytes).map_err(Status::internal)
+    }
+    .map_err(|status| unreadable(resource, &status.message))?;
+    let stored = text(&object, "apiVersion").to_owned();
+    set(&mut object, "kind", resource.kind.as_str());
+    set(&mut object, "metadata.resourceVersion", revision.to_string());
+    if resource.converter.is_some() && stored != version {
+        return Ok(object);
+    }
+    convert(&resource.kind, &stored, &version, &mut object);
+    if let Schema::Custom(schema) = &resource.schema {
+        // The schema can have lost fields since the object was stored.
+        custom::prune(&schema.root, &mut object, true, "", &mut Vec::new());
+        // The defaults of a newer schema can exceed the size limit. Some of them are then missing, but the
+        // stored object stays readable.
+        custom::fill_in(&schema.root, &mut object, true);
+    }
+    set(&mut object, "apiVersion", version);
+    Ok(object)
+}

@@ -1,0 +1,247 @@
+//! Conversions between the versions of built-in kinds.
+
+use serde_json::{Map, Value, json};
+
+use crate::object::{at, list, number, remove, set};
+
+/// Fields of events in the core group, with their names in `events.k8s.io`.
+const OF_EVENTS: [(&str, &str); 7] = [
+    ("involvedObject", "regarding"),
+    ("message", "note"),
+    ("source", "deprecatedSource"),
+    ("firstTimestamp", "deprecatedFirstTimestamp"),
+    ("lastTimestamp", "deprecatedLastTimestamp"),
+    ("count", "deprecatedCount"),
+    ("reportingComponent", "reportingController"),
+];
+/// Annotations that hold the fields that `autoscaling/v1` does not have.
+const METRICS: &str = "autoscaling.alpha.kubernetes.io/metrics";
+const KEPT: [(&str, &str); 3] = [
+    ("spec.behavior", "autoscaling.alpha.kubernetes.io/behavior"),
+    ("status.conditions", "autoscaling.alpha.kubernetes.io/conditions"),
+    ("status.currentMetrics", "autoscaling.alpha.kubernetes.io/current-metrics"),
+];
+
+/// Converts an object to another version. Most kinds are the same in all versions.
+pub fn convert(kind: &str, from: &str, to: &str, object: &mut Value) {
+    if kind == "StatefulSet" {
+        name_claims(object);
+    }
+    match (kind, from, to) {
+        (_, from, to) if from == to => {}
+        ("Event", "v1", "events.k8s.io/v1") => {
+            rename(object, OF_EVENTS);
+            for part in ["reportingController", "reportingInstance"] {
+                if at(object, part) == Some(&json!("")) {
+                    remove(object, part);
+                }
+            }
+        }
+        ("Event", "events.k8s.io/v1", "v1") => {
+            rename(object, OF_EVENTS.map(|(core, other)| (other, core)));
+            for part in ["reportingComponent", "reportingInstance"] {
+                if at(object, part).is_none() {
+                    set(object, part, "");
+                }
+            }
+        }
+        ("CustomResourceDefinition", "apiextensions.k8s.io/v1beta1", "apiextensions.k8s.io/v1") => {
+            definition_to_v1(object);
+        }
+        ("HorizontalPodAutoscaler", "autoscaling/v2", "autoscaling/v1") => scaler_to_v1(object),
+        ("HorizontalPodAutoscaler", "autoscaling/v1", "autoscaling/v2") => scaler_to_v2(object),
+        _ => {}
+    }
+}
+
+/// The claims of a stateful set are objects within it. Their kind is not stored in protobuf.
+pub fn name_claims(set: &mut Value) {
+    let claims = set.pointer_mut("/spec/volumeClaimTemplates").and_then(Value::as_array_mut);
+    for claim in claims.into_iter().flatten().filter_map(Value::as_object_mut) {
+        claim.insert("kind".to_owned(), "PersistentVolumeClaim".into());
+        claim.insert("apiVersion".to_owned(), "v1".into());
+    }
+}
+
+fn rename<const N: usize>(object: &mut Value, names: [(&str, &str); N]) {
+    let Value::Object(map) = object else { return };
+    let taken: Vec<(&str, Value)> =
+        names.iter().filter_map(|(from, to)| Some((*to, map.remove(*from)?))).collect();
+    map.extend(taken.into_iter().map(|(name, value)| (name.to_owned(), value)));
+}
+
+/// Fields of a definition that apply to all versions in `v1beta1`, with their names in each version of `v1`. kube-apiserver
+/// stores definitions as `v1beta1`.
+const OF_VERSIONS: [(&str, &str); 4] = [
+    ("validation", "schema"),
+    ("subresources", "subresources"),
+    ("additionalPrinterColumns", "additionalPrinterColumns"),
+    ("selectableFields", "selectableFields"),
+];
+
+fn definition_to_v1(definition: &mut Value) {
+    let Some(Value::Object(spec)) = definition.get_mut("spec") else { return };
+    let only = spec.remove("version").unwrap_or_default();
+    let shared = OF_VERSIONS.map(|(from, to)| (to, spec.remove(from)));
+    let versions = spec.entry("versions").or_insert_with(|| json!([]));
+    if versions.as_array().is_none_or(Vec::is_empty) {
+        *versions = json!([{"name": only, "served": true, "storage": true}]);
+    }
+    for version in versions.as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut) {
+        for (name, value) in &shared {
+            if let Some(value) = value {
+                version.entry(*name).or_insert_with(|| value.clone());
+            }
+        }
+        let columns = version.get_mut("additionalPrinterColumns").and_then(Value::as_array_mut);
+        for column in columns.into_iter().flatten() {
+            rename(column, [("JSONPath", "jsonPath")]);
+        }
+    }
+    if spec.get("preserveUnknownFields") == Some(&json!(false)) {
+        spec.remove("preserveUnknownFields");
+    }
+    if let Some(Value::Object(conversion)) = spec.get_mut("conversion") {
+        let mut webhook = Map::new();
+        for (from, to) in [
+            ("webhookClientConfig", "clientConfig"),
+            ("conversionReviewVersions", "conversionReviewVersions"),
+        ] {
+            webhook.extend(conversion.remove(from).map(|value| (to.to_owned(), value)));
+        }
+        if conversion.get("strategy") == Some(&json!("Webhook")) {
+            conversion.insert("webhook".to_owned(), webhook.into());
+        }
+    }
+}
+
+fn is_cpu(metric: &Value) -> bool {
+    at(metric, "resource.name") == Some(&json!("cpu"))
+}
+
+/// The target utilization of the processor. It is the only target that `autoscaling/v1` has a field for.
+fn percent_of(metric: &Value) -> Option<i64> {
+    number(metric, "resource.target.averageUtilization").filter(|_| is_cpu(metric))
+}
+
+fn scaler_to_v1(object: &mut Value) {
+    let metrics =
+        remove(object, "spec.metrics").and_then(|metrics| metrics.as_array().cloned()).unwrap_or_default();
+    if let Some(percent) = metrics.iter().find_map(percent_of) {
+        set(object, "spec.targetCPUUtilizationPercentage", percent);
+    }
+    let mut annotations = take_annotations(object);
+    let others: Vec<&Value> = metrics.iter().filter(|metric| percent_of(metric).is_none()).collect();
+    if !others.is_empty() {
+        annotations.insert(METRICS.to_owned(), json!(others).to_string().into());
+    }
+    let used = list(object, "status.currentMetrics").iter().find(|metric| is_cpu(metric));
+    if let Some(used) = used.and_then(|metric| number(metric, "resource.current.averageUtilization")) {
+        set(object, "status.currentCPUUtilizationPercentage", used);
+    }
+    for (path, name) in KEPT {
+        if let Some(value) = remove(object, path).filter(|value| !value.is_null()) {
+            annotations.insert(name.to_owned(), value.to_string().into());
+        }
+    }
+    put_back(object, annotations);
+}
+
+fn scaler_to_v2(object: &mut Value) {
+    let mut annotations = take_annotations(object);
+    let kept = annotations.remove(METRICS);
+    let others = KEPT.map(|(path, name)| (path, annotations.remove(name)));
+    put_back(object, annotations);
+    let mut metrics: Vec<Value> =
+        kept.and_then(|text| serde_json::from_str(text.as_str()?).ok()).unwrap_or_default();
+    if let Some(percent) =
+        remove(object, "spec.targetCPUUtilizationPercentage").filter(|percent| !percent.is_null())
+    {
+        metrics.insert(0, json!({"type": "Resource", "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": percent}}}));
+    }
+    if !metrics.is_empty() {
+        set(object, "spec.metrics", metrics);
+    }
+    if let Some(used) =
+        remove(object, "status.currentCPUUtilizationPercentage").filter(|used| !used.is_null())
+    {
+        set(
+            object,
+            "status.currentMetrics",
+            json!([{"type": "Resource", "resource": {"name": "cpu", "current": {"averageUtilization": used}}}]),
+        );
+    }
+    for (path, text) in others {
+        if let Some(value) = text.and_then(|text| serde_json::from_str::<Value>(text.as_str()?).ok()) {
+            set(object, path, value);
+        }
+    }
+}
+
+/// Removes the annotations and returns them; [`put_back`] restores them.
+fn take_annotations(object: &mut Value) -> Map<String, Value> {
+    match remove(object, "metadata.annotations") {
+        Some(Value::Object(map)) => map,
+        _ => Map::new(),
+    }
+}
+
+fn put_back(object: &mut Value, annotations: Map<String, Value>) {
+    if !annotations.is_empty() {
+        set(object, "metadata.annotations", annotations);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn round_trip(kind: &str, from: &str, to: &str, object: &Value) -> Value {
+        let mut converted = object.clone();
+        convert(kind, from, to, &mut converted);
+        let other = converted.clone();
+        convert(kind, to, from, &mut converted);
+        assert_eq!(converted, *object);
+        other
+    }
+
+    #[test]
+    fn definitions_of_old_form_have_their_schemas() {
+        let mut definition = json!({"spec": {
+            "version": "v1", "versions": [{"name": "v1", "served": true, "storage": true}],
+            "validation": {"openAPIV3Schema": {"type": "object"}}, "subresources": {"status": {}},
+            "additionalPrinterColumns": [{"name": "A", "JSONPath": ".a"}], "preserveUnknownFields": false,
+            "conversion": {"strategy": "Webhook", "webhookClientConfig": {"url": "https://a"}, "conversionReviewVersions": ["v1"]},
+        }});
+        convert(
+            "CustomResourceDefinition",
+            "apiextensions.k8s.io/v1beta1",
+            "apiextensions.k8s.io/v1",
+            &mut definition,
+        );
+        let version = json!({
+            "name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": {"type": "object"}},
+            "subresources": {"status": {}}, "additionalPrinterColumns": [{"name": "A", "jsonPath": ".a"}],
+        });
+        let webhook = json!({"clientConfig": {"url": "https://a"}, "conversionReviewVersions": ["v1"]});
+        assert_eq!(
+            definition["spec"],
+            json!({"versions": [version], "conversion": {"strategy": "Webhook", "webhook": webhook}})
+        );
+    }
+
+    #[test]
+    fn events_and_autoscalers_have_two_forms() {
+        let event = json!({"metadata": {"name": "e"}, "involvedObject": {"kind": "Pod"}, "message": "m", "reason": "r", "count": 2,
+            "reportingComponent": "", "reportingInstance": ""});
+        let other = round_trip("Event", "v1", "events.k8s.io/v1", &event);
+        assert_eq!((&other["note"], &other["deprecatedCount"]), (&json!("m"), &json!(2)));
+        assert!(other.get("reportingInstance").is_none());
+
+        let metric = |name: &str| json!({"type": "Resource", "resource": {"name": name, "target": {"type": "Utilization", "averageUtilization": 50}}});
+        let scaler = json!({"metadata": {"name": "s"}, "spec": {"maxReplicas": 3, "metrics": [metric("cpu"), metric("memory")],
+            "behavior": {"scaleDown": {"stabilizationWindowSeconds": 5}}}});
+        let old = round_trip("HorizontalPodAutoscaler", "autoscaling/v2", "autoscaling/v1", &scaler);
+        assert_eq!(old["spec"], json!({"maxReplicas": 3, "targetCPUUtilizationPercentage": 50}));
+    }
+}

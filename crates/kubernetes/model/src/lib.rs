@@ -1,0 +1,35 @@
+//! The objects of Kubernetes: their types, encodings, defaults, patches and errors.
+//!
+//! The built-in kinds are tables in `data/`. Objects are JSON trees. This crate knows no store, and serves
+//! no requests.
+
+#![allow(missing_docs, reason = "most fields and variants are named as in Kubernetes' API")]
+
+pub mod catalog;
+pub mod clock;
+pub mod codec;
+pub mod conversion;
+pub mod custom;
+pub mod defaults;
+pub mod fields;
+pub mod json;
+pub mod jsonpath;
+pub mod names;
+pub mod object;
+pub mod openapi;
+pub mod openapi_v2;
+pub mod patches;
+pub mod protobuf;
+pub mod quantity;
+pub mod query;
+pub mod request;
+pub mod rules;
+pub mod selector;
+pub mod status;
+pub mod tables;
+pub mod typed;
+pub mod types;
+pub mod user;
+pub mod version;
+pub mod webhook;
+pub mod yaml;

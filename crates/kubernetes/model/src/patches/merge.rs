@@ -1,0 +1,32 @@
+//! JSON merge patches (RFC 7386). Null removes a field.
+
+use serde_json::{Map, Value};
+
+pub fn patch(object: &mut Value, patch: &Value) {
+    let Value::Object(changes) = patch else {
+        *object = patch.clone();
+        return;
+    };
+    if !object.is_object() {
+        *object = Value::Object(Map::new());
+    }
+    let Value::Object(map) = object else { return };
+    for (name, change) in changes {
+        match change {
+            Value::Null => drop(map.remove(name)),
+            change => self::patch(map.entry(name).or_insert(Value::Null), change),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    #[test]
+    fn null_removes_a_field() {
+        let mut object = json!({"a": {"b": 1, "c": 2}, "l": [1, 2], "x": 5});
+        super::patch(&mut object, &json!({"a": {"b": null, "d": {"e": null, "f": 3}}, "l": [3], "x": null}));
+        assert_eq!(object, json!({"a": {"c": 2, "d": {"f": 3}}, "l": [3]}));
+    }
+}

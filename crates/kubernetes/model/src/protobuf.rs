@@ -1,0 +1,16 @@
+//! The protobuf encoding of built-in kinds.
+
+mod decode;
+mod encode;
+mod part;
+mod text;
+mod wire;
+
+pub use decode::{decode, decode_up_to};
+pub use encode::encode;
+pub use part::part;
+pub use text::write_json;
+pub use wire::{Fields, Wire, put_bytes, put_varint};
+
+#[cfg(test)]
+mod tests;

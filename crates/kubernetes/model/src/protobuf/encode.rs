@@ -1,0 +1,120 @@
+//! Encodes objects in protobuf.
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use serde_json::{Map, Value};
+
+use super::wire::{put_bytes, put_fixed, put_number};
+use crate::{
+    clock::Moment,
+    types::{Field, Instead, Kind, TYPES, TypeId},
+};
+
+/// Encodes an object that [`crate::typed::read`] has returned. Fields that its type does not have are left
+/// out.
+pub fn encode(id: TypeId, object: &Value) -> Vec<u8> {
+    let mut out = Vec::with_capacity(512);
+    if let Value::Object(map) = object {
+        structure(id, map, &mut out);
+    }
+    out
+}
+
+fn structure(id: TypeId, map: &Map<String, Value>, out: &mut Vec<u8>) {
+    for field in TYPES.get(id).fields.iter().filter(|field| field.number > 0) {
+        match &field.kind {
+            Kind::Struct(inner) if field.inline => {
+                nested(field.number, out, |out| structure(*inner, map, out));
+            }
+            kind => match map.get(field.name) {
+                Some(Value::Null) | None => absent(field, out),
+                Some(value) => put(field.number, kind, value, out),
+            },
+        }
+    }
+}
+
+/// Writes the zero value of a missing field, as Kubernetes does for fields that are not pointers.
+fn absent(field: &Field, out: &mut Vec<u8>) {
+    if field.pointer {
+        return;
+    }
+    match &field.kind {
+        Kind::Text => put_bytes(out, field.number, b""),
+        Kind::Int32 | Kind::Int64 | Kind::Bool => put_number(out, field.number, 0),
+        Kind::Float => put_fixed(out, field.number, 0),
+        Kind::Struct(id) => nested(field.number, out, |out| structure(*id, &Map::new(), out)),
+        Kind::Time | Kind::MicroTime => put_bytes(out, field.number, b""),
+        Kind::Quantity | Kind::IntOrString | Kind::Bytes | Kind::Embedded => {}
+        Kind::SchemaOr(_) | Kind::List(_) | Kind::Map(_) => {}
+    }
+}
+
+fn nested(number: u32, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+    let mut inner = Vec::new();
+    write(&mut inner);
+    put_bytes(out, number, &inner);
+}
+
+fn put(number: u32, kind: &Kind, value: &Value, out: &mut Vec<u8>) {
+    match (kind, value) {
+        (Kind::Text, Value::String(text)) => put_bytes(out, number, text.as_bytes()),
+        (Kind::Int32 | Kind::Int64, value) => {
+            put_number(out, number, value.as_i64().unwrap_or_default().cast_unsigned());
+        }
+        (Kind::Bool, value) => put_number(out, number, u64::from(value.as_bool().unwrap_or_default())),
+        (Kind::Float, value) => put_fixed(out, number, value.as_f64().unwrap_or_default().to_bits()),
+        (Kind::Bytes, Value::String(text)) => {
+            put_bytes(out, number, &STANDARD.decode(text).unwrap_or_default());
+        }
+        (Kind::Struct(id), Value::Object(map)) => nested(number, out, |out| structure(*id, map, out)),
+        (Kind::List(element), Value::Array(list)) => {
+            list.iter().for_each(|value| put(number, element, value, out));
+        }
+        (Kind::Map(element), Value::Object(map)) => {
+            for (key, value) in map {
+                nested(number, out, |out| {
+                    put_bytes(out, 1, key.as_bytes());
+                    match &**element {
+                        // A list in a map is encoded as a separate message.
+                        list @ Kind::List(_) => nested(2, out, |out| put(1, list, value, out)),
+                        element => put(2, element, value, out),
+                    }
+                });
+            }
+        }
+        (Kind::Quantity, Value::String(text)) => {
+            nested(number, out, |out| put_bytes(out, 1, text.as_bytes()));
+        }
+        (Kind::IntOrString, value) => nested(number, out, |out| {
+            let text = value.as_str();
+            put_number(out, 1, u64::from(text.is_some()));
+            put_number(out, 2, value.as_i64().unwrap_or_default().cast_unsigned());
+            put_bytes(out, 3, text.unwrap_or_default().as_bytes());
+        }),
+        (Kind::Time | Kind::MicroTime, Value::String(text)) => nested(number, out, |out| {
+            if let Some(moment) = Moment::parse(text) {
+                let nanos = if *kind == Kind::Time { 0 } else { moment.nanos / 1000 * 1000 };
+                put_number(out, 1, moment.seconds.cast_unsigned());
+                put_number(out, 2, nanos.into());
+            }
+        }),
+        (Kind::Embedded, value) => nested(number, out, |out| put_bytes(out, 1, value.to_string().as_bytes())),
+        (Kind::SchemaOr(instead), value) => nested(number, out, |out| schema_or(*instead, value, out)),
+        // `typed::read` does not return other combinations.
+        _ => {}
+    }
+}
+
+fn schema_or(instead: Instead, value: &Value, out: &mut Vec<u8>) {
+    let Some(schema) = TYPES.named("apiextensions.v1.JSONSchemaProps").map(Kind::Struct) else { return };
+    match (instead, value) {
+        (Instead::Bool, Value::Bool(allows)) => put_number(out, 1, u64::from(*allows)),
+        (Instead::Bool, value) => {
+            put_number(out, 1, 1);
+            put(2, &schema, value, out);
+        }
+        (Instead::Schemas, Value::Array(list)) => list.iter().for_each(|value| put(2, &schema, value, out)),
+        (Instead::Texts, Value::Array(list)) => list.iter().for_each(|value| put(2, &Kind::Text, value, out)),
+        (_, value) => put(1, &schema, value, out),
+    }
+}

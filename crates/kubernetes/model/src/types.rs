@@ -1,0 +1,333 @@
+//! The types of built-in kinds: their fields, and how these are encoded in JSON and protobuf.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::LazyLock,
+};
+
+use serde_json::{Map, Value};
+
+use crate::tables;
+
+/// All types.
+pub static TYPES: LazyLock<Types> = LazyLock::new(Types::read);
+
+/// The index of a type in [`TYPES`].
+pub type TypeId = usize;
+
+/// The type of a field or an element.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Text,
+    Int32,
+    Int64,
+    Bool,
+    Float,
+    Bytes,
+    /// A quantity, such as `100m`.
+    Quantity,
+    IntOrString,
+    /// A time with a precision of seconds.
+    Time,
+    /// A time with a precision of microseconds.
+    MicroTime,
+    /// Arbitrary JSON, which is encoded as bytes in protobuf.
+    Embedded,
+    /// A schema, or a simpler value instead.
+    SchemaOr(Instead),
+    Struct(TypeId),
+    List(Box<Kind>),
+    Map(Box<Kind>),
+}
+
+/// The simpler value that can replace a schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Instead {
+    Bool,
+    Schemas,
+    Texts,
+}
+
+/// How server-side apply and strategic merge patches merge a list.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Merging {
+    /// `merge`, `replace`, `retainKeys`, or several of them with commas.
+    pub strategy: &'static str,
+    /// The field that identifies an element in a strategic merge patch.
+    pub key: &'static str,
+    /// `atomic`, `set`, `map` or empty.
+    pub list_type: &'static str,
+    /// The fields that identify an element of a list of type `map`.
+    pub list_keys: Vec<&'static str>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Field {
+    pub name: &'static str,
+    pub kind: Kind,
+    /// Whether null differs from the zero value.
+    pub pointer: bool,
+    /// Whether an empty value is omitted.
+    pub omit: bool,
+    /// The fields belong to the outer object in JSON, but to a separate message in protobuf.
+    pub inline: bool,
+    /// The field number in protobuf; 0 if the field is not encoded.
+    pub number: u32,
+    pub merging: Merging,
+    pub default: Option<Value>,
+}
+
+#[derive(Debug, Default)]
+pub struct Type {
+    /// The full name, such as `core.v1.PodSpec`.
+    pub name: &'static str,
+    /// The fields of the protobuf message, sorted by number.
+    pub fields: Vec<Field>,
+    /// The fields of the JSON object, by name.
+    pub flat: BTreeMap<&'static str, Field>,
+    /// The fields that an object always has, with their zero values.
+    pub zero: Map<String, Value>,
+    /// Whether server-side apply treats the type as atomic.
+    pub atomic: bool,
+}
+
+impl Type {
+    /// The name that Go prints in errors, such as `PodSpec`.
+    pub fn short_name(&self) -> &'static str {
+        self.name.rsplit('.').next().unwrap_or(self.name)
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct Types {
+    all: Vec<Type>,
+    by_name: BTreeMap<&'static str, TypeId>,
+    by_kind: BTreeMap<(&'static str, &'static str, &'static str), TypeId>,
+}
+
+impl Types {
+    pub fn get(&self, id: TypeId) -> &Type {
+        &self.all[id]
+    }
+
+    /// The type with this name, such as `meta.v1.DeleteOptions`.
+    pub fn named(&self, name: &str) -> Option<TypeId> {
+        self.by_name.get(name).copied()
+    }
+
+    pub fn of_kind(&self, group: &str, version: &str, kind: &str) -> Option<TypeId> {
+        // The type annotation allows keys with a shorter lifetime.
+        let kinds: &BTreeMap<(&str, &str, &str), TypeId> = &self.by_kind;
+        kinds.get(&(group, version, kind)).copied()
+    }
+
+    fn read() -> Types {
+        let mut types = Types::default();
+        let fields: Vec<tables::Row> = tables::rows(tables::FIELDS).collect();
+        let names: BTreeSet<&str> = fields.iter().map(|row| row.get(0)).collect();
+        for name in names {
+            types.by_name.insert(name, types.all.len());
+            types.all.push(Type { name, ..Type::default() });
+        }
+        // Types without fields only occur in the fields of other types.
+        for row in &fields {
+            let name = element_name(row.get(2));
+            if name.contains('.') && !types.by_name.contains_key(name) && special(name).is_none() {
+                types.by_name.insert(name, types.all.len());
+                types.all.push(Type { name, ..Type::default() });
+            }
+        }
+        let defaults: BTreeMap<(&str, &str), Value> = tables::rows(tables::DEFAULTS)
+            .filter_map(|row| Some(((row.get(0), row.get(1)), serde_json::from_str(row.get(2)).ok()?)))
+            .collect();
+        for row in &fields {
+            let Some(owner) = types.named(row.get(0)) else { continue };
+            let (kind, pointer) = types.kind(row.get(2));
+            let field = Field {
+                name: row.get(1),
+                kind,
+                pointer,
+                omit: row.get(3) == "o",
+                inline: row.get(1) == "<inline>",
+                number: row.get(4).parse().unwrap_or_default(),
+                merging: Merging {
+                    strategy: row.get(6),
+                    key: row.get(7),
+                    list_type: row.get(8),
+                    list_keys: row.list(9),
+                },
+                default: defaults.get(&(row.get(0), row.get(1))).cloned(),
+            };
+            types.all[owner].fields.push(field);
+        }
+        let atomic: BTreeSet<&str> = tables::ATOMIC_TYPES.lines().collect();
+        for id in 0..types.all.len() {
+            let flat = types.flatten(id);
+            let ty = &mut types.all[id];
+            ty.flat = flat;
+            ty.atomic = atomic.contains(ty.name);
+            ty.fields.sort_by_key(|field| field.number);
+        }
+        for id in 0..types.all.len() {
+            let zero = types.zero(id);
+            types.all[id].zero = zero;
+        }
+        types.by_kind = tables::rows(tables::KINDS)
+            .filter_map(|row| Some(((row.get(0), row.get(1), row.get(2)), types.named(row.get(3))?)))
+            .collect();
+        types
+    }
+
+    /// Parses a type such as `?[]core.v1.Container`. The second value says whether it is a pointer.
+    fn kind(&self, text: &str) -> (Kind, bool) {
+        if let Some(pointed) = text.strip_prefix('?') {
+            return (self.kind(pointed).0, true);
+        }
+        if let Some(element) = text.strip_prefix("[]") {
+            return (Kind::List(Box::new(self.kind(element).0)), false);
+        }
+        if let Some(element) = text.strip_prefix("map[string]") {
+            return (Kind::Map(Box::new(self.kind(element).0)), false);
+        }
+        let kind = special(text).or_else(|| self.named(text).map(Kind::Struct));
+        (kind.unwrap_or(Kind::Embedded), false)
+    }
+
+    fn flatten(&self, id: TypeId) -> BTreeMap<&'static str, Field> {
+        let mut flat = BTreeMap::new();
+        for field in &self.all[id].fields {
+            match &field.kind {
+                Kind::Struct(inner) if field.inline => flat.extend(self.flatten(*inner)),
+                _ => drop(flat.insert(field.name, field.clone())),
+            }
+        }
+        flat
+    }
+
+    fn zero(&self, id: TypeId) -> Map<String, Value> {
+        let fields = self.all[id].flat.values();
+        let written = fields.filter(|field| field.name != "creationTimestamp" && field.is_always_written());
+        written.map(|field| (field.name.to_owned(), self.zero_of(field))).collect()
+    }
+
+    fn zero_of(&self, field: &Field) -> Value {
+        match &field.kind {
+            _ if field.pointer => Value::Null,
+            Kind::Text => "".into(),
+            Kind::Int32 | Kind::Int64 | Kind::Float | Kind::IntOrString => 0.into(),
+            Kind::Bool => false.into(),
+            Kind::Quantity => "0".into(),
+            Kind::Struct(id) => Value::Object(self.zero(*id)),
+            _ => Value::Null,
+        }
+    }
+}
+
+impl Field {
+    /// Whether the field is written even if it is not set. This includes all structs that are not pointers,
+    /// even with `omitempty`.
+    fn is_always_written(&self) -> bool {
+        let is_struct = matches!(
+            self.kind,
+            Kind::Struct(_) | Kind::Quantity | Kind::IntOrString | Kind::Time | Kind::MicroTime
+        );
+        !self.omit || (is_struct && !self.pointer)
+    }
+
+    /// Whether the field is omitted if it has this value.
+    pub fn is_left_out(&self, value: &Value) -> bool {
+        if value.is_null() {
+            return !self.is_always_written() || self.name == "creationTimestamp";
+        }
+        self.omit
+            && !self.pointer
+            && match (&self.kind, value) {
+                (Kind::Text | Kind::Bytes, Value::String(text)) => text.is_empty(),
+                (Kind::Int32 | Kind::Int64 | Kind::Float, Value::Number(number)) => {
+                    number.as_f64() == Some(0.0)
+                }
+                (Kind::Bool, Value::Bool(value)) => !value,
+                (Kind::List(_), Value::Array(list)) => list.is_empty(),
+                (Kind::Map(_), Value::Object(map)) => map.is_empty(),
+                _ => false,
+            }
+    }
+}
+
+/// The innermost element type of a type such as `?[]core.v1.Container`.
+fn element_name(text: &str) -> &str {
+    let text = text.trim_start_matches(['?']);
+    match text.strip_prefix("[]").or_else(|| text.strip_prefix("map[string]")) {
+        Some(element) => element_name(element),
+        None => text,
+    }
+}
+
+/// Types with a special encoding in JSON.
+fn special(name: &str) -> Option<Kind> {
+    Some(match name {
+        "string" => Kind::Text,
+        "int32" | "uint16" => Kind::Int32,
+        "int64" | "int" => Kind::Int64,
+        "bool" => Kind::Bool,
+        "float64" => Kind::Float,
+        "bytes" => Kind::Bytes,
+        "api.resource.Quantity" => Kind::Quantity,
+        "util.intstr.IntOrString" => Kind::IntOrString,
+        "meta.v1.Time" => Kind::Time,
+        "meta.v1.MicroTime" => Kind::MicroTime,
+        "runtime.RawExtension" | "meta.v1.FieldsV1" | "apiextensions.v1.JSON" | "interface" => Kind::Embedded,
+        "apiextensions.v1.JSONSchemaPropsOrBool" => Kind::SchemaOr(Instead::Bool),
+        "apiextensions.v1.JSONSchemaPropsOrArray" => Kind::SchemaOr(Instead::Schemas),
+        "apiextensions.v1.JSONSchemaPropsOrStringArray" => Kind::SchemaOr(Instead::Texts),
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn types_of_kinds() {
+        let pod = TYPES.get(TYPES.of_kind("", "v1", "Pod").unwrap());
+        assert_eq!((pod.name, pod.short_name()), ("core.v1.Pod", "Pod"));
+        assert_eq!(
+            Value::Object(pod.zero.clone()),
+            json!({"metadata": {}, "spec": {"containers": null}, "status": {}})
+        );
+        // `Volume` contains an inlined struct, whose fields belong to the volume in JSON.
+        let volume = TYPES.get(TYPES.named("core.v1.Volume").unwrap());
+        assert!(volume.flat.contains_key("emptyDir") && volume.flat.contains_key("name"));
+        assert_eq!(volume.fields.len(), 2);
+        assert!(TYPES.of_kind("", "v1", "Nothing").is_none());
+    }
+
+    #[test]
+    fn fields_have_their_rules() {
+        let spec = TYPES.get(TYPES.named("core.v1.PodSpec").unwrap());
+        let containers = &spec.flat["containers"];
+        assert_eq!((containers.merging.strategy, containers.merging.key), ("merge", "name"));
+        assert_eq!(containers.merging.list_keys, ["name"]);
+        assert_eq!(spec.flat["restartPolicy"].default, Some(json!("Always")));
+        assert!(spec.flat["terminationGracePeriodSeconds"].pointer);
+        // A field without `omitempty`, such as `containers`, is always written.
+        assert!(!containers.is_left_out(&json!([])));
+        assert!(spec.flat["volumes"].is_left_out(&json!([])));
+    }
+
+    #[test]
+    fn every_kind_and_field_is_known() {
+        for row in tables::rows(tables::KINDS) {
+            assert!(TYPES.of_kind(row.get(0), row.get(1), row.get(2)).is_some(), "{row:?}");
+        }
+        let embedded: BTreeSet<&str> = tables::rows(tables::FIELDS)
+            .map(|row| element_name(row.get(2)))
+            .filter(|name| TYPES.kind(name).0 == Kind::Embedded)
+            .collect();
+        let known = ["apiextensions.v1.JSON", "interface", "meta.v1.FieldsV1", "runtime.RawExtension"];
+        assert_eq!(embedded.into_iter().collect::<Vec<_>>(), known);
+    }
+}

@@ -1,0 +1,160 @@
+//! The address of a webhook, from the `clientConfig` of an object.
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use http::Uri;
+use serde_json::Value;
+
+use crate::object::{at, list, number, text};
+
+const PORT: u16 = 443;
+
+/// Supported versions of reviews, which are the requests to webhooks.
+pub const REVIEWS: [&str; 2] = ["v1", "v1beta1"];
+
+/// The review version for a webhook: the first one in its list that is supported.
+pub fn review(versions: &[Value]) -> Option<&'static str> {
+    versions.iter().find_map(|own| REVIEWS.into_iter().find(|known| own == known))
+}
+
+/// The conversion webhook of a definition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Converter {
+    pub address: Address,
+    pub review: &'static str,
+}
+
+impl Converter {
+    /// `None` for definitions without a webhook: their versions differ only in name.
+    pub fn of(definition: &Value) -> Option<Converter> {
+        let conversion =
+            at(definition, "spec.conversion").filter(|own| text(own, "strategy") == "Webhook")?;
+        let review = review(list(conversion, "webhook.conversionReviewVersions"));
+        let address = at(conversion, "webhook.clientConfig").map(Address::read)?;
+        Some(Converter { address, review: review.unwrap_or(REVIEWS[0]) })
+    }
+}
+
+/// A `clientConfig`. The bytes are the certificate authorities of the webhook, as PEM.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Address {
+    Url(String, Vec<u8>),
+    Service(Wanted, Vec<u8>),
+}
+
+/// A service in the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Wanted {
+    pub namespace: String,
+    pub name: String,
+    pub port: u16,
+    path: String,
+}
+
+/// A URL that can be called.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Url {
+    /// The host, without the brackets of an IPv6 address.
+    pub host: String,
+    pub port: u16,
+    pub path: String,
+}
+
+impl Url {
+    /// Parses `https://host[:port][/path]`.
+    ///
+    /// # Errors
+    /// When the text is not such a URL.
+    pub fn read(text: &str) -> Result<Url, String> {
+        let uri: Uri = text.parse().map_err(|error| format!("{text:?} is no URL: {error}"))?;
+        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+        if uri.scheme_str() != Some("https") || host.is_empty() {
+            return Err(format!("{text:?} does not begin with https:// and a host"));
+        }
+        Ok(Url { host: host.to_owned(), port: uri.port_u16().unwrap_or(PORT), path: clean(uri.path()) })
+    }
+
+    /// The host and port for the request, such as `example.com:8443`.
+    pub fn authority(&self) -> String {
+        let host = if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() };
+        if self.port == PORT { host } else { format!("{host}:{}", self.port) }
+    }
+}
+
+/// Normalizes a path as Go's client does. Some servers redirect requests with other paths.
+fn clean(path: &str) -> String {
+    let mut steps = Vec::new();
+    for step in path.split('/') {
+        match step {
+            "" | "." => {}
+            ".." => drop(steps.pop()),
+            step => steps.push(step),
+        }
+    }
+    format!("/{}", steps.join("/"))
+}
+
+impl Address {
+    pub fn read(config: &Value) -> Address {
+        let authorities = STANDARD.decode(text(config, "caBundle")).unwrap_or_default();
+        match at(config, "service") {
+            Some(service) => {
+                let port = number(service, "port").and_then(|port| u16::try_from(port).ok());
+                let wanted = Wanted {
+                    namespace: text(service, "namespace").to_owned(),
+                    name: text(service, "name").to_owned(),
+                    port: port.unwrap_or(PORT),
+                    path: text(service, "path").to_owned(),
+                };
+                Address::Service(wanted, authorities)
+            }
+            None => Address::Url(text(config, "url").to_owned(), authorities),
+        }
+    }
+
+    /// The certificate authorities to trust. Empty for those of the system.
+    pub fn authorities(&self) -> &[u8] {
+        let (Address::Url(_, authorities) | Address::Service(_, authorities)) = self;
+        authorities
+    }
+
+    /// # Errors
+    /// When the address is invalid.
+    pub fn url(&self) -> Result<Url, String> {
+        match self {
+            Address::Url(text, _) => Url::read(text),
+            Address::Service(wanted, _) => Ok(Url {
+                host: format!("{}.{}.svc", wanted.name, wanted.namespace),
+                port: wanted.port,
+                path: clean(&wanted.path),
+            }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn addresses() {
+        let url = |text: &str| Url::read(text).map(|url| format!("{}{}", url.authority(), url.path));
+        for (text, expected) in [
+            ("https://a.b", "a.b/"),
+            ("https://127.0.0.1:8443//failing", "127.0.0.1:8443/failing"),
+            ("https://[::1]:9/a/../b/./c/", "[::1]:9/b/c"),
+            ("https://a:443/x", "a/x"),
+        ] {
+            assert_eq!(url(text).unwrap(), expected);
+        }
+        assert!(
+            ["http://a", "a", "", "https://", "https:///x", "ftp://a"].iter().all(|text| url(text).is_err())
+        );
+        let service = json!({"service": {"name": "s", "namespace": "n", "path": "convert", "port": 9443}, "caBundle": "YQ=="});
+        let address = Address::read(&service);
+        assert_eq!(address.authorities(), b"a");
+        let url = address.url().unwrap();
+        assert_eq!((url.authority().as_str(), url.path.as_str()), ("s.n.svc:9443", "/convert"));
+    }
+}

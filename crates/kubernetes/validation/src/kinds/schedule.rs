@@ -1,0 +1,99 @@
+//! Validates the schedules of cron jobs, such as `0 3 * * *` or `@daily`.
+
+use kube_cel::span;
+
+const MONTHS: [&str; 12] =
+    ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
+const DAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
+/// Minimum and maximum of each field, and the names of its values.
+const FIELDS: [(u32, u32, &[&str]); 5] =
+    [(0, 59, &[]), (0, 23, &[]), (1, 31, &[]), (1, 12, &MONTHS), (0, 6, &DAYS)];
+const NAMED: [&str; 7] = ["@yearly", "@annually", "@monthly", "@weekly", "@daily", "@midnight", "@hourly"];
+
+/// Returns the error message of Kubernetes if a schedule is invalid.
+pub(super) fn problem(schedule: &str) -> Option<String> {
+    if let Some(time) = schedule.strip_prefix("@every ") {
+        return span(time)
+            .is_none()
+            .then(|| format!("failed to parse duration {schedule}: time: invalid duration {time:?}"));
+    }
+    if schedule.starts_with('@') {
+        return (!NAMED.contains(&schedule)).then(|| format!("unrecognized descriptor: {schedule}"));
+    }
+    let given: Vec<&str> = schedule.split_whitespace().collect();
+    if given.len() != FIELDS.len() {
+        return Some(format!("expected exactly 5 fields, found {}: [{}]", given.len(), given.join(" ")));
+    }
+    let parts = given.iter().zip(FIELDS).flat_map(|(text, field)| {
+        text.split(',').filter(|part| !part.is_empty()).map(move |part| check(part, field))
+    });
+    parts.filter_map(Result::err).next()
+}
+
+/// Checks a part of a field, such as `5`, `1-5` or `*/2`.
+fn check(part: &str, (least, most, names): (u32, u32, &[&str])) -> Result<(), String> {
+    let value = |text: &str| {
+        let text = text.to_ascii_lowercase();
+        names
+            .iter()
+            .position(|name| *name == text)
+            .map_or_else(|| number(&text), |at| Ok(least + u32::try_from(at).unwrap_or_default()))
+    };
+    let (range, step) = part.split_once('/').map_or((part, None), |(range, step)| (range, Some(step)));
+    let (low, high) = range.split_once('-').map_or((range, None), |(low, high)| (low, Some(high)));
+    let (first, last) = match (low, high) {
+        ("*" | "?", _) => (least, most),
+        (_, Some(high)) if high.contains('-') => return Err(format!("too many hyphens: {part}")),
+        (_, Some(high)) => (value(low)?, value(high)?),
+        (_, None) => {
+            let first = value(low)?;
+            (first, if step.is_some() { most } else { first })
+        }
+    };
+    let step = match step {
+        Some(step) if step.contains('/') => return Err(format!("too many slashes: {part}")),
+        Some(step) => number(step)?,
+        None => 1,
+    };
+    if first < least {
+        return Err(format!("beginning of range ({first}) below minimum ({least}): {part}"));
+    }
+    if last > most {
+        return Err(format!("end of range ({last}) above maximum ({most}): {part}"));
+    }
+    if first > last {
+        return Err(format!("beginning of range ({first}) beyond end of range ({last}): {part}"));
+    }
+    if step == 0 { Err(format!("step of range should be a positive number: {part}")) } else { Ok(()) }
+}
+
+fn number(text: &str) -> Result<u32, String> {
+    text.parse().map_err(|_| {
+        format!("failed to parse int from {text}: strconv.Atoi: parsing {text:?}: invalid syntax")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn schedules_are_validated() {
+        for good in ["0 3 * * *", "*/5 1-5,7 ? JAN-mar Mon", "@daily", "@every 1h30m", "5/10 0 1 1 0"] {
+            assert_eq!(problem(good), None, "{good}");
+        }
+        for (wrong, why) in [
+            ("often", "expected exactly 5 fields, found 1: [often]"),
+            ("", "expected exactly 5 fields, found 0: []"),
+            ("60 * * * *", "end of range (60) above maximum (59): 60"),
+            ("* * 0 * *", "beginning of range (0) below minimum (1): 0"),
+            ("5-1 * * * *", "beginning of range (5) beyond end of range (1): 5-1"),
+            ("*/0 * * * *", "step of range should be a positive number: */0"),
+            ("1-2-3 * * * *", "too many hyphens: 1-2-3"),
+            ("x * * * *", "failed to parse int from x: strconv.Atoi: parsing \"x\": invalid syntax"),
+            ("@never", "unrecognized descriptor: @never"),
+        ] {
+            assert_eq!(problem(wrong).as_deref(), Some(why), "{wrong}");
+        }
+    }
+}
