@@ -30,7 +30,7 @@ var (
 	kinds     = flag.String("kinds", "", "kinds or groups, with commas: Pod,apps,core,networking,Custom; default: all")
 	seed      = flag.Uint64("seed", 1, "seed of the generator")
 	count     = flag.Int("n", 1000, "number of cases")
-	phase     = flag.String("phase", "", "regular expression for phases: example, create, update, status, scale, sequence...")
+	phase     = flag.String("phase", "", "regular expression for phases: example, create, update, status, scale, request, sequence...")
 	field     = flag.String("field", "", "regular expression for the field with the mistake, such as 'volumes..\\.csi'")
 	mistake   = flag.String("mistake", "", "regular expression for the type of mistake")
 	aspects   = flag.String("show", strings.Join(verdicts.Aspects, ","), "aspects whose differences are listed")

@@ -24,7 +24,7 @@ type Suite struct {
 type Case struct {
 	// Kind is `apiVersion/kind`.
 	Kind string `json:"kind"`
-	// Phase is `example`, `create`, `update`, the name of a subresource, or `sequence`.
+	// Phase is `example`, `create`, `update`, the name of a subresource, `request` or `sequence`.
 	Phase string `json:"phase"`
 	// Field is where the mistake is, without indexes.
 	Field   string `json:"field,omitempty"`
@@ -45,6 +45,8 @@ type Request struct {
 	Body  any         `json:"body,omitempty"`
 	From  string      `json:"from,omitempty"`
 	Edits []tree.Edit `json:"edits,omitempty"`
+	// Raw is sent as it is, in place of these.
+	Raw string `json:"raw,omitempty"`
 }
 
 // Content types.

@@ -53,10 +53,14 @@ func Load(t *tables.Tables, directory string) (*Corpus, error) {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
 	}
+	c.collectDonors()
+	return c, nil
+}
+
+func (c *Corpus) collectDonors() {
 	seen := map[string]bool{}
 	for _, kind := range tree.Keys(c.examples) {
 		for _, e := range c.examples[kind] {
-			e.sites = sites(t, t.Kinds[kind], e.object)
 			for _, s := range e.sites {
 				if !s.present {
 					continue
@@ -68,7 +72,6 @@ func Load(t *tables.Tables, directory string) (*Corpus, error) {
 			}
 		}
 	}
-	return c, nil
 }
 
 func (c *Corpus) read(file string) error {
@@ -94,6 +97,7 @@ func (c *Corpus) read(file string) error {
 			c.Fixtures = append(c.Fixtures, Request{Method: "POST", Path: e.collection(), Body: document})
 		default:
 			e.rename()
+			e.sites = sites(c.tables, c.tables.Kinds[e.kind], e.object)
 			c.examples[e.kind] = append(c.examples[e.kind], e)
 		}
 	}
@@ -115,6 +119,15 @@ func (e *example) rename() {
 
 func (e *example) name() string { return tree.String(e.object, "metadata", "name") }
 func (e *example) path() string { return e.collection() + "/" + e.name() }
+
+// shared names what the example's cases need for themselves. Services get their addresses from
+// ServiceCIDRs, and record them as IPAddresses.
+func (e *example) shared() string {
+	if e.resource.Name == "servicecidrs" || e.resource.Name == "ipaddresses" {
+		return "services"
+	}
+	return e.resource.Name
+}
 
 // collection gives kinds that act on their whole namespace a namespace of their own.
 func (e *example) collection() string {

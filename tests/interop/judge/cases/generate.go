@@ -28,6 +28,8 @@ type Selection struct {
 // Shares of a kind's cases.
 const (
 	shareSequences = 0.10
+	shareRequests  = 0.04
+	sharePatches   = 0.12
 	shareCombined  = 0.08
 	shareStored    = 0.12
 	shareProtobuf  = 0.15
@@ -81,16 +83,26 @@ func (c *Corpus) ofKind(kind string, selection Selection, count int) (suites []*
 			suites = append(suites, e.valid())
 		}
 	}
-	if e := examples[0]; selection.selects("sequence", "", "") && e.subresource == "" && e.resource.Has("patch") {
-		share := shareSequences
+	if kind == definitionKind {
+		examples = slices.Concat(examples, c.definitions(selection))
+	}
+	generate := func(phase string, share float64, one func(*rand.Rand, *example, []*example) *Suite) {
+		if !selection.selects(phase, "", "") || examples[0].subresource != "" || !examples[0].resource.Has("patch") {
+			return
+		}
 		if !selection.Phase.MatchString("create") && !selection.Phase.MatchString("update") {
 			share = 1
 		}
 		for i := range int(math.Ceil(float64(count) * share)) {
-			random := selection.random(kind, "sequence", i)
-			suites = append(suites, c.sequence(random, pick(random, examples), examples))
+			random := selection.random(kind, phase, i)
+			if kind == CustomKind {
+				random = selection.random(examples[0].source, phase, i)
+			}
+			suites = append(suites, one(random, pick(random, examples), examples))
 		}
 	}
+	generate("sequence", shareSequences, c.sequence)
+	generate("request", shareRequests, c.awkward)
 	return append(suites, c.withMistakes(examples, selection, max(count-len(suites), count/2))...)
 }
 
@@ -102,7 +114,7 @@ func (e *example) valid() *Suite {
 	} else if e.resource.Has("get") {
 		requests = append(append([]Request{e.harmless().create()}, e.parts()...), get(e.path()))
 	}
-	return &Suite{Resource: e.resource.Name, Cases: []*Case{{Kind: e.kind, Phase: "example", Source: e.source, Requests: requests}}}
+	return &Suite{Resource: e.shared(), Cases: []*Case{{Kind: e.kind, Phase: "example", Source: e.source, Requests: requests}}}
 }
 
 // candidate is a case that has not been built yet.
@@ -152,7 +164,7 @@ func (c *Corpus) withMistakes(examples []*example, selection Selection, count in
 				}
 				at, found := bySite[s]
 				if !found && selection.Field.MatchString(s.general) {
-					at.mistakes = slices.DeleteFunc(c.mistakes(s), func(m mistake) bool { return !selection.Mistake.MatchString(m.name) })
+					at.mistakes = slices.DeleteFunc(append(c.mistakes(s), c.relatedMistakes(e, s)...), func(m mistake) bool { return !selection.Mistake.MatchString(m.name) })
 					at.repeats, at.hash = max(repeats[key(s)], 1), hash(e.kind+e.source+s.path.String())
 				}
 				bySite[s] = at
@@ -200,7 +212,12 @@ func (c *Corpus) build(chosen candidate, selection Selection) *Suite {
 	} else if strings.Contains(name, "field") {
 		query = pick(random, []string{"", "fieldValidation=Strict", "fieldValidation=Ignore"})
 	}
-	suite := p.suite(e, edits, random.Float64() < shareStored, media, query)
+	stored := random.Float64() < shareStored
+	if media == "" && random.Float64() < sharePatches && e.subresource == "" && e.resource.Has("patch") {
+		p = p.asPatch(e, edits)
+		media = p.request.Media
+	}
+	suite := p.suite(e, edits, stored, media, query)
 	suite.Cases[0].Field, suite.Cases[0].Mistake = chosen.site.general, name
 	return suite
 }

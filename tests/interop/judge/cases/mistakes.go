@@ -3,6 +3,7 @@ package cases
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"mainstay.dev/tests/interop/judge/tables"
@@ -234,4 +235,59 @@ func (c *Corpus) filled(typeName string, depth int) any {
 		return tree.Map{"a": "b"}
 	}
 	return tree.Int(1)
+}
+
+// relatedMistakes lists the mistakes at a site that involve other parts of the example.
+func (c *Corpus) relatedMistakes(e *example, s *site) (list []mistake) {
+	if s.typeName == "meta.v1.ObjectMeta" {
+		list = append(list, wellKnownMistake(e.resource.Kind, s))
+	}
+	if len(s.path) < 2 {
+		return list
+	}
+	parent := s.path[:len(s.path)-1]
+	if siblings, ok := tree.At(e.object, parent...).(tree.Map); ok && !s.present {
+		// Another branch of a union takes the place of a field.
+		donors, names := c.donors[s.field], tree.Keys(siblings)
+		return append(list, mistake{"added in place of another", 0.6, min(len(donors), 3) * len(names), func(i int) []tree.Edit {
+			return []tree.Edit{remove(parent.With(names[i%len(names)])...), set(donors[i/len(names)], s.path...)}
+		}})
+	}
+	switch s.value.(type) {
+	case string, json.Number:
+	default:
+		return list
+	}
+	var nearby []any
+	var equal []tree.Path
+	for _, other := range e.sites {
+		if other.typeName != s.typeName || !other.present || other == s || !isScalar(other.value) {
+			continue
+		}
+		if other.value == s.value && other.general != "metadata.name" {
+			equal = append(equal, other.path)
+		} else if other.general == s.general || len(other.path) == len(s.path) && slices.Equal(other.path[:len(parent)], parent) {
+			nearby = append(nearby, other.value)
+		}
+	}
+	list = append(list, mistake{"same as a neighbour", 1, len(nearby), func(i int) []tree.Edit { return []tree.Edit{set(nearby[i], s.path...)} }})
+	if s.typeName == "string" && equal != nil {
+		// A name and the references to it stay the same as each other.
+		list = append(list, mistake{"name, everywhere", 0.7, len(names.values), func(i int) []tree.Edit {
+			var edits []tree.Edit
+			for _, path := range equal {
+				edits = append(edits, set(names.values[i], path...))
+			}
+			return append(edits, set(names.values[i], s.path...))
+		}})
+	}
+	return list
+}
+
+func isScalar(value any) bool {
+	switch value.(type) {
+	case tree.Map, []any:
+		return false
+	}
+	return true
 }

@@ -80,6 +80,20 @@ func (c *Corpus) phases(e *example) []*phase {
 	return phases
 }
 
+// asPatch returns the phase with a patch in place of its request. A create becomes an apply; in an
+// update, a merge patch carries the whole object, which can express all edits but a removal.
+func (p *phase) asPatch(e *example, edits []tree.Edit) *phase {
+	patched := *p
+	switch {
+	case p.request.Method == "POST":
+		patched.request.Method, patched.request.Path, patched.request.Media = "PATCH", e.path(), ApplyPatch
+		patched.request = patched.request.with("fieldManager=first")
+	case !edits[0].Remove:
+		patched.request.Method, patched.request.Media = "PATCH", MergePatch
+	}
+	return &patched
+}
+
 // suite returns the case that sends the edits. Most are dry runs after a shared setup; the others
 // make their own objects, write, and read back.
 func (p *phase) suite(e *example, edits []tree.Edit, stored bool, media, query string) *Suite {
@@ -87,7 +101,7 @@ func (p *phase) suite(e *example, edits []tree.Edit, stored bool, media, query s
 	request.Media = media
 	request.Edits = append(request.Edits[:len(request.Edits):len(request.Edits)], edits...)
 	one := &Case{Kind: e.kind, Phase: p.name, Source: e.source}
-	suite := &Suite{Resource: e.resource.Name, Cases: []*Case{one}}
+	suite := &Suite{Resource: e.shared(), Cases: []*Case{one}}
 	switch {
 	case p.readBack == "":
 		one.Requests = []Request{request}

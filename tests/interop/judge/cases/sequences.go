@@ -47,7 +47,7 @@ func (c *Corpus) sequence(random *rand.Rand, e *example, others []*example) *Sui
 			}
 		}
 	}
-	return &Suite{Resource: e.resource.Name, Cases: []*Case{{Kind: e.kind, Phase: "sequence", Source: e.source, Requests: requests}}}
+	return &Suite{Resource: e.shared(), Cases: []*Case{{Kind: e.kind, Phase: "sequence", Source: e.source, Requests: requests}}}
 }
 
 func (s *story) manager() string {

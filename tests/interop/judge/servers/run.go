@@ -219,7 +219,9 @@ func (s *Server) send(request cases.Request, body any) (Reply, error) {
 	if media == cases.Protobuf {
 		accept = media
 	}
-	if body != nil {
+	if request.Raw != "" {
+		encoded = []byte(request.Raw)
+	} else if body != nil {
 		var err error
 		if media != cases.Protobuf {
 			encoded = []byte(tree.Text(body))

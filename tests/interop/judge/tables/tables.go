@@ -52,9 +52,9 @@ const Inline = "<inline>"
 
 // Load reads the tables of the repository at `root`.
 func Load(root string) (*Tables, error) {
-	found, _ := filepath.Glob(filepath.Join(root, "crates/kubernetes/*/data/fields.tsv"))
+	found, _ := filepath.Glob(filepath.Join(root, "crates/kubernetes/*/data/resources.tsv"))
 	if len(found) != 1 {
-		return nil, fmt.Errorf("%s has %d files crates/kubernetes/*/data/fields.tsv, not one", root, len(found))
+		return nil, fmt.Errorf("%s has %d files crates/kubernetes/*/data/resources.tsv, not one", root, len(found))
 	}
 	t := &Tables{Kinds: map[string]string{}, Structs: map[string][]Field{}, flat: map[string][]Field{}}
 	for name, add := range map[string]func(map[string]string){"fields": t.addField, "kinds": t.addKind, "resources": t.addResource} {
@@ -128,6 +128,9 @@ func (t *Tables) flatten(name string) (fields []Field) {
 	}
 	return fields
 }
+
+// Declare adds a struct, such as one of a custom resource.
+func (t *Tables) Declare(name string, fields []Field) { t.flat[name] = fields }
 
 // Fields returns the fields that a struct has in JSON; nil for other types.
 func (t *Tables) Fields(name string) []Field { return t.flat[name] }
