@@ -104,8 +104,10 @@ async fn serve(
     check_verb(resource, &target)?;
     let agent = agent(&parts.headers);
     let call = Call::new(shared, resource, &target, query, &user, agent)?;
-    if !resource.rules.warning.is_empty() {
-        call.warn(&resource.rules.warning);
+    for warning in [kube_validation::Rules::of(resource).deprecated, &resource.deprecation] {
+        if !warning.is_empty() {
+            call.warn(warning);
+        }
     }
     let pretty = if query.has("pretty") { query.flag("pretty") } else { view::is_for_people(agent) };
     let protobuf = matches!(resource.schema, Schema::BuiltIn(_));

@@ -30,7 +30,7 @@ mod view;
 use kube_cel as cel;
 use kube_model::{
     catalog, clock, codec, conversion, defaults, fields, json, jsonpath, names, object, openapi, openapi_v2,
-    patches, protobuf, quantity, query, request, rules, selector, status, tables, types, version, yaml,
+    patches, protobuf, quantity, query, request, selector, status, tables, types, version, yaml,
 };
 use kube_validation::{definitions, kinds};
 

@@ -3,7 +3,7 @@
 use base64::{Engine, engine::general_purpose::STANDARD};
 
 use super::{eval::Outcome, value::Val};
-use kube_model::{clock::Moment, names, rules::NameForm};
+use kube_model::{clock::Moment, names};
 
 #[derive(Debug)]
 pub struct Format {
@@ -13,17 +13,23 @@ pub struct Format {
 }
 
 static FORMATS: [Format; 13] = [
-    Format { name: "dns1123Label", problem: |text| names::problem(NameForm::Label, text) },
-    Format { name: "dns1123Subdomain", problem: |text| names::problem(NameForm::Subdomain, text) },
-    Format { name: "dns1035Label", problem: |text| names::problem(NameForm::Dns1035, text) },
-    Format { name: "dns1123LabelPrefix", problem: |text| names::problem(NameForm::Label, prefix(text)) },
+    Format { name: "dns1123Label", problem: |text| names::problem(names::Format::DnsLabel, text) },
+    Format { name: "dns1123Subdomain", problem: |text| names::problem(names::Format::DnsSubdomain, text) },
+    Format { name: "dns1035Label", problem: |text| names::problem(names::Format::Dns1035Label, text) },
+    Format {
+        name: "dns1123LabelPrefix",
+        problem: |text| names::problem(names::Format::DnsLabel, prefix(text)),
+    },
     Format {
         name: "dns1123SubdomainPrefix",
-        problem: |text| names::problem(NameForm::Subdomain, prefix(text)),
+        problem: |text| names::problem(names::Format::DnsSubdomain, prefix(text)),
     },
-    Format { name: "dns1035LabelPrefix", problem: |text| names::problem(NameForm::Dns1035, prefix(text)) },
-    Format { name: "qualifiedName", problem: names::qualified },
-    Format { name: "labelValue", problem: names::label_value },
+    Format {
+        name: "dns1035LabelPrefix",
+        problem: |text| names::problem(names::Format::Dns1035Label, prefix(text)),
+    },
+    Format { name: "qualifiedName", problem: |text| names::problem(names::Format::QualifiedName, text) },
+    Format { name: "labelValue", problem: |text| names::problem(names::Format::LabelValue, text) },
     Format {
         name: "uri",
         problem: |text| text.parse::<http::Uri>().err().map(|error| format!("invalid URI: {error}")),

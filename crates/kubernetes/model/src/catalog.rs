@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use crate::{
     custom,
-    rules::Rules,
     status::Named,
     tables::{self, Row, rows},
     types::{TYPES, TypeId},
@@ -32,7 +31,8 @@ pub struct Resource {
     pub selectable: Vec<String>,
     pub schema: Schema,
     pub storage: Storage,
-    pub rules: Rules,
+    /// The warning for clients of a deprecated version of a custom resource. Usually empty.
+    pub deprecation: String,
     /// The paths of the fields that `scale` shows, if the resource has this subresource.
     pub scale: Option<ScalePaths>,
     /// The definition of a custom resource: its name, and the revision of its last write.
@@ -59,8 +59,6 @@ pub struct Subresource {
     pub group: String,
     pub version: String,
     pub verbs: Vec<&'static str>,
-    /// The fields that a write through it cannot change, if they differ from those of the resource.
-    pub reset: Vec<&'static str>,
 }
 
 /// A column of `kubectl get`.
@@ -306,7 +304,6 @@ fn resource(plural: &str, own: &[&Row], columns: &[Row]) -> Resource {
             group: row.get(9).to_owned(),
             version: row.get(10).to_owned(),
             verbs: row.list(6),
-            reset: Rules::built_in(group, row.get(2)).reset,
         })
     });
     let is_resource = |row: &&Row| (row.get(0), row.get(1), row.get(2)) == (group, version, plural);
@@ -343,7 +340,7 @@ fn resource(plural: &str, own: &[&Row], columns: &[Row]) -> Resource {
             .unwrap_or_default(),
         schema: Schema::BuiltIn(TYPES.of_kind(group, version, kind).unwrap_or_default()),
         storage: storage(row),
-        rules: Rules::built_in(group, plural),
+        deprecation: String::new(),
         scale: own.iter().any(|row| row.get(2).ends_with("/scale")).then(|| ScalePaths {
             wanted: "spec.replicas".to_owned(),
             there: "status.replicas".to_owned(),

@@ -1,10 +1,12 @@
 //! The objects of Kubernetes: their types, encodings, defaults, patches and errors.
 //!
-//! The built-in kinds are tables in `data/`. Objects are JSON trees. This crate knows no store, and serves
+//! The built-in kinds are tables in `data/`. Objects are JSON trees, which code reads and
+//! changes through the typed views in [`api`]. This crate knows no store, and serves
 //! no requests.
 
 #![allow(missing_docs, reason = "most fields and variants are named as in Kubernetes' API")]
 
+pub mod api;
 pub mod catalog;
 pub mod clock;
 pub mod codec;
@@ -15,6 +17,7 @@ pub mod fields;
 pub mod json;
 pub mod jsonpath;
 pub mod names;
+pub mod net;
 pub mod object;
 pub mod openapi;
 pub mod openapi_v2;
@@ -23,13 +26,14 @@ pub mod protobuf;
 pub mod quantity;
 pub mod query;
 pub mod request;
-pub mod rules;
 pub mod selector;
+pub mod served;
 pub mod status;
 pub mod tables;
 pub mod typed;
 pub mod types;
 pub mod user;
 pub mod version;
+pub mod view;
 pub mod webhook;
 pub mod yaml;

@@ -1,7 +1,7 @@
 //! Quantities, such as `500m` and `2Gi`, and their canonical form.
 
 /// The number one, in billionths. Quantities are calculated in billionths; smaller fractions are rounded up.
-const ONE: i128 = 1_000_000_000;
+pub const ONE: i128 = 1_000_000_000;
 /// The largest quantity.
 const MOST: i128 = i64::MAX as i128 * ONE;
 const BINARY: [&str; 7] = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];

@@ -14,48 +14,91 @@ pub struct Cause {
 }
 
 impl Cause {
+    /// The message is made of the parts that are not empty.
+    fn new(reason: &'static str, field: impl Into<String>, parts: &[&str]) -> Cause {
+        let parts: Vec<&str> = parts.iter().copied().filter(|part| !part.is_empty()).collect();
+        Cause { reason, field: field.into(), message: parts.join(": ") }
+    }
+
     pub fn required(field: impl Into<String>, detail: &str) -> Cause {
-        let message =
-            if detail.is_empty() { "Required value".into() } else { format!("Required value: {detail}") };
-        Cause { reason: "FieldValueRequired", field: field.into(), message }
+        Cause::new("FieldValueRequired", field, &["Required value", detail])
     }
 
     pub fn invalid(field: impl Into<String>, value: &Value, detail: &str) -> Cause {
-        let message = format!("Invalid value: {}: {detail}", shown(value));
-        Cause { reason: "FieldValueInvalid", field: field.into(), message }
+        Cause::new("FieldValueInvalid", field, &["Invalid value", &shown(value), detail])
     }
 
     pub fn forbidden(field: impl Into<String>, detail: &str) -> Cause {
-        Cause { reason: "FieldValueForbidden", field: field.into(), message: format!("Forbidden: {detail}") }
+        Cause::new("FieldValueForbidden", field, &["Forbidden", detail])
     }
 
     pub fn duplicate(field: impl Into<String>, value: &Value) -> Cause {
-        let message = format!("Duplicate value: {}", shown(value));
-        Cause { reason: "FieldValueDuplicate", field: field.into(), message }
+        Cause::new("FieldValueDuplicate", field, &["Duplicate value", &shown(value)])
+    }
+
+    pub fn not_found(field: impl Into<String>, value: &Value) -> Cause {
+        Cause::new("FieldValueNotFound", field, &["Not found", &shown(value)])
     }
 
     pub fn too_long(field: impl Into<String>, most: usize) -> Cause {
-        let message = format!("Too long: may not be more than {most} bytes");
-        Cause { reason: "FieldValueTooLong", field: field.into(), message }
+        let detail = format!("may not be more than {most} {}", if most == 1 { "byte" } else { "bytes" });
+        Cause::new("FieldValueTooLong", field, &["Too long", &detail])
+    }
+
+    pub fn too_many(field: impl Into<String>, count: usize, most: usize) -> Cause {
+        let detail = format!("must have at most {most} {}", if most == 1 { "item" } else { "items" });
+        Cause::new("FieldValueTooMany", field, &["Too many", &count.to_string(), &detail])
     }
 
     pub fn unsupported(field: impl Into<String>, value: &Value, known: &[&str]) -> Cause {
-        let known: Vec<String> = known.iter().map(|value| format!("{value:?}")).collect();
-        let message = format!("Unsupported value: {}: supported values: {}", shown(value), known.join(", "));
-        Cause { reason: "FieldValueNotSupported", field: field.into(), message }
+        let known: Vec<String> = known.iter().copied().map(quoted).collect();
+        let detail =
+            if known.is_empty() { String::new() } else { format!("supported values: {}", known.join(", ")) };
+        Cause::new("FieldValueNotSupported", field, &["Unsupported value", &shown(value), &detail])
     }
 }
 
 /// Longest value in an error, in characters. Many errors can show the same value.
 const SHOWN_MAX: usize = 16 << 10;
 
-/// The value as JSON, for use in an error.
+/// A value for use in an error: a string as Go quotes it, and anything else as JSON.
 fn shown(value: &Value) -> String {
-    let text = value.to_string();
+    let text = match value {
+        Value::String(text) => quoted(text),
+        other => other.to_string().replace('<', "\\u003c").replace('>', "\\u003e").replace('&', "\\u0026"),
+    };
     match text.char_indices().nth(SHOWN_MAX) {
         Some((end, _)) => format!("{}...", &text[..end]),
         None => text,
     }
+}
+
+/// A string in quotation marks, with the escapes of Go.
+pub fn quoted(text: &str) -> String {
+    const SHORT: [(char, char); 9] = [
+        ('"', '"'),
+        ('\\', '\\'),
+        ('\x07', 'a'),
+        ('\x08', 'b'),
+        ('\x0c', 'f'),
+        ('\n', 'n'),
+        ('\r', 'r'),
+        ('\t', 't'),
+        ('\x0b', 'v'),
+    ];
+    let mut out = String::from('"');
+    for letter in text.chars() {
+        let is_invisible = letter.is_control()
+            || (letter.is_whitespace() && letter != ' ')
+            || matches!(letter, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{feff}');
+        match SHORT.iter().find(|(own, _)| *own == letter) {
+            Some((_, short)) => out.extend(['\\', *short]),
+            None if !is_invisible => out.push(letter),
+            None if letter.is_ascii() => out += &format!("\\x{:02x}", u32::from(letter)),
+            None => out += &format!("\\u{:04x}", u32::from(letter)),
+        }
+    }
+    out + "\""
 }
 
 /// Why a request failed.
@@ -148,12 +191,14 @@ impl Status {
 
     /// The error for an invalid object. `what` is its kind, not its resource.
     pub fn invalid(what: Named<'_>, name: &str, causes: Vec<Cause>) -> Status {
+        let mut seen = std::collections::HashSet::new();
         let texts: Vec<String> = causes
             .iter()
             .map(|cause| match cause.field.as_str() {
                 "" => cause.message.clone(),
                 field => format!("{field}: {}", cause.message),
             })
+            .filter(|text| seen.insert(text.clone()))
             .collect();
         let text = match &texts[..] {
             [one] => one.clone(),

@@ -9,7 +9,6 @@ pub const DEFAULTS: &str = include_str!("../data/defaults.tsv");
 pub const COLUMNS: &str = include_str!("../data/columns.tsv");
 pub const SELECTORS: &str = include_str!("../data/selectors.tsv");
 pub const STORAGE: &str = include_str!("../data/storage.tsv");
-pub const RULES: &str = include_str!("../data/rules.tsv");
 pub const DEFAULT_RBAC: &str = include_str!("../data/default-rbac.jsonl");
 
 /// A row of a table. Missing columns at the end count as empty.

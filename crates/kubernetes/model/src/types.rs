@@ -40,6 +40,16 @@ pub enum Kind {
     Map(Box<Kind>),
 }
 
+impl Kind {
+    /// The type of the elements of a list or a map.
+    pub fn element(&'static self) -> &'static Kind {
+        match self {
+            Kind::List(element) | Kind::Map(element) => element,
+            _ => &Kind::Embedded,
+        }
+    }
+}
+
 /// The simpler value that can replace a schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Instead {
@@ -63,6 +73,8 @@ pub struct Merging {
 
 #[derive(Clone, Debug)]
 pub struct Field {
+    /// The number of its row in `fields.tsv`.
+    pub row: u16,
     pub name: &'static str,
     pub kind: Kind,
     /// Whether null differs from the zero value.
@@ -101,6 +113,10 @@ impl Type {
 #[derive(Debug, Default)]
 pub struct Types {
     all: Vec<Type>,
+    /// By the name of a struct or of a simple type.
+    kinds: BTreeMap<&'static str, Kind>,
+    /// For each row of `fields.tsv`: the type, and the index in its `fields`.
+    by_row: Vec<(TypeId, usize)>,
     by_name: BTreeMap<&'static str, TypeId>,
     by_kind: BTreeMap<(&'static str, &'static str, &'static str), TypeId>,
 }
@@ -119,6 +135,35 @@ impl Types {
         // The type annotation allows keys with a shorter lifetime.
         let kinds: &BTreeMap<(&str, &str, &str), TypeId> = &self.by_kind;
         kinds.get(&(group, version, kind)).copied()
+    }
+
+    /// The `apiVersion` of the objects of a type.
+    pub fn api_version_of(&self, id: TypeId) -> Option<String> {
+        let ((group, version, _), _) = self.by_kind.iter().find(|(_, own)| **own == id)?;
+        Some(if group.is_empty() { (*version).to_owned() } else { format!("{group}/{version}") })
+    }
+
+    /// A type as `fields.tsv` names it. An unknown one is any JSON.
+    pub fn kind_named(&self, name: &str) -> &Kind {
+        self.kinds.get(name).unwrap_or(&Kind::Embedded)
+    }
+
+    /// The field in a row of `fields.tsv`.
+    pub fn field(&self, row: u16) -> &Field {
+        let (id, index) = self.by_row[usize::from(row)];
+        &self.all[id].fields[index]
+    }
+
+    /// The value of a type that Go begins with.
+    pub fn zero_value(&self, kind: &Kind) -> Value {
+        match kind {
+            Kind::Text => "".into(),
+            Kind::Int32 | Kind::Int64 | Kind::Float | Kind::IntOrString => 0.into(),
+            Kind::Bool => false.into(),
+            Kind::Quantity => "0".into(),
+            Kind::Struct(id) => Value::Object(self.zero(*id)),
+            _ => Value::Null,
+        }
     }
 
     fn read() -> Types {
@@ -140,10 +185,11 @@ impl Types {
         let defaults: BTreeMap<(&str, &str), Value> = tables::rows(tables::DEFAULTS)
             .filter_map(|row| Some(((row.get(0), row.get(1)), serde_json::from_str(row.get(2)).ok()?)))
             .collect();
-        for row in &fields {
+        for (number, row) in (0..).zip(&fields) {
             let Some(owner) = types.named(row.get(0)) else { continue };
             let (kind, pointer) = types.kind(row.get(2));
             let field = Field {
+                row: number,
                 name: row.get(1),
                 kind,
                 pointer,
@@ -172,6 +218,15 @@ impl Types {
             let zero = types.zero(id);
             types.all[id].zero = zero;
         }
+        types.by_row = vec![(0, 0); fields.len()];
+        for (id, ty) in types.all.iter().enumerate() {
+            types.kinds.insert(ty.name, Kind::Struct(id));
+            for (index, field) in ty.fields.iter().enumerate() {
+                types.by_row[usize::from(field.row)] = (id, index);
+            }
+        }
+        let simple = fields.iter().map(|row| element_name(row.get(2)));
+        types.kinds.extend(simple.filter_map(|name| Some((name, special(name)?))));
         types.by_kind = tables::rows(tables::KINDS)
             .filter_map(|row| Some(((row.get(0), row.get(1), row.get(2)), types.named(row.get(3))?)))
             .collect();
@@ -211,15 +266,7 @@ impl Types {
     }
 
     fn zero_of(&self, field: &Field) -> Value {
-        match &field.kind {
-            _ if field.pointer => Value::Null,
-            Kind::Text => "".into(),
-            Kind::Int32 | Kind::Int64 | Kind::Float | Kind::IntOrString => 0.into(),
-            Kind::Bool => false.into(),
-            Kind::Quantity => "0".into(),
-            Kind::Struct(id) => Value::Object(self.zero(*id)),
-            _ => Value::Null,
-        }
+        if field.pointer { Value::Null } else { self.zero_value(&field.kind) }
     }
 }
 

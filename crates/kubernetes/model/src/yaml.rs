@@ -134,7 +134,7 @@ mod tests {
         let two = format!("a: &a {}\nb: &b {}\n", around("1"), around("*a"));
         let three = format!("{two}c: {}\n", around("*b"));
         let read_both = move || (read(two.as_bytes()).is_ok(), read(three.as_bytes()).is_ok());
-        let thread = std::thread::Builder::new().stack_size(object::STACK_BYTES).spawn(read_both);
+        let thread = std::thread::Builder::new().stack_size(crate::object::STACK_BYTES).spawn(read_both);
         assert_eq!(thread.unwrap().join().unwrap(), (true, false));
     }
 }

@@ -8,7 +8,6 @@ use crate::schema;
 use kube_model::{
     catalog::{Column, Encoding, Resource, ScalePaths, Schema, Storage, Subresource, by_age},
     object::{DEPTH_MAX, at, is_deleting, list, name, text, texts},
-    rules::Rules,
     webhook::Converter,
 };
 
@@ -73,7 +72,6 @@ fn resource(definition: &Value, version: &Value) -> Result<Resource, String> {
         group: group.to_owned(),
         version: version.to_owned(),
         verbs: OF_SUBRESOURCES.to_vec(),
-        reset: Vec::new(),
     };
     let status = has_status.then(|| subresource("status", &kind, "", ""));
     let scaling = scale.as_ref().map(|_| subresource("scale", "Scale", "autoscaling", "v1"));
@@ -106,7 +104,7 @@ fn resource(definition: &Value, version: &Value) -> Result<Resource, String> {
             encoding: Encoding::Json,
             cipher: None,
         },
-        rules: Rules { warning: deprecation(definition, version).into(), ..Rules::custom(has_status) },
+        deprecation: deprecation(definition, version),
         converter: Converter::of(definition),
         scale,
         definition: Some((
@@ -209,7 +207,7 @@ mod tests {
             ["status", "scale"]
         );
         assert_eq!(tabs.columns[1].name, "Age");
-        assert!(tabs.rules.conditional);
+        assert!(crate::Rules::of(tabs).conditional);
     }
 
     #[test]

@@ -51,7 +51,7 @@ pub(crate) fn check(holder: &Value, path: &str, others: &[(&str, Form<'_>)], cau
         }
         if name.is_empty() {
             causes.push(Cause::required(format!("{here}.name"), ""));
-        } else if let Some(why) = kube_model::names::qualified(name) {
+        } else if let Some(why) = kube_model::names::problem(kube_model::names::Format::QualifiedName, name) {
             causes.push(Cause::invalid(format!("{here}.name"), &json!(name), &why));
         } else if conditions[..index].iter().any(|other| text(other, "name") == name) {
             causes.push(Cause::duplicate(format!("{here}.name"), &json!(name)));

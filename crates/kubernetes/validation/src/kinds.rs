@@ -1,134 +1,61 @@
-//! Rules of built-in kinds that the tables cannot describe. Each kind has a function that prepares an object
-//! for a write, and one that validates it.
+//! The strategies of the built-in kinds: a module for each group, with a file or a folder for each kind.
 
+mod admissionregistration;
+mod apiextensions;
+mod apiregistration;
+mod apps;
+mod authentication;
+mod authorization;
+mod autoscaling;
+mod batch;
 mod certificates;
-mod containers;
-mod definitions;
-mod disks;
-mod jobs;
-mod limits;
-mod mutations;
-mod network;
-mod pods;
-mod policies;
-mod resources;
-mod rights;
-mod schedule;
-mod services;
-mod small;
-mod strategies;
-mod webhooks;
-mod workloads;
+mod coordination;
+mod core;
+mod discovery;
+mod earlier;
+mod events;
+mod flowcontrol;
+mod networking;
+mod node;
+mod policy;
+mod rbac;
+mod resource;
+mod scheduling;
+mod storage;
+mod storagemigration;
 
-use serde_json::Value;
+pub use earlier::{
+    APP_ARMOR, DEFINITION_FINALIZER, MIRROR, NAMESPACE_FINALIZER, all_containers, has_own_resources,
+    pod_totals, quality, request_limits, template_path, volume_sources,
+};
+use kube_model::served::Served;
 
-use kube_model::{catalog::Resource, status::Cause, user::User};
+use crate::strategy::Entry;
 
-pub use definitions::FINALIZER as DEFINITION_FINALIZER;
-pub use pods::{APP_ARMOR, MIRROR, all_containers, quality, request_limits, volume_sources};
-pub use resources::{has_own_resources, pod_totals};
-pub use small::FINALIZER as NAMESPACE_FINALIZER;
-
-/// The rules of a kind. `old` is the object that is replaced; `None` for a new one.
-#[derive(Clone, Copy)]
-pub struct Kind {
-    pub prepare: fn(object: &mut Value, old: Option<&Value>),
-    pub check: fn(object: &Value, old: Option<&Value>, causes: &mut Vec<Cause>),
-    /// Records the user who creates the object, for kinds that need it.
-    pub sign: fn(object: &mut Value, user: &User),
-    /// Validates every update, also one of the metadata alone or through a subresource.
-    pub guard: fn(object: &Value, old: &Value, subresource: &str, causes: &mut Vec<Cause>),
-}
-
-impl Kind {
-    const PLAIN: Kind =
-        Kind { prepare: |_, _| {}, check: |_, _, _| {}, sign: |_, _| {}, guard: |_, _, _, _| {} };
-}
-
-/// The rules of a resource.
-pub fn of(resource: &Resource) -> Kind {
-    match (resource.group.as_str(), resource.plural.as_str()) {
-        ("", "pods") => pods::KIND,
-        ("", "services") => services::KIND,
-        ("", "secrets") => small::SECRETS,
-        ("", "configmaps") => small::CONFIG_MAPS,
-        ("", "namespaces") => small::NAMESPACES,
-        ("", "nodes") => small::NODES,
-        ("", "limitranges") => limits::LIMIT_RANGES,
-        ("", "persistentvolumes") => disks::VOLUMES,
-        ("", "persistentvolumeclaims") => disks::CLAIMS,
-        ("autoscaling", _) => limits::AUTOSCALERS,
-        ("policy", "poddisruptionbudgets") => limits::BUDGETS,
-        ("networking.k8s.io", "ingresses") => network::INGRESSES,
-        ("networking.k8s.io", "networkpolicies") => network::POLICIES,
-        ("scheduling.k8s.io", "priorityclasses") => limits::PRIORITY_CLASSES,
-        ("storage.k8s.io", "storageclasses") => small::STORAGE_CLASSES,
-        ("coordination.k8s.io", "leases") => small::LEASES,
-        ("certificates.k8s.io", "certificatesigningrequests") => certificates::SIGNING_REQUESTS,
-        ("certificates.k8s.io", "clustertrustbundles") => certificates::TRUST_BUNDLES,
-        ("", "podtemplates") => workloads::POD_TEMPLATES,
-        ("apps", "deployments") => workloads::DEPLOYMENTS,
-        ("apps", "replicasets") => workloads::REPLICA_SETS,
-        ("apps", "daemonsets") => workloads::DAEMON_SETS,
-        ("apps", "statefulsets") => workloads::STATEFUL_SETS,
-        ("", "replicationcontrollers") => workloads::REPLICATION_CONTROLLERS,
-        ("batch", "jobs") => jobs::JOBS,
-        ("batch", "cronjobs") => jobs::CRON_JOBS,
-        ("rbac.authorization.k8s.io", "roles" | "clusterroles") => rights::ROLES,
-        ("rbac.authorization.k8s.io", _) => rights::BINDINGS,
-        ("apiextensions.k8s.io", _) => definitions::KIND,
-        (
-            "admissionregistration.k8s.io",
-            "mutatingwebhookconfigurations" | "validatingwebhookconfigurations",
-        ) => webhooks::KIND,
-        ("admissionregistration.k8s.io", "validatingadmissionpolicies") => policies::POLICIES,
-        ("admissionregistration.k8s.io", "validatingadmissionpolicybindings") => policies::BINDINGS,
-        ("admissionregistration.k8s.io", "mutatingadmissionpolicies") => mutations::POLICIES,
-        ("admissionregistration.k8s.io", "mutatingadmissionpolicybindings") => mutations::BINDINGS,
-        _ => Kind::PLAIN,
-    }
-}
-
-/// The path of the pod template in the objects of a resource, if they have one.
-pub fn template_path(resource: &Resource) -> Option<&'static str> {
-    match (resource.group.as_str(), resource.plural.as_str()) {
-        ("", "podtemplates") => Some("template"),
-        ("", "replicationcontrollers")
-        | ("batch", "jobs")
-        | ("apps", "deployments" | "replicasets" | "daemonsets" | "statefulsets") => Some("spec.template"),
-        ("batch", "cronjobs") => Some("spec.jobTemplate.spec.template"),
-        _ => None,
-    }
-}
-
-/// Refuses privileged containers in a pod or its template. One that is already stored can be scaled and deleted.
-pub fn check_unprivileged(resource: &Resource, object: &Value, old: Option<&Value>, causes: &mut Vec<Cause>) {
-    let path = match template_path(resource) {
-        Some(template) => format!("{template}.spec"),
-        None if resource.group.is_empty() && resource.plural == "pods" => "spec".to_owned(),
-        None => return,
-    };
-    if let Some(spec) = kube_model::object::at(object, &path)
-        && old.is_none_or(|old| {
-            kube_model::object::at(old, &path).is_none_or(|old| !pods::runs_the_same(old, spec))
-        })
-    {
-        pods::check_unprivileged(spec, &path, causes);
-    }
-}
-
-/// Checks that a field, if it is set, has one of the known values.
-fn one_of(holder: &Value, part: &str, path: &str, known: &[&str], causes: &mut Vec<Cause>) {
-    let wrong =
-        kube_model::object::at(holder, part).filter(|value| !known.iter().any(|known| *value == known));
-    causes.extend(wrong.map(|value| Cause::unsupported(format!("{path}.{part}"), value, known)));
-}
-
-/// Checks that an update does not change a field.
-fn fixed(object: &Value, old: Option<&Value>, path: &str, causes: &mut Vec<Cause>) {
-    let Some(old) = old else { return };
-    let (now, before) = (kube_model::object::at(object, path), kube_model::object::at(old, path));
-    if now != before {
-        causes.push(Cause::invalid(path, now.unwrap_or(&Value::Null), "field is immutable"));
+/// Neither this table nor that of a group has a default: a served kind without a strategy does not compile.
+pub(crate) fn strategy(served: Served) -> Entry {
+    match served {
+        Served::Admissionregistration(served) => admissionregistration::strategy(served),
+        Served::Apiextensions(served) => apiextensions::strategy(served),
+        Served::Apiregistration(served) => apiregistration::strategy(served),
+        Served::Apps(served) => apps::strategy(served),
+        Served::Authentication(served) => authentication::strategy(served),
+        Served::Authorization(served) => authorization::strategy(served),
+        Served::Autoscaling(served) => autoscaling::strategy(served),
+        Served::Batch(served) => batch::strategy(served),
+        Served::Certificates(served) => certificates::strategy(served),
+        Served::Coordination(served) => coordination::strategy(served),
+        Served::Core(served) => core::strategy(served),
+        Served::Discovery(served) => discovery::strategy(served),
+        Served::Events(served) => events::strategy(served),
+        Served::Flowcontrol(served) => flowcontrol::strategy(served),
+        Served::Networking(served) => networking::strategy(served),
+        Served::Node(served) => node::strategy(served),
+        Served::Policy(served) => policy::strategy(served),
+        Served::Rbac(served) => rbac::strategy(served),
+        Served::Resource(served) => resource::strategy(served),
+        Served::Scheduling(served) => scheduling::strategy(served),
+        Served::Storage(served) => storage::strategy(served),
+        Served::Storagemigration(served) => storagemigration::strategy(served),
     }
 }

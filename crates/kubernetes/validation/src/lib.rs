@@ -1,6 +1,20 @@
-//! What a write may contain: the rules of the built-in kinds, and the schemas of custom resources.
+//! What a write may contain: a strategy for each built-in kind, and the schemas of custom resources.
+//!
+//! [`Write`] applies the strategy of a resource. The strategies are in `kinds/`, one file or folder for each
+//! kind, and are written with the rules in `errors/`.
 
+mod custom;
 pub mod definitions;
+mod errors;
 pub mod expressions;
 pub mod kinds;
+mod metadata;
+mod prelude;
 mod schema;
+mod strategy;
+#[cfg(test)]
+mod testing;
+mod write;
+
+pub use strategy::{Context, Options, Rules};
+pub use write::Write;

@@ -7,9 +7,9 @@ use serde_json::Value;
 use crate::{
     auth::User,
     names,
+    names::Format,
     object::{at, list, text, texts},
     request::Target,
-    rules::NameForm,
     yaml,
 };
 
@@ -110,7 +110,7 @@ fn check_resources(rule: &Value) -> Result<(), String> {
     }
     for entry in list(rule, "resources") {
         let group = text(entry, "group");
-        if !matches!(group, "" | "*") && names::problem(NameForm::Subdomain, group).is_some() {
+        if !matches!(group, "" | "*") && names::problem(Format::DnsSubdomain, group).is_some() {
             return Err(format!("resources: {group:?} is not the name of a group, such as \"apps\""));
         }
         let [resources, names] = ["resources", "resourceNames"]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use http::{HeaderMap, HeaderValue};
 
 use super::{User, authorize};
-use crate::{names, query::decode, request::Target, rules::NameForm, shared::Shared, status::Result};
+use crate::{names, names::Format, query::decode, request::Target, shared::Shared, status::Result};
 
 const USER: &str = "impersonate-user";
 const GROUP: &str = "impersonate-group";
@@ -52,8 +52,8 @@ pub(crate) fn impersonate(shared: &Shared, user: User, headers: &HeaderMap) -> R
     // A name that no service account can have is that of a user, and needs the right to impersonate users.
     let account = name.strip_prefix("system:serviceaccount:").and_then(|rest| rest.split_once(':'));
     let account = account.filter(|(namespace, account)| {
-        names::problem(NameForm::Label, namespace)
-            .or_else(|| names::problem(NameForm::Subdomain, account))
+        names::problem(Format::DnsLabel, namespace)
+            .or_else(|| names::problem(Format::DnsSubdomain, account))
             .is_none()
     });
     match account {

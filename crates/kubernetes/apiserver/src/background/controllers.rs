@@ -260,7 +260,7 @@ impl Controllers {
         let Some(place) = self.places.find(key) else { return };
         let (group, plural) = (place.resource.group.as_str(), place.resource.plural.as_str());
         let is_definition = (group, plural) == ("apiextensions.k8s.io", "customresourcedefinitions");
-        if (!self.all && !is_definition) || place.resource.rules.ungarbaged {
+        if (!self.all && !is_definition) || kube_validation::Rules::of(&place.resource).ungarbaged {
             return;
         }
         let Some(object) = load(&place.resource, bytes) else {

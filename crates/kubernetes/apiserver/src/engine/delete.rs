@@ -1,5 +1,6 @@
 //! Deletes objects: immediately, after a grace period, or once all finalizers are removed.
 
+use kube_validation::Rules;
 use mainstay_client::{Error, Revision};
 use serde_json::{Value, json};
 
@@ -136,7 +137,7 @@ impl Deletion {
     /// finalizer.
     fn finalizers(&self, call: &Call<'_>, object: &Value) -> Vec<Value> {
         let old = list(object, "metadata.finalizers");
-        if call.resource.rules.ungarbaged {
+        if Rules::of(call.resource).ungarbaged {
             return old.to_vec();
         }
         let has = |name: &str| old.iter().any(|finalizer| finalizer == name);
@@ -185,7 +186,7 @@ pub(crate) async fn delete(call: &Call<'_>, deletion: &Deletion) -> Result<Value
         return Err(Status::forbidden(call.named(), &call.target.name, "this namespace may not be deleted"));
     }
     let (object, gone) = in_time(remove(call, &call.target.name, deletion)).await?;
-    if !gone || call.resource.rules.returned {
+    if !gone || Rules::of(call.resource).returned {
         return Ok(object);
     }
     let details = Details {

@@ -136,10 +136,8 @@ async fn apply(call: &Call<'_>, bytes: &[u8]) -> Result<Written> {
     }
     let version = text(&config, "apiVersion").to_owned();
     let now = Moment::now().text();
-    let reset = match call.target.subresource.as_str() {
-        "status" => &call.resource.rules.status_reset,
-        _ => &call.resource.rules.reset,
-    };
+    let write = kube_validation::Write::of(call.resource, &call.target.subresource);
+    let reset = write.ok_or_else(Status::method_not_allowed)?.unowned();
     let make = |old: Option<&Value>| {
         let nothing = fields::nothing();
         let before = old.unwrap_or(&nothing);

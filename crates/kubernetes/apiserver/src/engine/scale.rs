@@ -32,29 +32,6 @@ pub(crate) fn scale_of(paths: &ScalePaths, object: &Value) -> Value {
     scale
 }
 
-/// Validates the replicas of a custom resource.
-pub(super) fn check(paths: &ScalePaths, object: &Value) -> Option<Cause> {
-    const MOST: i64 = i32::MAX as i64;
-    let (value, path) = (at(object, &paths.wanted)?, format!(".{}", paths.wanted));
-    let why = match value.as_i64() {
-        None => {
-            let (shown, found) = match value {
-                Value::String(text) => (text.clone(), "string"),
-                Value::Bool(_) => (value.to_string(), "bool"),
-                Value::Number(_) => (value.to_string(), "float64"),
-                Value::Array(_) => (value.to_string(), "[]interface {}"),
-                _ => (value.to_string(), "map[string]interface {}"),
-            };
-            let why = format!("{path} accessor error: {shown} is of the type {found}, expected int64");
-            return Some(Cause::invalid(path, &json!(0), &why));
-        }
-        Some(..0) => "should be a non-negative integer".to_owned(),
-        Some(replicas) if replicas > MOST => format!("should be less than or equal to {MOST}"),
-        Some(_) => return None,
-    };
-    Some(Cause::invalid(path, value, &why))
-}
-
 /// A selector in the syntax of `labelSelector`.
 fn selector_text(selector: &Value) -> String {
     if let Some(text) = selector.as_str() {

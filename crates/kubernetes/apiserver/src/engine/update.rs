@@ -40,7 +40,7 @@ pub(crate) async fn update(call: &Call<'_>, body: Body) -> Result<Written> {
         return Err(Status::bad_request(why));
     }
     let conditional = revision_of(&object)?.is_some();
-    let rules = &call.resource.rules;
+    let rules = kube_validation::Rules::of(call.resource);
     let make = |old: Option<&Value>| match old {
         Some(_) if rules.conditional && !conditional => Err(without_revision(call)),
         _ => Ok(object.clone()),

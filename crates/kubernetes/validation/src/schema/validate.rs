@@ -10,7 +10,7 @@ use regex::Regex;
 use serde_json::{Number, Value};
 
 use super::{MAP_KEYS, expressions::by_keys, flag, keys_of, within, within_field};
-use kube_model::{clock::Moment, names, rules::NameForm, status::Cause};
+use kube_model::{clock::Moment, names, names::Format, status::Cause};
 
 /// Maximum number of errors, after which the validation stops. An object can have a million invalid elements.
 pub(super) const CAUSES_MAX: usize = 100;
@@ -219,8 +219,8 @@ impl Check<'_> {
                 let digits = text.replace('-', "");
                 digits.len() == 32 && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
             }
-            "k8s-short-name" => names::problem(NameForm::Label, text).is_none(),
-            "k8s-long-name" => names::problem(NameForm::Subdomain, text).is_none(),
+            "k8s-short-name" => names::problem(Format::DnsLabel, text).is_none(),
+            "k8s-long-name" => names::problem(Format::DnsSubdomain, text).is_none(),
             "byte" => base64::Engine::decode(&base64::engine::general_purpose::STANDARD, text).is_ok(),
             _ => true,
         };

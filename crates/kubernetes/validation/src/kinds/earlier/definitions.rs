@@ -7,8 +7,8 @@ use crate::schema;
 use kube_model::{
     clock::Moment,
     jsonpath, names,
+    names::Format,
     object::{at, copy, list, set, text},
-    rules::NameForm,
     status::Cause,
 };
 
@@ -59,10 +59,10 @@ fn check(definition: &Value, old: Option<&Value>, causes: &mut Vec<Cause>) {
         }
     }
     // Groups without a dot are reserved for Kubernetes.
-    if !group.is_empty() && (!group.contains('.') || names::problem(NameForm::Subdomain, group).is_some()) {
+    if !group.is_empty() && (!group.contains('.') || names::problem(Format::DnsSubdomain, group).is_some()) {
         causes.push(Cause::invalid("spec.group", &group.into(), "should be a domain with at least one dot"));
     }
-    if let Some(why) = names::problem(NameForm::Dns1035, plural).filter(|_| !plural.is_empty()) {
+    if let Some(why) = names::problem(Format::Dns1035Label, plural).filter(|_| !plural.is_empty()) {
         causes.push(Cause::invalid("spec.names.plural", &plural.into(), &why));
     }
     let name = text(definition, "metadata.name");

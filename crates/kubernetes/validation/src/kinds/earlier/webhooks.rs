@@ -8,8 +8,8 @@ use super::{Kind, one_of};
 use crate::expressions::check as check_conditions;
 use kube_model::{
     names,
+    names::Format,
     object::{at, list, number, text},
-    rules::NameForm,
     selector::Selector,
     status::Cause,
     webhook::{REVIEWS, Url, review},
@@ -65,7 +65,7 @@ fn check_name(name: &str, path: &str, causes: &mut Vec<Cause>) {
     if name.is_empty() {
         return causes.push(Cause::required(path, ""));
     }
-    if let Some(why) = names::problem(NameForm::Subdomain, name) {
+    if let Some(why) = names::problem(Format::DnsSubdomain, name) {
         causes.push(Cause::invalid(path, &name.into(), &why));
     } else if name.split('.').count() < 3 {
         let why = "should be a domain with at least three segments separated by dots";
@@ -237,7 +237,7 @@ fn check_service(service: &Value, path: &str, causes: &mut Vec<Cause>) {
     for (index, step) in steps.strip_suffix('/').unwrap_or(steps).split('/').enumerate() {
         let why = match step {
             "" => Some(format!("segment[{index}] may not be empty")),
-            step => names::problem(NameForm::Subdomain, step).map(|why| format!("segment[{index}]: {why}")),
+            step => names::problem(Format::DnsSubdomain, step).map(|why| format!("segment[{index}]: {why}")),
         };
         causes.extend(why.map(|why| Cause::invalid(here.clone(), &given.into(), &why)));
     }

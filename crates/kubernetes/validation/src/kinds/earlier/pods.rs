@@ -8,8 +8,8 @@ use super::{Kind, containers, resources};
 use kube_model::{
     defaults::is_latest,
     names,
+    names::Format,
     object::{at, list, set, text},
-    rules::NameForm,
     status::Cause,
 };
 
@@ -233,7 +233,7 @@ fn check_container<'c>(
         "" => causes.push(Cause::required(format!("{path}.name"), "")),
         _ if !names.insert(name) => causes.push(Cause::duplicate(format!("{path}.name"), &name.into())),
         _ => {
-            if let Some(why) = names::problem(NameForm::Label, name) {
+            if let Some(why) = names::problem(Format::DnsLabel, name) {
                 causes.push(Cause::invalid(format!("{path}.name"), &name.into(), &why));
             }
         }

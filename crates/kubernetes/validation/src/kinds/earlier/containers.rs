@@ -153,7 +153,7 @@ pub(super) fn check_resources(container: &Value, path: &str, causes: &mut Vec<Ca
 }
 
 fn check_resource_name(name: &str, path: &str, causes: &mut Vec<Cause>) {
-    if let Some(why) = names::qualified(name) {
+    if let Some(why) = names::problem(names::Format::QualifiedName, name) {
         causes.push(Cause::invalid(path, &name.into(), &why));
     } else if !name.contains('/') && !SHARED.contains(&name) && !name.starts_with("hugepages-") {
         for why in [

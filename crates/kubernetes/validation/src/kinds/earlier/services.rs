@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use super::{Kind, containers::check_target, one_of};
 use kube_model::{
     names,
+    names::Format,
     object::{at, copy, list, number, set, text},
-    rules::NameForm,
     status::Cause,
 };
 
@@ -123,7 +123,7 @@ fn check_external_name(service: &Value, causes: &mut Vec<Cause>) {
     match name.strip_suffix('.').unwrap_or(name) {
         "" => causes.push(Cause::required("spec.externalName", "")),
         name => {
-            let why = names::problem(NameForm::Subdomain, name);
+            let why = names::problem(Format::DnsSubdomain, name);
             causes.extend(why.map(|why| Cause::invalid("spec.externalName", &name.into(), &why)));
         }
     }
@@ -142,7 +142,7 @@ fn check_port<'a>(
         "" if is_named => causes.push(Cause::required(format!("{path}.name"), "")),
         "" => {}
         name => {
-            let why = names::problem(NameForm::Label, name);
+            let why = names::problem(Format::DnsLabel, name);
             causes.extend(why.map(|why| Cause::invalid(format!("{path}.name"), &name.into(), &why)));
             if !names.insert(name) {
                 causes.push(Cause::duplicate(format!("{path}.name"), &name.into()));

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use super::{Kind, containers::check_target, one_of};
 use kube_model::{
     names,
+    names::Format,
     object::{at, list, number, set, text},
-    rules::NameForm,
     status::Cause,
 };
 
@@ -95,7 +95,7 @@ fn check_host(host: &str, path: &str, causes: &mut Vec<Cause>) {
         causes.push(Cause::invalid(path, &host.into(), "must be a DNS name, not an IP address"));
     }
     let name = host.strip_prefix("*.").unwrap_or(host);
-    let why = names::problem(NameForm::Subdomain, name).filter(|_| !host.is_empty());
+    let why = names::problem(Format::DnsSubdomain, name).filter(|_| !host.is_empty());
     causes.extend(why.map(|why| Cause::invalid(path, &host.into(), &why)));
 }
 
@@ -127,7 +127,7 @@ fn check_backend(backend: &Value, path: &str, causes: &mut Vec<Cause>) {
     match text(service, "name") {
         "" => causes.push(Cause::required(format!("{path}.service.name"), "")),
         name => {
-            let why = names::problem(NameForm::Label, name);
+            let why = names::problem(Format::DnsLabel, name);
             causes.extend(why.map(|why| Cause::invalid(format!("{path}.service.name"), &name.into(), &why)));
         }
     }

@@ -1,0 +1,24 @@
+//! Generates code from the tables in `data/`: a typed view for each type, and an enum of what can be written
+//! for each group.
+
+mod served;
+mod views;
+
+use std::{env, fs, io, path::Path};
+
+fn main() -> io::Result<()> {
+    let out = env::var_os("OUT_DIR").ok_or_else(|| io::Error::other("Cargo has not set OUT_DIR"))?;
+    let out = Path::new(&out);
+    fs::write(out.join("api.rs"), views::generate(&rows(&read("data/fields.tsv")?)))?;
+    fs::write(out.join("served.rs"), served::generate(&rows(&read("data/resources.tsv")?)))
+}
+
+fn read(path: &str) -> io::Result<String> {
+    println!("cargo::rerun-if-changed={path}");
+    fs::read_to_string(path)
+}
+
+/// The rows of a table, without the heading.
+fn rows(table: &str) -> Vec<Vec<&str>> {
+    table.lines().skip(1).map(|line| line.split('\t').collect()).collect()
+}

@@ -1,0 +1,176 @@
+//! Collects the errors and the warnings of a write, in the words of Kubernetes.
+//!
+//! The methods here add one error each. `check.rs` has the rules for one field, and the other modules the rules
+//! for parts that many kinds have.
+
+mod check;
+mod parts;
+pub(crate) mod selector;
+
+use std::collections::HashMap;
+
+pub(crate) use check::Check;
+use kube_model::{
+    object::memory_of,
+    status::Cause,
+    view::{Located, Path, Shown, View},
+};
+use serde_json::Value;
+
+/// Most errors in a response.
+const REPORTED_MAX: usize = 1000;
+/// Memory for the values in all errors. Many errors can show the same large value.
+const SHOWN_MAX: usize = 16 << 20;
+
+/// The errors of a write, in the order in which they were found.
+#[derive(Debug, Default)]
+pub(crate) struct Errors {
+    /// Each with whether it is firm.
+    found: Vec<(Cause, bool)>,
+    is_firm: bool,
+    shown_bytes: usize,
+}
+
+impl Errors {
+    pub(crate) fn push(&mut self, cause: Cause) {
+        self.found.push((cause, self.is_firm));
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.found.len()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.found.is_empty()
+    }
+
+    /// Adds errors that count even if the stored object has them, too.
+    pub(crate) fn firm(&mut self, rules: impl FnOnce(&mut Errors)) {
+        let before = std::mem::replace(&mut self.is_firm, true);
+        rules(self);
+        self.is_firm = before;
+    }
+
+    fn show(&mut self, value: impl Shown) -> Value {
+        if self.shown_bytes > SHOWN_MAX {
+            return "...".into();
+        }
+        let value = value.shown();
+        self.shown_bytes += memory_of(&value);
+        value
+    }
+
+    pub(crate) fn required(&mut self, at: impl Located, detail: impl AsRef<str>) {
+        self.push(Cause::required(at.location(), detail.as_ref()));
+    }
+
+    pub(crate) fn forbidden(&mut self, at: impl Located, detail: impl AsRef<str>) {
+        self.push(Cause::forbidden(at.location(), detail.as_ref()));
+    }
+
+    pub(crate) fn invalid<'a>(&mut self, view: impl View<'a>, detail: impl AsRef<str>) {
+        self.invalid_value(view.node(), view.node(), detail.as_ref());
+    }
+
+    pub(crate) fn invalid_value(&mut self, at: impl Located, value: impl Shown, detail: impl AsRef<str>) {
+        let value = self.show(value);
+        self.push(Cause::invalid(at.location(), &value, detail.as_ref()));
+    }
+
+    pub(crate) fn type_invalid(&mut self, at: impl Located, value: impl Shown, detail: impl AsRef<str>) {
+        let value = self.show(value);
+        self.push(Cause {
+            reason: "FieldValueTypeInvalid",
+            ..Cause::invalid(at.location(), &value, detail.as_ref())
+        });
+    }
+
+    pub(crate) fn unsupported<'a>(&mut self, view: impl View<'a>, known: &[&str]) {
+        self.unsupported_value(view.node(), view.node(), known);
+    }
+
+    pub(crate) fn unsupported_value(&mut self, at: impl Located, value: impl Shown, known: &[&str]) {
+        let value = self.show(value);
+        self.push(Cause::unsupported(at.location(), &value, known));
+    }
+
+    pub(crate) fn duplicate<'a>(&mut self, view: impl View<'a>) {
+        self.duplicate_value(view.node(), view.node());
+    }
+
+    pub(crate) fn duplicate_value(&mut self, at: impl Located, value: impl Shown) {
+        let value = self.show(value);
+        self.push(Cause::duplicate(at.location(), &value));
+    }
+
+    pub(crate) fn not_found<'a>(&mut self, view: impl View<'a>) {
+        self.not_found_value(view.node(), view.node());
+    }
+
+    pub(crate) fn not_found_value(&mut self, at: impl Located, value: impl Shown) {
+        let value = self.show(value);
+        self.push(Cause::not_found(at.location(), &value));
+    }
+
+    pub(crate) fn too_long(&mut self, at: impl Located, most: usize) {
+        self.push(Cause::too_long(at.location(), most));
+    }
+
+    pub(crate) fn too_many(&mut self, at: impl Located, count: usize, most: usize) {
+        self.push(Cause::too_many(at.location(), count, most));
+    }
+
+    pub(crate) fn internal(&mut self, at: impl Located, detail: impl AsRef<str>) {
+        let message = format!("Internal error: {}", detail.as_ref());
+        self.push(Cause { reason: "InternalError", field: at.location().into(), message });
+    }
+
+    /// Drops each error that a stored object has, too. An element may have moved within its list.
+    pub(crate) fn forgive(&mut self, stored: &Errors) {
+        let key = |cause: &Cause| (without_indexes(&cause.field), cause.message.clone());
+        let mut left: HashMap<(String, String), usize> = HashMap::new();
+        for (cause, _) in &stored.found {
+            *left.entry(key(cause)).or_default() += 1;
+        }
+        let is_forgiven = |(cause, is_firm): &(Cause, bool)| {
+            let count = left.get_mut(&key(cause));
+            count.filter(|count| **count > 0 && !is_firm).map(|count| *count -= 1).is_some()
+        };
+        let mut forgiven = self.found.iter().map(is_forgiven).collect::<Vec<_>>().into_iter();
+        self.found.retain(|_| forgiven.next() != Some(true));
+    }
+
+    pub(crate) fn into_causes(self) -> Vec<Cause> {
+        self.found.into_iter().take(REPORTED_MAX).map(|(cause, _)| cause).collect()
+    }
+}
+
+fn without_indexes(field: &str) -> String {
+    let parts = field.split_inclusive('[').map(|part| {
+        let rest = part.trim_start_matches(|letter: char| letter.is_ascii_digit());
+        if rest.starts_with(']') { rest } else { part }
+    });
+    parts.collect()
+}
+
+/// The warnings of a write that is accepted.
+#[derive(Debug, Default)]
+pub(crate) struct Warnings(Vec<String>);
+
+impl Warnings {
+    pub(crate) fn add(&mut self, text: impl AsRef<str>) {
+        if self.0.len() < REPORTED_MAX {
+            self.0.push(text.as_ref().to_owned());
+        }
+    }
+
+    /// Adds a warning about a field.
+    pub(crate) fn at(&mut self, at: impl Located, text: impl AsRef<str>) {
+        let path: Path = at.location();
+        self.add(format!("{path}: {}", text.as_ref()));
+    }
+
+    pub(crate) fn into_texts(self) -> Vec<String> {
+        self.0
+    }
+}

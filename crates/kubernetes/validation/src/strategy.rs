@@ -1,0 +1,103 @@
+//! What a kind says about its writes. Nothing is accepted by default: a strategy must validate.
+
+mod entry;
+mod rules;
+
+pub(crate) use entry::{Entry, Steps, object, subresource};
+use kube_model::{
+    clock::Moment,
+    net::Cidr,
+    user::User,
+    view::{View, ViewMut},
+};
+pub use rules::Rules;
+
+use crate::errors::{Errors, Warnings};
+
+/// The circumstances of a write.
+#[derive(Clone, Copy, Debug)]
+pub struct Context<'a> {
+    /// The time of the write.
+    pub now: Moment,
+    /// Who writes.
+    pub user: &'a User,
+    /// The group in the request.
+    pub group: &'a str,
+    /// The version in the request.
+    pub version: &'a str,
+    /// The settings of the server.
+    pub options: &'a Options,
+}
+
+/// The settings of the server that rules depend on.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// Whether containers may be privileged.
+    pub allow_privileged: bool,
+    /// The ranges of cluster IPs. The first one has the default family.
+    pub service_ranges: Vec<Cidr>,
+}
+
+/// The strategy of a resource, or of a subresource that has a kind of its own. It serves all versions: objects
+/// are converted to the version of `Object`.
+pub(crate) trait Strategy: 'static {
+    type Object<'a>: View<'a>;
+    type Mut<'a>: ViewMut<'a>;
+    const RULES: Rules;
+
+    fn validate_create(new: Self::Object<'_>, cx: &Context<'_>, e: &mut Errors);
+
+    /// All rules of an update, including those that a creation has, too.
+    fn validate_update(new: Self::Object<'_>, old: Self::Object<'_>, cx: &Context<'_>, e: &mut Errors);
+
+    /// Sets the defaults that `defaults.tsv` cannot describe. It can be called again for the same object.
+    fn defaults(_object: Self::Mut<'_>) {}
+
+    /// Completes a new object, whose status has been reset.
+    fn prepare_create(_new: Self::Mut<'_>, _cx: &Context<'_>) {}
+
+    /// Completes an update, in which the fields that the rules reset have been restored.
+    fn prepare_update(_new: Self::Mut<'_>, _old: Self::Object<'_>, _cx: &Context<'_>) {}
+
+    fn warnings(
+        _new: Self::Object<'_>,
+        _old: Option<Self::Object<'_>>,
+        _cx: &Context<'_>,
+        _w: &mut Warnings,
+    ) {
+    }
+
+    /// Changes a valid object before it is stored.
+    fn canonicalize(_new: Self::Mut<'_>) {}
+
+    /// The seconds that an object gets to end, if the kind is deleted gracefully.
+    fn grace_period(_object: Self::Object<'_>, _asked: Option<i64>) -> Option<i64> {
+        None
+    }
+
+    /// Marks an object whose deletion begins.
+    fn prepare_delete(_object: Self::Mut<'_>, _cx: &Context<'_>) {}
+
+    /// Whether something other than the finalizers in its metadata keeps a deleted object.
+    fn holds_deletion(_object: Self::Object<'_>) -> bool {
+        false
+    }
+}
+
+/// The strategy of a subresource through which a part of the object is updated, such as `status`.
+pub(crate) trait Subresource: 'static {
+    type Object<'a>: View<'a>;
+    type Mut<'a>: ViewMut<'a>;
+    /// The fields that keep their stored values.
+    const RESETS: &'static [&'static str];
+    /// The fields that the writer does not come to own.
+    const UNOWNED: &'static [&'static str] = Self::RESETS;
+    /// Whether a write can raise `metadata.generation`, by the rule of the kind.
+    const COUNTS_GENERATION: bool = false;
+
+    fn validate(new: Self::Object<'_>, old: Self::Object<'_>, cx: &Context<'_>, e: &mut Errors);
+
+    fn prepare(_new: Self::Mut<'_>, _old: Self::Object<'_>, _cx: &Context<'_>) {}
+
+    fn warnings(_new: Self::Object<'_>, _old: Self::Object<'_>, _cx: &Context<'_>, _w: &mut Warnings) {}
+}
