@@ -215,8 +215,8 @@ mod tests {
         let resources = definitions::resources(&definition).unwrap();
         let catalog = Catalog::with(&Catalog::built_in(), resources);
         let mut known = by_definition(&catalog);
-        assert!(known.remove(&("tabs.example.com".to_owned(), Revision(8))).is_none());
-        let same = known.remove(&("tabs.example.com".to_owned(), Revision(7))).unwrap();
+        assert!(known.remove(&("tabs.example.com".to_owned(), 8)).is_none());
+        let same = known.remove(&("tabs.example.com".to_owned(), 7)).unwrap();
         assert_eq!(same.iter().map(|resource| resource.version.as_str()).collect::<Vec<_>>(), ["v2", "v1"]);
         assert!(known.is_empty());
     }

@@ -274,7 +274,7 @@ mod tests {
     #[test]
     fn replies_of_converters_are_checked() {
         let old = json!({"kind": "T", "apiVersion": "g/v1", "metadata": {"name": "a", "uid": "u", "labels": {"a": "b"}}, "x": 1});
-        let read = |response: Value| converter().read(json!({"response": response}), "q", &[&old], "g/v2");
+        let read = |response: Value| read(&converter(), json!({"response": response}), "q", &[&old], "g/v2");
         let new = json!({"kind": "T", "apiVersion": "g/v2", "metadata": {"name": "a", "uid": "u", "annotations": {"c": "d"}, "generation": 9}, "y": 1});
         let good = json!({"uid": "q", "result": {"status": "Success"}, "convertedObjects": [new]});
         assert_eq!(
@@ -305,6 +305,6 @@ mod tests {
             let error = read(wrong).unwrap_err();
             assert!(error.contains(why), "{error}");
         }
-        assert_eq!(converter().read(json!({}), "q", &[&old], "g/v2").unwrap_err(), "no response provided");
+        assert_eq!(read(&converter(), json!({}), "q", &[&old], "g/v2").unwrap_err(), "no response provided");
     }
 }

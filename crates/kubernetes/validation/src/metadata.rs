@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 
 use kube_model::{
     api::meta_v1::{ObjectMeta, ObjectMetaMut, OwnerReference},
+    catalog::split_api_version,
     status::quoted,
 };
 
@@ -11,49 +12,91 @@ use crate::prelude::*;
 
 /// The finalizers that need no domain in any kind.
 const STANDARD_FINALIZERS: [&str; 3] = ["kubernetes", "orphan", "foregroundDeletion"];
+const MANAGER_MAX: usize = 128;
+const SUBRESOURCE_MAX: usize = 256;
 
 /// Validates the metadata of a new object, or of an update if there is an `old` one.
 pub(crate) fn validate(metadata: ObjectMeta<'_>, old: Option<ObjectMeta<'_>>, rules: &Rules, e: &mut Errors) {
     let Some(format) = rules.name else { return };
-    name(metadata, format, e);
-    e.check(metadata.namespace()).optional().format(Format::DnsLabel);
-    e.check(metadata.generation()).not_negative();
-    e.template_metadata(metadata);
-    owners(metadata.owner_references(), e);
-    finalizers(metadata.finalizers(), rules.standard_finalizers, e);
+    let is_strict = old.is_none() || !rules.loose_updates;
+    if is_strict {
+        prefix(metadata.generate_name(), format, e);
+        let name =
+            e.check(metadata.name()).required_because("name or generateName is required").format(format);
+        // Whatever a kind allows, the name becomes a part of paths and of keys in the store.
+        if name.ok() {
+            name.format(Format::PathSegment);
+        }
+    }
+    rest(metadata, e);
+    for name in metadata
+        .finalizers()
+        .iter()
+        .filter(|name| is_strict && rules.standard_finalizers && !is_qualified(*name))
+    {
+        e.invalid(name, "name is neither a standard finalizer name nor is it fully qualified");
+    }
     if let Some(old) = old {
         update(metadata, old, e);
     }
 }
 
-fn name(metadata: ObjectMeta<'_>, format: Format, e: &mut Errors) {
-    if let Some(prefix) = metadata.generate_name().opt() {
-        // Letters follow a prefix, so it may end with a dash, and be the beginning of any path.
-        let completed = match (format, prefix.strip_suffix('-')) {
-            (Format::PathSegment, _) => format!("{prefix}a"),
-            (_, Some(rest)) if !rest.is_empty() => {
-                format!("{}a", &rest[..rest.floor_char_boundary(rest.len() - 1)])
-            }
-            _ => prefix.to_owned(),
-        };
-        format.problems(&completed).iter().for_each(|problem| e.invalid(metadata.generate_name(), problem));
+/// Validates the metadata of an object within a custom resource, which needs no name.
+pub(crate) fn validate_embedded(metadata: ObjectMeta<'_>, e: &mut Errors) {
+    prefix(metadata.generate_name(), Format::PathSegment, e);
+    e.check(metadata.name()).format(Format::PathSegment);
+    rest(metadata, e);
+}
+
+/// Whether a finalizer has a domain, or needs none.
+pub(crate) fn is_qualified(finalizer: Text<'_>) -> bool {
+    finalizer.get().contains('/') || finalizer.is_any(&STANDARD_FINALIZERS)
+}
+
+fn rest(metadata: ObjectMeta<'_>, e: &mut Errors) {
+    e.check(metadata.namespace()).optional().format(Format::DnsLabel);
+    e.check(metadata.generation()).not_negative();
+    e.template_metadata(metadata);
+    owners(metadata.owner_references(), e);
+    finalizers(metadata.finalizers(), e);
+    for entry in metadata.managed_fields() {
+        e.check(entry.operation())
+            .that(entry.operation().is_any(&["Apply", "Update"]), "must be `Apply` or `Update`");
+        e.check(entry.fields_type()).optional().that(entry.fields_type() == "FieldsV1", "must be `FieldsV1`");
+        e.check(entry.manager()).max_bytes(MANAGER_MAX);
+        for (at, letter) in entry.manager().get().char_indices().filter(|(_, letter)| letter.is_control()) {
+            e.invalid(
+                entry.manager(),
+                format!("invalid character U+{:04X} (at position {at})", u32::from(letter)),
+            );
+        }
+        e.check(entry.subresource()).max_bytes(SUBRESOURCE_MAX);
     }
-    let name = e.check(metadata.name()).required_because("name or generateName is required").format(format);
-    // Whatever a kind allows, the name becomes a part of paths and of keys in the store.
-    if name.ok() {
-        name.format(Format::PathSegment);
+}
+
+fn prefix(prefix: Text<'_>, format: Format, e: &mut Errors) {
+    // Letters will follow, so a dash may be at the end. Kubernetes then ignores the character before it, too.
+    let completed = match prefix.get().strip_suffix('-') {
+        Some(rest) if !rest.is_empty() && !matches!(format, Format::PathSegment) => {
+            format!("{}a", &rest[..rest.floor_char_boundary(rest.len() - 1)])
+        }
+        _ => prefix.get().to_owned(),
+    };
+    if prefix.is_set() {
+        format.problems(&completed).iter().for_each(|problem| e.invalid(prefix, problem));
     }
 }
 
 fn owners<'a>(owners: List<'a, OwnerReference<'a>>, e: &mut Errors) {
     let mut controller = None;
     for owner in owners {
-        let (group, version) =
-            owner.api_version().get().split_once('/').unwrap_or(("", owner.api_version().get()));
+        let (group, version) = split_api_version(owner.api_version().get());
+        let has_version = !version.is_empty() && !version.contains('/');
         e.check(owner.api_version())
-            .that(!version.is_empty() && !version.contains('/'), "version must not be empty");
+            .required_because("must not be empty")
+            .that(has_version, "must be <group>/<version> or <version>");
         for part in [owner.kind(), owner.name(), owner.uid()] {
-            e.check(part).that(part.is_set(), "must not be empty");
+            e.check(part).required_because("must not be empty");
         }
         let is_event = (group, version, owner.kind().get()) == ("", "v1", "Event");
         e.check(owner).that(!is_event, "/v1, Kind=Event is disallowed from being an owner");
@@ -70,7 +113,7 @@ fn owners<'a>(owners: List<'a, OwnerReference<'a>>, e: &mut Errors) {
     }
 }
 
-fn finalizers<'a>(finalizers: List<'a, Text<'a>>, needs_domain: bool, e: &mut Errors) {
+fn finalizers<'a>(finalizers: List<'a, Text<'a>>, e: &mut Errors) {
     for name in finalizers.texts() {
         Format::QualifiedName
             .problems(name)
@@ -79,10 +122,6 @@ fn finalizers<'a>(finalizers: List<'a, Text<'a>>, needs_domain: bool, e: &mut Er
     }
     let is_contradictory = finalizers.contains("orphan") && finalizers.contains("foregroundDeletion");
     e.check(finalizers).that(!is_contradictory, "finalizer orphan and foregroundDeletion cannot be both set");
-    for name in finalizers.iter().filter(|_| needs_domain) {
-        let fits = name.get().contains('/') || name.is_any(&STANDARD_FINALIZERS);
-        e.check(name).that(fits, "name is neither a standard finalizer name nor is it fully qualified");
-    }
 }
 
 fn update(metadata: ObjectMeta<'_>, old: ObjectMeta<'_>, e: &mut Errors) {

@@ -98,11 +98,12 @@ impl Errors {
         let mut types = HashSet::new();
         for condition in conditions {
             if !types.insert(condition.r#type().get()) {
-                self.duplicate(condition.r#type());
+                self.duplicate_value(condition, condition.r#type());
             }
-            self.check(condition.r#type()).format(Format::QualifiedName);
-            self.check(condition.status()).one_of(&["False", "True", "Unknown"]);
-            self.check(condition.observed_generation()).not_negative();
+            self.check(condition.r#type()).required_because("is required").format(Format::QualifiedName);
+            self.check(condition.status()).required().one_of(&["False", "True", "Unknown"]);
+            let generation = condition.observed_generation();
+            self.check(generation).that(generation.get() >= 0, "must be greater than or equal to zero");
             self.check(condition.last_transition_time()).required();
             let reason = condition.reason();
             self.check(reason).required().that(is_reason(reason.get()), REASON).max_bytes(REASON_MAX);

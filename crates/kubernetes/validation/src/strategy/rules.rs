@@ -17,6 +17,8 @@ pub struct Rules {
     pub(crate) reported: bool,
     /// A finalizer needs a domain, unless it is one of Kubernetes.
     pub(crate) standard_finalizers: bool,
+    /// Only a creation checks `generateName` and the domains of finalizers.
+    pub(crate) loose_updates: bool,
     /// An update must name the revision that it is based on.
     pub conditional: bool,
     /// An update creates the object if it does not exist.
@@ -42,6 +44,7 @@ impl Rules {
             unowned: None,
             reported: false,
             standard_finalizers: false,
+            loose_updates: false,
             conditional: false,
             upsert: false,
             returned: false,
@@ -74,6 +77,10 @@ impl Rules {
 
     pub(crate) const fn standard_finalizers(self) -> Rules {
         Rules { standard_finalizers: true, ..self }
+    }
+
+    pub(crate) const fn loose_updates(self) -> Rules {
+        Rules { loose_updates: true, ..self }
     }
 
     pub(crate) const fn conditional(self) -> Rules {
