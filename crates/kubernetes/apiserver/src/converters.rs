@@ -305,6 +305,9 @@ mod tests {
             let error = read(wrong).unwrap_err();
             assert!(error.contains(why), "{error}");
         }
-        assert_eq!(read(&converter(), json!({}), "q", &[&old], "g/v2").unwrap_err(), "no response provided");
+        assert_eq!(
+            super::read(&converter(), json!({}), "q", &[&old], "g/v2").unwrap_err(),
+            "no response provided"
+        );
     }
 }

@@ -15,6 +15,10 @@ impl Schema {
         Ok(Schema(Compiled::new(&root)?, root))
     }
 
+    fn judge(&self, object: &Value, old: Option<&Value>) -> Vec<Cause> {
+        kube_model::custom::Validator::validate(&self.0, &self.1, object, old)
+    }
+
     fn check(&self, object: &Value, old: Option<&Value>) -> Vec<Cause> {
         self.0.check(&self.1, object, old)
     }
