@@ -1,5 +1,7 @@
 //! Label selectors and field selectors.
 
+mod syntax;
+
 use serde_json::Value;
 
 use crate::{
@@ -8,14 +10,19 @@ use crate::{
     status::{Result, Status},
 };
 
-/// Maximum length of a selector, in bytes.
-const LENGTH_MAX: usize = 64 << 10;
-
 /// The label selector and the field selector of a request.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Selector {
     labels: Vec<Requirement>,
-    fields: Vec<(String, bool, String)>,
+    fields: Vec<Term>,
+}
+
+/// A part of a field selector.
+#[derive(Clone, Debug, PartialEq)]
+struct Term {
+    path: String,
+    is_equal: bool,
+    value: String,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -38,11 +45,13 @@ impl Selector {
     /// # Errors
     /// `BadRequest` if a selector is invalid, or if the kind cannot be selected by a field.
     pub fn read(resource: &Resource, labels: Option<&str>, fields: Option<&str>) -> Result<Selector> {
-        let labels = parse_labels(labels.unwrap_or_default())
-            .map_err(|why| Status::bad_request(format!("unable to parse requirement: {why}")))?;
-        let fields = parse_fields(fields.unwrap_or_default())?;
-        for (path, ..) in &fields {
-            let known = matches!(path.as_str(), "metadata.name" | "metadata.namespace");
+        let labels = syntax::labels(labels.unwrap_or_default()).map_err(Status::bad_request)?;
+        let fields = syntax::fields(fields.unwrap_or_default()).map_err(Status::bad_request)?;
+        // Built-in kinds with selectable fields of their own list all of them.
+        let lists_all = !resource.selectable.is_empty() && matches!(resource.schema, Schema::BuiltIn(_));
+        for Term { path, .. } in &fields {
+            let known = path == "metadata.name"
+                || (path == "metadata.namespace" && (resource.namespaced || !lists_all));
             if !known && !resource.selectable.contains(path) {
                 let is_plain =
                     resource.selectable.is_empty() && matches!(resource.schema, Schema::BuiltIn(_));
@@ -83,19 +92,46 @@ impl Selector {
         self.labels.is_empty() && self.fields.is_empty()
     }
 
-    /// The top-level fields that the selector needs. Empty if it may need all of them.
-    pub fn parts(&self) -> Vec<&str> {
-        let parts = self.fields.iter().map(|(path, ..)| path.split('.').next().unwrap_or_default());
-        let parts: Vec<&str> = parts.chain(["metadata"]).collect();
-        // The source of an event can be in one of two fields.
-        if parts.contains(&"source") { Vec::new() } else { parts }
+    pub fn has_labels(&self) -> bool {
+        !self.labels.is_empty()
+    }
+
+    /// The fields that it looks at.
+    pub fn paths(&self) -> impl Iterator<Item = &str> {
+        self.fields.iter().map(|term| term.path.as_str())
+    }
+
+    /// The value that a field must have, if there is one.
+    pub fn required(&self, path: &str) -> Option<&str> {
+        self.fields.iter().find(|term| term.is_equal && term.path == path).map(|term| term.value.as_str())
+    }
+
+    /// Also requires a field to have a value.
+    pub fn and_field(mut self, path: &str, value: &str) -> Selector {
+        self.fields.push(Term { path: path.to_owned(), is_equal: true, value: value.to_owned() });
+        self
+    }
+
+    pub fn matches_labels<'a>(&self, label: &dyn Fn(&str) -> Option<&'a str>) -> bool {
+        self.labels.iter().all(|requirement| requirement.fits(label(&requirement.key)))
+    }
+
+    pub fn matches_fields<'a>(&self, field: &dyn Fn(&str) -> &'a str) -> bool {
+        self.fields.iter().all(|term| (field(&term.path) == term.value) == term.is_equal)
     }
 
     pub fn fits(&self, object: &Value) -> bool {
         let labels = at(object, "metadata.labels");
-        self.labels.iter().all(|requirement| requirement.fits(labels))
-            && self.fields.iter().all(|(path, equal, wanted)| (field(object, path) == *wanted) == *equal)
+        self.matches_labels(&|key| labels?.get(key)?.as_str())
+            && self.fields.iter().all(|term| (field(object, &term.path) == term.value) == term.is_equal)
     }
+}
+
+/// The top-level fields that contain these selectable fields. Empty if all may be needed.
+pub fn top_fields(paths: &[String]) -> Vec<&str> {
+    let tops: Vec<&str> = paths.iter().map(|path| path.split('.').next().unwrap_or_default()).collect();
+    // The source of an event can be in one of two fields.
+    if tops.contains(&"source") { Vec::new() } else { tops }
 }
 
 /// Converts the `matchExpressions` of a `LabelSelector` to the syntax of `labelSelector`.
@@ -112,8 +148,7 @@ pub fn expressions(selector: &Value) -> impl Iterator<Item = String> {
 }
 
 impl Requirement {
-    fn fits(&self, labels: Option<&Value>) -> bool {
-        let value = labels.and_then(|labels| labels.get(&self.key)).and_then(Value::as_str);
+    fn fits(&self, value: Option<&str>) -> bool {
         let is_in =
             |values: &[String]| value.is_some_and(|value| values.iter().any(|wanted| wanted == value));
         let number = || value.and_then(|value| value.parse::<i64>().ok());
@@ -129,7 +164,7 @@ impl Requirement {
 }
 
 /// The value of a field as text. A few selectable fields have a name that differs from their path.
-fn field(object: &Value, path: &str) -> String {
+pub fn field(object: &Value, path: &str) -> String {
     let value = match path {
         "metadata.name" => return name(object).to_owned(),
         "metadata.namespace" => return namespace(object).to_owned(),
@@ -147,93 +182,11 @@ fn field(object: &Value, path: &str) -> String {
     }
 }
 
-fn parse_fields(text: &str) -> Result<Vec<(String, bool, String)>> {
-    let terms = text.split(',').map(str::trim).filter(|term| !term.is_empty());
-    let term = |term: &str| {
-        let (path, equal, value) = if let Some((path, value)) = term.split_once("!=") {
-            (path, false, value)
-        } else if let Some((path, value)) = term.split_once("==").or_else(|| term.split_once('=')) {
-            (path, true, value)
-        } else {
-            return Err(Status::bad_request(format!(
-                "invalid selector: '{text}'; can't understand '{term}'"
-            )));
-        };
-        Ok((path.trim().to_owned(), equal, value.trim().to_owned()))
-    };
-    terms.map(term).collect()
-}
-
 /// The only name that a field selector matches, if it selects by name.
 pub fn only_name(text: &str) -> Option<String> {
-    let mut fields = parse_fields(text).ok()?.into_iter();
-    fields.find(|(path, equal, _)| path == "metadata.name" && *equal).map(|(_, _, name)| name)
-}
-
-fn parse_labels(text: &str) -> std::result::Result<Vec<Requirement>, String> {
-    if text.len() > LENGTH_MAX {
-        return Err(format!("a selector has at most {LENGTH_MAX} bytes"));
-    }
-    let mut rest = text.trim();
-    let mut requirements = Vec::new();
-    while !rest.is_empty() {
-        // Commas inside parentheses do not end a term.
-        let mut depth = 0;
-        let end = rest.find(|letter| {
-            match letter {
-                '(' => depth += 1,
-                ')' => depth -= 1,
-                _ => {}
-            }
-            letter == ',' && depth == 0
-        });
-        let (term, behind) = end.map_or((rest, ""), |end| (&rest[..end], &rest[end + 1..]));
-        requirements.push(parse_label(term.trim())?);
-        rest = behind.trim();
-    }
-    Ok(requirements)
-}
-
-fn parse_label(term: &str) -> std::result::Result<Requirement, String> {
-    let requirement = |key: &str, test: Test| {
-        let key = key.trim().to_owned();
-        let is_key = !key.is_empty()
-            && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_./".contains(&byte));
-        if is_key {
-            Ok(Requirement { key, test })
-        } else {
-            Err(format!("{term:?} does not begin with a label's name"))
-        }
-    };
-    if let Some(key) = term.strip_prefix('!') {
-        return requirement(key, Test::Absent);
-    }
-    if let Some((head, values)) = term.strip_suffix(')').and_then(|term| term.split_once('(')) {
-        let values = values.split(',').map(|value| value.trim().to_owned()).collect();
-        let (key, operator) = head
-            .trim()
-            .rsplit_once(char::is_whitespace)
-            .ok_or_else(|| format!("{term:?} has no operator"))?;
-        return match operator {
-            "in" => requirement(key, Test::In(values)),
-            "notin" => requirement(key, Test::NotIn(values)),
-            other => Err(format!("{other:?} is no operator: in, notin, =, ==, !=, gt, lt")),
-        };
-    }
-    let one = |value: &str| vec![value.trim().to_owned()];
-    if let Some((key, value)) = term.split_once("!=") {
-        return requirement(key, Test::NotIn(one(value)));
-    }
-    if let Some((key, value)) = term.split_once("==").or_else(|| term.split_once('=')) {
-        return requirement(key, Test::In(one(value)));
-    }
-    for (sign, test) in [('>', Test::Greater as fn(i64) -> Test), ('<', Test::Less)] {
-        if let Some((key, value)) = term.split_once(sign) {
-            let number = value.trim().parse().map_err(|_| format!("{value:?} is no number"))?;
-            return requirement(key, test(number));
-        }
-    }
-    requirement(term, Test::Exists)
+    Selector { labels: Vec::new(), fields: syntax::fields(text).ok()? }
+        .required("metadata.name")
+        .map(str::to_owned)
 }
 
 #[cfg(test)]
@@ -255,6 +208,7 @@ mod tests {
         for (labels, fields, expected) in [
             ("", "", true),
             ("app=web", "", true),
+            ("x/y in (,a),x/y=,in!=in", "=,metadata.name!=a\\,b", true),
             ("app==web,tier in (1, 2)", "", true),
             ("app!=web", "", false),
             ("other!=x", "", true),
@@ -269,6 +223,13 @@ mod tests {
         }
         for (labels, fields) in [
             ("a b", ""),
+            ("a=b,", ""),
+            ("a=-b", ""),
+            ("-a", ""),
+            ("!a=b", ""),
+            ("a in (b c)", ""),
+            ("", "metadata.name=a=b"),
+            ("", "metadata.name=a\\b"),
             ("=x", ""),
             ("a in x", ""),
             ("a near (x)", ""),
