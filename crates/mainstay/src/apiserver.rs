@@ -25,7 +25,9 @@ const SOCKET_PATH_MAX: usize = 100;
 ///
 /// # Errors
 /// Fails if the store or the server does not start, or if the store cannot continue.
-pub fn run(settings: Settings) -> Result<()> {
+pub fn run(mut settings: Settings) -> Result<()> {
+    let controllers = std::env::var_os(apiserver::CONTROLLERS_VARIABLE).unwrap_or_default();
+    settings.choose_controllers(&controllers.to_string_lossy()).map_err(anyhow::Error::msg)?;
     memory::use_small_pages();
     use_all_files();
     // The tables are read while the store starts. If they are needed earlier, the reader waits for this

@@ -17,6 +17,8 @@ mod limits;
 mod pods;
 #[path = "apiserver/policies.rs"]
 mod policies;
+#[path = "apiserver/reads.rs"]
+mod reads;
 #[path = "apiserver/store.rs"]
 mod store;
 #[path = "apiserver/webhook.rs"]

@@ -4,9 +4,12 @@ mod file;
 mod policy;
 
 use std::{
-    cell::{Cell, OnceCell, RefCell},
     net::IpAddr,
     path::{Path, PathBuf},
+    sync::{
+        Arc, Mutex, OnceLock, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use http::{header, request::Parts};
@@ -72,7 +75,7 @@ impl Audit {
     /// # Errors
     /// When the system has no random numbers.
     pub(crate) fn begin(&self, parts: &Parts, peer: &Peer, query: &Query) -> Result<Record<'_>> {
-        Ok(Record { audit: self, trail: Trail::new(parts, peer, query)?, code: ABANDONED })
+        Ok(Record { audit: self, trail: Arc::new(Trail::new(parts, peer, query)?), code: ABANDONED })
     }
 }
 
@@ -81,7 +84,7 @@ impl Audit {
 #[derive(Debug)]
 pub(crate) struct Record<'a> {
     audit: &'a Audit,
-    pub(crate) trail: Trail,
+    pub(crate) trail: Arc<Trail>,
     /// The status code of the response.
     pub(crate) code: u16,
 }
@@ -103,12 +106,12 @@ pub(crate) struct Trail {
     agent: String,
     sources: Vec<IpAddr>,
     begun: Moment,
-    who: OnceCell<Who>,
-    treatment: OnceCell<Treatment>,
-    authorized: Cell<bool>,
+    who: OnceLock<Who>,
+    treatment: OnceLock<Treatment>,
+    authorized: AtomicBool,
     /// The name in the body of a creation.
-    created: OnceCell<String>,
-    objects: RefCell<[Option<Value>; 2]>,
+    created: OnceLock<String>,
+    objects: Mutex<[Option<Value>; 2]>,
 }
 
 #[derive(Debug)]
@@ -128,11 +131,11 @@ impl Trail {
             agent: agent.unwrap_or_default().to_owned(),
             sources: sources(parts, peer),
             begun: Moment::now(),
-            who: OnceCell::new(),
-            treatment: OnceCell::new(),
-            authorized: Cell::new(false),
-            created: OnceCell::new(),
-            objects: RefCell::default(),
+            who: OnceLock::new(),
+            treatment: OnceLock::new(),
+            authorized: AtomicBool::new(false),
+            created: OnceLock::new(),
+            objects: Mutex::default(),
         })
     }
 
@@ -156,7 +159,7 @@ impl Trail {
 
     /// Records that the user has the right to make the request.
     pub(crate) fn allow(&self) {
-        self.authorized.set(true);
+        self.authorized.store(true, Ordering::Relaxed);
     }
 
     /// Records the name of a new object, which is not in the path.
@@ -181,7 +184,7 @@ impl Trail {
 
     fn keep(&self, place: usize, least: Level, object: impl FnOnce() -> Value) {
         if self.treatment.get().is_some_and(|treatment| treatment.level >= least) {
-            self.objects.borrow_mut()[place] = Some(object());
+            self.objects.lock().unwrap_or_else(PoisonError::into_inner)[place] = Some(object());
         }
     }
 
@@ -216,11 +219,14 @@ impl Trail {
         let Some(code) = code else { return Some(event) };
         event["stage"] = "ResponseComplete".into();
         event["responseStatus"] = json!({"metadata": {}, "code": code});
-        if self.authorized.get() || code == 403 {
-            let decision = if self.authorized.get() { "allow" } else { "forbid" };
+        if self.authorized.load(Ordering::Relaxed) || code == 403 {
+            let decision = if self.authorized.load(Ordering::Relaxed) { "allow" } else { "forbid" };
             event["annotations"] = json!({"authorization.k8s.io/decision": decision});
         }
-        for (name, object) in ["requestObject", "responseObject"].into_iter().zip(self.objects.take()) {
+        for (name, object) in ["requestObject", "responseObject"]
+            .into_iter()
+            .zip(self.objects.lock().unwrap_or_else(PoisonError::into_inner).clone())
+        {
             if let Some(mut object) = object {
                 if omits_managed_fields {
                     crate::object::remove(&mut object, "metadata.managedFields");

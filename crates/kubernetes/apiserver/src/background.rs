@@ -14,7 +14,7 @@ mod system;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use mainstay_client::{Changes, Error, Revision};
+use kube_storage::{Error, Event, Follower, Revision};
 use serde_json::Value;
 use telemetry::log;
 
@@ -28,11 +28,30 @@ use crate::{
 /// The pause between attempts to create the system objects.
 const PAUSE: Duration = Duration::from_secs(1);
 
+/// Runs all background tasks on other threads, until the store is lost.
+pub(crate) async fn run(shared: &Arc<Shared>) {
+    let own = Arc::clone(shared);
+    let job = async move || {
+        maintain(own).await;
+        Ok(())
+    };
+    // A panic was already reported by its thread.
+    let _ = shared.workers.run_beside(job).await;
+}
+
 /// Creates the system objects. Then follows the store until it is lost.
-pub(crate) async fn run(shared: Arc<Shared>) {
-    let mut position = shared.store.cache.any().revision();
+async fn maintain(shared: Arc<Shared>) {
+    let (state, changes) = shared.store.cache.follow();
+    let mut position = state.revision();
+    drop(state);
     refresh(&shared, true, true);
     let is_ready = begin(&shared, &mut position).await;
+    // The controllers have another thread, so that their work does not delay roles and definitions.
+    let own = Arc::clone(&shared);
+    let controllers = async move || {
+        controllers::run(&own).await;
+        Ok(())
+    };
     // The cause can be a policy or a webhook. Roles must take effect meanwhile, so that somebody can remove it.
     let retry = async {
         let (mut is_ready, mut position) = (is_ready, position);
@@ -44,8 +63,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     };
     tokio::select! {
         () = retry => {}
-        () = follow(&shared, position) => {}
-        () = controllers::run(&shared) => {}
+        () = follow(&shared, changes, position) => {}
+        _ = shared.workers.run(0, controllers) => {}
         () = compaction::run(&shared) => {}
         () = endpoints::run(&shared) => {}
     }
@@ -72,29 +91,30 @@ async fn begin(shared: &Arc<Shared>, position: &mut Revision) -> bool {
 }
 
 /// Applies changes of definitions and roles until the connection to the store is lost.
-async fn follow(shared: &Shared, position: Revision) {
-    let mut changes = shared.store.cache.follow(position);
+async fn follow(shared: &Shared, mut changes: Follower, position: Revision) {
     // Changes of definitions and of rights up to these revisions are applied.
     let mut applied = (position, position);
     loop {
         match changes.next().await {
-            Ok(change) => {
-                let (definitions, rights) = concerns(shared, &change);
+            Ok(events) => {
+                let revision = events.last().map_or(position, |event| event.revision);
+                let (definitions, rights) = concerns(shared, &events);
                 // A refresh reads the newest state, which can include many of the changes that follow.
                 let now = shared.store.cache.any().revision();
                 let is_new = |concerned: bool, applied: &mut Revision| {
-                    let is_new = concerned && change.revision > *applied;
+                    let is_new = concerned && revision > *applied;
                     if is_new {
                         *applied = now;
                     }
                     is_new
                 };
                 refresh(shared, is_new(definitions, &mut applied.0), is_new(rights, &mut applied.1));
-                shared.enforce(change.revision);
+                shared.enforce(revision);
             }
             Err(Error::Compacted { .. }) => {
-                let now = shared.store.cache.any().revision();
-                changes = shared.store.cache.follow(now);
+                let state;
+                (state, changes) = shared.store.cache.follow();
+                let now = state.revision();
                 refresh(shared, true, true);
                 applied = (now, now);
                 shared.enforce(now);
@@ -109,16 +129,14 @@ async fn follow(shared: &Shared, position: Revision) {
 const ROLES: [&str; 4] = ["clusterroles", "roles", "clusterrolebindings", "rolebindings"];
 
 /// Whether a change affects definitions, and whether it affects rights.
-fn concerns(shared: &Shared, changes: &Changes) -> (bool, bool) {
+fn concerns(shared: &Shared, events: &[Arc<Event>]) -> (bool, bool) {
     let catalog = shared.catalog();
     let prefix = |group: &str, plural: &str| {
         let resource = catalog.resource(group, "v1", plural)?;
         Some(shared.store.prefix_of(&resource.storage, ""))
     };
     let touches = |prefix: Option<String>| {
-        prefix.is_some_and(|prefix| {
-            changes.events.iter().any(|event| event.key().starts_with(prefix.as_bytes()))
-        })
+        prefix.is_some_and(|prefix| events.iter().any(|event| event.key.starts_with(prefix.as_bytes())))
     };
     let definitions = touches(prefix("apiextensions.k8s.io", "customresourcedefinitions"));
     let rights = ROLES.iter().any(|plural| touches(prefix("rbac.authorization.k8s.io", plural)));

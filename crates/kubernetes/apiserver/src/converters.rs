@@ -3,10 +3,10 @@
 //! An object stays in the version in which it was stored. A request for another version converts it, with the
 //! conversion webhook if the definition has one. If the webhook fails, only such requests fail.
 
-use std::{borrow::Cow, sync::Arc, time::Duration};
+use std::{borrow::Cow, time::Duration};
 
 use kube_model::{custom, webhook::Converter};
-use mainstay_client::{Changes, Entry, Event};
+use kube_storage::Object;
 use serde_json::{Value, json};
 
 use crate::{
@@ -156,30 +156,15 @@ pub(crate) async fn stored<'v>(
     Ok(converted.into_iter().next().map_or(Cow::Borrowed(object), Cow::Owned))
 }
 
-/// Converts the objects in entries of the store to the version of a resource.
+/// Decodes stored objects, and converts them to the version of a resource.
 ///
 /// # Errors
-/// When the webhook fails.
-pub(crate) async fn entries<'e>(
-    shared: &Shared,
-    resource: &Resource,
-    entries: impl Iterator<Item = &'e mut Entry>,
-) -> Result<()> {
-    if resource.converter.is_none() {
-        return Ok(());
-    }
-    let entries: Vec<&mut Entry> = entries.collect();
-    let load = |entry: &&mut Entry| codec::load(resource, &entry.value, entry.mod_revision.0);
-    let mut objects = entries.iter().map(load).collect::<Result<Vec<_>>>()?;
+/// When one cannot be decoded, or the webhook fails.
+pub(crate) async fn load(shared: &Shared, resource: &Resource, stored: &[&Object]) -> Result<Vec<Value>> {
+    let load = |object: &&Object| codec::load(resource, &object.value, object.mod_revision.0);
+    let mut objects = stored.iter().map(load).collect::<Result<Vec<_>>>()?;
     bring(shared, resource, &mut objects).await?;
-    entries.into_iter().zip(&objects).try_for_each(|(entry, object)| put_back(resource, entry, object))
-}
-
-/// Replaces the object in an entry. Readers decrypt entries and may refuse unencrypted ones, so the new value
-/// is encrypted.
-fn put_back(resource: &Resource, entry: &mut Entry, object: &Value) -> Result<()> {
-    entry.value = codec::seal(resource, object.to_string().into_bytes())?.into();
-    Ok(())
+    Ok(objects)
 }
 
 /// Whether the objects of a resource are still stored and converted in the same way. A resource that is no longer
@@ -189,62 +174,19 @@ fn is_current(catalog: &Catalog, resource: &Resource) -> bool {
     now.is_none_or(|now| now.storage == resource.storage && now.converter == resource.converter)
 }
 
-/// Like [`entries`], for changes of the entries below a prefix. Other changes are dropped.
-///
 /// # Errors
-/// When the webhook fails. `Expired` when the definition has changed since the watch began: objects would be
-/// converted by its old state, so the client has to list them again.
-pub(crate) async fn changes(
-    shared: &Shared,
-    resource: &Resource,
-    prefix: &str,
-    changes: Arc<Changes>,
-) -> Result<Arc<Changes>> {
-    let is_concerned = || changes.events.iter().any(|event| event.key().starts_with(prefix.as_bytes()));
-    if resource.definition.is_some() && is_concerned() && !is_current(&shared.catalog(), resource) {
+/// `Expired` when the definition has changed since a watch began: objects would be converted by its old state, so the
+/// client has to list them again.
+pub(crate) fn check_current(shared: &Shared, resource: &Resource) -> Result<()> {
+    if resource.definition.is_some() && !is_current(&shared.catalog(), resource) {
         return Err(Status::expired("the versions of the resource have changed: list it again"));
     }
-    if resource.converter.is_none() {
-        return Ok(changes);
-    }
-    let mut changes = Changes::clone(&changes);
-    changes.events.retain(|event| event.key().starts_with(prefix.as_bytes()));
-    let concerned = changes.events.iter_mut().flat_map(|event| match event {
-        Event::Put { entry, previous } => Some(entry).into_iter().chain(previous),
-        Event::Delete { previous, .. } => None.into_iter().chain(previous),
-    });
-    entries(shared, resource, concerned).await?;
-    Ok(Arc::new(changes))
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use mainstay_client::Revision;
-
     use super::*;
-    use crate::encryption::Encryption;
-
-    #[test]
-    fn converted_entries_can_be_read_without_identity() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("encryption.json");
-        let config = json!({"kind": "EncryptionConfiguration", "apiVersion": "apiserver.config.k8s.io/v1", "resources": [{
-            "resources": ["configmaps"],
-            "providers": [{"aescbc": {"keys": [{"name": "k", "secret": "MDEyMzQ1Njc4OWFiY2RlZg=="}]}}],
-        }]});
-        std::fs::write(&file, config.to_string()).unwrap();
-        let mut resource = (**Catalog::built_in().resource("", "v1", "configmaps").unwrap()).clone();
-        Encryption::read(&file).unwrap().apply(&mut resource);
-
-        let object =
-            json!({"kind": "ConfigMap", "apiVersion": "v1", "metadata": {"name": "a"}, "data": {"b": "c"}});
-        let (create_revision, mod_revision) = (Revision(1), Revision(7));
-        let (key, value) = ("a".into(), object.to_string().into());
-        let mut entry = Entry { key, value, create_revision, mod_revision, version: 2, lease: None };
-        assert!(codec::load(&resource, &entry.value, 7).is_err());
-        put_back(&resource, &mut entry, &object).unwrap();
-        assert_eq!(codec::load(&resource, &entry.value, 7).unwrap()["data"], object["data"]);
-    }
 
     #[test]
     fn watches_end_when_objects_are_stored_in_another_version() {
@@ -274,7 +216,8 @@ mod tests {
     #[test]
     fn replies_of_converters_are_checked() {
         let old = json!({"kind": "T", "apiVersion": "g/v1", "metadata": {"name": "a", "uid": "u", "labels": {"a": "b"}}, "x": 1});
-        let read = |response: Value| read(&converter(), json!({"response": response}), "q", &[&old], "g/v2");
+        let read =
+            |response: Value| super::read(&converter(), json!({"response": response}), "q", &[&old], "g/v2");
         let new = json!({"kind": "T", "apiVersion": "g/v2", "metadata": {"name": "a", "uid": "u", "annotations": {"c": "d"}, "generation": 9}, "y": 1});
         let good = json!({"uid": "q", "result": {"status": "Success"}, "convertedObjects": [new]});
         assert_eq!(

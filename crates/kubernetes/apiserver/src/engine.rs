@@ -11,7 +11,6 @@ mod patch;
 mod reviews;
 mod scale;
 mod subresources;
-mod told;
 mod update;
 mod watch;
 mod write;
@@ -22,7 +21,7 @@ use std::{
     time::Duration,
 };
 
-use mainstay_client::{Entry, Lease, Revision};
+use kube_storage::{Entry, LeaseId, Revision};
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -43,12 +42,11 @@ pub(crate) use create::{create, generated, prepared};
 pub(crate) use delete::{Deletion, FOREGROUND, ORPHAN, delete, delete_collection};
 pub(crate) use finish::new_uid;
 pub(crate) use kube_model::{fields::with_node, user::user_info};
-pub(crate) use list::{list, list_copied};
+pub(crate) use list::{Listed, get, list};
 pub(crate) use patch::{PatchKind, patch};
 pub(crate) use reviews::review;
 pub(crate) use scale::scale_of;
 pub(crate) use subresources::{ask_node, create_below, get_below, is_of_node};
-pub(crate) use told::Told;
 pub(crate) use update::update;
 pub(crate) use watch::{Watching, watch};
 
@@ -143,7 +141,7 @@ impl<'a> Call<'a> {
         if name.is_empty() || name.contains('/') || self.namespace().contains('/') {
             return Ok(None);
         }
-        let Some(entry) = self.shared.store.client.get(self.key(name)).await? else { return Ok(None) };
+        let Some(entry) = self.shared.store.get(self.key(name)).await? else { return Ok(None) };
         let mut object = self.load(&entry)?;
         converters::bring(self.shared, self.resource, std::slice::from_mut(&mut object)).await?;
         Ok(Some(object))
@@ -184,9 +182,13 @@ impl<'a> Call<'a> {
     }
 
     /// The lease that the object is stored with. Only events have one.
-    async fn lease(&self) -> Result<Option<Lease>> {
+    async fn lease(&self) -> Result<Option<LeaseId>> {
         let is_event = self.resource.storage.path == "events";
-        Ok(if is_event { Some(self.shared.event_lease().await?) } else { None })
+        Ok(if is_event {
+            Some(self.shared.store.shared_lease(self.shared.settings.event_ttl).await?)
+        } else {
+            None
+        })
     }
 
     /// The stored form of an object.

@@ -1,77 +1,78 @@
 //! Handles HTTP requests: authenticates, authorizes, and calls the engine.
 
+mod pages;
+mod reply;
+mod resources;
+mod weight;
+
 use std::{
-    future::Future,
-    io,
-    pin::Pin,
     rc::Rc,
     sync::Arc,
-    task::{Context, Poll, ready},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
-use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header, request::Parts};
-use hyper::body::{Body as HttpBody, Frame};
-use serde_json::Value;
+use http::{HeaderValue, Method, Request, header, request::Parts};
+use hyper::body::Body;
 use serve::{Answer, Peer, RequestBody};
 use tokio::time::timeout;
 
+use self::{reply::Reply, resources::Incoming, weight::Weighed};
 use crate::{
     audit::{Audit, Trail},
     auth::{authenticate, authorize, impersonate},
     catalog::{Catalog, Encoding, Resource, Schema},
     cel::span,
-    codec::{self, read_body},
-    discovery,
-    engine::{self, Call, Deletion, PatchKind, Watching, Written},
     health,
-    media::{self, Form, Media, Offer, View},
-    openapi, openapi_v2,
+    media::{self, Offer, View},
+    metrics::{Labels, Measured},
     query::Query,
     request::Target,
     shared::Shared,
     status::{Result, Status},
-    version, view,
 };
 
 /// Largest request body in bytes, as in Kubernetes.
 const BODY_MAX: usize = 3 << 20;
-/// Limits of `Warning` headers: the characters of all of them, those of one if all are too long, and their number.
-const WARNINGS_LENGTH_MAX: usize = 4 << 10;
-const WARNING_MAX: usize = 256;
-const WARNINGS_MAX: usize = 16;
+const AUDIT_ID: header::HeaderName = header::HeaderName::from_static("audit-id");
 
 /// Answers any request.
 pub(crate) async fn answer(shared: Arc<Shared>, peer: Rc<Peer>, request: Request<RequestBody>) -> Answer {
     let (parts, body) = request.into_parts();
     let query = Query::parse(parts.uri.query().unwrap_or_default());
-    let Some(audit) = &shared.audit else {
-        return serve(&shared, &peer, &parts, &query, body, None)
-            .await
-            .unwrap_or_else(|status| refusal(&status));
-    };
-    let mut record = match audit.begin(&parts, &peer, &query) {
+    let mut record = match shared.audit.as_ref().map(|audit| audit.begin(&parts, &peer, &query)).transpose() {
         Ok(record) => record,
-        Err(status) => return refusal(&status),
+        Err(status) => return Reply::refusal(&status).into(),
     };
-    let served = serve(&shared, &peer, &parts, &query, body, Some((audit, &record.trail))).await;
-    let mut answer = served.unwrap_or_else(|status| refusal(&status));
-    if let Ok(id) = HeaderValue::from_str(&record.trail.id) {
-        answer.response.headers_mut().insert("audit-id", id);
+    let audit = shared.audit.as_ref().zip(record.as_ref().map(|record| &record.trail));
+    let mut measured = None;
+    let served = serve(&shared, &peer, parts, query, body, audit, &mut measured).await;
+    let mut answer = served.unwrap_or_else(|status| Reply::refusal(&status).into());
+    let code = answer.response.status().as_u16();
+    if let Some(measured) = &mut measured {
+        (measured.code, measured.bytes) =
+            (code, usize::try_from(answer.response.size_hint().lower()).unwrap_or_default());
     }
-    record.code = answer.response.status().as_u16();
+    if let Some(record) = &mut record {
+        record.code = code;
+        answer
+            .response
+            .headers_mut()
+            .extend(HeaderValue::from_str(&record.trail.id).map(|id| (AUDIT_ID, id)));
+    }
     answer
 }
 
+/// `measured` is set once the request is authorized and its labels are known.
 async fn serve(
     shared: &Arc<Shared>,
     peer: &Peer,
-    parts: &Parts,
-    query: &Query,
+    parts: Parts,
+    query: Query,
     body: RequestBody,
-    audit: Option<(&Audit, &Trail)>,
+    audit: Option<(&Audit, &Arc<Trail>)>,
+    measured: &mut Option<Measured>,
 ) -> Result<Answer> {
+    let begun = Instant::now();
     let user = authenticate(shared, peer, &parts.headers).await?;
     let asking = audit.map(|_| user.clone());
     let acting = impersonate(shared, user, &parts.headers);
@@ -80,79 +81,141 @@ async fn serve(
         trail.identify(audit, asking, acting.as_ref().unwrap_or(asking))?;
     }
     let user = acting?;
-    let target = Target::read(&parts.method, parts.uri.path(), query);
-    authorize(shared, &user, &target.narrowed(query))?;
-    let trail = audit.map(|(_, trail)| trail);
-    if let Some(trail) = trail {
+    let target = Target::read(&parts.method, parts.uri.path(), &query);
+    let narrowed = target.narrowed(&query);
+    authorize(shared, &user, &narrowed)?;
+    let trail = audit.map(|(_, trail)| Arc::clone(trail));
+    if let Some(trail) = &trail {
         trail.allow();
     }
-    if health::is_about(&target.path) {
-        return Ok(health::answer(shared, &target.path, query).await);
-    }
     if !target.is_resource {
-        return page(shared, parts, query, &target.path);
+        let labels = |name: &str| Labels {
+            resource: None,
+            subresource: name.to_owned(),
+            scope: "",
+            verb: "GET",
+            is_dry_run: false,
+        };
+        *measured = pages::label(&target.path).map(|name| shared.metrics.begin(labels(name), begun));
+        return page(shared, parts, query, target.path).await;
     }
-    let catalog = shared.served();
-    let resource = catalog
-        .resource(&target.group, &target.version, &target.resource)
-        .ok_or_else(|| unknown_resource(&catalog, &target))?;
-    if !is_place(resource, &target) {
+    let resource = route(&shared.served(), &target)?;
+    let measure = measured.insert(shared.metrics.begin(labels(&resource, &narrowed, &parts, &query), begun));
+    let mut offer = Offer::objects(matches!(resource.schema, Schema::BuiltIn(_)));
+    if resource.storage.encoding == Encoding::Nowhere && target.verb == "create" {
+        offer.views = &[View::Whole, View::Metadata];
+    }
+    let form = media::negotiate(&parts.headers, &query, offer)?;
+    let request = Incoming {
+        shared: Arc::clone(shared),
+        resource,
+        target,
+        query,
+        user,
+        headers: parts.headers,
+        form,
+        trail,
+    };
+    if request.target.verb != "watch" {
+        return limited(request, body, measure).await.map(Answer::from);
+    }
+    let (head, watching) = match is_light(&request, &[]) {
+        true => request.watch().await?,
+        false => shared.workers.run(0, async move || request.watch().await).await?,
+    };
+    let measured = measured.take().expect("it was set above");
+    Ok(head.stream(watching, measured.into_watch()))
+}
+
+async fn page(shared: &Arc<Shared>, parts: Parts, query: Query, path: String) -> Result<Answer> {
+    time_of(&query, Duration::ZERO)?;
+    if health::is_about(&path) {
+        return Ok(health::answer(shared, &path, &query).await);
+    }
+    if !matches!(parts.method, Method::GET | Method::HEAD) {
+        return Err(Status::method_not_allowed());
+    }
+    if path == "/version" {
+        return pages::answer(shared, &parts.headers, &query, &path).map(Answer::from);
+    }
+    // The other pages grow with the number of definitions.
+    let own = Arc::clone(shared);
+    shared
+        .workers
+        .run(0, async move || pages::answer(&own, &parts.headers, &query, &path))
+        .await
+        .map(Answer::from)
+}
+
+/// Serves a request other than a watch, within the limits of time and of requests in flight.
+async fn limited(request: Incoming, body: RequestBody, measured: &mut Measured) -> Result<Reply> {
+    let shared = Arc::clone(&request.shared);
+    let time = time_of(&request.query, shared.settings.request_timeout)?;
+    let is_read = matches!(request.target.verb.as_ref(), "get" | "list");
+    let slot = shared.in_flight.enter(&request.user, is_read, time).await;
+    let _slot = (slot.inspect_err(|_| measured.is_terminated = true)?, shared.metrics.in_flight(is_read));
+    let served = timeout(time, async {
+        let body = if is_read { Vec::new() } else { read_all(body).await? };
+        match is_light(&request, &body) {
+            true => request.run(&body).await,
+            false => shared.workers.run(body.len(), async move || request.run(&body).await).await,
+        }
+    });
+    served.await.unwrap_or_else(|_| {
+        measured.is_terminated = true;
+        Err(Status::timeout())
+    })
+}
+
+fn is_light(request: &Incoming, body: &[u8]) -> bool {
+    let Incoming { shared, resource, target, query, .. } = request;
+    Weighed { store: &shared.store, catalog: &shared.catalog(), resource, target, query }.is_light(body)
+}
+
+fn labels(resource: &Arc<Resource>, target: &Target, parts: &Parts, query: &Query) -> Labels {
+    let is_apply = || {
+        parts
+            .headers
+            .get(header::CONTENT_TYPE)
+            .is_some_and(|kind| kind.as_bytes().starts_with(b"application/apply-patch"))
+    };
+    let verb = match target.verb.as_ref() {
+        "get" => "GET",
+        "list" => "LIST",
+        "watch" => "WATCH",
+        "create" => "POST",
+        "update" => "PUT",
+        "patch" if is_apply() => "APPLY",
+        "patch" => "PATCH",
+        "delete" | "deletecollection" => "DELETE",
+        _ => "other",
+    };
+    let scope = match (target.name.is_empty() && verb != "POST", target.namespace.is_empty()) {
+        (false, _) => "resource",
+        (true, false) => "namespace",
+        (true, true) => "cluster",
+    };
+    let is_dry_run = query.get("dryRun") == Some("All");
+    Labels {
+        resource: Some(Arc::clone(resource)),
+        subresource: target.subresource.clone(),
+        scope,
+        verb,
+        is_dry_run,
+    }
+}
+
+/// The resource of a request, if it serves this path and verb.
+fn route(catalog: &Catalog, target: &Target) -> Result<Arc<Resource>> {
+    let resource = catalog.resource(&target.group, &target.version, &target.resource);
+    let resource = resource.ok_or_else(|| unknown_resource(catalog, target))?;
+    if !is_place(resource, target) {
         // A request without a namespace can only list and watch.
         let is_list = resource.namespaced && target.namespace.is_empty() && target.name.is_empty();
         return Err(if is_list { Status::method_not_allowed() } else { Status::unknown_path() });
     }
-    check_verb(resource, &target)?;
-    let agent = agent(&parts.headers);
-    let call = Call::new(shared, resource, &target, query, &user, agent)?;
-    for warning in [kube_validation::Rules::of(resource).deprecated, &resource.deprecation] {
-        if !warning.is_empty() {
-            call.warn(warning);
-        }
-    }
-    let pretty = if query.has("pretty") { query.flag("pretty") } else { view::is_for_people(agent) };
-    let protobuf = matches!(resource.schema, Schema::BuiltIn(_));
-    let form = media::negotiate(&parts.headers, pretty, Offer::objects(protobuf))?;
-    let request = Incoming { shared, resource, parts, call: &call, form, trail };
-    let mut answer = match target.verb.as_ref() {
-        "watch" => request.run(body).await?,
-        _ => {
-            let time = time_of(query, shared.settings.request_timeout)?;
-            let _slot = shared.in_flight.enter(&user, &target.verb, time).await?;
-            let answer = timeout(time, request.run(body)).await;
-            answer.unwrap_or_else(|_| Err(Status::timeout()))?
-        }
-    };
-    warn(&mut answer, &call.take_warnings());
-    Ok(answer)
-}
-
-/// The time that a request may take. Clients can specify less than `most`, which is zero for no limit.
-fn time_of(query: &Query, most: Duration) -> Result<Duration> {
-    let most = if most.is_zero() { Duration::MAX } else { most };
-    let Some(text) = query.get("timeout") else { return Ok(most) };
-    let nanos = span(text).ok_or_else(|| {
-        let why = format!("invalid timeout specified in the request URL - time: invalid duration {text:?}");
-        Status::bad_request(why)
-    })?;
-    let wanted = u64::try_from(nanos).ok().filter(|nanos| *nanos > 0);
-    Ok(wanted.map_or(most, |nanos| Duration::from_nanos(nanos).min(most)))
-}
-
-/// Adds `Warning` headers to a response.
-fn warn(answer: &mut Answer, warnings: &[String]) {
-    let length: usize = warnings.iter().map(|warning| warning.chars().count()).sum();
-    let most = if length <= WARNINGS_LENGTH_MAX { length } else { WARNING_MAX };
-    for warning in warnings.iter().take(WARNINGS_MAX) {
-        let text: String = warning.chars().filter(|letter| !letter.is_control()).take(most).collect();
-        let text = text.replace('\\', "\\\\").replace('"', "\\\"");
-        if let Ok(value) = HeaderValue::from_str(&format!("299 - \"{text}\"")) {
-            answer.response.headers_mut().append(header::WARNING, value);
-        }
-    }
-}
-
-fn agent(headers: &HeaderMap) -> &str {
-    headers.get(header::USER_AGENT).and_then(|value| value.to_str().ok()).unwrap_or("unknown")
+    check_verb(resource, target)?;
+    Ok(Arc::clone(resource))
 }
 
 /// The error for an unknown resource. As in Kubernetes, it differs between built-in groups and groups of definitions.
@@ -193,126 +256,16 @@ fn check_verb(resource: &Resource, target: &Target) -> Result<()> {
     if verbs.contains(&target.verb.as_ref()) { Ok(()) } else { Err(Status::method_not_allowed()) }
 }
 
-/// An authorized request for a resource.
-struct Incoming<'a> {
-    shared: &'a Arc<Shared>,
-    resource: &'a Arc<Resource>,
-    parts: &'a Parts,
-    call: &'a Call<'a>,
-    form: Form,
-    trail: Option<&'a Trail>,
-}
-
-impl Incoming<'_> {
-    async fn run(&self, body: RequestBody) -> Result<Answer> {
-        let (call, target) = (self.call, self.call.target);
-        if engine::is_of_node(call) {
-            engine::ask_node(call).await?;
-            return Ok(answered(StatusCode::NO_CONTENT, Bytes::new(), self.form.content_type()));
-        }
-        match target.verb.as_ref() {
-            "get" if !target.subresource.is_empty() => {
-                self.object(StatusCode::OK, engine::get_below(call).await?)
-            }
-            "get" => {
-                let object = call.read(&target.name).await?.ok_or_else(|| call.not_found())?;
-                self.object(StatusCode::OK, object)
-            }
-            "list" => {
-                let Form { media, view, pretty } = self.form;
-                let is_plain = view == View::Whole && media != Media::Yaml && !pretty;
-                let is_copied = is_plain && !self.trail.is_some_and(Trail::wants_answer);
-                if let (true, Schema::BuiltIn(id)) = (is_copied, &self.resource.schema) {
-                    let bytes = engine::list_copied(call, *id, media).await?;
-                    return Ok(answered(StatusCode::OK, bytes, self.form.content_type()));
-                }
-                let listed = engine::list(call).await?;
-                let metadata = listed.metadata();
-                self.written(
-                    StatusCode::OK,
-                    &view::list(self.resource, self.form.view, listed.items, metadata),
-                )
-            }
-            "watch" => {
-                let watching =
-                    engine::watch(call, Arc::clone(self.shared), Arc::clone(self.resource), self.form)
-                        .await?;
-                Ok(streamed(watching, self.form.media))
-            }
-            "delete" | "deletecollection" => self.delete(read_all(body).await?).await,
-            _ => self.write(read_all(body).await?).await,
-        }
-    }
-
-    async fn write(&self, bytes: Vec<u8>) -> Result<Answer> {
-        let (call, target) = (self.call, self.call.target);
-        if target.verb == "patch" {
-            let kind = PatchKind::of_body(&self.parts.headers)?;
-            if let Some(trail) = self.trail {
-                trail.sent(|| crate::yaml::read(&bytes).unwrap_or_default());
-            }
-            return self.finish(engine::patch(call, kind, &bytes).await?);
-        }
-        let media = media::of_body(&self.parts.headers)?;
-        let (kind, version) = match self.resource.subresource(&target.subresource) {
-            Some(sub) if !sub.version.is_empty() => {
-                (sub.kind.as_str(), crate::catalog::api_version(&sub.group, &sub.version))
-            }
-            Some(sub) => (sub.kind.as_str(), self.resource.api_version()),
-            None => (self.resource.kind.as_str(), self.resource.api_version()),
-        };
-        let body = read_body(media, &bytes, kind, &version)?;
-        if let Some(trail) = self.trail {
-            trail.name(crate::object::name(&body.object));
-            trail.sent(|| body.object.clone());
-        }
-        match target.verb.as_ref() {
-            "create" if !target.subresource.is_empty() => {
-                self.finish(engine::create_below(call, body).await?)
-            }
-            "create" if self.resource.storage.encoding == Encoding::Nowhere => {
-                self.object(StatusCode::CREATED, engine::review(call, body).await?)
-            }
-            "create" => self.finish(engine::create(call, body).await?),
-            _ => self.finish(engine::update(call, body).await?),
-        }
-    }
-
-    async fn delete(&self, bytes: Vec<u8>) -> Result<Answer> {
-        let body = match bytes.is_empty() {
-            true => None,
-            false => {
-                Some(read_body(media::of_body(&self.parts.headers)?, &bytes, "DeleteOptions", "v1")?.object)
-            }
-        };
-        let deletion = Deletion::read(self.call, body.as_ref())?;
-        if self.call.target.verb == "delete" {
-            return self.object(StatusCode::OK, engine::delete(self.call, &deletion).await?);
-        }
-        self.written(StatusCode::OK, &engine::delete_collection(self.call, &deletion).await?)
-    }
-
-    fn finish(&self, written: Written) -> Result<Answer> {
-        let code = if written.created { StatusCode::CREATED } else { StatusCode::OK };
-        let mut answer = self.object(code, written.object)?;
-        warn(&mut answer, &written.warnings);
-        Ok(answer)
-    }
-
-    fn object(&self, code: StatusCode, object: Value) -> Result<Answer> {
-        // The response can also be a `Status` or another kind, which cannot be shown as a table.
-        let is_own = object["kind"] == *self.resource.kind;
-        let object = if is_own { view::one(self.resource, self.form.view, object, true) } else { object };
-        self.written(code, &object)
-    }
-
-    fn written(&self, code: StatusCode, object: &Value) -> Result<Answer> {
-        if let Some(trail) = self.trail {
-            trail.answered(object);
-        }
-        let bytes = codec::write(self.form.media, object, self.form.pretty)?;
-        Ok(answered(code, bytes, self.form.content_type()))
-    }
+/// The time that a request may take. Clients can specify less than `most`, which is zero for no limit.
+fn time_of(query: &Query, most: Duration) -> Result<Duration> {
+    let most = if most.is_zero() { Duration::MAX } else { most };
+    let Some(text) = query.get("timeout") else { return Ok(most) };
+    let nanos = span(text).ok_or_else(|| {
+        let why = format!("invalid timeout specified in the request URL - time: invalid duration {text:?}");
+        Status::bad_request(why)
+    })?;
+    let wanted = u64::try_from(nanos).ok().filter(|nanos| *nanos > 0);
+    Ok(wanted.map_or(most, |nanos| Duration::from_nanos(nanos).min(most)))
 }
 
 async fn read_all(mut body: RequestBody) -> Result<Vec<u8>> {
@@ -326,135 +279,6 @@ async fn read_all(mut body: RequestBody) -> Result<Vec<u8>> {
         bytes.extend_from_slice(&piece);
     }
     Ok(bytes)
-}
-
-/// Handles paths that are not resources: discovery, OpenAPI and version.
-fn page(shared: &Shared, parts: &Parts, query: &Query, path: &str) -> Result<Answer> {
-    if !matches!(parts.method, Method::GET | Method::HEAD) {
-        return Err(Status::method_not_allowed());
-    }
-    let catalog = shared.served();
-    let words: Vec<&str> = path.split('/').filter(|word| !word.is_empty()).collect();
-    if words == ["openapi", "v2"] {
-        return Ok(old_schemas(&catalog, &parts.headers));
-    }
-    let offer = match words[..] {
-        ["api"] | ["apis"] => Offer { protobuf: false, views: &[View::Whole, View::Discovery] },
-        _ => Offer::PLAIN,
-    };
-    let pretty = query.flag("pretty") || view::is_for_people(agent(&parts.headers));
-    let form = media::negotiate(&parts.headers, pretty, offer)?;
-    let version_of = |group: &str, version: &str| catalog.version(group, version).ok_or_else(Status::nowhere);
-    let object = match words[..] {
-        [] => paths(&catalog),
-        ["version"] => version::version(),
-        ["api"] | ["apis"] if form.view == View::Discovery => {
-            discovery::aggregated(&catalog, words[0] == "api")
-        }
-        ["api"] => discovery::core_versions(&shared.address),
-        ["apis"] => discovery::groups(&catalog),
-        ["api", version] => discovery::resources("", version_of("", version)?),
-        ["apis", group] => discovery::group(catalog.group(group).ok_or_else(Status::nowhere)?),
-        ["apis", group, version] => discovery::resources(group, version_of(group, version)?),
-        ["openapi", "v3"] => openapi::index(&catalog),
-        ["openapi", "v3", "api", version] => openapi::document(version_of("", version)?),
-        ["openapi", "v3", "apis", group, version] => openapi::document(version_of(group, version)?),
-        _ => return Err(Status::nowhere()),
-    };
-    // As upstream, the version is always written for people.
-    let bytes = codec::write(form.media, &object, form.pretty || words == ["version"])?;
-    let mut answer = answered(StatusCode::OK, bytes, form.content_type());
-    if form.view == View::Discovery {
-        let kind = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
-        answer.response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
-        answer.response.headers_mut().insert(header::VARY, HeaderValue::from_static("Accept"));
-    }
-    Ok(answer)
-}
-
-/// `/openapi/v2`, which has special media types.
-fn old_schemas(catalog: &Catalog, headers: &HeaderMap) -> Answer {
-    let accept = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    match openapi_v2::wants_protobuf(accept) {
-        true => {
-            let kind = HeaderValue::from_static(openapi_v2::PROTOBUF);
-            answered(StatusCode::OK, openapi_v2::encoded(catalog), kind)
-        }
-        false => {
-            let kind = HeaderValue::from_static(Media::Json.name());
-            answered(StatusCode::OK, openapi_v2::document(catalog).to_string(), kind)
-        }
-    }
-}
-
-/// `/`: the list of paths.
-fn paths(catalog: &Catalog) -> Value {
-    let mut paths = vec!["/api".to_owned(), "/api/v1".to_owned(), "/apis".to_owned()];
-    for group in catalog.groups.iter().filter(|group| !group.name.is_empty()) {
-        paths.push(format!("/apis/{}", group.name));
-        paths.extend(group.versions.iter().map(|version| format!("/apis/{}/{}", group.name, version.name)));
-    }
-    paths.extend(["/healthz", "/livez", "/openapi/v3", "/readyz", "/version"].map(str::to_owned));
-    serde_json::json!({ "paths": paths })
-}
-
-fn answered(code: StatusCode, bytes: impl Into<Bytes>, kind: HeaderValue) -> Answer {
-    let mut response = Response::new(bytes.into());
-    *response.status_mut() = code;
-    response.headers_mut().insert(header::CONTENT_TYPE, kind);
-    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache, private"));
-    response.into()
-}
-
-/// An error as a `Status` object.
-fn refusal(status: &Status) -> Answer {
-    let code = StatusCode::from_u16(status.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    if *status == Status::nowhere() {
-        return answered(code, "404 page not found\n", HeaderValue::from_static("text/plain; charset=utf-8"));
-    }
-    let kind = HeaderValue::from_static(Media::Json.name());
-    let mut answer = answered(code, format!("{}\n", status.to_json()), kind);
-    let after = status.details.as_ref().map(|details| details.retry_after).filter(|after| *after > 0);
-    let after = after.or_else(|| (status.code == 429).then_some(1));
-    if let Some(after) = after {
-        answer.response.headers_mut().insert(header::RETRY_AFTER, after.into());
-    }
-    answer
-}
-
-/// A response that streams the events of a watch.
-fn streamed(watching: Watching, media: Media) -> Answer {
-    let kind = match media {
-        Media::Protobuf => "application/vnd.kubernetes.protobuf;stream=watch",
-        Media::Json | Media::Yaml => media::JSON,
-    };
-    let body: serve::Streamed = Box::pin(Events(Some(Box::pin(step(Box::new(watching))))));
-    let mut response = Response::new(body);
-    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
-    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache, private"));
-    response.into()
-}
-
-type Step = Pin<Box<dyn Future<Output = (Box<Watching>, Option<Bytes>)>>>;
-
-async fn step(mut watching: Box<Watching>) -> (Box<Watching>, Option<Bytes>) {
-    let piece = watching.next().await;
-    (watching, piece)
-}
-
-/// The body of a watch. `None` after its end.
-struct Events(Option<Step>);
-
-impl HttpBody for Events {
-    type Data = Bytes;
-    type Error = io::Error;
-
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
-        let Some(running) = &mut self.0 else { return Poll::Ready(None) };
-        let (watching, piece) = ready!(running.as_mut().poll(cx));
-        self.0 = piece.is_some().then(|| Box::pin(step(watching)) as Step);
-        Poll::Ready(piece.map(|piece| Ok(Frame::data(piece))))
-    }
 }
 
 #[cfg(test)]
@@ -540,15 +364,5 @@ mod tests {
         assert_eq!(name("fieldSelector=status.phase=Running,metadata.name==x"), "x");
         assert_eq!(name("fieldSelector=metadata.name!%3Dx"), "");
         assert_eq!(name("labelSelector=metadata.name%3Dx"), "");
-    }
-
-    #[test]
-    fn warnings_are_cut_only_if_they_are_too_long_together() {
-        let sent = |count: usize| {
-            let mut answer = Answer::text("");
-            warn(&mut answer, &vec!["w".repeat(1000); count]);
-            answer.response.headers()[header::WARNING].len() - "299 - \"\"".len()
-        };
-        assert_eq!((sent(4), sent(5)), (1000, WARNING_MAX));
     }
 }

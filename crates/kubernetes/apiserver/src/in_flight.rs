@@ -35,10 +35,10 @@ impl InFlight {
     pub(crate) async fn enter(
         &self,
         user: &User,
-        verb: &str,
+        is_read: bool,
         time: Duration,
     ) -> Result<Option<SemaphorePermit<'_>>> {
-        let slots = if matches!(verb, "get" | "list") { &self.reads } else { &self.writes };
+        let slots = if is_read { &self.reads } else { &self.writes };
         let Some(slots) = slots.as_ref().filter(|_| !user.is_in(MASTERS)) else { return Ok(None) };
         let slot = timeout(time / 4, slots.acquire()).await.ok().and_then(std::result::Result::ok);
         slot.map(Some).ok_or_else(Status::too_many_requests)

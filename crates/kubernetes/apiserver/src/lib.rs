@@ -10,22 +10,26 @@ mod background;
 mod cells;
 mod certificates;
 mod converters;
-mod copies;
 mod discovery;
 mod encryption;
 mod engine;
 mod handler;
 mod health;
 mod in_flight;
+mod list_options;
+mod list_writer;
 mod media;
+mod metrics;
 mod outbound;
 mod ranges;
 mod runtime_config;
 mod server;
 mod settings;
 mod shared;
-mod store;
+#[cfg(test)]
+mod testing;
 mod view;
+mod workers;
 
 use kube_cel as cel;
 use kube_model::{
@@ -35,7 +39,7 @@ use kube_model::{
 use kube_validation::{definitions, kinds};
 
 pub use server::{ApiServer, StartError, start};
-pub use settings::{Authorization, Command, Program, Settings};
+pub use settings::{Authorization, CONTROLLERS_VARIABLE, Command, Program, Settings};
 pub use version::KUBERNETES_VERSION;
 
 /// Reads the tables of the built-in kinds. [`start`] does this, too. To start faster, a program can call this on another

@@ -1,8 +1,11 @@
 //! Content negotiation: the form of requests and responses, from `Accept` and `Content-Type`.
 
-use http::{HeaderMap, HeaderValue, header};
+use http::{HeaderMap, header};
 
-use crate::status::{Result, Status};
+use crate::{
+    query::Query,
+    status::{Result, Status},
+};
 
 pub(crate) use kube_model::codec::{JSON, Media, PROTOBUF, YAML};
 
@@ -23,7 +26,7 @@ pub(crate) fn of_body(headers: &HeaderMap) -> Result<Media> {
 pub(crate) enum View {
     #[default]
     Whole,
-    /// `meta.k8s.io/v1` `Table`.
+    /// A `Table`, as `kubectl get` prints it.
     Table,
     /// Only the metadata, of one object or of a list.
     Metadata,
@@ -38,12 +41,22 @@ pub(crate) struct Form {
     pub(crate) view: View,
     /// With indentation, for people.
     pub(crate) pretty: bool,
+    /// Whether a table or metadata is in `meta.k8s.io/v1beta1`.
+    pub(crate) is_beta: bool,
+    pub(crate) include: Include,
 }
 
-impl Form {
-    pub(crate) fn content_type(self) -> HeaderValue {
-        HeaderValue::from_static(self.media.name())
-    }
+/// What a row of a table contains of its object.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Include {
+    None,
+    #[default]
+    Metadata,
+    Object,
+}
+
+pub(crate) fn agent(headers: &HeaderMap) -> &str {
+    headers.get(header::USER_AGENT).and_then(|value| value.to_str().ok()).unwrap_or("unknown")
 }
 
 /// The forms in which a response can be sent.
@@ -76,7 +89,10 @@ impl Offer {
 ///
 /// # Errors
 /// `NotAcceptable` when there is no such form.
-pub(crate) fn negotiate(headers: &HeaderMap, pretty: bool, offer: Offer) -> Result<Form> {
+pub(crate) fn negotiate(headers: &HeaderMap, query: &Query, offer: Offer) -> Result<Form> {
+    // Tools for people get indented JSON.
+    let is_for_people = || ["curl/", "Wget/", "Mozilla/"].iter().any(|tool| agent(headers).starts_with(tool));
+    let pretty = if query.has("pretty") { query.flag("pretty") } else { is_for_people() };
     let texts = headers.get_all(header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
     let ranges: Vec<&str> =
         texts.flat_map(|text| text.split(',')).map(str::trim).filter(|range| !range.is_empty()).collect();
@@ -84,8 +100,18 @@ pub(crate) fn negotiate(headers: &HeaderMap, pretty: bool, offer: Offer) -> Resu
         return Ok(Form { pretty, ..Form::default() });
     }
     let form = ranges.into_iter().filter_map(form_of).find(|form| offer.has(*form));
-    let form = form.map(|form| Form { pretty, ..form });
-    form.ok_or_else(|| Status::not_acceptable(if offer.protobuf { &ALL } else { &ALL[..2] }))
+    let form = form.ok_or_else(|| Status::not_acceptable(if offer.protobuf { &ALL } else { &ALL[..2] }))?;
+    let include = match query.get("includeObject").filter(|_| form.view == View::Table) {
+        None | Some("Metadata") => Include::Metadata,
+        Some("None") => Include::None,
+        Some("Object") => Include::Object,
+        Some(other) => {
+            return Err(Status::bad_request(format!(
+                "Unable to convert to Table as requested: includeObject: Invalid value: {other:?}: must be 'Metadata', 'Object', 'None', or empty"
+            )));
+        }
+    };
+    Ok(Form { pretty, include, ..form })
 }
 
 fn form_of(range: &str) -> Option<Form> {
@@ -100,12 +126,14 @@ fn form_of(range: &str) -> Option<Form> {
     let [(_, wanted), (_, group), (_, version)] = parameters;
     let view = match (wanted, group, version) {
         ("", ..) => View::Whole,
-        ("Table", "meta.k8s.io", "v1") => View::Table,
-        ("PartialObjectMetadata" | "PartialObjectMetadataList", "meta.k8s.io", "v1") => View::Metadata,
+        ("Table", "meta.k8s.io", "v1" | "v1beta1") => View::Table,
+        ("PartialObjectMetadata" | "PartialObjectMetadataList", "meta.k8s.io", "v1" | "v1beta1") => {
+            View::Metadata
+        }
         ("APIGroupDiscoveryList", "apidiscovery.k8s.io", "v2") => View::Discovery,
         _ => return None,
     };
-    Some(Form { media, view, pretty: false })
+    Some(Form { media, view, is_beta: version == "v1beta1", ..Form::default() })
 }
 
 #[cfg(test)]
@@ -115,7 +143,9 @@ mod tests {
     fn ask(accept: &str, protobuf: bool) -> Option<(Media, View)> {
         let mut headers = HeaderMap::new();
         headers.insert(header::ACCEPT, accept.parse().unwrap());
-        negotiate(&headers, false, Offer::objects(protobuf)).ok().map(|form| (form.media, form.view))
+        negotiate(&headers, &Query::default(), Offer::objects(protobuf))
+            .ok()
+            .map(|form| (form.media, form.view))
     }
 
     #[test]

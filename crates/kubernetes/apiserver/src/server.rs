@@ -9,6 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kube_storage::{Options, Store};
 use mainstay_client::{Client, Error};
 use serve::{Address, Listen, Listener, Routes, Traffic};
 use telemetry::log;
@@ -18,12 +19,13 @@ use crate::{
     audit::Audit,
     auth::{Accounts, Tokens},
     background,
+    catalog::Catalog,
     certificates::{self, Authority, CertificateError},
     encryption::Encryption,
     handler,
+    metrics::Metrics,
     settings::Settings,
     shared::{Secrets, Shared},
-    store::Store,
 };
 
 /// The directory in which kube-apiserver keeps generated certificates.
@@ -35,6 +37,8 @@ const STORE_WAIT: Duration = Duration::from_secs(20);
 const STORE_PAUSE: Duration = Duration::from_millis(100);
 /// Maximum number of network threads. More do not help, since requests mostly wait for the store.
 const THREADS_MAX: usize = 4;
+/// Maximum number of worker threads. Most of them wait, for the store or for a webhook.
+const WORKERS_MAX: usize = 1024;
 /// The stack of threads that handle objects, with room for the deepest object, schema and expression.
 pub(crate) const STACK_BYTES: usize = kube_model::object::STACK_BYTES;
 
@@ -225,7 +229,8 @@ fn addresses(settings: &Settings) -> Vec<IpAddr> {
 
 type Begun = (Arc<Shared>, oneshot::Sender<()>, JoinHandle<()>);
 
-/// Opens the store on a new thread, which then runs the background tasks.
+/// Opens the store on a new thread. That thread then talks to the store and fills the cache, and leaves all other work
+/// to the workers, so that health checks never wait for it.
 fn begin(
     settings: Settings,
     endpoints: mainstay_client::Settings,
@@ -233,33 +238,42 @@ fn begin(
     address: String,
     is_interrupted: &dyn Fn() -> bool,
 ) -> Result<Begun, StartError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.thread_name("worker").thread_stack_size(STACK_BYTES).max_blocking_threads(WORKERS_MAX);
+    let runtime = runtime.enable_all().build()?;
     let (opened, wait) = mpsc::channel();
     let (stop, mut stopped) = oneshot::channel::<()>();
     // The future is created on the thread that runs it, and does not have to be `Send`.
     let work = move || async move {
+        let built_in = Catalog::built_in();
+        let metrics = Arc::new(Metrics::new(&built_in));
+        let (prefix, uncached) = (settings.etcd_prefix.clone(), uncached_paths(&settings, &built_in));
+        let options = Options { prefix, uncached, observer: Some(Arc::clone(&metrics) as _) };
         let store = tokio::select! {
             _ = &mut stopped => return,
-            store = open_store(&endpoints, &settings.etcd_prefix) => store,
+            store = open_store(&endpoints, &options) => store,
         };
         let store = match store {
             Ok(store) => store,
             // The starting thread waits for the result.
             Err(error) => return drop(opened.send(Err(error))),
         };
-        let shared = Arc::new(Shared::new(settings, store, secrets, address));
+        let shared = Arc::new(Shared::new(settings, store, built_in, metrics, secrets, address));
         if opened.send(Ok(Arc::clone(&shared))).is_ok() {
             tokio::select! {
                 // An error means that the server was dropped.
                 _ = stopped => {}
-                () = background::run(shared) => {}
+                () = background::run(&shared) => {}
             }
         }
+        // Jobs use the timers of this runtime until they end.
+        let _ = tokio::time::timeout(GRACE, shared.workers.idle()).await;
     };
-    let background = thread::Builder::new()
-        .name("apiserver".into())
-        .stack_size(STACK_BYTES)
-        .spawn(move || runtime.block_on(work()))?;
+    let background =
+        thread::Builder::new().name("apiserver".into()).stack_size(STACK_BYTES).spawn(move || {
+            runtime.block_on(work());
+            runtime.shutdown_background();
+        })?;
     loop {
         match wait.recv_timeout(STORE_PAUSE) {
             Ok(Ok(shared)) => return Ok((shared, stop, background)),
@@ -273,11 +287,24 @@ fn begin(
     }
 }
 
+/// The paths in the store of the resources that `--watch-cache-sizes` turns off.
+fn uncached_paths(settings: &Settings, built_in: &Catalog) -> Vec<String> {
+    let path = |name: &String| {
+        let wanted = name.split_once('.').unwrap_or((name, ""));
+        let resource = built_in.preferred().find(|own| (own.plural.as_str(), own.group.as_str()) == wanted);
+        if resource.is_none() {
+            log!(Warn, "--watch-cache-sizes names no built-in resource", "resource" => name.as_str());
+        }
+        resource.map(|resource| resource.storage.path.clone())
+    };
+    settings.uncached.iter().filter_map(path).collect()
+}
+
 /// Opens the store, which may have been started at the same time as this server.
-async fn open_store(endpoints: &mainstay_client::Settings, prefix: &str) -> Result<Store, Error> {
+async fn open_store(endpoints: &mainstay_client::Settings, options: &Options) -> Result<Store, Error> {
     let (begun, mut is_logged) = (Instant::now(), false);
     loop {
-        let opened = async { Store::open(Client::connect(endpoints.clone()).await?, prefix).await };
+        let opened = async { Store::open(Client::connect(endpoints.clone()).await?, options.clone()).await };
         match opened.await {
             Err(Error::Unavailable { reason }) if begun.elapsed() < STORE_WAIT => {
                 if !std::mem::replace(&mut is_logged, true) {

@@ -14,6 +14,9 @@ use crate::{
 
 const FLAGS: &str = include_str!("../data/flags.tsv");
 
+/// Turns the controllers on or off. It is not a flag, because envtest chooses the flags.
+pub const CONTROLLERS_VARIABLE: &str = "MAINSTAY_CONTROLLERS";
+
 /// The name by which the program was called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Program {
@@ -99,6 +102,10 @@ pub struct Settings {
     pub reads_in_flight_max: u32,
     /// `--max-mutating-requests-inflight`; zero for no limit.
     pub writes_in_flight_max: u32,
+    /// Resources as `PLURAL` or `PLURAL.GROUP`, for which `--watch-cache-sizes` is zero.
+    pub uncached: Vec<String>,
+    /// Whether the server does the work of a controller manager, such as garbage collection.
+    pub controllers: bool,
     /// `--request-timeout`.
     pub request_timeout: Duration,
     /// Flags that were specified but have no effect.
@@ -178,6 +185,18 @@ impl Settings {
         }
         let settings = Given(given).settings(program, ignored)?;
         Ok(Command::Serve(Box::new(settings)))
+    }
+
+    /// Applies the value of [`CONTROLLERS_VARIABLE`]. An empty one changes nothing.
+    ///
+    /// # Errors
+    /// When it is neither true nor false.
+    pub fn choose_controllers(&mut self, value: &str) -> Result<(), String> {
+        if !value.trim().is_empty() {
+            self.controllers = boolean(value.trim())
+                .ok_or_else(|| format!("{CONTROLLERS_VARIABLE} must be true or false, not {value:?}"))?;
+        }
+        Ok(())
     }
 }
 
@@ -260,8 +279,10 @@ impl Given {
                 .map_or(Some(is_ours), |text| boolean(&text))
                 .ok_or("--allow-privileged must be true or false")?,
             runtime_config: RuntimeConfig::parse(&self.list("runtime-config"), &mut ignored)?,
-            reads_in_flight_max: self.parsed("max-requests-inflight", "0", "a number")?,
-            writes_in_flight_max: self.parsed("max-mutating-requests-inflight", "0", "a number")?,
+            reads_in_flight_max: self.parsed("max-requests-inflight", "400", "a number")?,
+            writes_in_flight_max: self.parsed("max-mutating-requests-inflight", "200", "a number")?,
+            uncached: self.uncached()?,
+            controllers: is_ours,
             request_timeout: duration(&self.text("request-timeout", "1m"))
                 .ok_or("--request-timeout must be a time such as 1m0s")?,
             ignored,
@@ -334,6 +355,20 @@ impl Given {
         }
     }
 
+    /// As in Kubernetes, all sizes other than zero mean the same.
+    fn uncached(&mut self) -> Result<Vec<String>, String> {
+        let mut sizes = BTreeMap::new();
+        for one in self.list("watch-cache-sizes") {
+            let size = one
+                .split_once('#')
+                .and_then(|(name, size)| Some((name.to_owned(), size.parse::<u64>().ok()?)));
+            sizes.extend([size.ok_or_else(|| {
+                format!("--watch-cache-sizes must be like events#0,leases.coordination.k8s.io#0, not {one:?}")
+            })?]);
+        }
+        Ok(sizes.into_iter().filter(|(_, size)| *size == 0).map(|(name, _)| name).collect())
+    }
+
     /// The longest lifetime of a token, within the limits of Kubernetes.
     fn token_time_max(&mut self) -> Result<Duration, String> {
         let time = duration(&self.text("service-account-max-token-expiration", "0"));
@@ -372,6 +407,10 @@ fn help(program: Program) -> String {
     for row in rows(FLAGS).filter(|row| row.get(2) == "works") {
         text.push_str(&format!("      --{:<28} {}\n", row.get(0), row.get(3)));
     }
+    text.push_str(&format!(
+        "\nEnvironment:\n      {CONTROLLERS_VARIABLE:<30} collect garbage, empty deleted namespaces, release claims, count quotas (default {})\n",
+        program == Program::Mainstay
+    ));
     text.push_str("\nOther flags of kube-apiserver have no effect here, and are accepted with a warning; those for authentication,\nauthorization, admission, TLS and audit webhooks are refused.\n");
     text
 }
@@ -436,6 +475,7 @@ mod tests {
             ("--data-dir d --service-account-max-token-expiration 59m", "between 1h and"),
             ("--data-dir d --service-cluster-ip-range fd00::/108", "one IPv4 network"),
             ("--data-dir d --service-node-port-range 5-4", "ports such as"),
+            ("--data-dir d --watch-cache-sizes pods", "like events#0"),
             ("word", "unexpected argument"),
         ] {
             let error = parse(Program::Mainstay, words).unwrap_err();

@@ -5,10 +5,10 @@ use std::{
         Arc, Mutex, PoisonError, RwLock,
         atomic::{AtomicBool, Ordering},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
-use mainstay_client::{Lease, Revision};
+use kube_storage::{Revision, Store};
 use serde_json::{Value, json};
 use telemetry::log;
 use tokio::{sync::watch, time::timeout};
@@ -19,19 +19,16 @@ use crate::{
     auth::{Accounts, Rights, Tokens},
     catalog::{Catalog, Resource},
     encryption::Encryption,
-    engine::{Addresses, Told},
+    engine::Addresses,
     in_flight::InFlight,
+    metrics::Metrics,
     object::{list, name, text},
     outbound::Outbound,
     settings::Settings,
     status::{Cause, Result, Status},
-    store::Store,
+    workers::Workers,
 };
 
-/// Limits of a lease that several events share: its age, and the number of events. The values are those of
-/// Kubernetes.
-const LEASE_TIME: Duration = Duration::from_secs(60);
-const LEASE_EVENTS: usize = 1000;
 /// Longest wait until a new definition or role takes effect. It usually takes milliseconds.
 const FORCE_MAX: Duration = Duration::from_secs(1);
 
@@ -64,7 +61,8 @@ pub(crate) struct Shared {
     /// `host:port`, as shown in discovery.
     pub(crate) address: String,
     pub(crate) addresses: Addresses,
-    pub(crate) told: Told,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) workers: Workers,
     encryption: Encryption,
     pub(crate) outbound: Outbound,
     pub(crate) hooks: Hooks,
@@ -75,7 +73,6 @@ pub(crate) struct Shared {
     catalog: RwLock<Arc<Catalog>>,
     served: RwLock<Arc<Catalog>>,
     rights: RwLock<Arc<Rights>>,
-    event_lease: Mutex<Option<(Lease, Instant, usize)>>,
     begun: AtomicBool,
     start_failure: Mutex<Option<String>>,
     /// Definitions and roles up to this revision are in effect.
@@ -86,10 +83,11 @@ impl Shared {
     pub(crate) fn new(
         settings: Settings,
         store: Store,
+        mut built_in: Catalog,
+        metrics: Arc<Metrics>,
         Secrets { tokens, accounts, encryption, audit }: Secrets,
         address: String,
     ) -> Shared {
-        let mut built_in = Catalog::built_in();
         for name in encryption.unmatched(&built_in) {
             log!(Warn, "the encryption configuration names a resource that does not exist", "resource" => name);
         }
@@ -104,7 +102,8 @@ impl Shared {
             audit,
             address,
             addresses: Addresses::default(),
-            told: Told::default(),
+            metrics,
+            workers: Workers::new(tokio::runtime::Handle::current()),
             encryption,
             outbound: Outbound::default(),
             hooks: Hooks::default(),
@@ -113,7 +112,6 @@ impl Shared {
             catalog: RwLock::new(Arc::new(built_in.clone())),
             built_in,
             rights: RwLock::default(),
-            event_lease: Mutex::default(),
             begun: AtomicBool::new(false),
             start_failure: Mutex::default(),
             in_force: watch::channel(Revision(0)).0,
@@ -187,23 +185,6 @@ impl Shared {
             // After a timeout, the change takes effect a little later.
             let _ = timeout(FORCE_MAX, seen.wait_for(|seen| *seen >= revision)).await;
         }
-    }
-
-    /// The lease for a new event.
-    pub(crate) async fn event_lease(&self) -> Result<Lease> {
-        let known = || {
-            let mut shared = self.event_lease.lock().unwrap_or_else(PoisonError::into_inner);
-            let (lease, since, events) = shared.as_mut()?;
-            *events += 1;
-            (since.elapsed() < LEASE_TIME && *events <= LEASE_EVENTS).then(|| lease.clone())
-        };
-        if let Some(lease) = known() {
-            return Ok(lease);
-        }
-        let lease = self.store.client.lease(self.settings.event_ttl + LEASE_TIME).await?;
-        let mut shared = self.event_lease.lock().unwrap_or_else(PoisonError::into_inner);
-        *shared = Some((lease.clone(), Instant::now(), 1));
-        Ok(lease)
     }
 
     /// Checks that no other definition in the group uses the names of a new one.

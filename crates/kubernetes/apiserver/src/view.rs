@@ -7,70 +7,82 @@ use crate::{
     cells,
     clock::Moment,
     jsonpath,
-    media::View,
-    object::copy,
+    media::{Form, Include, View},
 };
 
 /// Converts an object to the form that the client requests.
-pub(crate) fn one(resource: &Resource, view: View, object: Value, with_columns: bool) -> Value {
-    match view {
+pub(crate) fn one(resource: &Resource, form: Form, object: Value, with_columns: bool) -> Value {
+    match form.view {
         View::Whole | View::Discovery => object,
-        View::Metadata => metadata(&object),
+        View::Metadata => metadata(form, object),
         View::Table => {
-            let mut of_table = json!({});
-            copy(&object, &mut of_table, "metadata.resourceVersion");
-            let of_table = of_table["metadata"].take();
-            table(resource, &[object], if of_table.is_null() { json!({}) } else { of_table }, with_columns)
+            let version = object["metadata"].get("resourceVersion");
+            let of_table = version.map_or_else(|| json!({}), |version| json!({ "resourceVersion": version }));
+            let mut table = list(resource, form, vec![object], of_table);
+            if !with_columns {
+                table["columnDefinitions"] = Value::Null;
+            }
+            table
         }
     }
 }
 
 /// Converts a list to the form that the client requests.
-pub(crate) fn list(resource: &Resource, view: View, items: Vec<Value>, of_list: Value) -> Value {
-    match view {
-        View::Table => table(resource, &items, of_list, true),
-        View::Metadata => json!({
-            "kind": "PartialObjectMetadataList", "apiVersion": "meta.k8s.io/v1", "metadata": of_list,
-            "items": items.iter().map(metadata).collect::<Vec<_>>(),
-        }),
+pub(crate) fn list(resource: &Resource, form: Form, objects: Vec<Value>, of_list: Value) -> Value {
+    let (kind, version, field) = match form.view {
+        View::Table => ("Table", meta_version(form).to_owned(), "rows"),
+        View::Metadata => ("PartialObjectMetadataList", meta_version(form).to_owned(), "items"),
+        View::Whole | View::Discovery => (resource.list_kind.as_str(), resource.api_version(), "items"),
+    };
+    let mut list = json!({"kind": kind, "apiVersion": version, "metadata": of_list});
+    list[field] = objects.into_iter().map(|object| item(resource, form, object)).collect();
+    if form.view == View::Table {
+        let definition = |column: &Column| {
+            json!({"name": column.name, "type": column.kind, "format": column.format,
+                "description": column.description, "priority": column.priority})
+        };
+        list["columnDefinitions"] = resource.columns.iter().map(definition).collect();
+    }
+    list
+}
+
+/// Converts an object to an item of a list, or to a row of a table.
+pub(crate) fn item(resource: &Resource, form: Form, mut object: Value) -> Value {
+    match form.view {
+        View::Metadata => metadata(form, object),
+        View::Table => {
+            let now = Moment::now();
+            let cells: Value =
+                resource.columns.iter().map(|column| cell(resource, column, &object, now)).collect();
+            let object = match form.include {
+                Include::None => Value::Null,
+                Include::Metadata => metadata(form, object),
+                Include::Object => object,
+            };
+            Value::from_iter([("cells", cells), ("object", object)])
+        }
         View::Whole | View::Discovery => {
             // In a list of a built-in kind, the items have neither `kind` nor `apiVersion`.
-            let strip = matches!(resource.schema, Schema::BuiltIn(_));
-            let bare = |mut item: Value| {
-                if let (true, Value::Object(map)) = (strip, &mut item) {
-                    map.remove("kind");
-                    map.remove("apiVersion");
-                }
-                item
-            };
-            json!({
-                "kind": resource.list_kind, "apiVersion": resource.api_version(), "metadata": of_list,
-                "items": items.into_iter().map(bare).collect::<Vec<_>>(),
-            })
+            if let (Schema::BuiltIn(_), Value::Object(map)) = (&resource.schema, &mut object) {
+                map.remove("kind");
+                map.remove("apiVersion");
+            }
+            object
         }
     }
 }
 
-fn metadata(object: &Value) -> Value {
-    let metadata = object.get("metadata").cloned().unwrap_or_else(|| json!({}));
-    json!({"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": metadata})
+fn meta_version(form: Form) -> &'static str {
+    if form.is_beta { "meta.k8s.io/v1beta1" } else { "meta.k8s.io/v1" }
 }
 
-fn table(resource: &Resource, items: &[Value], of_list: Value, with_columns: bool) -> Value {
-    let now = Moment::now();
-    let definition = |column: &Column| {
-        json!({"name": column.name, "type": column.kind, "format": column.format,
-            "description": column.description, "priority": column.priority})
-    };
-    let columns: Vec<Value> =
-        if with_columns { resource.columns.iter().map(definition).collect() } else { Vec::new() };
-    let row = |object: &Value| {
-        let cells: Vec<Value> =
-            resource.columns.iter().map(|column| cell(resource, column, object, now)).collect();
-        json!({"cells": cells, "object": metadata(object)})
-    };
-    let rows: Vec<Value> = items.iter().map(row).collect();
-    json!({"kind": "Table", "apiVersion": "meta.k8s.io/v1", "metadata": of_list, "columnDefinitions": columns, "rows": rows})
+fn metadata(form: Form, mut object: Value) -> Value {
+    let metadata = object.get_mut("metadata").map_or_else(|| json!({}), Value::take);
+    Value::from_iter([
+        ("kind", "PartialObjectMetadata".into()),
+        ("apiVersion", meta_version(form).into()),
+        ("metadata", metadata),
+    ])
 }
 
 fn cell(resource: &Resource, column: &Column, object: &Value, now: Moment) -> Value {
@@ -86,11 +98,6 @@ fn cell(resource: &Resource, column: &Column, object: &Value, now: Moment) -> Va
     }
 }
 
-/// Whether the user agent is a tool for people. Such clients get indented JSON.
-pub(crate) fn is_for_people(agent: &str) -> bool {
-    ["curl/", "Wget/", "Mozilla/"].iter().any(|tool| agent.starts_with(tool))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -104,14 +111,22 @@ mod tests {
         let catalog = Catalog::built_in();
         let maps = catalog.resource("", "v1", "configmaps").unwrap();
         let object = json!({"kind": "ConfigMap", "apiVersion": "v1", "metadata": {"name": "a", "resourceVersion": "7"}, "data": {"x": "y"}});
-        let table = one(maps, View::Table, object.clone(), true);
+        let form = Form { view: View::Table, ..Form::default() };
+        let later =
+            one(maps, Form { include: Include::Object, is_beta: true, ..form }, object.clone(), false);
+        assert_eq!(
+            (&later["rows"][0]["object"], text(&later, "apiVersion")),
+            (&object, "meta.k8s.io/v1beta1")
+        );
+        assert_eq!(later.get("columnDefinitions"), Some(&Value::Null));
+        let table = one(maps, form, object.clone(), true);
         assert_eq!(table["rows"][0]["cells"], json!(["a", 1, "<unknown>"]));
         assert_eq!(table["rows"][0]["object"]["kind"], "PartialObjectMetadata");
         assert_eq!(
             (&table["metadata"]["resourceVersion"], table["columnDefinitions"].as_array().unwrap().len()),
             (&json!("7"), 3)
         );
-        let whole = list(maps, View::Whole, vec![object], json!({"resourceVersion": "9"}));
+        let whole = list(maps, Form::default(), vec![object], json!({"resourceVersion": "9"}));
         assert_eq!((&whole["kind"], text(&whole, "apiVersion")), (&json!("ConfigMapList"), "v1"));
         assert!(at(&whole["items"][0], "kind").is_none());
     }

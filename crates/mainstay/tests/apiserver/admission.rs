@@ -180,7 +180,7 @@ fn versions_are_converted() {
     assert_eq!(specs("v1"), [json!({"title": "Emma"}), json!({"title": "Persuasion"})]);
     assert_eq!(specs("v2"), [json!({"name": "Emma"}), json!({"name": "Persuasion"})]);
     // Selectors are about the version of the request.
-    let (_, list) = api.get(&format!("{}?fieldSelector=spec.name%3DEmma&limit=1", books("v2")));
+    let (_, list) = api.get(&format!("{}?fieldSelector=spec.name%3DEmma&limit=2", books("v2")));
     let found = list["items"].as_array().unwrap();
     assert_eq!((found.len(), &list["metadata"]["continue"]), (1, &Value::Null), "{list}");
     assert_eq!(found[0]["metadata"]["name"], "one");

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use mainstay_client::Revision;
+use kube_storage::Revision;
 use serde_json::Value;
 
 use crate::{background, shared::Shared};

@@ -42,7 +42,7 @@ async fn read(shared: &Shared, name: &str) -> Result<Value> {
     let known = shared.store.cache.any().get(&key).cloned();
     let entry = match known {
         Some(entry) => Some(entry),
-        None => shared.store.client.get(key).await?,
+        None => shared.store.get(key).await?,
     };
     let entry = entry.ok_or_else(|| Status::not_found(Named { group: "", kind: "namespaces" }, name))?;
     let mut namespace = codec::glance(resource, &entry.value, entry.mod_revision.0, &[])?;

@@ -6,7 +6,7 @@ use base64::{
     Engine,
     engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
 };
-use mainstay_client::Entry;
+use kube_storage::Entry;
 use rcgen::KeyPair;
 use rustls_pki_types::{PrivateKeyDer, pem::PemObject};
 use serde_json::{Value, json};
@@ -327,7 +327,7 @@ async fn find(
     if known.is_some() {
         return Ok(known);
     }
-    let entry = shared.store.client.get(key).await?;
+    let entry = shared.store.get(key).await?;
     Ok(entry.as_ref().map(load).transpose()?.filter(fits))
 }
 

@@ -1,7 +1,7 @@
 //! Compacts the history of the store regularly, as Kubernetes does. Every renewal of a lease adds a revision,
 //! and a full store refuses writes.
 
-use mainstay_client::Error;
+use kube_storage::Error;
 use telemetry::log;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -18,7 +18,7 @@ pub(super) async fn run(shared: &Shared) {
     loop {
         ticks.tick().await;
         let Some(revision) = last.replace(shared.store.cache.any().revision()) else { continue };
-        match shared.store.client.compact(revision).await {
+        match shared.store.compact(revision).await {
             // Another server has compacted the store, or nothing has changed.
             Ok(()) | Err(Error::Compacted { .. }) => {}
             Err(error) => log!(Warn, "the store cannot be compacted", "error" => error.to_string()),

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use mainstay_client::{Changes, Error, Event};
+use kube_storage::{Error, Event};
 use mainstay_controller::{Backoff, Priority, Queue};
 use serde_json::Value;
 use telemetry::log;
@@ -27,7 +27,6 @@ use crate::{
     codec,
     engine::{FOREGROUND, ORPHAN},
     object::{is_deleting, list, text},
-    settings::Program,
     shared::Shared,
     status::{Result, Status},
 };
@@ -110,7 +109,7 @@ struct Controllers {
 /// Follows the store until it is lost. That error is reported elsewhere.
 pub(super) async fn run(shared: &Arc<Shared>) {
     let mut controllers = Controllers {
-        all: shared.settings.program == Program::Mainstay,
+        all: shared.settings.controllers,
         shared: Arc::clone(shared),
         began: Instant::now(),
         queue: Queue::new(BACKOFF),
@@ -130,8 +129,7 @@ impl Controllers {
     /// Examines all objects, and then follows their changes. Returns whether to start again because changes
     /// were missed.
     async fn follow(&mut self) -> bool {
-        let state = self.shared.store.cache.any();
-        let mut changes = self.shared.store.cache.follow(state.revision());
+        let (state, mut changes) = self.shared.store.cache.follow();
         (self.owners, self.ending, self.limited, self.waiting, self.gone, self.unreadable) =
             Default::default();
         // Work that was running is never reported as done. The old queue would keep its keys forever.
@@ -237,7 +235,7 @@ impl Controllers {
         }
     }
 
-    fn changed(&mut self, changes: &Changes) {
+    fn changed(&mut self, events: &[Arc<Event>]) {
         for prefix in self.places.refresh(&self.shared) {
             // Another server may have served this resource earlier. Its first objects were then skipped here.
             let state = self.shared.store.cache.any();
@@ -245,13 +243,11 @@ impl Controllers {
                 self.written(&entry.key.to_string(), &entry.value, Priority::Normal);
             }
         }
-        for event in &changes.events {
-            let key = event.key().to_string();
-            match event {
-                Event::Put { entry, .. } => self.written(&key, &entry.value, Priority::Normal),
-                Event::Delete { previous, .. } => {
-                    self.deleted(&key, previous.as_ref().map(|entry| &entry.value[..]));
-                }
+        for event in events {
+            let key = event.key.to_string();
+            match &event.object {
+                Some(object) => self.written(&key, &object.value, Priority::Normal),
+                None => self.deleted(&key, event.previous.as_ref().map(|object| &object.value[..])),
             }
         }
     }

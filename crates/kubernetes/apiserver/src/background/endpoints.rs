@@ -3,10 +3,10 @@
 
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 
-use mainstay_client::Session;
+use kube_storage::Write;
 use serde_json::{Value, json};
 use telemetry::log;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::{cleaning, system};
 use crate::{
@@ -22,7 +22,8 @@ use crate::{
 const KEYS: &str = "masterleases/";
 /// How long the address of a crashed server stays in the endpoints.
 const LIFE: Duration = Duration::from_secs(15);
-const PAUSE: Duration = Duration::from_secs(10);
+/// The interval at which a server writes its key. It stays in the endpoints if one write fails.
+const PAUSE: Duration = Duration::from_secs(5);
 
 /// Never returns. Does nothing if other machines cannot reach this server's address.
 pub(super) async fn run(shared: &Arc<Shared>) {
@@ -31,10 +32,8 @@ pub(super) async fn run(shared: &Arc<Shared>) {
         return std::future::pending().await;
     };
     loop {
-        report(match shared.store.client.session(LIFE).await {
-            Ok(session) => stay(shared, own, &session).await,
-            Err(error) => Err(error.into()),
-        });
+        report(announce(shared, own).await);
+        report(show_all(shared).await);
         sleep(PAUSE).await;
     }
 }
@@ -45,20 +44,16 @@ fn report(result: Result<()>) {
     }
 }
 
-/// Keeps this server in the endpoints until its session is lost.
-async fn stay(shared: &Arc<Shared>, own: IpAddr, session: &Session) -> Result<()> {
+/// Writes the key of this server with a new lease, as kube-apiserver does.
+async fn announce(shared: &Shared, own: IpAddr) -> Result<()> {
     let (store, address) = (&shared.store, own.to_string());
     let record = json!({"kind": "Endpoints", "apiVersion": "v1", "metadata": {}, "subsets": [{"addresses": [{"ip": address}]}]});
     let record = codec::write(Media::Protobuf, &record, false)?;
     let key = store.own_key(&format!("{KEYS}{address}"));
-    let written = store.client.put(key, record).lease(session).await?;
-    store.cache.at_least(written).await?;
-    while !session.is_lost() {
-        // An error does not end the session. Otherwise the others would remove this server whenever the store has no leader.
-        report(show_all(shared).await);
-        // An error means that the pause has ended.
-        let _ = timeout(PAUSE, session.lost()).await;
-    }
+    let written = store.get(&key).await?.map(|entry| entry.mod_revision).unwrap_or_default();
+    store
+        .commit(Write { lease: Some(store.lease(LIFE).await?), ..Write::new((key, written), record) })
+        .await?;
     Ok(())
 }
 

@@ -106,7 +106,7 @@ pub(super) async fn examine(shared: &Shared, place: &Place, known: &Known) -> Re
 
 pub(super) async fn read(shared: &Shared, place: &Place) -> Result<Option<Value>> {
     let key = shared.store.key(&place.resource.storage, &place.namespace, &place.name);
-    let entry = shared.store.client.get(key).await?;
+    let entry = shared.store.get(key).await?;
     entry.map(|entry| codec::load(&place.resource, &entry.value, entry.mod_revision.0)).transpose()
 }
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use mainstay_client::{Compare, Op};
+use kube_storage::{Outcome, Revision, Write};
 use serde_json::{Value, json};
 use tokio::task::{JoinSet, yield_now};
 
@@ -17,7 +17,6 @@ use crate::{
     object::text,
     query::Query,
     request::Target,
-    settings::Program,
     shared::Shared,
     status::{Result, Status},
     tables,
@@ -60,7 +59,7 @@ pub(super) async fn make(shared: &Arc<Shared>) -> Result<()> {
         plurals.push(plural(text(&object, "kind")));
         roles.push(role(&mut object));
     }
-    if shared.settings.program == Program::Mainstay {
+    if shared.settings.controllers {
         // The controllers would also add these rules, but one role at a time. All rights would be loaded
         // again after each of them.
         aggregate(&mut roles);
@@ -103,22 +102,27 @@ async fn make_together(shared: &Shared, objects: &[Wanted]) -> Result<()> {
     let (user, query) = (itself(), Query::default());
     let mut commits = JoinSet::new();
     for part in objects.chunks(AT_ONCE) {
-        let mut txn = shared.store.client.txn();
+        let mut also = Vec::new();
         for (group, plural, object) in part {
             let resource = catalog.resource(group, "v1", plural).ok_or_else(Status::unknown_path)?;
             let (target, body) = creation(resource, object.clone());
             let call = Call::new(shared, resource, &target, &query, &user, "kube-apiserver")?;
             let (key, bytes) = engine::prepared(&call, body)?;
-            txn = txn.when(Compare::absent(&key)).then(Op::put(key, bytes));
+            also.push((key, bytes.into()));
         }
+        let Some((key, value)) = also.pop() else { continue };
+        let others = also.iter().map(|(key, _): &(String, _)| (key.clone(), Revision(0))).collect();
+        let (store, write) =
+            (shared.store.clone(), Write { seen: (key, Revision(0)), value, lease: None, others, also });
         // The next part is prepared while this one is written.
-        commits.spawn(async move { txn.idempotent().commit().await });
+        commits.spawn(async move { store.commit(write).await });
         yield_now().await;
     }
     while let Some(done) = commits.join_next().await {
-        let revision = done.map_err(Status::internal)??.revision;
-        // The cache then contains the objects, so that they are not created again.
-        shared.store.cache.at_least(revision).await?;
+        if let Outcome::Written(revision) = done.map_err(Status::internal)?? {
+            // The cache then contains the objects, so that they are not created again.
+            shared.store.cache.at_least(revision).await?;
+        }
     }
     Ok(())
 }

@@ -6,12 +6,13 @@
 use std::{collections::BTreeSet, net::Ipv4Addr};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use mainstay_client::{Revision, Value as Bytes};
+
+use kube_storage::{At, Revision, Seen, Value as Bytes};
 use serde_json::{Value, json};
 use telemetry::log;
 use tokio::sync::{Mutex, MutexGuard};
 
-use super::{Call, create::prepared, write::Seen};
+use super::{Call, create::prepared};
 use crate::{
     admission,
     catalog::{Catalog, Resource},
@@ -21,7 +22,6 @@ use crate::{
     query::Query,
     request::Target,
     status::{Cause, Result, Status},
-    store::At,
 };
 
 /// The key in which kube-apiserver stores the allocated node ports.
@@ -184,7 +184,7 @@ pub(super) async fn release(call: &Call<'_>, old: &Value, now: Option<&Value>, r
     let written = store.cache.any().get(&key).map(|entry| entry.mod_revision);
     // A newer record belongs to the next service with this address. If the removal fails, that service replaces the record.
     if let Some(written) = written.filter(|written| *written < revision)
-        && let Err(error) = store.client.delete_if(key, written).await
+        && let Err(error) = store.delete_if(key, written).await
     {
         log!(Warn, "cannot remove the record of an address", "address" => address, "error" => error.to_string());
     }

@@ -1,12 +1,9 @@
 //! Creates objects.
 
-use mainstay_client::Revision;
+use kube_storage::{Outcome, Revision, Seen};
 use serde_json::{Value, json};
 
-use super::{
-    Call, Written, finish, in_time, revision_of,
-    write::{Outcome, Seen, Write},
-};
+use super::{Call, Written, finish, in_time, revision_of, write::transaction};
 use crate::{
     admission,
     codec::{self, Body},
@@ -111,9 +108,9 @@ pub(super) async fn write_new(call: &Call<'_>, mut object: Value, applied: bool)
             return Err(Status { code: 500, reason: "", message, details: None });
         }
         let seen = (call.key(name(&object)), Revision(0));
-        let mut write = Write::new(seen, value, call.lease().await?, gift.as_ref(), charged.as_ref());
+        let mut write = transaction(seen, value, call.lease().await?, gift.as_ref(), charged.as_ref());
         write.others.extend(others);
-        match write.commit(&call.shared.store.client).await? {
+        match call.shared.store.commit(write).await? {
             Outcome::Written(revision) => {
                 call.shared.wait_for_force(call.resource, revision).await;
                 set(&mut object, "metadata.resourceVersion", revision.to_string());
@@ -140,7 +137,7 @@ async fn namespace_is_open(call: &Call<'_>, name: &str, asks: bool) -> Result<Op
     let entry = match known {
         Some(entry) => entry,
         None => {
-            let found = call.shared.store.client.get(&key).await?;
+            let found = call.shared.store.get(&key).await?;
             found.ok_or_else(|| Status::not_found(Named { group: "", kind: "namespaces" }, namespace))?
         }
     };
@@ -176,7 +173,7 @@ async fn definition_is_open(call: &Call<'_>, object: &str, asks: bool) -> Result
     if !asks {
         return Ok(Some((key, Revision(*revision))));
     }
-    let entry = call.shared.store.client.get(&key).await?.ok_or_else(Status::unknown_path)?;
+    let entry = call.shared.store.get(&key).await?.ok_or_else(Status::unknown_path)?;
     if object::is_deleting(&codec::glance(definitions, &entry.value, entry.mod_revision.0, &["metadata"])?) {
         return Err(refusal());
     }

@@ -1,20 +1,15 @@
 //! Deletes objects: immediately, after a grace period, or once all finalizers are removed.
 
+use kube_storage::{Error, Revision};
 use kube_validation::Rules;
-use mainstay_client::{Error, Revision};
 use serde_json::{Value, json};
 
-use super::{
-    Call,
-    addresses::release,
-    in_time, is_dry_run,
-    list::{limit_of, select},
-    revision_of,
-};
+use super::{Call, addresses::release, in_time, is_dry_run, list::select, revision_of};
 use crate::{
     admission,
     clock::Moment,
     kinds::DEFINITION_FINALIZER,
+    list_options::limit_of,
     object::{at, is_deleting, list, name, number, set, text},
     settings::Program,
     status::{Details, Result, Status},
@@ -218,12 +213,12 @@ pub(super) async fn remove(call: &Call<'_>, name: &str, deletion: &Deletion) -> 
                 Step::Waiting => (object, false),
             });
         }
-        let client = &call.shared.store.client;
+        let store = &call.shared.store;
         let (written, result): (std::result::Result<Revision, Error>, _) = match step {
             Step::Waiting => return Ok((object, false)),
-            Step::Gone => (client.delete_if(call.key(name), revision).await, (object, true)),
+            Step::Gone => (store.delete_if(call.key(name), revision).await, (object, true)),
             Step::Marked(marked) => (
-                client.update_if(call.key(name), revision, call.encode(&marked).await?).await,
+                store.update_if(call.key(name), revision, call.encode(&marked).await?).await,
                 (marked, false),
             ),
         };

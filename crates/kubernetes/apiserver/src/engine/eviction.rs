@@ -1,6 +1,7 @@
 //! Evicts pods. A pod is deleted if its disruption budget allows one more disruption, which is then recorded
 //! in the budget.
 
+use kube_storage::At;
 use serde_json::{Value, json};
 
 use super::{
@@ -16,7 +17,6 @@ use crate::{
     object::{at, is_deleting, list, name, number, set, text},
     selector::Selector,
     status::{Cause, Details, Result, Status},
-    store::At,
 };
 
 /// Attempts to update a budget, or to delete a pod, while other requests change it.
@@ -63,11 +63,10 @@ async fn charge(call: &Call<'_>, pod: &Value, dry_run: bool) -> Result<bool> {
         }
         let revision = revision_of(&budget)?.unwrap_or_default();
         let key = call.shared.store.key(&resource.storage, call.namespace(), name(&budget));
-        let written =
-            call.shared.store.client.update_if(key, revision, codec::store(resource, &budget)?).await;
+        let written = call.shared.store.update_if(key, revision, codec::store(resource, &budget)?).await;
         match written {
             Ok(_) => return Ok(false),
-            Err(mainstay_client::Error::Conflict { .. }) => {}
+            Err(kube_storage::Error::Conflict { .. }) => {}
             Err(error) => return Err(error.into()),
         }
     }

@@ -1,6 +1,6 @@
 //! Updates of existing objects.
 
-use mainstay_client::Error;
+use kube_storage::{Error, Outcome};
 use serde_json::Value;
 
 use super::{
@@ -8,7 +8,7 @@ use super::{
     addresses::release,
     create::{place, write_new},
     finish, in_time, revision_of, scale,
-    write::{Outcome, Write},
+    write::transaction,
 };
 use crate::{
     admission,
@@ -160,9 +160,9 @@ impl Change {
             set(&mut object, "metadata.resourceVersion", now.to_string());
             return Ok(Some(object));
         }
-        let (client, key) = (&call.shared.store.client, call.key(&call.target.name));
+        let (store, key) = (&call.shared.store, call.key(&call.target.name));
         let outcome = if ends {
-            match client.delete_if(key, now).await {
+            match store.delete_if(key, now).await {
                 Ok(revision) => Outcome::Written(revision),
                 Err(Error::Conflict { current }) => Outcome::Changed { exists: current.is_some() },
                 Err(other) => return Err(other.into()),
@@ -170,7 +170,7 @@ impl Change {
         } else {
             // A put without a lease would remove the old one, and the event would never expire.
             let lease = call.lease().await?;
-            Write::new((key, now), value, lease, gift.as_ref(), charged.as_ref()).commit(client).await?
+            store.commit(transaction((key, now), value, lease, gift.as_ref(), charged.as_ref())).await?
         };
         match outcome {
             Outcome::Written(revision) => {

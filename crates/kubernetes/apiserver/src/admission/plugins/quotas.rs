@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use mainstay_client::{Entry, Revision, Value as Bytes};
+use kube_storage::At;
+use kube_storage::{Entry, Revision, Value as Bytes};
 use serde_json::Value;
 use tokio::sync::{Mutex, MutexGuard};
 
@@ -20,7 +21,6 @@ use crate::{
     quantity::{billionths, written},
     shared::Shared,
     status::{Result, Status},
-    store::At,
 };
 
 pub(super) const NAME: &str = "ResourceQuota";

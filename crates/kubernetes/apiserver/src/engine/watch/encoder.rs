@@ -1,0 +1,149 @@
+//! Turns objects and changes into the events that a watch sends. All watches share what one has encoded.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
+
+use bytes::Bytes;
+use kube_storage::{Encoding, Event, Object, Revision, Selection};
+use serde_json::{Value, json};
+
+use crate::{
+    catalog::{Resource, Schema},
+    codec, converters,
+    engine::list::selected,
+    media::{Form, Media, View},
+    object::set,
+    shared::Shared,
+    status::{Result, Status},
+    types::TYPES,
+    view,
+};
+
+/// The part of a watch that does not change. Workers use it, too.
+pub(super) struct Encoder {
+    pub(super) shared: Arc<Shared>,
+    pub(super) resource: Arc<Resource>,
+    pub(super) selection: Selection,
+    pub(super) form: Form,
+    /// Only the first table of a watch has the definitions of its columns.
+    pub(super) has_begun: AtomicBool,
+}
+
+impl Encoder {
+    /// The events for existing objects.
+    pub(super) async fn initial(&self, batch: &[Arc<Object>]) -> Result<Vec<Bytes>> {
+        let batch: Vec<&Arc<Object>> = batch.iter().collect();
+        let selected = selected(&self.shared, &self.resource, &self.selection, &batch, usize::MAX).await?;
+        let event =
+            |(object, converted): (&Object, _)| self.encode("ADDED", object, object.mod_revision, converted);
+        selected.into_iter().map(event).collect()
+    }
+
+    /// Whether [`Encoder::change`] has nothing to decode or encode.
+    pub(super) fn is_prepared(&self, event: &Event) -> bool {
+        event.object.iter().chain(&event.previous).all(|object| self.selection.knows(object))
+            && self
+                .shown(event)
+                .is_ok_and(|shown| shown.is_none_or(|(kind, _)| self.cached(event, kind).is_some()))
+    }
+
+    /// The event for a change. `None` if the selector selects the object neither before nor after it.
+    pub(super) async fn change(&self, event: &Event) -> Result<Option<Bytes>> {
+        let has_webhook = self.resource.converter.is_some();
+        for object in event.object.iter().chain(&event.previous) {
+            if has_webhook && !self.selection.knows(object) {
+                selected(&self.shared, &self.resource, &self.selection, &[object], 0).await?;
+            }
+        }
+        let Some((kind, object)) = self.shown(event)? else { return Ok(None) };
+        if let Some(bytes) = self.cached(event, kind) {
+            return Ok(Some(bytes));
+        }
+        let converted = match has_webhook {
+            true => converters::load(&self.shared, &self.resource, &[object]).await?.pop(),
+            false => None,
+        };
+        let bytes = self.encode(kind, object, event.revision, converted)?;
+        self.encoding(kind).into_iter().for_each(|encoding| event.keep(encoding, &bytes));
+        Ok(Some(bytes))
+    }
+
+    /// The type of the event, and its object. An object that leaves the selection counts as deleted.
+    fn shown<'e>(&self, event: &'e Event) -> Result<Option<(&'static str, &'e Object)>> {
+        let selected = |object: &'e Option<Arc<Object>>| match object {
+            Some(object) => {
+                Ok::<_, Status>(self.selection.matches(&self.resource, object)?.then_some(&**object))
+            }
+            None => Ok(None),
+        };
+        Ok(match (selected(&event.previous)?, selected(&event.object)?) {
+            (None, Some(new)) => Some(("ADDED", new)),
+            (Some(_), Some(new)) => Some(("MODIFIED", new)),
+            (Some(old), None) => Some(("DELETED", old)),
+            (None, None) => None,
+        })
+    }
+
+    /// `None` for tables, whose cells depend on the time.
+    fn encoding(&self, kind: &'static str) -> Option<Encoding> {
+        let form = u32::from(self.form.media == Media::Protobuf) << 9
+            | u32::from(self.form.is_beta) << 8
+            | self.form.view as u32;
+        let is_shared = matches!(self.form.view, View::Whole | View::Metadata);
+        is_shared.then(|| Encoding { version_id: self.selection.version_id(), form, kind })
+    }
+
+    fn cached(&self, event: &Event, kind: &'static str) -> Option<Bytes> {
+        event.encoded(self.encoding(kind)?)
+    }
+
+    fn encode(
+        &self,
+        kind: &str,
+        object: &Object,
+        revision: Revision,
+        converted: Option<Value>,
+    ) -> Result<Bytes> {
+        let (resource, bytes, revision) = (&*self.resource, &object.value[..], revision.0);
+        if let (View::Whole, Schema::BuiltIn(id)) = (self.form.view, &resource.schema) {
+            if self.form.media == Media::Protobuf {
+                let message = codec::message(resource, *id, bytes, revision)?;
+                return codec::write_message_event(resource, kind, &message).map(Bytes::from);
+            }
+            let mut event = format!("{{\"type\":{kind:?},\"object\":").into_bytes();
+            codec::put_json(resource, *id, bytes, revision, true, &mut event)?;
+            event.extend_from_slice(b"}\n");
+            return Ok(event.into());
+        }
+        let mut object = converted.map_or_else(|| codec::load(resource, bytes, revision), Ok)?;
+        set(&mut object, "metadata.resourceVersion", revision.to_string());
+        self.event(kind, object)
+    }
+
+    /// `ends_initial` marks the bookmark after the initial events.
+    pub(super) fn bookmark(&self, revision: Revision, ends_initial: bool) -> Result<Bytes> {
+        let mut object = match &self.resource.schema {
+            Schema::BuiltIn(id) => Value::Object(TYPES.get(*id).zero.clone()),
+            Schema::Custom(_) => json!({"metadata": {}}),
+        };
+        object["kind"] = self.resource.kind.as_str().into();
+        object["apiVersion"] = self.resource.api_version().into();
+        object["metadata"] = json!({"resourceVersion": revision.to_string()});
+        if ends_initial {
+            object["metadata"]["annotations"] = json!({"k8s.io/initial-events-end": "true"});
+        }
+        self.event("BOOKMARK", object)
+    }
+
+    pub(super) fn error(&self, status: &Status) -> Bytes {
+        codec::write_event(self.form.media, "ERROR", &status.to_json()).unwrap_or_default().into()
+    }
+
+    fn event(&self, kind: &str, object: Value) -> Result<Bytes> {
+        let with_columns = !self.has_begun.swap(true, Ordering::Relaxed);
+        let object = view::one(&self.resource, self.form, object, with_columns);
+        codec::write_event(self.form.media, kind, &object).map(Bytes::from)
+    }
+}

@@ -1,0 +1,94 @@
+//! Paths that are not resources: discovery, OpenAPI, version and metrics.
+
+use http::{HeaderMap, header};
+use serde_json::{Value, json};
+
+use super::reply::Reply;
+use crate::{
+    catalog::Catalog,
+    codec, discovery,
+    media::{self, Offer, View},
+    openapi, openapi_v2,
+    query::Query,
+    shared::Shared,
+    status::{Result, Status},
+    version,
+};
+
+/// The name of a page in metrics. `None` for those that are not counted.
+pub(super) fn label(path: &str) -> Option<&'static str> {
+    match path.split('/').filter(|word| !word.is_empty()).take(3).collect::<Vec<_>>()[..] {
+        ["healthz"] => Some("/healthz"),
+        ["livez"] => Some("/livez"),
+        ["readyz"] => Some("/readyz"),
+        ["version"] => Some("/version"),
+        ["api"] => Some("/api"),
+        ["apis"] => Some("/apis"),
+        ["openapi", "v2"] => Some("openapi/v2"),
+        ["openapi", "v3"] => Some("openapi/v3"),
+        ["openapi", "v3", _] => Some("openapi/v3/"),
+        _ => None,
+    }
+}
+
+/// Answers a `GET`.
+pub(super) fn answer(shared: &Shared, headers: &HeaderMap, query: &Query, path: &str) -> Result<Reply> {
+    let catalog = shared.served();
+    let words: Vec<&str> = path.split('/').filter(|word| !word.is_empty()).collect();
+    let offer = match words[..] {
+        ["metrics"] => {
+            let page = shared.metrics.page(&catalog, &shared.store);
+            return Ok(Reply::new(200, "text/plain; version=0.0.4; charset=utf-8", page));
+        }
+        ["openapi", "v2"] => return Ok(old_schemas(&catalog, headers)),
+        ["api"] | ["apis"] => Offer { protobuf: false, views: &[View::Whole, View::Discovery] },
+        _ => Offer::PLAIN,
+    };
+    let form = media::negotiate(headers, query, offer)?;
+    let version_of = |group: &str, version: &str| catalog.version(group, version).ok_or_else(Status::nowhere);
+    let object = match words[..] {
+        [] => paths(&catalog),
+        ["version"] => version::version(),
+        ["api"] | ["apis"] if form.view == View::Discovery => {
+            discovery::aggregated(&catalog, words[0] == "api")
+        }
+        ["api"] => discovery::core_versions(&shared.address),
+        ["apis"] => discovery::groups(&catalog),
+        ["api", version] => discovery::resources("", version_of("", version)?),
+        ["apis", group] => discovery::group(catalog.group(group).ok_or_else(Status::nowhere)?),
+        ["apis", group, version] => discovery::resources(group, version_of(group, version)?),
+        ["openapi", "v3"] => openapi::index(&catalog),
+        ["openapi", "v3", "api", version] => openapi::document(version_of("", version)?),
+        ["openapi", "v3", "apis", group, version] => openapi::document(version_of(group, version)?),
+        _ => return Err(Status::nowhere()),
+    };
+    // As upstream, the version is always written for people.
+    let bytes = codec::write(form.media, &object, form.pretty || words == ["version"])?;
+    Ok(match form.view {
+        View::Discovery => {
+            let kind = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
+            Reply::new(200, kind, bytes).with(header::VARY, "Accept")
+        }
+        _ => Reply::new(200, form.media.name(), bytes),
+    })
+}
+
+/// `/openapi/v2`, which has special media types.
+fn old_schemas(catalog: &Catalog, headers: &HeaderMap) -> Reply {
+    let accept = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    match openapi_v2::wants_protobuf(accept) {
+        true => Reply::new(200, openapi_v2::PROTOBUF, openapi_v2::encoded(catalog)),
+        false => Reply::new(200, media::JSON, openapi_v2::document(catalog).to_string()),
+    }
+}
+
+/// `/`: the list of paths.
+fn paths(catalog: &Catalog) -> Value {
+    let mut paths = vec!["/api".to_owned(), "/api/v1".to_owned(), "/apis".to_owned()];
+    for group in catalog.groups.iter().filter(|group| !group.name.is_empty()) {
+        paths.push(format!("/apis/{}", group.name));
+        paths.extend(group.versions.iter().map(|version| format!("/apis/{}/{}", group.name, version.name)));
+    }
+    paths.extend(["/healthz", "/livez", "/metrics", "/openapi/v3", "/readyz", "/version"].map(str::to_owned));
+    json!({ "paths": paths })
+}

@@ -1,0 +1,176 @@
+//! Responses: those that are made at once, perhaps by a worker, and the stream of a watch.
+
+use std::{
+    collections::{BTreeSet, VecDeque},
+    io,
+    pin::Pin,
+    task::{Context, Poll, ready},
+};
+
+use bytes::Bytes;
+use http::{HeaderName, HeaderValue, Response, StatusCode, header};
+use hyper::body::{Body, Frame, SizeHint};
+use serve::{Answer, Streamed};
+
+use crate::{
+    engine::Watching,
+    media::{self, Media},
+    metrics::MeasuredWatch,
+    status::Status,
+};
+
+/// Limits of `Warning` headers: the characters of all of them, those of one if all are too long, and their number.
+const WARNINGS_LENGTH_MAX: usize = 4 << 10;
+const WARNING_MAX: usize = 256;
+const WARNINGS_MAX: usize = 16;
+/// A long response lets the other requests of its thread run after this many bytes.
+const BURST_BYTES: usize = 256 << 10;
+
+/// A complete response. Unlike an [`Answer`], it can move between threads.
+#[derive(Debug)]
+pub(super) struct Reply(Response<Vec<Bytes>>);
+
+impl Reply {
+    pub(super) fn new(code: u16, kind: &'static str, bytes: impl Into<Bytes>) -> Reply {
+        Reply::of_pieces(code, kind, vec![bytes.into()])
+    }
+
+    pub(super) fn of_pieces(code: u16, kind: &'static str, pieces: Vec<Bytes>) -> Reply {
+        let mut response = Response::new(pieces);
+        *response.status_mut() = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        Reply(response).with(header::CONTENT_TYPE, kind).with(header::CACHE_CONTROL, "no-cache, private")
+    }
+
+    /// An error as a `Status` object.
+    pub(super) fn refusal(status: &Status) -> Reply {
+        if *status == Status::nowhere() {
+            return Reply::new(status.code, "text/plain; charset=utf-8", "404 page not found\n");
+        }
+        let mut reply = Reply::new(status.code, media::JSON, format!("{}\n", status.to_json()));
+        let after = status.details.as_ref().map(|details| details.retry_after).filter(|after| *after > 0);
+        if let Some(after) = after.or_else(|| (status.code == 429).then_some(1)) {
+            reply.0.headers_mut().insert(header::RETRY_AFTER, after.into());
+        }
+        reply
+    }
+
+    pub(super) fn with(mut self, name: HeaderName, value: &'static str) -> Reply {
+        self.0.headers_mut().insert(name, HeaderValue::from_static(value));
+        self
+    }
+
+    /// Adds `Warning` headers, one for each distinct text.
+    pub(super) fn warn(mut self, warnings: &[String]) -> Reply {
+        let mut seen = BTreeSet::new();
+        let warnings: Vec<&String> = warnings.iter().filter(|warning| seen.insert(*warning)).collect();
+        let length: usize = warnings.iter().map(|warning| warning.chars().count()).sum();
+        let most = if length <= WARNINGS_LENGTH_MAX { length } else { WARNING_MAX };
+        for warning in warnings.iter().take(WARNINGS_MAX) {
+            let text: String = warning.chars().filter(|letter| !letter.is_control()).take(most).collect();
+            let text = text.replace('\\', "\\\\").replace('"', "\\\"");
+            if let Ok(value) = HeaderValue::from_str(&format!("299 - \"{text}\"")) {
+                self.0.headers_mut().append(header::WARNING, value);
+            }
+        }
+        self
+    }
+
+    /// The head of the response to a watch.
+    pub(super) fn of_watch(media: Media) -> Reply {
+        let kind = match media {
+            Media::Protobuf => "application/vnd.kubernetes.protobuf;stream=watch",
+            Media::Json | Media::Yaml => media::JSON,
+        };
+        Reply::of_pieces(200, kind, Vec::new())
+    }
+
+    /// Sends the events of a watch as the body.
+    pub(super) fn stream(self, watching: Watching, measured: MeasuredWatch) -> Answer {
+        let events = Events(Some(Box::pin(step(Box::new((watching, measured))))));
+        self.0.map(|_| Box::pin(events) as Streamed).into()
+    }
+}
+
+impl From<Reply> for Answer {
+    fn from(Reply(response): Reply) -> Answer {
+        if response.body().len() == 1 {
+            return response.map(|mut pieces| pieces.remove(0)).into();
+        }
+        let left = response.body().iter().map(Bytes::len).sum();
+        response.map(|pieces| Box::pin(Pieces { pieces: pieces.into(), left, burst: 0 }) as Streamed).into()
+    }
+}
+
+/// A long body. Each piece is freed when it is sent.
+struct Pieces {
+    pieces: VecDeque<Bytes>,
+    /// Bytes that are not sent yet.
+    left: usize,
+    /// Bytes that were sent since the last pause.
+    burst: usize,
+}
+
+impl Body for Pieces {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        if self.burst >= BURST_BYTES {
+            self.burst = 0;
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        let Some(piece) = self.pieces.pop_front() else { return Poll::Ready(None) };
+        self.left -= piece.len();
+        self.burst += piece.len();
+        Poll::Ready(Some(Ok(Frame::data(piece))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.pieces.is_empty()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        SizeHint::with_exact(self.left as u64)
+    }
+}
+
+type Watch = Box<(Watching, MeasuredWatch)>;
+type Step = Pin<Box<dyn Future<Output = Option<(Watch, Bytes)>>>>;
+
+async fn step(mut watch: Watch) -> Option<(Watch, Bytes)> {
+    let mut events = watch.0.next().await?;
+    events.iter().for_each(|event| watch.1.event(event.len()));
+    // Usually there is only one event. It is not copied, since all watches share it.
+    Some((watch, if events.len() == 1 { events.remove(0) } else { events.concat().into() }))
+}
+
+/// The body of a watch. `None` after its end.
+struct Events(Option<Step>);
+
+impl Body for Events {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        let Some(running) = &mut self.0 else { return Poll::Ready(None) };
+        let (watch, piece) = ready!(running.as_mut().poll(cx)).unzip();
+        self.0 = watch.map(|watch| Box::pin(step(watch)) as Step);
+        Poll::Ready(piece.map(|piece| Ok(Frame::data(piece))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn warnings_are_cut_only_if_they_are_too_long_together() {
+        let sent = |count: usize| {
+            let reply = Reply::new(200, media::JSON, "")
+                .warn(&(0..count).map(|number| number.to_string().repeat(1000)).collect::<Vec<_>>());
+            reply.0.headers()[header::WARNING].len() - "299 - \"\"".len()
+        };
+        assert_eq!((sent(4), sent(5)), (1000, WARNING_MAX));
+    }
+}

@@ -1,0 +1,152 @@
+//! An authorized request for a resource: decodes its body, calls the engine, and encodes the result.
+
+use std::sync::Arc;
+
+use http::HeaderMap;
+use serde_json::Value;
+
+use super::reply::Reply;
+use crate::{
+    audit::Trail,
+    auth::User,
+    catalog::{Encoding, Resource, api_version},
+    codec::{self, read_body},
+    engine::{self, Call, Deletion, Listed, PatchKind, Watching, Written},
+    list_writer::ListWriter,
+    media::{self, Form},
+    query::Query,
+    request::Target,
+    shared::Shared,
+    status::Result,
+    view,
+};
+
+/// It owns its parts, so that a worker can take it over.
+pub(super) struct Incoming {
+    pub(super) shared: Arc<Shared>,
+    pub(super) resource: Arc<Resource>,
+    pub(super) target: Target,
+    pub(super) query: Query,
+    pub(super) user: User,
+    pub(super) headers: HeaderMap,
+    pub(super) form: Form,
+    pub(super) trail: Option<Arc<Trail>>,
+}
+
+impl Incoming {
+    fn call(&self) -> Result<Call<'_>> {
+        let agent = media::agent(&self.headers);
+        let call = Call::new(&self.shared, &self.resource, &self.target, &self.query, &self.user, agent)?;
+        let deprecations =
+            [kube_validation::Rules::of(&self.resource).deprecated, &self.resource.deprecation];
+        deprecations.into_iter().filter(|warning| !warning.is_empty()).for_each(|warning| call.warn(warning));
+        Ok(call)
+    }
+
+    /// Opens a watch. Returns the head of its response, and its events.
+    pub(super) async fn watch(&self) -> Result<(Reply, Watching)> {
+        let call = self.call()?;
+        let watching =
+            engine::watch(&call, Arc::clone(&self.shared), Arc::clone(&self.resource), self.form).await?;
+        Ok((Reply::of_watch(self.form.media).warn(&call.take_warnings()), watching))
+    }
+
+    /// Serves any other request. A refusal by the engine is a reply, since it can have warnings.
+    pub(super) async fn run(&self, body: &[u8]) -> Result<Reply> {
+        let call = self.call()?;
+        let reply = self.dispatch(&call, body).await.unwrap_or_else(|status| Reply::refusal(&status));
+        Ok(reply.warn(&call.take_warnings()))
+    }
+
+    async fn dispatch(&self, call: &Call<'_>, body: &[u8]) -> Result<Reply> {
+        if engine::is_of_node(call) {
+            engine::ask_node(call).await?;
+            return Ok(Reply::new(204, self.form.media.name(), ""));
+        }
+        match self.target.verb.as_ref() {
+            "get" if !self.target.subresource.is_empty() => self.object(200, engine::get_below(call).await?),
+            "get" => self.object(200, engine::get(call).await?),
+            "list" => self.list(call).await,
+            "delete" | "deletecollection" => self.delete(call, body).await,
+            _ => self.write(call, body).await,
+        }
+    }
+
+    async fn list(&self, call: &Call<'_>) -> Result<Reply> {
+        let trail = self.trail.as_ref().filter(|trail| trail.wants_answer());
+        let mut writer = ListWriter::new(&self.resource, self.form, trail.is_some());
+        let metadata =
+            match engine::list(call, &mut |object, converted| writer.add(object, converted)).await? {
+                Listed::Page(metadata) => metadata,
+                Listed::Expired(status) => return Ok(Reply::new(410, media::JSON, format!("{status}\n"))),
+            };
+        let (pieces, whole) = writer.finish(metadata)?;
+        if let (Some(trail), Some(whole)) = (trail, whole) {
+            trail.answered(&whole);
+        }
+        Ok(Reply::of_pieces(200, self.form.media.name(), pieces))
+    }
+
+    async fn write(&self, call: &Call<'_>, bytes: &[u8]) -> Result<Reply> {
+        let target = &self.target;
+        if target.verb == "patch" {
+            let kind = PatchKind::of_body(&self.headers)?;
+            if let Some(trail) = &self.trail {
+                trail.sent(|| crate::yaml::read(bytes).unwrap_or_default());
+            }
+            return self.finish(engine::patch(call, kind, bytes).await?);
+        }
+        let media = media::of_body(&self.headers)?;
+        let (kind, version) = match self.resource.subresource(&target.subresource) {
+            Some(sub) if !sub.version.is_empty() => {
+                (sub.kind.as_str(), api_version(&sub.group, &sub.version))
+            }
+            Some(sub) => (sub.kind.as_str(), self.resource.api_version()),
+            None => (self.resource.kind.as_str(), self.resource.api_version()),
+        };
+        let body = read_body(media, bytes, kind, &version)?;
+        if let Some(trail) = &self.trail {
+            trail.name(crate::object::name(&body.object));
+            trail.sent(|| body.object.clone());
+        }
+        match target.verb.as_ref() {
+            "create" if !target.subresource.is_empty() => {
+                self.finish(engine::create_below(call, body).await?)
+            }
+            "create" if self.resource.storage.encoding == Encoding::Nowhere => {
+                self.object(201, engine::review(call, body).await?)
+            }
+            "create" => self.finish(engine::create(call, body).await?),
+            _ => self.finish(engine::update(call, body).await?),
+        }
+    }
+
+    async fn delete(&self, call: &Call<'_>, bytes: &[u8]) -> Result<Reply> {
+        let body = match bytes.is_empty() {
+            true => None,
+            false => Some(read_body(media::of_body(&self.headers)?, bytes, "DeleteOptions", "v1")?.object),
+        };
+        let deletion = Deletion::read(call, body.as_ref())?;
+        if self.target.verb == "delete" {
+            return self.object(200, engine::delete(call, &deletion).await?);
+        }
+        self.written(200, &engine::delete_collection(call, &deletion).await?)
+    }
+
+    fn finish(&self, written: Written) -> Result<Reply> {
+        Ok(self.object(if written.created { 201 } else { 200 }, written.object)?.warn(&written.warnings))
+    }
+
+    fn object(&self, code: u16, object: Value) -> Result<Reply> {
+        // The response can also be a `Status` or another kind, which cannot be shown as a table.
+        let is_own = object["kind"] == *self.resource.kind;
+        self.written(code, &if is_own { view::one(&self.resource, self.form, object, true) } else { object })
+    }
+
+    fn written(&self, code: u16, object: &Value) -> Result<Reply> {
+        if let Some(trail) = &self.trail {
+            trail.answered(object);
+        }
+        Ok(Reply::new(code, self.form.media.name(), codec::write(self.form.media, object, self.form.pretty)?))
+    }
+}

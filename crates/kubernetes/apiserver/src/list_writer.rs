@@ -1,0 +1,212 @@
+//! Writes a list object by object, so that it needs little more memory than its reply.
+//!
+//! Built-in kinds are copied from their stored bytes. Other objects are decoded one at a time.
+
+use bytes::Bytes;
+use kube_storage::Entry;
+use serde_json::{Value, json};
+
+use crate::{
+    catalog::{Resource, Schema},
+    codec::{self, envelope_head},
+    media::{Form, Media, View},
+    protobuf::{encode, put_bytes, put_varint},
+    status::{Result, Status},
+    types::{TYPES, TypeId},
+    view, yaml,
+};
+
+/// A piece of the reply is closed when it has this size, in bytes.
+const PIECE_BYTES: usize = 64 << 10;
+/// The number of the field `items` in list messages.
+const ITEMS: u32 = 2;
+
+/// A list that is being written.
+pub(crate) struct ListWriter<'r> {
+    resource: &'r Resource,
+    form: Form,
+    /// The type of the objects, if they can be copied.
+    copied: Option<TypeId>,
+    pieces: Vec<Bytes>,
+    out: Vec<u8>,
+    is_empty: bool,
+    /// The items as trees, if the audit log needs them.
+    kept: Option<Vec<Value>>,
+}
+
+impl<'r> ListWriter<'r> {
+    pub(crate) fn new(resource: &'r Resource, form: Form, keeps: bool) -> ListWriter<'r> {
+        let is_plain = form.media == Media::Protobuf || (form.media == Media::Json && !form.pretty);
+        let copied = match resource.schema {
+            Schema::BuiltIn(id) if is_plain && form.view == View::Whole && !keeps => Some(id),
+            _ => None,
+        };
+        let kept = keeps.then(Vec::new);
+        ListWriter { resource, form, copied, pieces: Vec::new(), out: Vec::new(), is_empty: true, kept }
+    }
+
+    /// Adds an object. `converted` is its form in the requested version, if a webhook was needed for that.
+    ///
+    /// # Errors
+    /// `InternalError` when the stored object cannot be read.
+    pub(crate) fn add(&mut self, entry: &Entry, converted: Option<Value>) -> Result<()> {
+        let (resource, bytes, revision) = (self.resource, &entry.value[..], entry.mod_revision.0);
+        if !std::mem::take(&mut self.is_empty) && self.form.media == Media::Json {
+            self.out.push(b',');
+        }
+        match (self.copied, self.form.media) {
+            (Some(id), Media::Protobuf) => {
+                put_bytes(&mut self.out, ITEMS, &codec::message(resource, id, bytes, revision)?)
+            }
+            (Some(id), _) => codec::put_json(resource, id, bytes, revision, false, &mut self.out)?,
+            (None, _) => {
+                let object = converted.map_or_else(|| codec::load(resource, bytes, revision), Ok)?;
+                let item = view::item(resource, self.form, object);
+                self.write(&item)?;
+                self.kept.iter_mut().for_each(|kept| kept.push(item.clone()));
+            }
+        }
+        if self.out.len() >= PIECE_BYTES {
+            // The copy has no spare capacity.
+            self.pieces.push(Bytes::copy_from_slice(&self.out));
+            self.out.clear();
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, item: &Value) -> Result<()> {
+        match self.form.media {
+            // JSON has no line breaks inside of its strings.
+            Media::Json if self.form.pretty => {
+                self.out.extend(format!("\n{item:#}").replace('\n', "\n    ").bytes())
+            }
+            Media::Json => serde_json::to_writer(&mut self.out, item).map_err(Status::internal)?,
+            Media::Yaml => {
+                let text = yaml::write(&json!({"items": [item]}));
+                self.out.extend(text.split_once('\n').map_or("", |(_, item)| item).bytes());
+            }
+            Media::Protobuf => {
+                let id = match &self.resource.schema {
+                    Schema::BuiltIn(id) if self.form.view == View::Whole => *id,
+                    _ => meta_type("PartialObjectMetadata")?,
+                };
+                put_bytes(&mut self.out, ITEMS, &encode(id, item));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the reply in pieces, and as a tree if it was kept.
+    pub(crate) fn finish(mut self, metadata: Value) -> Result<(Vec<Bytes>, Option<Value>)> {
+        let mut list = view::list(self.resource, self.form, Vec::new(), metadata);
+        let field = if list.get("rows").is_some() { "rows" } else { "items" };
+        if self.is_empty {
+            return Ok((
+                vec![codec::write(self.form.media, &list, self.form.pretty)?.into()],
+                self.kept.map(|_| list),
+            ));
+        }
+        list.as_object_mut().map(|list| list.remove(field));
+        let unclosed = |text: String| text.strip_suffix('}').unwrap_or_default().trim_end().to_owned();
+        let (head, tail): (Vec<u8>, &[u8]) = match self.form.media {
+            Media::Json if self.form.pretty => {
+                (format!("{},\n  \"{field}\": [", unclosed(format!("{list:#}"))).into(), b"\n  ]\n}\n")
+            }
+            Media::Json => {
+                let (kind, rest) = (list["kind"].clone(), list.as_object().into_iter().flatten());
+                let rest: String = rest
+                    .filter(|(name, _)| *name != "kind")
+                    .map(|(name, value)| format!("\"{name}\":{value},"))
+                    .collect();
+                (format!("{{\"kind\":{kind},{rest}\"{field}\":[").into(), b"]}\n")
+            }
+            Media::Yaml => (format!("{}{field}:\n", yaml::write(&list)).into(), b""),
+            Media::Protobuf => (self.message_head(&list)?, codec::ENVELOPE_TAIL),
+        };
+        self.out.extend_from_slice(tail);
+        match self.pieces.is_empty() {
+            true => self.pieces.push([head, self.out].concat().into()),
+            false => {
+                self.pieces.insert(0, head.into());
+                self.pieces.push(self.out.into());
+            }
+        }
+        let kept = self.kept.map(|items| {
+            list[field] = items.into();
+            list
+        });
+        Ok((self.pieces, kept))
+    }
+
+    /// The envelope and the metadata of a list in protobuf, which has its length in front.
+    fn message_head(&self, list: &Value) -> Result<Vec<u8>> {
+        let mut metadata = Vec::new();
+        put_bytes(&mut metadata, 1, &encode(meta_type("ListMeta")?, &list["metadata"]));
+        let [kind, version] = ["kind", "apiVersion"].map(|name| list[name].as_str().unwrap_or_default());
+        let mut head = envelope_head(kind, version);
+        let items = self.pieces.iter().map(Bytes::len).sum::<usize>() + self.out.len();
+        put_varint(&mut head, (metadata.len() + items) as u64);
+        head.extend(metadata);
+        Ok(head)
+    }
+}
+
+fn meta_type(name: &str) -> Result<TypeId> {
+    TYPES
+        .named(&format!("meta.v1.{name}"))
+        .ok_or_else(|| Status::internal(format!("{name} has no form in protobuf")))
+}
+
+#[cfg(test)]
+mod tests {
+    use kube_storage::Revision;
+
+    use super::*;
+    use crate::catalog::Catalog;
+
+    #[test]
+    fn lists_in_pieces_equal_whole_lists() {
+        let catalog = Catalog::built_in();
+        let maps = catalog.resource("", "v1", "configmaps").unwrap();
+        let map = json!({"metadata": {"name": "a"}, "data": {"text": "one\n  two\n", "long": "x".repeat(PIECE_BYTES / 2)}});
+        let (value, revision) = (codec::store(maps, &map).unwrap().into(), Revision(7));
+        let entry = Entry {
+            key: "a".into(),
+            value,
+            create_revision: revision,
+            mod_revision: revision,
+            version: 1,
+            lease: None,
+        };
+        let object = codec::load(maps, &entry.value, 7).unwrap();
+        let metadata = json!({"resourceVersion": "9", "continue": "more"});
+        for (media, pretty) in
+            [(Media::Json, false), (Media::Json, true), (Media::Yaml, false), (Media::Protobuf, false)]
+        {
+            let forms = [View::Whole, View::Metadata, View::Table].map(|view| Form {
+                media,
+                view,
+                pretty,
+                ..Form::default()
+            });
+            for form in
+                forms.into_iter().filter(|form| (form.media, form.view) != (Media::Protobuf, View::Table))
+            {
+                for (count, keeps) in [(0, false), (1, true), (5, false)] {
+                    let mut writer = ListWriter::new(maps, form, keeps);
+                    (0..count).for_each(|_| writer.add(&entry, None).unwrap());
+                    let (pieces, kept) = writer.finish(metadata.clone()).unwrap();
+                    let whole = view::list(maps, form, vec![object.clone(); count], metadata.clone());
+                    assert_eq!(kept, keeps.then(|| whole.clone()));
+                    assert!(pieces.iter().all(|piece| piece.len() < 2 * PIECE_BYTES), "{form:?}");
+                    let read = |bytes: &[u8]| codec::read_body(media, bytes, "", "").unwrap().object;
+                    assert_eq!(
+                        read(&pieces.concat()),
+                        read(&codec::write(media, &whole, pretty).unwrap()),
+                        "{form:?}"
+                    );
+                }
+            }
+        }
+    }
+}

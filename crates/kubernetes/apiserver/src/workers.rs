@@ -1,0 +1,155 @@
+//! Threads for work that grows with the request, so that the network threads never compute for long.
+//!
+//! A job has a thread for itself, but computes only while it holds one of a few turns. It gives its turn back whenever
+//! it waits, so a slow webhook holds up nobody else.
+
+use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll, thread};
+
+use tokio::{
+    runtime::Handle,
+    sync::{RwLock, Semaphore, oneshot},
+};
+
+use crate::status::{Result, Status};
+
+/// Jobs that compute at one time, for each processor. With more than one, a short job rarely waits for long ones.
+const TURNS_PER_PROCESSOR: usize = 2;
+/// The total size of the large request bodies that are worked on, in bytes. Decoded, they are many times as large.
+const BYTES_MAX: u32 = 32 << 20;
+/// Smaller bodies are not counted, and so never wait behind large ones.
+const COUNTED_BYTES_MIN: u32 = 64 << 10;
+
+/// The one budget of all heavy work.
+#[derive(Debug)]
+pub(crate) struct Workers {
+    /// Its blocking threads run the jobs, and it drives their sockets and timers.
+    runtime: Handle,
+    turns: Arc<Semaphore>,
+    bytes: Arc<Semaphore>,
+    /// Each job holds this for reading.
+    running: Arc<RwLock<()>>,
+}
+
+impl Workers {
+    pub(crate) fn new(runtime: Handle) -> Workers {
+        Workers::with_turns(
+            runtime,
+            thread::available_parallelism().map_or(1, usize::from) * TURNS_PER_PROCESSOR,
+        )
+    }
+
+    fn with_turns(runtime: Handle, turns: usize) -> Workers {
+        let [turns, bytes] = [turns, BYTES_MAX as usize].map(|permits| Arc::new(Semaphore::new(permits)));
+        Workers { runtime, turns, bytes, running: Arc::default() }
+    }
+
+    /// Runs a job for a request body of `bytes` on another thread. If the caller stops waiting, the job is dropped
+    /// where it next waits.
+    ///
+    /// # Errors
+    /// Those of the job, and `InternalError` if it panics.
+    pub(crate) async fn run<T: Send + 'static>(
+        &self,
+        bytes: usize,
+        job: impl AsyncFnOnce() -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let bytes = u32::try_from(bytes).unwrap_or(BYTES_MAX).min(BYTES_MAX);
+        let counted = if bytes < COUNTED_BYTES_MIN { 0 } else { bytes };
+        let memory = Arc::clone(&self.bytes).acquire_many_owned(counted).await.map_err(Status::internal)?;
+        let turns = Arc::clone(&self.turns);
+        let job = async move || {
+            let _memory = memory;
+            in_turns(&turns, job()).await
+        };
+        self.run_beside(job).await
+    }
+
+    /// Like [`Workers::run`], outside of the budget. This is for work that requests must not delay.
+    pub(crate) async fn run_beside<T: Send + 'static>(
+        &self,
+        job: impl AsyncFnOnce() -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let (runtime, running) = (self.runtime.clone(), Arc::clone(&self.running).read_owned().await);
+        let (mut done, result) = oneshot::channel();
+        self.runtime.spawn_blocking(move || {
+            let ended = runtime.block_on(async {
+                tokio::select! {
+                    biased;
+                    () = done.closed() => None,
+                    ended = job() => Some(ended),
+                }
+            });
+            // Nobody has to wait for the result any more.
+            drop((ended.map(|ended| done.send(ended)), running));
+        });
+        result.await.map_err(|_| Status::internal("the work has failed: the log says why"))?
+    }
+
+    /// Waits until no job is running.
+    pub(crate) async fn idle(&self) {
+        drop(self.running.write().await);
+    }
+}
+
+/// Polls a future only while it has a turn. Turns are given out in the order in which they were asked for.
+async fn in_turns<T>(turns: &Semaphore, work: impl Future<Output = T>) -> T {
+    let (mut work, mut waiting) = (pin!(work), pin!(None));
+    poll_fn(|context| {
+        if waiting.is_none() {
+            waiting.set(Some(turns.acquire()));
+        }
+        let Some(Poll::Ready(_turn)) = waiting.as_mut().as_pin_mut().map(|turn| turn.poll(context)) else {
+            return Poll::Pending;
+        };
+        waiting.set(None);
+        work.as_mut().poll(context)
+    })
+    .await
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn jobs_that_wait_hold_no_turn() {
+        let workers = Workers::with_turns(Handle::current(), 1);
+        let (tell, told) = oneshot::channel();
+        let first = workers.run(0, async || told.await.map_err(Status::internal));
+        let second = workers.run(0, async || Ok(tell.send(thread::current().id()).is_ok()));
+        let (first, second) = tokio::join!(first, second);
+        assert!(second.unwrap() && first.unwrap() != thread::current().id());
+    }
+
+    #[tokio::test]
+    async fn a_job_holds_its_part_of_the_budget_while_it_computes() {
+        let workers = Workers::with_turns(Handle::current(), 2);
+        let left = || (workers.turns.available_permits(), workers.bytes.available_permits());
+        let ((begin, begun), (end, ended)) = (oneshot::channel(), mpsc::channel());
+        let job = workers.run(1 << 20, async move || Ok(begin.send(()).is_ok() && ended.recv().is_ok()));
+        let (job, during) = tokio::join!(job, async {
+            begun.await.unwrap();
+            (left(), end.send(()).unwrap()).0
+        });
+        assert_eq!((job.unwrap(), during, left()), (true, (1, 31 << 20), (2, 32 << 20)));
+    }
+
+    #[tokio::test]
+    async fn jobs_end_with_their_request_and_can_fail() {
+        let workers = Workers::with_turns(Handle::current(), 1);
+        let ((begin, begun), (alive, dropped)) = (oneshot::channel(), oneshot::channel::<()>());
+        let job = workers.run(0, async move || {
+            let _held = (alive, begin.send(()));
+            std::future::pending::<Result<()>>().await
+        });
+        tokio::select! {
+            _ = job => panic!("it never ends"),
+            _ = begun => {}
+        }
+        assert!(dropped.await.is_err());
+        assert_eq!(workers.run::<()>(0, async || panic!("a bug")).await.unwrap_err().code, 500);
+        assert_eq!(workers.turns.available_permits(), 1);
+    }
+}

@@ -1,0 +1,94 @@
+//! What a store must be able to do. `cluster` and `memory` implement it, and `suite` tests both.
+
+use std::{fmt::Debug, pin::Pin, time::Duration};
+
+use mainstay_client::{Answer, Changes, Entry, Error, LeaseId, Revision, Value};
+
+/// A key with the revision of its last write, or 0 if it does not exist.
+pub type Seen = (String, Revision);
+
+/// Stores an object only if it, and the objects that it was validated against, are unchanged.
+#[derive(Debug)]
+pub struct Write {
+    /// The key of the object with the revision that the write replaces.
+    pub seen: Seen,
+    /// The object in its stored form.
+    pub value: Value,
+    /// The object is deleted when this lease expires.
+    pub lease: Option<LeaseId>,
+    /// Other keys that must be unchanged.
+    pub others: Vec<Seen>,
+    /// Other keys that are written in the same transaction.
+    pub also: Vec<(String, Value)>,
+}
+
+impl Write {
+    /// A write that depends on no other key.
+    pub fn new(seen: Seen, value: impl Into<Value>) -> Write {
+        Write { seen, value: value.into(), lease: None, others: Vec::new(), also: Vec::new() }
+    }
+}
+
+/// The result of a [`Write`].
+#[derive(Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// Everything was written, at this revision.
+    Written(Revision),
+    /// Another request has written or deleted the key.
+    Changed {
+        /// Whether the key exists now.
+        exists: bool,
+    },
+    /// The key is unchanged, but one of the others is not. The object has to be validated again.
+    Outdated,
+}
+
+/// The keys that a list reads.
+#[derive(Clone, Debug)]
+pub(crate) struct Span {
+    /// Inclusive.
+    pub(crate) start: Vec<u8>,
+    /// Exclusive.
+    pub(crate) end: Vec<u8>,
+    /// `None` for the current state.
+    pub(crate) at: Option<Revision>,
+    pub(crate) limit: usize,
+}
+
+/// All reads are linearizable.
+pub(crate) trait Backend: Debug + Send + Sync {
+    fn get(&self, key: &str) -> Answer<Option<Entry>>;
+
+    /// The current revision. `probe` is a key that the caller may read. It does not have to exist.
+    fn revision(&self, probe: &str) -> Answer<Revision>;
+
+    /// The entries in the order of their keys, and the revision that they are from.
+    fn list(&self, span: Span) -> Answer<(Revision, Vec<Entry>)>;
+
+    /// The changes below a prefix that are later than a revision.
+    fn watch(&self, prefix: &str, after: Revision) -> Answer<Box<dyn Feed>>;
+
+    fn commit(&self, write: Write) -> Answer<Outcome>;
+
+    /// Fails with `Conflict` unless the key was last written at this revision.
+    fn delete_if(&self, key: &str, revision: Revision) -> Answer<Revision>;
+
+    fn lease(&self, ttl: Duration) -> Answer<LeaseId>;
+
+    fn compact(&self, revision: Revision) -> Answer<()>;
+}
+
+pub(crate) type Next<'a> = Pin<Box<dyn Future<Output = Result<Changes, Error>> + Send + 'a>>;
+
+/// A watch of the store.
+pub(crate) trait Feed: Send {
+    /// The changes of the next revision. Without events: there were no changes up to this revision. May be dropped and
+    /// called again.
+    fn next(&mut self) -> Next<'_>;
+
+    /// Asks for a message that shows up to which revision all changes were sent.
+    fn ask_progress(&mut self);
+
+    /// Whether such messages can be trusted.
+    fn tells_progress(&self) -> bool;
+}

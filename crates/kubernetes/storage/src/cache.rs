@@ -1,0 +1,176 @@
+//! The watch cache: a copy of all objects, with a history and watchers for each resource.
+//!
+//! One watch of the store feeds all resources. So one revision says how far all of them are, and a transaction is seen
+//! as a whole.
+
+mod feed;
+mod readers;
+mod shared;
+mod state;
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use mainstay_client::{Error, Key, Revision};
+use tokio::time::{sleep, timeout};
+
+pub(crate) use self::feed::Source;
+use self::{readers::Running, shared::Shared, state::State};
+pub use self::{
+    readers::{Follower, Watcher},
+    state::Statistics,
+};
+use crate::{
+    snapshot::{Objects, Snapshot},
+    watchers::Scope,
+};
+
+/// How long a reader waits for a revision that the cache has not reached.
+const WAIT_MAX: Duration = Duration::from_secs(3);
+/// Interval at which a waiting reader requests progress again.
+const ASK_AGAIN: Duration = Duration::from_millis(50);
+
+/// Clones share the cache, and it stops when the last one is dropped.
+#[derive(Clone, Debug)]
+pub struct Cache {
+    source: Source,
+    running: Arc<Running>,
+}
+
+impl Cache {
+    /// Reads the keys, at a revision or as they are, and then follows their changes in a task of this runtime.
+    pub(crate) async fn open(
+        source: Source,
+        at: Option<Revision>,
+        without_history: Vec<Key>,
+    ) -> Result<Cache, Error> {
+        let (list, watch) = source.begin(at).await?;
+        let mut state = State::new(source.root, without_history);
+        state.replace(list);
+        let shared = Arc::new(Shared::new(state, watch.tells_progress()));
+        let feed = tokio::spawn(feed::run(source.clone(), watch, Arc::clone(&shared))).abort_handle();
+        Ok(Cache { source, running: Arc::new(Running { shared, feed }) })
+    }
+
+    fn shared(&self) -> &Shared {
+        &self.running.shared
+    }
+
+    /// The current content. It may be old, for example if the store cannot be reached.
+    pub fn any(&self) -> Snapshot {
+        self.shared().state().newest.clone()
+    }
+
+    /// A state that is not older than `revision`, for example to see one's own write.
+    ///
+    /// # Errors
+    /// `Unavailable` if the revision does not arrive in time.
+    pub async fn at_least(&self, revision: Revision) -> Result<Snapshot, Error> {
+        self.wait(revision).await?;
+        Ok(self.any())
+    }
+
+    /// The objects of the resource that `prefix` belongs to, at a revision.
+    ///
+    /// # Errors
+    /// `Compacted` if the cache no longer has this state, or as for [`Cache::at_least`].
+    pub async fn exactly(&self, prefix: &str, revision: Revision) -> Result<Objects, Error> {
+        self.wait(revision).await?;
+        self.shared().state().at(prefix.as_bytes(), revision)
+    }
+
+    /// A state that includes everything written before this call. It costs one small read of the store.
+    ///
+    /// # Errors
+    /// `Unavailable` if that state does not arrive in time. `Unsupported` if the store cannot report reliably that a
+    /// watch is complete: etcd before 3.5.13 may report it too early, and etcd's gRPC proxy never does.
+    pub async fn latest(&self) -> Result<Snapshot, Error> {
+        self.catch_up(self.source.backend.revision(&self.source.prefix).await?).await
+    }
+
+    /// The second half of [`Cache::latest`]. `revision` is the current one of the store.
+    pub(crate) async fn catch_up(&self, revision: Revision) -> Result<Snapshot, Error> {
+        let Source { backend, prefix, .. } = &self.source;
+        let before = *self.shared().seen.borrow();
+        if before < revision {
+            self.can_tell()?;
+        }
+        match self.at_least(revision).await {
+            Err(error @ Error::Unavailable { .. }) => {
+                // If the store cannot be reached either, the watch is not to blame, and this read fails.
+                backend.revision(prefix).await?;
+                self.shared().silent.store(*self.shared().seen.borrow() == before, Ordering::Relaxed);
+                Err(self.can_tell().err().unwrap_or(error))
+            }
+            latest => latest,
+        }
+    }
+
+    fn can_tell(&self) -> Result<(), Error> {
+        let reason = if !self.shared().trusted.load(Ordering::Relaxed) {
+            "etcd before 3.5.13 can report too early that a watch is complete: upgrade the store"
+        } else if self.shared().silent.load(Ordering::Relaxed) {
+            // This requests progress again, so that a later call may succeed.
+            self.shared().ask.notify_one();
+            "the store does not report that a watch is complete, as with etcd's gRPC proxy: connect to its members"
+        } else {
+            return Ok(());
+        };
+        Err(Error::Unsupported { reason: reason.to_owned() })
+    }
+
+    /// Waits until all changes up to a revision have been received.
+    async fn wait(&self, revision: Revision) -> Result<(), Error> {
+        let mut seen = self.shared().seen.subscribe();
+        if *seen.borrow_and_update() >= revision {
+            return Ok(());
+        }
+        let waited = timeout(WAIT_MAX, async {
+            while *seen.borrow_and_update() < revision {
+                self.shared().state().over.clone().map_or(Ok(()), Err)?;
+                // Without changes, only a progress reply shows that nothing is missing.
+                self.shared().ask.notify_one();
+                tokio::select! {
+                    _ = seen.changed() => {}
+                    () = sleep(ASK_AGAIN) => {}
+                }
+            }
+            Ok(())
+        });
+        waited.await.unwrap_or_else(|_| {
+            let reason =
+                format!("the cache has not reached revision {revision}, it is at {}", *seen.borrow());
+            Err(Error::Unavailable { reason })
+        })
+    }
+
+    /// Watches the changes after a revision, below the prefix of a resource or of one of its namespaces.
+    ///
+    /// # Errors
+    /// `Compacted` if they are forgotten.
+    pub fn watch(&self, prefix: &str, scope: Scope, after: Revision) -> Result<Watcher, Error> {
+        Watcher::new(Arc::clone(&self.running), prefix, scope, after)
+    }
+
+    /// The current content, and all later changes.
+    pub fn follow(&self) -> (Snapshot, Follower) {
+        Follower::new(Arc::clone(&self.running))
+    }
+
+    /// The statistics of the resource that `prefix` belongs to.
+    pub fn statistics(&self, prefix: &str) -> Statistics {
+        let state = self.shared().state();
+        let Some(resource) = state.resources.get(prefix.as_bytes()) else { return Statistics::default() };
+        Statistics {
+            objects: state.newest.objects(prefix).tree.len(),
+            watchers: resource.watchers.len(),
+            history: resource.history.len(),
+            ..resource.statistics
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

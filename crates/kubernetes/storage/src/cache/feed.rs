@@ -1,0 +1,92 @@
+//! The task that fills the cache from the store.
+
+use std::{
+    hash::{BuildHasher, RandomState},
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use mainstay_client::{Error, Revision};
+use tokio::time::{MissedTickBehavior, interval, sleep};
+
+use super::{shared::Shared, state::State};
+use crate::{
+    backend::{Backend, Feed, Span},
+    keys::end_of,
+    snapshot::Snapshot,
+};
+
+/// Maximum random pause before the first new list. It doubles with each failure.
+const RELIST_PAUSE: Duration = Duration::from_millis(500);
+const DOUBLINGS_MAX: u32 = 6;
+/// The interval at which old history is forgotten.
+const TICK: Duration = Duration::from_secs(10);
+
+/// The keys that a cache follows.
+#[derive(Clone, Debug)]
+pub(crate) struct Source {
+    pub(crate) backend: Arc<dyn Backend>,
+    /// The length of the prefix that is the same for all resources.
+    pub(crate) root: usize,
+    /// Ends with a slash.
+    pub(crate) prefix: String,
+}
+
+impl Source {
+    /// Lists the keys, and opens a watch that continues from there.
+    pub(super) async fn begin(&self, at: Option<Revision>) -> Result<(Snapshot, Box<dyn Feed>), Error> {
+        let (start, end) = (self.prefix.clone().into_bytes(), end_of(self.prefix.as_bytes()));
+        let (revision, entries) = self.backend.list(Span { start, end, at, limit: usize::MAX }).await?;
+        let watch = self.backend.watch(&self.prefix, revision).await?;
+        Ok((State::sort(self.root, revision, entries), watch))
+    }
+
+    /// # Errors
+    /// Those that another attempt would not avoid.
+    async fn begin_again(&self) -> Result<(Snapshot, Box<dyn Feed>), Error> {
+        let mut failures = 0;
+        loop {
+            // The random pause spreads the load, because many servers may need a new list at the same time.
+            let part = u32::try_from(RandomState::new().hash_one(failures) % 1024).unwrap_or_default();
+            sleep(RELIST_PAUSE * (1 << failures) * part / 1024).await;
+            match self.begin(None).await {
+                Err(Error::Compacted { .. } | Error::Unavailable { .. }) => {
+                    failures = (failures + 1).min(DOUBLINGS_MAX);
+                }
+                begun => return begun,
+            }
+        }
+    }
+}
+
+/// Applies the changes from the watch, which handles broken connections itself. If the next revisions were compacted,
+/// the keys are listed again.
+pub(super) async fn run(source: Source, mut watch: Box<dyn Feed>, shared: Arc<Shared>) {
+    let mut ticks = interval(TICK);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let error = loop {
+        shared.trusted.store(watch.tells_progress(), Ordering::Relaxed);
+        tokio::select! {
+            changes = watch.next() => {
+                match changes {
+                    Ok(changes) => shared.change(|state, now| state.apply(changes, now)),
+                    Err(Error::Compacted { .. }) => match source.begin_again().await {
+                        Ok((list, next)) => {
+                            watch = next;
+                            shared.change(|state, _| state.replace(list));
+                        }
+                        Err(error) => break error,
+                    },
+                    Err(error) => break error,
+                }
+                shared.silent.store(false, Ordering::Relaxed);
+            }
+            () = shared.ask.notified() => watch.ask_progress(),
+            _ = ticks.tick() => shared.change(State::tick),
+        }
+    };
+    shared.change(|state, _| {
+        state.over = Some(error);
+        state.end_readers();
+    });
+}

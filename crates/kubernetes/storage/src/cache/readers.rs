@@ -1,0 +1,157 @@
+//! Readers of changes: watchers of one resource, and followers of all.
+
+use std::{
+    future::poll_fn,
+    sync::Arc,
+    task::{Context, Poll},
+};
+
+use mainstay_client::{Error, Revision};
+use tokio::task::AbortHandle;
+
+use super::{
+    shared::Shared,
+    state::{Backlog, State, WatchCache},
+};
+use crate::{event::Event, snapshot::Snapshot, watchers::Scope};
+
+/// The most events that a watcher looks at while it holds the lock.
+const BATCH_MAX: u64 = 128;
+
+/// A running cache. It stops when its last reader is dropped.
+#[derive(Debug)]
+pub(super) struct Running {
+    pub(super) shared: Arc<Shared>,
+    pub(super) feed: AbortHandle,
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.feed.abort();
+    }
+}
+
+/// Why a reader has been ended.
+fn reason(state: &State) -> Error {
+    state.over.clone().unwrap_or(Error::Compacted { oldest: state.newest.revision })
+}
+
+/// Reads the changes below a prefix of one resource, in the order of their revisions.
+#[derive(Debug)]
+pub struct Watcher {
+    cache: Arc<Running>,
+    id: u64,
+    prefix: String,
+    after: Revision,
+}
+
+impl Watcher {
+    pub(super) fn new(
+        cache: Arc<Running>,
+        prefix: &str,
+        scope: Scope,
+        after: Revision,
+    ) -> Result<Watcher, Error> {
+        let mut state = cache.shared.state();
+        state.over.clone().map_or(Ok(()), Err)?;
+        state.last_id += 1;
+        let id = state.last_id;
+        let WatchCache { history, watchers, .. } = state.resource(prefix.as_bytes());
+        watchers.add(id, scope, history.after(after)?..history.end());
+        drop(state);
+        Ok(Watcher { cache, id, prefix: prefix.to_owned(), after })
+    }
+
+    /// Waits for events. The result can be empty, so that the caller can let others run. May be dropped and called again.
+    ///
+    /// # Errors
+    /// `Compacted` if the next events are forgotten, or if the cache has missed revisions. Others if it has ended.
+    pub async fn next(&mut self) -> Result<Vec<Arc<Event>>, Error> {
+        poll_fn(|context| self.poll(context)).await
+    }
+
+    fn poll(&self, context: &Context<'_>) -> Poll<Result<Vec<Arc<Event>>, Error>> {
+        let mut state = self.cache.shared.state();
+        let WatchCache { history, watchers, statistics } = state.resource(self.prefix.as_bytes());
+        let Some(slot) = watchers.slot(self.id) else { return Poll::Ready(Err(reason(&state))) };
+        if slot.unread.is_empty() {
+            slot.waker = Some(context.waker().clone());
+            return Poll::Pending;
+        }
+        if history.get(slot.unread.start).is_none() {
+            watchers.remove(self.id);
+            statistics.terminated += 1;
+            return Poll::Ready(Err(Error::Compacted { oldest: history.oldest() }));
+        }
+        let batch = slot.unread.start..slot.unread.end.min(slot.unread.start + BATCH_MAX);
+        slot.unread.start = batch.end;
+        let is_own = |event: &&Arc<Event>| {
+            event.revision > self.after && event.key.starts_with(self.prefix.as_bytes())
+        };
+        Poll::Ready(Ok(batch.filter_map(|number| history.get(number)).filter(is_own).cloned().collect()))
+    }
+
+    /// The revision up to which all events have been returned. `None` while there are unread ones.
+    pub fn progress(&self) -> Option<Revision> {
+        let mut state = self.cache.shared.state();
+        let seen = state.newest.revision.max(self.after);
+        state.resource(self.prefix.as_bytes()).watchers.slot(self.id)?.unread.is_empty().then_some(seen)
+    }
+}
+
+impl Drop for Watcher {
+    fn drop(&mut self) {
+        self.cache.shared.state().resource(self.prefix.as_bytes()).watchers.remove(self.id);
+    }
+}
+
+/// Reads the changes of all resources, in the order of their revisions.
+#[derive(Debug)]
+pub struct Follower {
+    cache: Arc<Running>,
+    id: u64,
+}
+
+impl Follower {
+    pub(super) fn new(cache: Arc<Running>) -> (Snapshot, Follower) {
+        let mut state = cache.shared.state();
+        state.last_id += 1;
+        let (id, snapshot) = (state.last_id, state.newest.clone());
+        if state.over.is_none() {
+            state.followers.insert(id, Backlog::default());
+        }
+        drop(state);
+        (snapshot, Follower { cache, id })
+    }
+
+    /// Waits for the events of the next revision. There is at least one. May be dropped and called again.
+    ///
+    /// # Errors
+    /// `Compacted` if the follower is too far behind, or if the cache has missed revisions: follow again. Others if the
+    /// cache has ended.
+    pub async fn next(&mut self) -> Result<Vec<Arc<Event>>, Error> {
+        // A follower with a long backlog lets other tasks run.
+        tokio::task::consume_budget().await;
+        poll_fn(|context| {
+            let mut state = self.cache.shared.state();
+            let Some(backlog) = state.followers.get_mut(&self.id) else {
+                return Poll::Ready(Err(reason(&state)));
+            };
+            let Some(revision) = backlog.events.front().map(|event| event.revision) else {
+                backlog.waker = Some(context.waker().clone());
+                return Poll::Pending;
+            };
+            let count = backlog.events.partition_point(|event| event.revision == revision);
+            let events: Vec<Arc<Event>> = backlog.events.drain(..count).collect();
+            backlog.bytes -= events.iter().map(|event| Backlog::size_of(event)).sum::<usize>();
+            Poll::Ready(Ok(events))
+        })
+        .await
+    }
+}
+
+impl Drop for Follower {
+    fn drop(&mut self) {
+        self.cache.shared.state().followers.remove(&self.id);
+    }
+}

@@ -1,0 +1,52 @@
+//! What the readers of the cache share with the task that fills it.
+
+use std::{
+    sync::{Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
+    time::Duration,
+};
+
+use mainstay_client::Revision;
+use tokio::{
+    sync::{Notify, watch},
+    time::Instant,
+};
+
+use super::state::State;
+
+#[derive(Debug)]
+pub(super) struct Shared {
+    begun: Instant,
+    state: Mutex<State>,
+    /// All changes up to this revision have been received. Updated after each change of the state.
+    pub(super) seen: watch::Sender<Revision>,
+    /// Whether the progress that the store reports is reliable, which depends on its version.
+    pub(super) trusted: AtomicBool,
+    /// Whether a reader has waited in vain although the store responds, and the watch has sent nothing since.
+    pub(super) silent: AtomicBool,
+    /// Notified when a reader needs to know up to which revision the watch is complete.
+    pub(super) ask: Notify,
+}
+
+impl Shared {
+    pub(super) fn new(state: State, trusted: bool) -> Shared {
+        Shared {
+            begun: Instant::now(),
+            seen: watch::Sender::new(state.newest.revision),
+            state: Mutex::new(state),
+            trusted: AtomicBool::new(trusted),
+            silent: AtomicBool::new(false),
+            ask: Notify::new(),
+        }
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Changes the state, and wakes the readers that wait for a revision.
+    pub(super) fn change(&self, change: impl FnOnce(&mut State, Duration)) {
+        let mut state = self.state();
+        change(&mut state, self.begun.elapsed());
+        self.seen.send_replace(state.newest.revision);
+    }
+}

@@ -1,0 +1,238 @@
+//! The content of the cache, and how changes of the store are applied to it. Holds no clock: callers pass `now`.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    task::Waker,
+    time::Duration,
+};
+
+use mainstay_client::{Changes, Entry, Error, Key, Revision};
+
+use crate::{
+    event::Event,
+    history::History,
+    keys::resource_prefix,
+    object::Object,
+    snapshot::{Objects, Resources, Snapshot},
+    watchers::Watchers,
+};
+
+/// How long changes are kept for watches that resume, and for further pages of lists.
+pub(super) const HISTORY_TIME: Duration = Duration::from_secs(300);
+/// The memory of each resource's history, in bytes. A follower may be behind by as much.
+pub(super) const HISTORY_BYTES_MAX: usize = 64 << 20;
+/// Estimated memory of an event that waits for a follower, besides its objects.
+const EVENT_BYTES: usize = 400;
+
+#[derive(Debug)]
+pub(super) struct State {
+    /// All changes up to its revision have been received.
+    pub(super) newest: Snapshot,
+    /// The revision of the last list or change. A store can report progress too early, so this can be less.
+    applied: Revision,
+    /// By key prefix. Invariant: has every resource of `newest`.
+    pub(super) resources: BTreeMap<Key, WatchCache>,
+    /// Resources that are not in `resources` have had no objects since this revision.
+    empty_since: Revision,
+    /// Earlier states are not served, even of resources that have not changed since.
+    expired: Revision,
+    /// The revision at each recent tick.
+    ticks: VecDeque<(Duration, Revision)>,
+    /// The key prefixes of resources that keep no history.
+    without_history: Vec<Key>,
+    pub(super) followers: BTreeMap<u64, Backlog>,
+    /// The last id of a watcher or follower.
+    pub(super) last_id: u64,
+    /// The error that ended the watch of the store.
+    pub(super) over: Option<Error>,
+}
+
+/// What the cache has for one resource besides its objects.
+#[derive(Debug)]
+pub(super) struct WatchCache {
+    pub(super) history: History,
+    pub(super) watchers: Watchers,
+    pub(super) statistics: Statistics,
+}
+
+/// What has happened to the watch cache of a resource.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Statistics {
+    /// Stored objects.
+    pub objects: usize,
+    /// Open watches.
+    pub watchers: usize,
+    /// Changes in the history.
+    pub history: usize,
+    /// How often it was filled from a list.
+    pub initializations: u64,
+    /// Changes that it has received.
+    pub events: u64,
+    /// How often a watcher was told of a change.
+    pub notifications: u64,
+    /// Watchers that were ended because they read too slowly.
+    pub terminated: u64,
+}
+
+/// The events that a follower has yet to read.
+#[derive(Debug, Default)]
+pub(super) struct Backlog {
+    pub(super) events: VecDeque<Arc<Event>>,
+    pub(super) bytes: usize,
+    pub(super) waker: Option<Waker>,
+}
+
+impl Backlog {
+    pub(super) fn size_of(event: &Event) -> usize {
+        EVENT_BYTES + event.bytes()
+    }
+}
+
+impl State {
+    /// `root` is the length of the prefix of all keys.
+    pub(super) fn new(root: usize, without_history: Vec<Key>) -> State {
+        State {
+            newest: Snapshot { revision: Revision(0), root, resources: Resources::new_sync() },
+            applied: Revision(0),
+            resources: BTreeMap::new(),
+            empty_since: Revision(0),
+            expired: Revision(0),
+            ticks: VecDeque::new(),
+            without_history,
+            followers: BTreeMap::new(),
+            last_id: 0,
+            over: None,
+        }
+    }
+
+    /// Sorts a list by resources. This takes long, so it is done before the state is locked.
+    pub(super) fn sort(root: usize, revision: Revision, entries: Vec<Entry>) -> Snapshot {
+        let mut resources = Resources::new_sync();
+        for entry in entries {
+            objects_of(&mut resources, root, &entry.key, revision).tree.insert(Object::new(entry));
+        }
+        Snapshot { revision, root, resources }
+    }
+
+    /// Starts again from a list. The changes before it are unknown, so all watchers and followers are ended.
+    pub(super) fn replace(&mut self, list: Snapshot) {
+        self.end_readers();
+        let revision = list.revision;
+        (self.applied, self.empty_since) = (revision, revision);
+        for prefix in list.resources.keys() {
+            self.resource(prefix);
+        }
+        for (prefix, resource) in &mut self.resources {
+            resource.history =
+                History::new(revision, list.resources.get(prefix).cloned().unwrap_or_default());
+            resource.statistics.initializations += 1;
+        }
+        self.newest = list;
+    }
+
+    pub(super) fn end_readers(&mut self) {
+        self.resources.values_mut().for_each(|resource| std::mem::take(&mut resource.watchers).end());
+        let followers = std::mem::take(&mut self.followers).into_values();
+        followers.filter_map(|backlog| backlog.waker).for_each(Waker::wake);
+    }
+
+    /// The watch cache of the resource that a key or prefix belongs to.
+    pub(super) fn resource(&mut self, key: &[u8]) -> &mut WatchCache {
+        let prefix = resource_prefix(self.newest.root, key);
+        let known = self.resources.get_key_value(prefix).map(|(known, _)| known.clone());
+        self.resources.entry(known.unwrap_or_else(|| prefix.into())).or_insert_with(|| WatchCache {
+            history: History::new(self.empty_since, Objects::default()),
+            watchers: Watchers::default(),
+            statistics: Statistics::default(),
+        })
+    }
+
+    /// The objects of a resource at a revision that has been received.
+    ///
+    /// # Errors
+    /// `Compacted` if this state is forgotten.
+    pub(super) fn at(&mut self, key: &[u8], revision: Revision) -> Result<Objects, Error> {
+        if revision < self.expired {
+            return Err(Error::Compacted { oldest: self.expired });
+        }
+        self.resource(key).history.at(revision)
+    }
+
+    /// Applies a message from the watch: the changes of the next revision, or progress without changes.
+    pub(super) fn apply(&mut self, changes: Changes, now: Duration) {
+        let revision = changes.revision;
+        self.newest.revision = self.newest.revision.max(revision);
+        if changes.events.is_empty() || revision <= self.applied {
+            return;
+        }
+        self.applied = revision;
+        let root = self.newest.root;
+        for change in changes.events {
+            let objects = objects_of(&mut self.newest.resources, root, change.key(), revision);
+            let (key, object, previous) = match change {
+                mainstay_client::Event::Put { entry, .. } => {
+                    let object = Object::new(entry);
+                    (object.key.clone(), Some(Arc::clone(&object)), objects.tree.insert(object))
+                }
+                mainstay_client::Event::Delete { key, .. } => match objects.tree.remove(&key) {
+                    Some(previous) => (previous.key.clone(), None, Some(previous)),
+                    None => continue,
+                },
+            };
+            let after = objects.clone();
+            self.record(&Arc::new(Event::new(revision, key, object, previous)), after, now);
+        }
+    }
+
+    fn record(&mut self, event: &Arc<Event>, after: Objects, now: Duration) {
+        let prefix = resource_prefix(self.newest.root, &event.key);
+        let has_history = !self.without_history.iter().any(|other| **other == *prefix);
+        let WatchCache { history, watchers, statistics } = self.resource(prefix);
+        statistics.events += 1;
+        statistics.notifications += watchers.notify(history.end(), event, &event.key[prefix.len()..]) as u64;
+        history.push(Arc::clone(event), after, now);
+        history.trim(now.saturating_sub(HISTORY_TIME), if has_history { HISTORY_BYTES_MAX } else { 0 });
+        self.followers.retain(|_, backlog| {
+            backlog.events.push_back(Arc::clone(event));
+            backlog.bytes += Backlog::size_of(event);
+            backlog.waker.take().into_iter().for_each(Waker::wake);
+            backlog.bytes <= HISTORY_BYTES_MAX
+        });
+    }
+
+    /// Forgets what is too old, also of resources that no longer change.
+    pub(super) fn tick(&mut self, now: Duration) {
+        let since = now.saturating_sub(HISTORY_TIME);
+        self.ticks.push_back((now, self.newest.revision));
+        while let Some((_, revision)) = self.ticks.pop_front_if(|(at, _)| *at < since) {
+            self.expired = revision;
+        }
+        self.resources.retain(|prefix, resource| {
+            resource.history.trim(since, HISTORY_BYTES_MAX);
+            let objects = self.newest.resources.get(prefix).map_or(0, |objects| objects.tree.len());
+            let is_used = objects + resource.history.len() + resource.watchers.len() > 0;
+            if !is_used {
+                self.empty_since = self.empty_since.max(resource.history.oldest());
+                self.newest.resources.remove_mut(prefix);
+            }
+            is_used
+        });
+    }
+}
+
+/// The objects that a key belongs to, which are about to change.
+fn objects_of<'a>(
+    resources: &'a mut Resources,
+    root: usize,
+    key: &[u8],
+    revision: Revision,
+) -> &'a mut Objects {
+    let prefix = resource_prefix(root, key);
+    if !resources.contains_key(prefix) {
+        resources.insert_mut(prefix.into(), Objects::default());
+    }
+    let objects = resources.get_mut(prefix).expect("it was just inserted");
+    objects.last_change = revision;
+    objects
+}

@@ -1,0 +1,211 @@
+use std::time::Duration;
+
+use kube_model::{
+    catalog::{Catalog, Resource},
+    codec,
+    selector::Selector,
+};
+use mainstay_client::Value;
+use serde_json::json;
+
+use super::{
+    state::{HISTORY_BYTES_MAX, HISTORY_TIME},
+    *,
+};
+use crate::{Encoding, Options, Selection, Store, object::DECODED, suite};
+
+struct Fixture {
+    store: Store,
+    pods: Arc<Resource>,
+    prefix: String,
+}
+
+impl Fixture {
+    async fn new() -> Fixture {
+        let store = Store::in_memory(Options::default()).await;
+        let pods = Arc::clone(Catalog::built_in().resource("", "v1", "pods").unwrap());
+        Fixture { prefix: store.prefix_of(&pods.storage, ""), store, pods }
+    }
+
+    /// Writes a key, and waits until the cache has it.
+    async fn put(&self, key: &str, value: impl Into<Value>) -> Revision {
+        let key = self.store.own_key(key);
+        let seen = self.store.cache.any().get(&key).map(|entry| entry.mod_revision).unwrap_or_default();
+        let revision = self.store.update_if(key, seen, value).await.unwrap();
+        self.store.cache.at_least(revision).await.unwrap().revision()
+    }
+
+    async fn put_pod(&self, key: &str, node: &str) -> Revision {
+        let pod = json!({"metadata": {"labels": {"app": "web", "on": node}}, "spec": {"nodeName": node}});
+        self.put(&format!("pods/{key}"), codec::store(&self.pods, &pod).unwrap()).await
+    }
+
+    fn watch(&self, namespace: &str, fields: &str) -> Watcher {
+        let scope =
+            Scope::new(&self.pods, namespace, &Selector::read(&self.pods, None, Some(fields)).unwrap());
+        let prefix = self.store.prefix_of(&self.pods.storage, namespace);
+        self.store.cache.watch(&prefix, scope, self.store.cache.any().revision()).unwrap()
+    }
+
+    fn statistics(&self) -> Statistics {
+        self.store.cache.statistics(&self.prefix)
+    }
+
+    /// Writes more than a history holds.
+    async fn flood(&self, key: &str) {
+        let value = Value::from(vec![0; 1 << 20]);
+        for _ in 0..(HISTORY_BYTES_MAX >> 20) + 2 {
+            self.put(key, &value).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn memory_passes_the_suite() {
+    suite::run(&Store::in_memory(suite::options()).await).await;
+}
+
+#[tokio::test]
+async fn an_update_costs_the_same_with_many_watchers_of_other_nodes() {
+    for count in [10, 5000] {
+        let fixture = Fixture::new().await;
+        fixture.put_pod("n/a", "node-1").await;
+        let watchers: Vec<Watcher> =
+            (0..count).map(|node| fixture.watch("", &format!("spec.nodeName=node-{node}"))).collect();
+        let decoded = DECODED.get();
+        fixture.put_pod("n/a", "node-1").await;
+        fixture.put_pod("n/a", "node-2").await;
+        // Each of the three states is decoded once. The move concerns the old and the new node.
+        assert_eq!((DECODED.get() - decoded, fixture.statistics().notifications), (3, 3));
+        let unread: Vec<usize> = (0..count).filter(|node| watchers[*node].progress().is_none()).collect();
+        assert_eq!(unread, [1, 2]);
+        // An object that cannot be decoded may be on any node.
+        fixture.put("pods/n/b", "damaged").await;
+        assert!(watchers.iter().all(|watcher| watcher.progress().is_none()));
+        drop(watchers);
+        assert_eq!(fixture.statistics().watchers, 0);
+    }
+}
+
+#[tokio::test]
+async fn watchers_are_indexed_by_namespace_and_name() {
+    let fixture = Fixture::new().await;
+    let cases = [
+        ("", "", true),
+        ("n", "", true),
+        ("m", "", false),
+        ("", "metadata.namespace=m", false),
+        ("", "metadata.namespace!=m", true),
+        ("", "metadata.name=a", true),
+        ("", "metadata.name=b", false),
+        ("n", "metadata.name=a", true),
+        ("m", "metadata.name=a", false),
+    ];
+    let watchers = cases.map(|(namespace, fields, _)| fixture.watch(namespace, fields));
+    fixture.put_pod("n/a", "").await;
+    for (watcher, case) in watchers.iter().zip(cases) {
+        assert_eq!(watcher.progress().is_none(), case.2, "{case:?}");
+    }
+}
+
+#[tokio::test]
+async fn selectors_decode_an_object_once() {
+    let fixture = Fixture::new().await;
+    fixture.put_pod("n/a", "x").await;
+    let objects = fixture.store.cache.any().objects(&fixture.prefix);
+    let (pod, decoded) = (objects.get(format!("{}n/a", fixture.prefix)).unwrap(), DECODED.get());
+    for (labels, fields, expected, decodes) in [
+        ("", "metadata.name=a,metadata.namespace=n", true, 0),
+        ("", "metadata.name=b", false, 0),
+        ("app=web,on in (x,y),!other", "", true, 1),
+        ("on=y", "", false, 1),
+        ("app", "spec.nodeName=x,spec.hostNetwork=false", true, 2),
+        ("app", "spec.nodeName!=x", false, 2),
+    ] {
+        let selection =
+            Selection::new(&fixture.pods, Selector::read(&fixture.pods, Some(labels), Some(fields)).unwrap());
+        assert_eq!(selection.matches(&fixture.pods, pod).unwrap(), expected, "{labels} {fields}");
+        assert!(selection.knows(pod) && DECODED.get() - decoded == decodes, "{labels} {fields}");
+    }
+}
+
+#[tokio::test]
+async fn a_flood_ends_only_slow_readers_of_its_own_resource() {
+    let fixture = Fixture::new().await;
+    let (mut slow, mut idle, (_, mut follower)) =
+        (fixture.watch("n", ""), fixture.watch("m", ""), fixture.store.cache.follow());
+    let first = fixture.put_pod("n/a", "").await;
+    fixture.flood("events/n/a").await;
+    assert_eq!(slow.next().await.unwrap()[0].revision, first);
+    assert!(fixture.store.cache.exactly(&fixture.prefix, first).await.is_ok());
+    assert!(matches!(follower.next().await, Err(Error::Compacted { .. })));
+
+    fixture.flood("pods/n/a").await;
+    assert!(matches!(slow.next().await, Err(Error::Compacted { .. })));
+    assert!(matches!(
+        fixture.store.cache.exactly(&fixture.prefix, first).await,
+        Err(Error::Compacted { .. })
+    ));
+    let last = fixture.put_pod("m/a", "").await;
+    assert_eq!((idle.next().await.unwrap()[0].revision, fixture.statistics().terminated), (last, 1));
+}
+
+#[tokio::test]
+async fn only_new_events_keep_their_encodings() {
+    let fixture = Fixture::new().await;
+    let (mut first, mut second) = (fixture.watch("", ""), fixture.watch("n", ""));
+    fixture.put_pod("n/a", "").await;
+    let encoding = Encoding { version_id: 1, form: 0, kind: "ADDED" };
+    first.next().await.unwrap()[0].keep(encoding, &"bytes".into());
+    let event = second.next().await.unwrap().remove(0);
+    assert_eq!(
+        (event.encoded(encoding).unwrap(), event.encoded(Encoding { form: 1, ..encoding })),
+        ("bytes".into(), None)
+    );
+    fixture.flood("pods/n/b").await;
+    event.keep(encoding, &"bytes".into());
+    assert_eq!(event.encoded(encoding), None);
+}
+
+#[tokio::test]
+async fn old_states_are_forgotten() {
+    let fixture = Fixture::new().await;
+    let cache = &fixture.store.cache;
+    let first = fixture.put_pod("n/a", "").await;
+    let second = fixture.put_pod("n/a", "x").await;
+    let gone = fixture.put("things/a", "1").await;
+    let last = fixture.store.delete_if(fixture.store.own_key("things/a"), gone).await.unwrap();
+    cache.at_least(last).await.unwrap();
+    for now in [HISTORY_TIME, HISTORY_TIME * 2 + Duration::from_secs(1)] {
+        assert!(cache.exactly(&fixture.prefix, first).await.is_ok());
+        cache.shared().state().tick(now);
+    }
+    let resume = |prefix: &str, after| {
+        cache.watch(prefix, Scope::new(&fixture.pods, "", &Selector::default()), after).is_ok()
+    };
+    // A watch of a quiet resource can resume for ever, but the pages of a list expire.
+    assert!(!resume(&fixture.prefix, first) && resume(&fixture.prefix, second));
+    assert!(
+        cache.exactly(&fixture.prefix, second).await.is_err()
+            && cache.exactly(&fixture.prefix, last).await.is_ok()
+    );
+    assert_eq!(cache.shared().state().resources.len(), 1);
+    let things = fixture.store.own_key("things/");
+    assert!(!resume(&things, gone) && resume(&things, last));
+}
+
+#[tokio::test]
+async fn a_new_list_ends_all_readers() {
+    let fixture = Fixture::new().await;
+    let (mut watcher, (_, mut follower)) = (fixture.watch("", ""), fixture.store.cache.follow());
+    // The feed does not run between these requests, since memory executes them before they are awaited.
+    let backend = &fixture.store.cache.source.backend;
+    for name in ["a", "b"] {
+        drop(backend.commit(crate::Write::new((format!("{}n/{name}", fixture.prefix), Revision(0)), "1")));
+    }
+    drop(backend.compact(Revision(3)));
+    assert!(matches!(watcher.next().await, Err(Error::Compacted { oldest: Revision(3) })));
+    assert!(matches!(follower.next().await, Err(Error::Compacted { .. })));
+    let statistics = fixture.statistics();
+    assert_eq!((statistics.objects, statistics.initializations, statistics.terminated), (2, 1, 0));
+}

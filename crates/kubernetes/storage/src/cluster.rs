@@ -1,0 +1,168 @@
+//! The store in a cluster of Mainstay or etcd.
+
+use std::time::Duration;
+
+use mainstay_client::{
+    Answer, Client, Compare, Entry, Error, Key, Keys, LeaseId, Op, Revision, Value, Watch,
+};
+
+use crate::backend::{Backend, Feed, Next, Outcome, Span, Write};
+
+#[derive(Debug)]
+pub(crate) struct Cluster(pub(crate) Client);
+
+impl Backend for Cluster {
+    fn get(&self, key: &str) -> Answer<Option<Entry>> {
+        self.0.get(key).into_future()
+    }
+
+    fn revision(&self, probe: &str) -> Answer<Revision> {
+        let read = self.0.range(probe);
+        Box::pin(async move { Ok(read.await?.revision) })
+    }
+
+    fn list(&self, span: Span) -> Answer<(Revision, Vec<Entry>)> {
+        let range = self.0.range(Keys::range(span.start..span.end)).limit(span.limit);
+        let mut range = range.at(span.at.unwrap_or_default());
+        Box::pin(async move {
+            let mut entries = Vec::new();
+            while let Some(entry) = range.next().await? {
+                entries.push(alone(&entry));
+            }
+            Ok((range.revision().unwrap_or_default(), entries))
+        })
+    }
+
+    fn watch(&self, prefix: &str, after: Revision) -> Answer<Box<dyn Feed>> {
+        let watch = self.0.watch(Keys::prefix(prefix)).from(after.next()).with_progress();
+        Box::pin(async move { Ok(Box::new(watch.await?) as Box<dyn Feed>) })
+    }
+
+    fn commit(&self, write: Write) -> Answer<Outcome> {
+        Box::pin(commit(self.0.clone(), write))
+    }
+
+    fn delete_if(&self, key: &str, revision: Revision) -> Answer<Revision> {
+        let (client, key) = (self.0.clone(), Key::from(key));
+        Box::pin(async move { client.delete_if(key, revision).await })
+    }
+
+    fn lease(&self, ttl: Duration) -> Answer<LeaseId> {
+        let client = self.0.clone();
+        Box::pin(async move { Ok(client.lease(ttl).await?.id()) })
+    }
+
+    fn compact(&self, revision: Revision) -> Answer<()> {
+        let client = self.0.clone();
+        Box::pin(async move { client.compact(revision).await })
+    }
+}
+
+async fn commit(client: Client, write: Write) -> Result<Outcome, Error> {
+    let (key, expected) = write.seen;
+    let mut put = Op::put(&key, &write.value);
+    if let Some(lease) = write.lease {
+        put = put.with_lease(lease);
+    }
+    let mut txn = client.txn().when(Compare::mod_revision(&key).equals(expected));
+    for (other, revision) in write.others {
+        txn = txn.when(Compare::mod_revision(other).equals(revision));
+    }
+    txn = txn.then(put).otherwise(Op::get(&key));
+    for (other, value) in write.also {
+        txn = txn.then(Op::put(other, value));
+    }
+    // An update can be repeated, because the compare of the revision lets it succeed at most once. A repeated
+    // creation could bring back an object that was deleted meanwhile.
+    if expected != Revision(0) {
+        txn = txn.idempotent();
+    }
+    let done = txn.commit().await?;
+    if done.succeeded {
+        return Ok(Outcome::Written(done.revision));
+    }
+    Ok(match done.entries().next() {
+        entry if entry.map_or(Revision(0), |entry| entry.mod_revision) == expected => Outcome::Outdated,
+        // An earlier attempt has written the value, but its response was lost.
+        Some(entry) if entry.value == write.value => Outcome::Written(entry.mod_revision),
+        entry => Outcome::Changed { exists: entry.is_some() },
+    })
+}
+
+/// Copies an entry into its own memory. Otherwise it would keep the whole reply allocated.
+fn alone(entry: &Entry) -> Entry {
+    Entry { key: Key::from(&entry.key[..]), value: Value::from(&entry.value[..]), ..*entry }
+}
+
+impl Feed for Watch {
+    fn next(&mut self) -> Next<'_> {
+        Box::pin(async {
+            let mut changes = Watch::next(self).await?;
+            for event in &mut changes.events {
+                if let mainstay_client::Event::Put { entry, .. } = event {
+                    *entry = alone(entry);
+                }
+            }
+            Ok(changes)
+        })
+    }
+
+    fn ask_progress(&mut self) {
+        Watch::ask_progress(self);
+    }
+
+    fn tells_progress(&self) -> bool {
+        Watch::tells_progress(self)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::TcpListener,
+    };
+
+    use super::*;
+
+    /// The first frame of each HTTP/2 server: its settings, here without any.
+    const SETTINGS: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
+
+    /// Whether a write is sent again if its connection breaks before the reply.
+    async fn is_repeated(expected: Revision) -> bool {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let accepted = async {
+            let (mut socket, _) = listener.accept().await.unwrap();
+            socket.write_all(&SETTINGS).await.unwrap();
+            socket
+        };
+        let (client, mut socket) = tokio::join!(Client::connect(address), accepted);
+        let (client, key) = (client.unwrap(), "pods/default/web");
+        let repeated = async {
+            let mut sent = Vec::new();
+            while !sent.windows(key.len()).any(|bytes| bytes == key.as_bytes()) {
+                assert_ne!(socket.read_buf(&mut sent).await.unwrap(), 0, "nothing was written");
+            }
+            drop(socket);
+            listener.accept().await.unwrap();
+        };
+        let write = Write::new((key.to_owned(), expected), "{}");
+        tokio::select! {
+            () = repeated => true,
+            done = commit(client, write) => {
+                assert!(matches!(done, Err(Error::OutcomeUnknown { .. })), "{done:?}");
+                false
+            }
+        }
+    }
+
+    #[test]
+    fn updates_are_repeated_and_creations_are_not() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async {
+            assert!(is_repeated(Revision(7)).await);
+            assert!(!is_repeated(Revision(0)).await);
+        });
+    }
+}

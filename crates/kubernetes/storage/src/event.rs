@@ -1,0 +1,74 @@
+//! A change of one object, with the forms in which watchers have encoded it.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use bytes::Bytes;
+use mainstay_client::{Key, Revision};
+
+use crate::object::Object;
+
+/// Encodings that an event keeps.
+const ENCODINGS_MAX: usize = 8;
+
+/// Identifies the bytes that a watcher sends for an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Encoding {
+    /// See [`crate::Selection::version_id`].
+    pub version_id: u64,
+    /// Stands for the media type and the view.
+    pub form: u32,
+    /// The type of the event, which depends on the selector.
+    pub kind: &'static str,
+}
+
+/// A change of one object. It has an object, a previous one, or both.
+#[derive(Debug)]
+pub struct Event {
+    /// The revision of the change.
+    pub revision: Revision,
+    /// The key of the object.
+    pub key: Key,
+    /// `None` if the object was deleted.
+    pub object: Option<Arc<Object>>,
+    /// `None` if the object was created.
+    pub previous: Option<Arc<Object>>,
+    /// Watchers hold this while they work on a large event, so that only the first one does the work.
+    pub turn: tokio::sync::Mutex<()>,
+    /// `None` once the event is too old to keep any.
+    encodings: Mutex<Option<Vec<(Encoding, Bytes)>>>,
+}
+
+impl Event {
+    pub(crate) fn new(
+        revision: Revision,
+        key: Key,
+        object: Option<Arc<Object>>,
+        previous: Option<Arc<Object>>,
+    ) -> Event {
+        let encodings = Mutex::new(Some(Vec::new()));
+        Event { revision, key, object, previous, turn: tokio::sync::Mutex::default(), encodings }
+    }
+
+    /// The size of the larger one of its objects, in bytes.
+    pub fn bytes(&self) -> usize {
+        self.object.iter().chain(&self.previous).map(|object| object.value.len()).max().unwrap_or_default()
+    }
+
+    /// The bytes that another watcher has kept.
+    pub fn encoded(&self, encoding: Encoding) -> Option<Bytes> {
+        let encodings = self.encodings.lock().unwrap_or_else(PoisonError::into_inner);
+        encodings.iter().flatten().find(|(known, _)| *known == encoding).map(|(_, bytes)| bytes.clone())
+    }
+
+    /// Keeps bytes for other watchers, while the event is among the newest of its resource.
+    pub fn keep(&self, encoding: Encoding, bytes: &Bytes) {
+        let mut encodings = self.encodings.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(encodings) = encodings.as_mut().filter(|known| known.len() < ENCODINGS_MAX) {
+            encodings.push((encoding, bytes.clone()));
+        }
+    }
+
+    pub(crate) fn forget_encodings(&self) {
+        *self.encodings.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+}

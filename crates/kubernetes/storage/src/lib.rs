@@ -1,0 +1,33 @@
+//! Where the objects of the Kubernetes API are kept.
+//!
+//! A [`Store`] reads and writes keys in a cluster of etcd's v3 API, or in memory for tests. Its [`Cache`] follows all
+//! of them with one watch, and keeps the objects, the history and the watchers of each resource apart. Objects stay
+//! in their stored form. This crate knows no rules of kinds.
+
+mod backend;
+mod cache;
+mod cluster;
+mod event;
+mod history;
+mod keys;
+mod memory;
+mod object;
+mod snapshot;
+mod store;
+#[cfg(test)]
+mod suite;
+mod tree;
+mod watchers;
+
+// The suite is also compiled into the tests that have a cluster, so it names this crate as they do.
+#[cfg(test)]
+extern crate self as kube_storage;
+
+pub use backend::{Outcome, Seen, Write};
+pub use cache::{Cache, Follower, Statistics, Watcher};
+pub use event::{Encoding, Event};
+pub use mainstay_client::{Entry, Error, LeaseId, Revision, Value};
+pub use object::{Object, Selection};
+pub use snapshot::{Objects, Snapshot};
+pub use store::{At, Observer, Options, Store};
+pub use watchers::Scope;

@@ -1,0 +1,226 @@
+//! A stored object, with its labels and selectable fields beside its bytes.
+//!
+//! They are extracted when a selector first needs them, and then serve every list and watch.
+
+use std::{
+    hash::{DefaultHasher, Hash, Hasher},
+    ops::Deref,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use kube_model::{
+    catalog::Resource,
+    codec,
+    object::at,
+    selector::{self, Selector},
+    status::Result,
+};
+use mainstay_client::Entry;
+use serde_json::Value;
+
+/// Extracts that an object keeps: labels and fields, for two versions of its resource.
+const EXTRACTS_MAX: usize = 4;
+
+/// An entry of the store in the cache.
+#[derive(Debug)]
+pub struct Object {
+    entry: Entry,
+    /// The oldest first, each with the number of its [`Selection`] and part.
+    extracts: Mutex<Vec<(u64, Texts)>>,
+}
+
+/// Texts in one allocation, each after its length in four bytes.
+#[derive(Clone, Debug, Default)]
+struct Texts(Arc<[u8]>);
+
+impl Texts {
+    fn new(texts: impl Iterator<Item = impl AsRef<str>>) -> Texts {
+        let mut bytes = Vec::new();
+        for text in texts {
+            bytes.extend(u32::try_from(text.as_ref().len()).unwrap_or(u32::MAX).to_le_bytes());
+            bytes.extend(text.as_ref().as_bytes());
+        }
+        Texts(bytes.into())
+    }
+
+    fn iter(&self) -> impl Iterator<Item = &[u8]> {
+        let mut rest = &self.0[..];
+        std::iter::from_fn(move || {
+            let (length, behind) = rest.split_first_chunk()?;
+            let text;
+            (text, rest) = behind.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+            Some(text)
+        })
+    }
+
+    fn get(&self, index: usize) -> &str {
+        self.iter().nth(index).and_then(|text| str::from_utf8(text).ok()).unwrap_or_default()
+    }
+
+    /// The texts are keys and values in turn.
+    fn pairs(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        let mut texts = self.iter();
+        std::iter::from_fn(move || texts.next().zip(texts.next()))
+    }
+}
+
+impl Object {
+    pub(crate) fn new(entry: Entry) -> Arc<Object> {
+        Arc::new(Object { entry, extracts: Mutex::default() })
+    }
+
+    fn extract(&self, id: u64) -> Option<Texts> {
+        let extracts = self.extracts.lock().unwrap_or_else(PoisonError::into_inner);
+        extracts.iter().find(|(known, _)| *known == id).map(|(_, texts)| texts.clone())
+    }
+
+    fn keep(&self, id: u64, texts: Texts) {
+        let mut extracts = self.extracts.lock().unwrap_or_else(PoisonError::into_inner);
+        extracts.retain(|(known, _)| *known != id);
+        if extracts.len() == EXTRACTS_MAX {
+            extracts.remove(0);
+        }
+        extracts.reserve_exact(1);
+        extracts.push((id, texts));
+    }
+}
+
+impl Deref for Object {
+    type Target = Entry;
+
+    fn deref(&self) -> &Entry {
+        &self.entry
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Part {
+    Labels,
+    Fields,
+}
+
+/// A selector for the objects of a resource in one of its versions.
+#[derive(Clone, Debug)]
+pub struct Selection {
+    selector: Selector,
+    /// Stands for the version, and for the state of the definition. Both decide what the fields are.
+    id: u64,
+}
+
+impl Selection {
+    /// All methods must be called with this resource.
+    pub fn new(resource: &Resource, selector: Selector) -> Selection {
+        let mut hasher = DefaultHasher::new();
+        (&resource.group, &resource.version, &resource.definition).hash(&mut hasher);
+        Selection { selector, id: hasher.finish() << 1 }
+    }
+
+    /// The selector.
+    pub fn selector(&self) -> &Selector {
+        &self.selector
+    }
+
+    /// A number that is equal for selections that see objects in the same form.
+    pub fn version_id(&self) -> u64 {
+        self.id
+    }
+
+    /// Whether the selector selects an object. The object is decoded unless it [is known](Selection::knows).
+    ///
+    /// # Errors
+    /// `InternalError` when it cannot be decoded.
+    pub fn matches(&self, resource: &Resource, object: &Object) -> Result<bool> {
+        if self.selector.is_empty() {
+            return Ok(true);
+        }
+        let part = |part: Part| self.needs(part).then(|| self.part(resource, object, part)).transpose();
+        let mut words = object.key.rsplit(|byte| *byte == b'/').map(String::from_utf8_lossy);
+        let name = words.next().unwrap_or_default();
+        let namespace = words.next().filter(|_| resource.namespaced).unwrap_or_default();
+        let fields = part(Part::Fields)?;
+        let field = |path: &str| match (path, &fields) {
+            ("metadata.name", _) => &*name,
+            ("metadata.namespace", _) => &*namespace,
+            (_, Some(fields)) => index_of(resource, path).map_or("", |index| fields.get(index)),
+            (_, None) => "",
+        };
+        if !self.selector.matches_fields(&field) {
+            return Ok(false);
+        }
+        let Some(labels) = part(Part::Labels)? else { return Ok(true) };
+        // The keys are sorted. A selector and an object can both have thousands of them.
+        let labels: Vec<(&[u8], &[u8])> = labels.pairs().collect();
+        Ok(self.selector.matches_labels(&|key| {
+            let at = labels.binary_search_by_key(&key.as_bytes(), |(key, _)| key).ok()?;
+            str::from_utf8(labels[at].1).ok()
+        }))
+    }
+
+    /// Whether [`Selection::matches`] does not have to decode the object.
+    pub fn knows(&self, object: &Object) -> bool {
+        let knows = |part: Part| !self.needs(part) || object.extract(self.id | part as u64).is_some();
+        knows(Part::Labels) && knows(Part::Fields)
+    }
+
+    /// Takes the labels and fields of an object from its decoded form. This is for objects that a webhook converts.
+    pub fn learn(&self, resource: &Resource, object: &Object, decoded: &Value) {
+        for part in [Part::Labels, Part::Fields] {
+            object.keep(self.id | part as u64, extract(resource, decoded, part));
+        }
+    }
+
+    /// The value of a selectable field.
+    pub(crate) fn field(&self, resource: &Resource, object: &Object, path: &str) -> Option<String> {
+        let fields = self.part(resource, object, Part::Fields).ok()?;
+        Some(fields.get(index_of(resource, path)?).to_owned())
+    }
+
+    fn needs(&self, part: Part) -> bool {
+        match part {
+            Part::Labels => self.selector.has_labels(),
+            Part::Fields => {
+                self.selector.paths().any(|path| !matches!(path, "metadata.name" | "metadata.namespace"))
+            }
+        }
+    }
+
+    fn part(&self, resource: &Resource, object: &Object, part: Part) -> Result<Texts> {
+        let id = self.id | part as u64;
+        if let Some(texts) = object.extract(id) {
+            return Ok(texts);
+        }
+        #[cfg(test)]
+        DECODED.set(DECODED.get() + 1);
+        let names = match part {
+            Part::Labels => vec!["metadata"],
+            Part::Fields => selector::top_fields(&resource.selectable),
+        };
+        let decoded = codec::glance(resource, &object.value, object.mod_revision.0, &names)?;
+        let texts = extract(resource, &decoded, part);
+        object.keep(id, texts.clone());
+        Ok(texts)
+    }
+}
+
+fn index_of(resource: &Resource, path: &str) -> Option<usize> {
+    resource.selectable.iter().position(|known| known == path)
+}
+
+fn extract(resource: &Resource, decoded: &Value, part: Part) -> Texts {
+    match part {
+        Part::Labels => {
+            let labels = at(decoded, "metadata.labels").and_then(Value::as_object).into_iter().flatten();
+            let mut labels: Vec<[&str; 2]> =
+                labels.filter_map(|(key, value)| Some([key.as_str(), value.as_str()?])).collect();
+            labels.sort_unstable();
+            Texts::new(labels.into_iter().flatten())
+        }
+        Part::Fields => Texts::new(resource.selectable.iter().map(|path| selector::field(decoded, path))),
+    }
+}
+
+#[cfg(test)]
+thread_local! {
+    /// How often this thread has decoded an object.
+    pub(crate) static DECODED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}

@@ -1,0 +1,319 @@
+//! The store as the API server uses it: keys of objects, reads, conditional writes, and the cache.
+
+use std::{
+    fmt::Debug,
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use kube_model::{catalog::Storage, status::Status};
+use mainstay_client::{Answer, Client, Entry, Error, LeaseId, Revision, Value};
+
+use crate::{
+    backend::{Backend, Outcome, Span, Write},
+    cache::{Cache, Source},
+    cluster::Cluster,
+    keys::{end_of, resource_prefix},
+    memory::Memory,
+    object::Object,
+    snapshot::{Objects, Snapshot},
+};
+
+/// Limits of a lease that several objects share: its age, and their number. The values are those of Kubernetes.
+const SHARED_LEASE_TIME: Duration = Duration::from_secs(60);
+const SHARED_LEASE_OBJECTS: usize = 1000;
+
+/// Is told of each request to the store.
+pub trait Observer: Debug + Send + Sync {
+    /// `operation` is the name that Kubernetes has for it, and `path` is that of the resource.
+    fn request(&self, operation: &'static str, path: &str, time: Duration, has_failed: bool);
+
+    /// A list has waited for the cache. For a consistent list, `consistent` says whether it has succeeded.
+    fn waited(&self, path: &str, time: Duration, consistent: Option<bool>);
+}
+
+/// How a store is opened.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The prefix of all keys, with a leading slash and without a trailing one.
+    pub prefix: String,
+    /// The paths of resources whose lists and watches are served by the store instead of the cache.
+    pub uncached: Vec<String>,
+    /// Is told of each request.
+    pub observer: Option<Arc<dyn Observer>>,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options { prefix: "/registry".to_owned(), uncached: Vec::new(), observer: None }
+    }
+}
+
+/// The state of the store that a read shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum At {
+    /// The current state, which includes all earlier writes.
+    Latest,
+    /// The state of the cache, which can be a little old.
+    Any,
+    /// Any state that is at least as new as this revision.
+    NotOlder(i64),
+    /// The state at this revision.
+    Exactly(i64),
+}
+
+/// The objects below one prefix. Clones share everything.
+#[derive(Clone, Debug)]
+pub struct Store {
+    /// A copy of all objects.
+    pub cache: Cache,
+    backend: Arc<dyn Backend>,
+    options: Arc<Options>,
+    /// The shared lease, when it was granted, and the number of its objects.
+    lease: Arc<Mutex<Option<(LeaseId, Instant, usize)>>>,
+}
+
+impl Store {
+    /// The store in a cluster. A task of the current runtime fills the cache.
+    ///
+    /// # Errors
+    /// When the objects cannot be listed or watched.
+    pub async fn open(client: Client, options: Options) -> Result<Store, Error> {
+        Store::over(Arc::new(Cluster(client)), options).await
+    }
+
+    /// An empty store in memory, for tests.
+    pub async fn in_memory(options: Options) -> Store {
+        Store::over(Arc::new(Memory::default()), options).await.expect("memory can always be read")
+    }
+
+    async fn over(backend: Arc<dyn Backend>, options: Options) -> Result<Store, Error> {
+        let prefix = format!("{}/", options.prefix);
+        let uncached = options.uncached.iter().map(|path| format!("{prefix}{path}/").into()).collect();
+        let source = Source { backend: Arc::clone(&backend), root: prefix.len(), prefix };
+        let cache = Cache::open(source, None, uncached).await?;
+        Ok(Store { cache, backend, options: Arc::new(options), lease: Arc::default() })
+    }
+
+    /// The key prefix of a resource's objects, in one namespace or in all of them.
+    pub fn prefix_of(&self, storage: &Storage, namespace: &str) -> String {
+        match namespace {
+            "" => format!("{}/{}/", self.options.prefix, storage.path),
+            _ => format!("{}/{}/{namespace}/", self.options.prefix, storage.path),
+        }
+    }
+
+    /// The key of an object. The namespace is empty for cluster-scoped objects.
+    pub fn key(&self, storage: &Storage, namespace: &str, name: &str) -> String {
+        self.prefix_of(storage, namespace) + name
+    }
+
+    /// A key for data of the server that is not an object.
+    pub fn own_key(&self, name: &str) -> String {
+        format!("{}/{name}", self.options.prefix)
+    }
+
+    /// The path of the resource that a key belongs to.
+    fn path_of<'k>(&self, key: &'k str) -> &'k str {
+        let root = self.options.prefix.len() + 1;
+        let end = resource_prefix(root, key.as_bytes()).len();
+        key.get(root..end).unwrap_or_default().trim_end_matches('/')
+    }
+
+    /// Whether the cache serves the lists and watches below a prefix.
+    pub fn is_cached(&self, prefix: &str) -> bool {
+        !self.options.uncached.iter().any(|path| path == self.path_of(prefix))
+    }
+
+    async fn observed<T>(&self, operation: &'static str, key: &str, request: Answer<T>) -> Result<T, Error> {
+        let begun = Instant::now();
+        let result = request.await;
+        if let Some(observer) = &self.options.observer {
+            let has_failed = !matches!(result, Ok(_) | Err(Error::Conflict { .. }));
+            observer.request(operation, self.path_of(key), begun.elapsed(), has_failed);
+        }
+        result
+    }
+
+    /// Checks that the store answers. The read is linearizable, so a quorum has to respond.
+    ///
+    /// # Errors
+    /// Why it does not.
+    pub async fn answers(&self) -> Result<(), Error> {
+        self.backend.get(&self.own_key("health")).await.map(drop)
+    }
+
+    /// The current entry of a key, from the store itself.
+    ///
+    /// # Errors
+    /// When the store does not answer.
+    pub async fn get(&self, key: impl AsRef<str>) -> Result<Option<Entry>, Error> {
+        self.observed("get", key.as_ref(), self.backend.get(key.as_ref())).await
+    }
+
+    /// # Errors
+    /// `OutcomeUnknown` if the write may have happened. After other errors it has not.
+    pub async fn commit(&self, write: Write) -> Result<Outcome, Error> {
+        let (key, operation) = (write.seen.0.clone(), if write.seen.1.0 == 0 { "create" } else { "update" });
+        self.observed(operation, &key, self.backend.commit(write)).await
+    }
+
+    /// Replaces a key that was last written at `revision`.
+    ///
+    /// # Errors
+    /// `Conflict`, without the current entry, if it was not. Others as for [`Store::commit`].
+    pub async fn update_if(
+        &self,
+        key: String,
+        revision: Revision,
+        value: impl Into<Value>,
+    ) -> Result<Revision, Error> {
+        match self.commit(Write::new((key, revision), value)).await? {
+            Outcome::Written(revision) => Ok(revision),
+            Outcome::Changed { .. } | Outcome::Outdated => Err(Error::Conflict { current: None }),
+        }
+    }
+
+    /// Deletes a key that was last written at `revision`.
+    ///
+    /// # Errors
+    /// `Conflict` if it was not. Others as for [`Store::commit`].
+    pub async fn delete_if(&self, key: impl AsRef<str>, revision: Revision) -> Result<Revision, Error> {
+        self.observed("delete", key.as_ref(), self.backend.delete_if(key.as_ref(), revision)).await
+    }
+
+    /// A new lease. Its keys are deleted after `ttl`.
+    ///
+    /// # Errors
+    /// When the store does not answer.
+    pub async fn lease(&self, ttl: Duration) -> Result<LeaseId, Error> {
+        self.backend.lease(ttl).await
+    }
+
+    /// A lease for one more object that lives for at least `ttl`. All callers must pass the same time.
+    ///
+    /// # Errors
+    /// When the store does not answer.
+    pub async fn shared_lease(&self, ttl: Duration) -> Result<LeaseId, Error> {
+        let shared = || self.lease.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((lease, since, objects)) = shared().as_mut() {
+            *objects += 1;
+            if since.elapsed() < SHARED_LEASE_TIME && *objects <= SHARED_LEASE_OBJECTS {
+                return Ok(*lease);
+            }
+        }
+        let lease = self.lease(ttl + SHARED_LEASE_TIME).await?;
+        *shared() = Some((lease, Instant::now(), 1));
+        Ok(lease)
+    }
+
+    /// Discards the store's history before a revision.
+    ///
+    /// # Errors
+    /// `Compacted` if that has been done already.
+    pub async fn compact(&self, revision: Revision) -> Result<(), Error> {
+        self.backend.compact(revision).await
+    }
+
+    /// All objects, from the cache. [`At::Exactly`] is served as [`At::NotOlder`].
+    ///
+    /// # Errors
+    /// `Timeout` if the cache does not reach the revision in time.
+    pub async fn state(&self, at: At) -> Result<Snapshot, Status> {
+        let state = match at {
+            At::Latest => self.cache.latest().await,
+            At::Any => Ok(self.cache.any()),
+            At::NotOlder(revision) | At::Exactly(revision) => self.cache.at_least(Revision(revision)).await,
+        };
+        state.map_err(|error| self.refusal(error, at))
+    }
+
+    /// The objects of a resource, with their revision. They include at least the first `limit` keys below `prefix`
+    /// that are not less than `start`. If the resource [is cached](Store::is_cached), they are complete.
+    ///
+    /// # Errors
+    /// `Expired` if the revision is forgotten, `Timeout` if the cache does not reach it in time.
+    pub async fn list(
+        &self,
+        prefix: &str,
+        start: &str,
+        limit: usize,
+        at: At,
+    ) -> Result<(Revision, Objects), Status> {
+        if !self.is_cached(prefix) {
+            let at_revision = self.reached(at).await?;
+            let span = Span {
+                start: start.max(prefix).into(),
+                end: end_of(prefix.as_bytes()),
+                at: at_revision,
+                limit,
+            };
+            let listed = self.observed("listWithCount", prefix, self.backend.list(span)).await;
+            let (revision, entries) = listed.map_err(|error| self.refusal(error, at))?;
+            let mut objects = Objects { last_change: revision, ..Objects::default() };
+            entries.into_iter().for_each(|entry| drop(objects.tree.insert(Object::new(entry))));
+            return Ok((revision, objects));
+        }
+        let current = match at {
+            At::Latest => {
+                self.observed("getCurrentResourceVersion", prefix, self.backend.revision(prefix)).await?
+            }
+            _ => Revision(0),
+        };
+        let (begun, own) = (Instant::now(), |state: Snapshot| (state.revision, state.objects(prefix)));
+        let listed = match at {
+            At::Any => Ok(own(self.cache.any())),
+            At::Latest => self.cache.catch_up(current).await.map(own),
+            At::NotOlder(revision) => self.cache.at_least(Revision(revision)).await.map(own),
+            At::Exactly(revision) => self
+                .cache
+                .exactly(prefix, Revision(revision))
+                .await
+                .map(|objects| (Revision(revision), objects)),
+        };
+        if let Some(observer) = &self.options.observer {
+            observer.waited(
+                self.path_of(prefix),
+                begun.elapsed(),
+                (at == At::Latest).then_some(listed.is_ok()),
+            );
+        }
+        listed.map_err(|error| self.refusal(error, at))
+    }
+
+    /// A new cache for one watch of a resource that is not cached. It has the keys below `prefix`, and a watch of the
+    /// store for itself.
+    ///
+    /// # Errors
+    /// As for [`Store::list`].
+    pub async fn private_cache(&self, prefix: &str, at: At) -> Result<(Snapshot, Cache), Status> {
+        let (backend, root) = (Arc::clone(&self.backend), self.options.prefix.len() + 1);
+        let source = Source { backend, root, prefix: prefix.to_owned() };
+        let opened = Box::pin(Cache::open(source, self.reached(at).await?, Vec::new()));
+        let cache =
+            self.observed("listWithCount", prefix, opened).await.map_err(|error| self.refusal(error, at))?;
+        Ok((cache.any(), cache))
+    }
+
+    /// Waits until the revision of a read exists. Returns it if the read must show exactly that state.
+    async fn reached(&self, at: At) -> Result<Option<Revision>, Status> {
+        match at {
+            At::Latest | At::Any => Ok(None),
+            At::NotOlder(_) => self.state(at).await.map(|_| None),
+            At::Exactly(revision) => self.state(at).await.map(|_| Some(Revision(revision))),
+        }
+    }
+
+    fn refusal(&self, error: Error, at: At) -> Status {
+        let now = self.cache.any().revision().0;
+        match (error, at) {
+            (Error::Unavailable { .. }, At::NotOlder(wanted) | At::Exactly(wanted)) if wanted > now => {
+                Status::too_large_version(wanted, now)
+            }
+            (Error::Compacted { oldest }, At::Exactly(wanted)) => {
+                Status::expired(format!("too old resource version: {wanted} ({oldest})"))
+            }
+            (other, _) => other.into(),
+        }
+    }
+}

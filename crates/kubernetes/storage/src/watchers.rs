@@ -1,0 +1,141 @@
+//! The watchers of one resource, indexed so that a change wakes only those that it can concern.
+//!
+//! A watcher has no queue. It has the numbers of the events in the history that it has yet to read, so an idle watcher
+//! never falls behind, and a stuck one holds no memory.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    sync::Arc,
+    task::Waker,
+};
+
+use kube_model::{catalog::Resource, selector::Selector};
+
+use crate::{event::Event, keys::split, object::Selection};
+
+/// The field by which kubelets select their objects.
+const NODE: &str = "spec.nodeName";
+/// Larger objects are not decoded for the index, since readers of the cache wait meanwhile. All watchers of nodes are
+/// woken instead.
+const INDEXED_BYTES_MAX: usize = 64 << 10;
+
+/// What a watcher is indexed by. It also gets events outside of its scope, so it still has to apply its selector.
+#[derive(Clone, Debug)]
+pub struct Scope {
+    index: Index,
+    /// What tells the node of an object, for watchers of a node.
+    resource: Option<Arc<Resource>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Index {
+    All,
+    Namespace(Vec<u8>),
+    /// The namespace is empty if it can be any.
+    Name(Vec<u8>, Vec<u8>),
+    Node(String),
+}
+
+impl Scope {
+    /// The narrowest scope of a watch. `namespace` is empty for all namespaces.
+    pub fn new(resource: &Arc<Resource>, namespace: &str, selector: &Selector) -> Scope {
+        let selected = selector.required("metadata.namespace").filter(|_| resource.namespaced);
+        let namespace = if namespace.is_empty() { selected.unwrap_or_default() } else { namespace };
+        // The fields of custom resources depend on their version and definition.
+        let node = selector.required(NODE).filter(|_| resource.definition.is_none());
+        let index = match (selector.required("metadata.name"), node) {
+            (Some(name), _) => Index::Name(namespace.into(), name.into()),
+            (None, Some(node)) => Index::Node(node.to_owned()),
+            (None, None) if namespace.is_empty() => Index::All,
+            (None, None) => Index::Namespace(namespace.into()),
+        };
+        Scope { resource: matches!(index, Index::Node(_)).then(|| Arc::clone(resource)), index }
+    }
+}
+
+/// The state of a watcher.
+#[derive(Debug)]
+pub(crate) struct Slot {
+    index: Index,
+    /// From the first to the last unread event that can concern it.
+    pub(crate) unread: Range<u64>,
+    pub(crate) waker: Option<Waker>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Watchers {
+    slots: BTreeMap<u64, Slot>,
+    /// Invariant: has the id of each slot under its index, and no empty sets.
+    by_index: BTreeMap<Index, BTreeSet<u64>>,
+    nodes: Option<(Arc<Resource>, Selection)>,
+}
+
+impl Watchers {
+    pub(crate) fn len(&self) -> usize {
+        self.slots.len()
+    }
+
+    pub(crate) fn add(&mut self, id: u64, scope: Scope, unread: Range<u64>) {
+        if let Some(resource) = scope.resource {
+            let selection = Selection::new(&resource, Selector::default());
+            self.nodes = Some((resource, selection));
+        }
+        self.by_index.entry(scope.index.clone()).or_default().insert(id);
+        self.slots.insert(id, Slot { index: scope.index, unread, waker: None });
+    }
+
+    pub(crate) fn slot(&mut self, id: u64) -> Option<&mut Slot> {
+        self.slots.get_mut(&id)
+    }
+
+    pub(crate) fn remove(&mut self, id: u64) {
+        let Some(slot) = self.slots.remove(&id) else { return };
+        if self.by_index.get_mut(&slot.index).is_some_and(|ids| ids.remove(&id) && ids.is_empty()) {
+            self.by_index.remove(&slot.index);
+        }
+    }
+
+    /// Wakes all watchers, which then find that they no longer exist.
+    pub(crate) fn end(self) {
+        self.slots.into_values().filter_map(|slot| slot.waker).for_each(Waker::wake);
+    }
+
+    /// Marks an event as unread for the watchers that it can concern. `rest` is its key after the prefix of the
+    /// resource. Returns their number.
+    pub(crate) fn notify(&mut self, number: u64, event: &Event, rest: &[u8]) -> usize {
+        if self.slots.is_empty() {
+            return 0;
+        }
+        let mut notified = 0;
+        for index in self.indexes(event, rest) {
+            for id in self.by_index.get(&index).into_iter().flatten() {
+                let Some(slot) = self.slots.get_mut(id) else { continue };
+                slot.unread = if slot.unread.is_empty() { number } else { slot.unread.start }..number + 1;
+                slot.waker.take().into_iter().for_each(Waker::wake);
+                notified += 1;
+            }
+        }
+        notified
+    }
+
+    fn indexes(&self, event: &Event, rest: &[u8]) -> Vec<Index> {
+        let (namespace, name) = split(rest);
+        let mut indexes = vec![Index::All, Index::Name(Vec::new(), name.into())];
+        if !namespace.is_empty() {
+            indexes.extend([Index::Namespace(namespace.into()), Index::Name(namespace.into(), name.into())]);
+        }
+        let watched = || self.by_index.range(Index::Node(String::new())..).map(|(index, _)| index);
+        let Some((resource, selection)) = self.nodes.as_ref().filter(|_| watched().next().is_some()) else {
+            return indexes;
+        };
+        let objects = event.object.iter().chain(&event.previous);
+        let nodes = objects.map(|object| selection.field(resource, object, NODE).map(Index::Node));
+        match (event.bytes() <= INDEXED_BYTES_MAX).then(|| nodes.collect::<Option<Vec<Index>>>()).flatten() {
+            Some(nodes) => indexes.extend(nodes),
+            None => indexes.extend(watched().cloned()),
+        }
+        indexes.dedup();
+        indexes
+    }
+}
