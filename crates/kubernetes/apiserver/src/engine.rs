@@ -1,19 +1,26 @@
-//! The operations on all resources, implemented once. The tables in `data` and the rules in `kinds` describe
-//! how resources differ.
+//! The operations on all resources, implemented once. Strategies (`kube_validation`) describe how kinds differ.
+//!
+//! `pipeline` has the steps that all creations and updates share, and `commit` is the only place that stores them.
 
 mod addresses;
+mod apply;
+mod binding;
+mod commit;
 mod create;
 mod delete;
 mod eviction;
-mod finish;
+mod hooks;
 mod list;
+mod options;
+mod owners;
 mod patch;
+mod pipeline;
+mod random;
 mod reviews;
 mod scale;
 mod subresources;
 mod update;
 mod watch;
-mod write;
 
 use std::{
     future::Future,
@@ -21,16 +28,18 @@ use std::{
     time::Duration,
 };
 
-use kube_storage::{Entry, LeaseId, Revision};
+use kube_model::{clock::Moment, net::Cidr, object::meta};
+use kube_storage::{Entry, Revision};
+use kube_validation::{Context, Options, Write};
 use serde_json::Value;
 use tokio::time::timeout;
 
+use self::options::WriteOptions;
 use crate::{
     auth::User,
     catalog::{Encoding, Resource},
     codec::{self, Validation},
     converters,
-    fields::Applied,
     query::Query,
     request::Target,
     shared::Shared,
@@ -38,20 +47,18 @@ use crate::{
 };
 
 pub(crate) use addresses::Addresses;
-pub(crate) use create::{create, generated, prepared};
-pub(crate) use delete::{Deletion, FOREGROUND, ORPHAN, delete, delete_collection};
-pub(crate) use finish::new_uid;
+pub(crate) use create::{create, prepared};
+pub(crate) use delete::{FOREGROUND, ORPHAN, delete, delete_collection};
 pub(crate) use kube_model::{fields::with_node, user::user_info};
 pub(crate) use list::{Listed, get, list};
+pub(crate) use options::Deletion;
 pub(crate) use patch::{PatchKind, patch};
-pub(crate) use reviews::review;
+pub(crate) use random::{generated, new_uid};
 pub(crate) use scale::scale_of;
-pub(crate) use subresources::{ask_node, create_below, get_below, is_of_node};
+pub(crate) use subresources::{ask_node, get_below, is_of_node};
 pub(crate) use update::update;
 pub(crate) use watch::{Watching, watch};
 
-/// Longest name of a field manager, in characters. Longer names are truncated.
-const MANAGER_MAX: usize = 128;
 /// Time limit for a write with all its attempts, as in Kubernetes.
 const WRITE_TIME: Duration = Duration::from_secs(60);
 
@@ -67,7 +74,7 @@ pub(crate) struct Call<'a> {
     pub(crate) validation: Validation,
     /// The field manager that the write is attributed to.
     pub(crate) manager: String,
-    /// Warnings of admission plugins and webhooks for the client.
+    /// Warnings for the client.
     warnings: Mutex<Vec<String>>,
 }
 
@@ -75,14 +82,26 @@ pub(crate) struct Call<'a> {
 #[derive(Debug)]
 pub(crate) struct Written {
     pub(crate) object: Value,
-    /// Whether the write created the object.
-    pub(crate) created: bool,
-    pub(crate) warnings: Vec<String>,
+    /// The status code of the response.
+    pub(crate) code: u16,
+}
+
+impl Written {
+    fn changed(object: Value) -> Written {
+        Written { object, code: 200 }
+    }
+
+    fn created(object: Value) -> Written {
+        Written { object, code: 201 }
+    }
+
+    /// The object is still being deleted.
+    fn accepted(object: Value) -> Written {
+        Written { object, code: 202 }
+    }
 }
 
 impl<'a> Call<'a> {
-    /// # Errors
-    /// `BadRequest` for invalid parameters.
     pub(crate) fn new(
         shared: &'a Shared,
         resource: &'a Resource,
@@ -91,20 +110,7 @@ impl<'a> Call<'a> {
         user: &'a User,
         agent: &str,
     ) -> Result<Call<'a>> {
-        let validation = match query.get("fieldValidation") {
-            None | Some("Warn") => Validation::Warn,
-            Some("Strict") => Validation::Strict,
-            Some("Ignore") => Validation::Ignore,
-            Some(other) => {
-                return Err(Status::bad_request(format!(
-                    "invalid fieldValidation {other:?}: take Ignore, Warn or Strict"
-                )));
-            }
-        };
-        let dry_run = is_dry_run(query.all("dryRun"))?;
-        let manager =
-            query.get("fieldManager").unwrap_or_else(|| agent.split('/').next().unwrap_or_default());
-        let manager = manager.chars().filter(|letter| !letter.is_control()).take(MANAGER_MAX).collect();
+        let WriteOptions { dry_run, validation, manager } = WriteOptions::read(query, agent);
         let warnings = Mutex::default();
         Ok(Call { shared, resource, target, query, user, dry_run, validation, manager, warnings })
     }
@@ -162,38 +168,29 @@ impl<'a> Call<'a> {
         codec::load(self.resource, &entry.value, entry.mod_revision.0)
     }
 
-    /// The entry of `managedFields` for this write.
-    fn writer<'b>(&'b self, api_version: &'b str, time: &'b str) -> Applied<'b> {
-        let subresource = match self.target.subresource.as_str() {
-            "status" | "scale" => &self.target.subresource,
-            _ => "",
-        };
-        Applied { manager: &self.manager, api_version, subresource, time }
+    /// The strategy for the kind that the request sends.
+    fn strategy(&self) -> Result<Write<'a>> {
+        self.strategy_of(&self.target.subresource)
+    }
+
+    fn strategy_of(&self, subresource: &str) -> Result<Write<'a>> {
+        Write::of(self.resource, subresource).ok_or_else(Status::method_not_allowed)
+    }
+
+    /// The settings that strategies depend on.
+    fn rule_options(&self) -> Options {
+        let settings = &self.shared.settings;
+        let service_ranges = Cidr::parse(&settings.addresses.to_string()).into_iter().collect();
+        Options { allow_privileged: settings.allow_privileged, service_ranges }
+    }
+
+    fn context<'c>(&'c self, options: &'c Options) -> Context<'c> {
+        let (group, version) = (&self.resource.group, &self.resource.version);
+        Context { now: Moment::now(), user: self.user, group, version, options }
     }
 
     pub(crate) fn is_of_namespaces(&self) -> bool {
         self.resource.group.is_empty() && self.resource.plural == "namespaces"
-    }
-
-    /// Whether the object is a namespace that still has finalizers in its spec. Other kinds have no such
-    /// finalizers.
-    fn has_content(&self, object: &Value) -> bool {
-        self.is_of_namespaces() && !crate::object::list(object, "spec.finalizers").is_empty()
-    }
-
-    /// The lease that the object is stored with. Only events have one.
-    async fn lease(&self) -> Result<Option<LeaseId>> {
-        let is_event = self.resource.storage.path == "events";
-        Ok(if is_event {
-            Some(self.shared.store.shared_lease(self.shared.settings.event_ttl).await?)
-        } else {
-            None
-        })
-    }
-
-    /// The stored form of an object.
-    async fn encode(&self, object: &Value) -> Result<Vec<u8>> {
-        codec::store(self.resource, &*converters::stored(self.shared, self.resource, object).await?)
     }
 
     fn is_stored(&self) -> bool {
@@ -206,21 +203,16 @@ async fn in_time<T>(write: impl Future<Output = Result<T>>) -> Result<T> {
     timeout(WRITE_TIME, write).await.unwrap_or_else(|_| Err(Status::timeout()))
 }
 
-/// # Errors
-/// `BadRequest` for any value other than `All`.
-pub(crate) fn is_dry_run<'a>(mut words: impl Iterator<Item = &'a str>) -> Result<bool> {
-    words.try_fold(false, |_, word| match word {
-        "All" => Ok(true),
-        other => Err(Status::bad_request(format!("Invalid value: {other:?}: supported values: \"All\""))),
-    })
-}
-
 /// The resource version in an object that a client sent.
 fn revision_of(object: &Value) -> Result<Option<Revision>> {
-    match crate::object::text(object, "metadata.resourceVersion") {
+    match meta(object).resource_version().get() {
         "" | "0" => Ok(None),
-        text => text.parse().map(|number| Some(Revision(number))).map_err(|_| {
-            Status::bad_request(format!("resourceVersion: Invalid value: {text:?}: it is not a number"))
-        }),
+        text => match text.parse() {
+            Ok(number @ 0..) => Ok(Some(Revision(number))),
+            _ => Err(Status::unclassified(format!("strconv.ParseUint: parsing {text:?}: invalid syntax"))),
+        },
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -2,156 +2,26 @@
 
 mod envelope;
 mod media;
+mod request;
 mod stored;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use self::envelope::{envelope, open_envelope};
+use self::envelope::envelope;
 pub use self::{
     envelope::{ENVELOPE_TAIL, envelope_head},
     media::{JSON, Media, PROTOBUF, YAML},
+    request::{Body, BodyKind, Validation, problems, read_body, shaped},
     stored::{glance, has_old_version, is_sealed, load, message, put_json, seal, store},
 };
 use crate::{
-    catalog::{Resource, Schema, split_api_version},
-    custom, json,
-    object::{self, set, text},
+    catalog::{Resource, split_api_version},
+    object::text,
     protobuf::{self, put_bytes},
     status::{Result, Status},
-    typed::{self, Unknown},
     types::TYPES,
     yaml,
 };
-
-/// How unknown and duplicate fields are treated.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Validation {
-    Strict,
-    #[default]
-    Warn,
-    Ignore,
-}
-
-/// A decoded request body, with the paths of duplicate fields.
-#[derive(Debug, Default)]
-pub struct Body {
-    pub object: Value,
-    pub duplicates: Vec<String>,
-}
-
-/// Decodes a request body. `kind` and `version` are the defaults for a body without them.
-///
-/// # Errors
-/// `BadRequest` for a body that cannot be decoded.
-pub fn read_body(media: Media, bytes: &[u8], kind: &str, version: &str) -> Result<Body> {
-    let unreadable = |why: String| {
-        Status::bad_request(format!(
-            "the object provided is unrecognized (must be of type {kind}): couldn't get version/kind; json parse error: {why}"
-        ))
-    };
-    let mut body = match media {
-        Media::Json => {
-            let read = json::read(bytes).map_err(|error| unreadable(error.to_string()))?;
-            Body { object: read.value, duplicates: read.duplicates }
-        }
-        Media::Yaml => {
-            let object = yaml::read(bytes)
-                .map_err(|why| Status::bad_request(format!("error decoding YAML: {why}")))?;
-            Body { object, duplicates: Vec::new() }
-        }
-        Media::Protobuf => Body {
-            object: open_envelope(bytes, kind, version, typed::STRUCTURES_MAX)?,
-            duplicates: Vec::new(),
-        },
-    };
-    if !body.object.is_object() {
-        return Err(unreadable("it is not an object".to_owned()));
-    }
-    // Messages in protobuf contain JSON, and the decoder of each counts only its own levels.
-    object::check_depth(&body.object)
-        .and_then(|()| object::check_paths_at(0, &body.object))
-        .map_err(Status::bad_request)?;
-    for (name, usual) in [("kind", kind), ("apiVersion", version)] {
-        if text(&body.object, name).is_empty() {
-            set(&mut body.object, name, usual);
-        }
-    }
-    Ok(body)
-}
-
-/// Converts the object of a client to the schema of its kind. The second value contains warnings.
-///
-/// # Errors
-/// `BadRequest` for values of the wrong type, and in strict validation for unknown and duplicate fields.
-pub fn shape(resource: &Resource, body: Body, validation: Validation) -> Result<(Value, Vec<String>)> {
-    let (kind, version) = (&resource.kind, &resource.version);
-    let wrong = |why: String| {
-        Status::bad_request(format!("{kind} in version {version:?} cannot be handled as a {kind}: {why}"))
-    };
-    let given = text(&body.object, "kind");
-    if given != kind {
-        return Err(Status::bad_request(format!(
-            "the kind in the data ({given}) does not match the expected kind ({kind})"
-        )));
-    }
-    let (given, expected) = (text(&body.object, "apiVersion"), resource.api_version());
-    if given != expected {
-        return Err(Status::bad_request(format!(
-            "the API version in the data ({given}) does not match the expected API version ({expected})"
-        )));
-    }
-    let mut unknown = Unknown::new();
-    let object = shaped(resource, body.object, &mut unknown).map_err(wrong)?;
-    let problems = judge(&unknown, &body.duplicates, validation).map_err(wrong)?;
-    Ok((object, problems))
-}
-
-/// Returns warnings for unknown and duplicate fields.
-///
-/// # Errors
-/// In strict validation, such fields are an error.
-pub fn judge(
-    unknown: &Unknown,
-    duplicates: &[String],
-    validation: Validation,
-) -> std::result::Result<Vec<String>, String> {
-    let unknown = unknown.iter().map(|path| format!("unknown field {path:?}"));
-    let problems: Vec<String> =
-        unknown.chain(duplicates.iter().map(|path| format!("duplicate field {path:?}"))).collect();
-    match validation {
-        Validation::Strict if !problems.is_empty() => {
-            Err(format!("strict decoding error: {}", problems.join(", ")))
-        }
-        Validation::Ignore => Ok(Vec::new()),
-        _ => Ok(problems),
-    }
-}
-
-/// Converts an object to the schema of its kind, and collects unknown fields.
-pub fn shaped(
-    resource: &Resource,
-    object: Value,
-    unknown: &mut Unknown,
-) -> std::result::Result<Value, String> {
-    match &resource.schema {
-        Schema::BuiltIn(id) => typed::read(*id, object, unknown),
-        Schema::Custom(schema) => {
-            let mut object = object;
-            let metadata = object::remove(&mut object, "metadata").unwrap_or_else(|| json!({}));
-            let id = TYPES.named("meta.v1.ObjectMeta").ok_or("no type of metadata")?;
-            let mut of_metadata = Unknown::new();
-            let metadata = if metadata.is_null() { json!({}) } else { metadata };
-            set(&mut object, "metadata", typed::read(id, metadata, &mut of_metadata)?);
-            unknown.extend(of_metadata.into_iter().map(|path| format!("metadata.{path}")));
-            custom::prune(&schema.root, &mut object, true, "", unknown);
-            if !custom::fill_in(&schema.root, &mut object, true) {
-                let most = custom::DEFAULTS_MAX >> 20;
-                return Err(format!("its defaults take more than {most} MiB: it needs fewer empty objects"));
-            }
-            Ok(object)
-        }
-    }
-}
 
 /// Encodes an object as JSON with a line break at the end.
 fn json_line(object: &Value) -> Result<Vec<u8>> {
@@ -206,8 +76,14 @@ fn event_of(kind: &str, object: &[u8]) -> Result<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
-    use crate::catalog::Catalog;
+    use crate::catalog::{Catalog, Schema};
+
+    fn shape(resource: &Resource, body: Body, validation: Validation) -> Result<(Value, Vec<String>)> {
+        BodyKind::of(resource, "").shape(body, validation)
+    }
 
     fn pods() -> std::sync::Arc<Resource> {
         Catalog::built_in().resource("", "v1", "pods").unwrap().clone()
@@ -273,7 +149,7 @@ mod tests {
         let error = shape(&pods, other, Validation::Warn).unwrap_err();
         assert_eq!(
             error.message,
-            "the API version in the data (v2) does not match the expected API version (v1)"
+            "Pod in version \"v2\" cannot be handled as a Pod: no kind \"Pod\" is registered for version \"v2\" in scheme \"pkg/runtime/scheme.go:111\""
         );
         assert_eq!(read_body(Media::Json, b"[", "Pod", "v1").unwrap_err().code, 400);
     }

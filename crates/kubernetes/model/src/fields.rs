@@ -1,37 +1,42 @@
-//! Server-side apply: tracks which manager owns which fields of an object.
+//! The field manager: tracks which manager owns which fields of an object, and implements server-side apply.
 //!
-//! - `set`: sets of fields, in the format of `metadata.managedFields`
-//! - `node`: how parts of an object are merged
-//! - `compare`: finds the fields that have changed
+//! - `manager`: the two writes, [`FieldManager::update`] and [`FieldManager::apply`]
+//! - `owners`: the entries of `metadata.managedFields`
+//! - `set`: sets of fields, in the format of these entries
+//! - `node`: how the parts of an object are merged
+//! - `check`: whether a configuration fits its schema
+//! - `compare`: the fields that have changed, and those of a configuration
 //! - `merge`: merges a configuration into an object
-//! - `manage`: updates the owners
+//! - `prune`: removes the fields that a manager no longer applies
+//! - `conflicts`: the error for fields of other managers
+//! - `last_applied`: the upgrade from client-side apply
+//! - `scale`: owners of the replicas, as those of a `Scale`
 //! - `overlay`: merges a configuration without owners
 
+mod check;
 mod compare;
-mod manage;
+mod conflicts;
+mod last_applied;
+mod manager;
 mod merge;
-pub mod node;
+mod node;
 mod overlay;
+mod owners;
+mod prune;
+mod scale;
 mod set;
 
-pub use manage::{Applied, apply, nothing, update};
+pub use manager::{Conversion, FieldManager, OneVersion, Version, Versions};
 pub use node::Node;
 pub use overlay::overlay;
+pub use owners::unreadable_owners;
+pub use scale::Replicas;
 
-use crate::{
-    catalog::{Resource, Schema},
-    types::Kind,
-};
+use crate::catalog::Resource;
 
 /// Calls `work` with the schema of the resource.
 pub fn with_node<T>(resource: &Resource, work: impl FnOnce(Node<'_>) -> T) -> T {
-    match &resource.schema {
-        Schema::BuiltIn(id) => {
-            let kind = Kind::Struct(*id);
-            work(Node::typed(&kind))
-        }
-        Schema::Custom(schema) => work(Node::schema(&schema.root)),
-    }
+    work(Node::of_schema(&resource.schema))
 }
 
 #[cfg(test)]

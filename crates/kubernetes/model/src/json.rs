@@ -1,16 +1,16 @@
-//! Parses JSON and detects duplicate fields.
+//! Parses JSON as Go does, and detects duplicate fields.
 
-use std::fmt;
+use std::{borrow::Cow, fmt};
 
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 
 use crate::object::PATH_MAX;
 
-/// Maximum number of duplicate fields that are reported.
-const DUPLICATES_MAX: usize = 100;
+/// Maximum number of duplicate and unknown fields that are reported.
+const PROBLEMS_MAX: usize = 100;
 
-/// A parsed value, with the paths of duplicate fields. The last value of such a field is kept.
+/// A parsed value, with a text for each duplicate field. The last value of such a field is kept.
 #[derive(Debug, Default, PartialEq)]
 pub struct Read {
     pub value: Value,
@@ -18,24 +18,131 @@ pub struct Read {
 }
 
 /// # Errors
-/// The position and the reason. `serde_json` limits the nesting depth.
-pub fn read(bytes: &[u8]) -> Result<Read, serde_json::Error> {
-    // Some editors write a byte order mark, which has no meaning in UTF-8.
-    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
-    let mut found = Found::default();
-    let mut deserializer = serde_json::Deserializer::from_slice(bytes);
-    let value = Node(&mut found).deserialize(&mut deserializer)?;
-    deserializer.end()?;
-    Ok(Read { value, duplicates: found.duplicates })
+/// The reason, in the words of Go. `serde_json` limits the nesting depth.
+pub fn read(bytes: &[u8]) -> Result<Read, String> {
+    parse(bytes, Found::default())
 }
 
-#[derive(Default)]
+/// Like [`read`], for a struct of Go: a duplicate field with an object adds to the earlier one.
+///
+/// # Errors
+/// As for [`read`].
+pub fn read_struct(bytes: &[u8]) -> Result<Read, String> {
+    parse(bytes, Found { merges: true, ..Found::default() })
+}
+
+/// The texts for duplicate fields and for the given unknown ones, in the order of the document.
+#[must_use]
+pub fn problems(bytes: &[u8], unknown: &[String]) -> Vec<String> {
+    parse(bytes, Found { unknown: unknown.to_vec(), ..Found::default() }).unwrap_or_default().duplicates
+}
+
+/// Writes numbers such as `1.0` as integers, as Go does when it encodes them.
+pub fn normalize_numbers(value: &mut Value) {
+    match value {
+        Value::Number(number) if number.is_f64() => *value = number.as_f64().map_or(Value::Null, number_of),
+        Value::Array(list) => list.iter_mut().for_each(normalize_numbers),
+        Value::Object(map) => map.values_mut().for_each(normalize_numbers),
+        _ => {}
+    }
+}
+
+/// A finite number, as an integer if it is one.
+pub(crate) fn number_of(number: f64) -> Value {
+    let is_integer = number.fract() == 0.0 && number.abs() < 2f64.powi(63);
+    if is_integer { (number as i64).into() } else { number.into() }
+}
+
+fn parse(bytes: &[u8], start: Found) -> Result<Read, String> {
+    // Some editors write a byte order mark, which has no meaning in UTF-8.
+    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
+    let attempt = |bytes: &[u8]| {
+        let (mut found, mut deserializer) = (start.clone(), serde_json::Deserializer::from_slice(bytes));
+        let value = Node(&mut found)
+            .deserialize(&mut deserializer)
+            .and_then(|value| deserializer.end().map(|()| value));
+        value
+            .map(|value| Read { value, duplicates: found.problems })
+            .map_err(|error| described(bytes, &error))
+    };
+    attempt(bytes).or_else(|why| match repaired(bytes) {
+        repaired if repaired.as_bytes() == bytes => Err(why),
+        repaired => attempt(repaired.as_bytes()),
+    })
+}
+
+/// Go reads invalid UTF-8 and halves of surrogate pairs as U+FFFD.
+fn repaired(bytes: &[u8]) -> Cow<'_, str> {
+    let mut text = String::from_utf8_lossy(bytes);
+    let unit =
+        |text: &str, at: usize| u16::from_str_radix(text.get(at..at + 6)?.strip_prefix("\\u")?, 16).ok();
+    let mut at = 0;
+    while let Some(next) =
+        text.as_bytes().get(at..).and_then(|rest| rest.iter().position(|byte| *byte == b'\\'))
+    {
+        at += next;
+        match (unit(&text, at), unit(&text, at + 6)) {
+            (Some(0xd800..0xdc00), Some(0xdc00..0xe000)) => at += 6,
+            (Some(0xd800..0xe000), _) => text.to_mut().replace_range(at..at + 6, "\\ufffd"),
+            _ => {}
+        }
+        at += 2;
+    }
+    text
+}
+
+/// An error of syntax in the words of Go.
+fn described(bytes: &[u8], error: &serde_json::Error) -> String {
+    if error.is_eof() {
+        return "unexpected end of JSON input".to_owned();
+    }
+    let line =
+        bytes.split_inclusive(|byte| *byte == b'\n').nth(error.line().saturating_sub(1)).unwrap_or_default();
+    let found = error.column().checked_sub(1).map_or(Some(&b'\n'), |at| line.get(at));
+    let (text, found) = (error.to_string(), found.map_or(' ', |byte| char::from(*byte)));
+    let place = match text.split(" at line ").next().unwrap_or_default() {
+        "trailing comma" if found == '}' => "looking for beginning of object key string",
+        "expected value" | "trailing comma" => "looking for beginning of value",
+        "key must be a string" => "looking for beginning of object key string",
+        "expected `:`" => "after object key",
+        "expected `,` or `}`" => "after object key:value pair",
+        "expected `,` or `]`" => "after array element",
+        "trailing characters" => "after top-level value",
+        "invalid escape" => "in string escape code",
+        "invalid number" => "in numeric literal",
+        other if other.starts_with("control character") => "in string literal",
+        _ => return text,
+    };
+    let found = if found == '"' { "'\"'".to_owned() } else { format!("{found:?}") };
+    format!("invalid character {found} {place}")
+}
+
+#[derive(Clone, Default)]
 struct Found {
     path: String,
-    duplicates: Vec<String>,
+    problems: Vec<String>,
+    /// Paths that are reported as unknown fields where they first occur.
+    unknown: Vec<String>,
+    /// Whether objects with the same name are merged.
+    merges: bool,
 }
 
 impl Found {
+    /// Reports the field at the current path, if it is unknown or a duplicate.
+    fn note(&mut self, is_duplicate: bool) {
+        if self.problems.len() < PROBLEMS_MAX {
+            let what = match self.unknown.contains(&self.path) {
+                true => "unknown",
+                false if is_duplicate => "duplicate",
+                false => return,
+            };
+            let problem = format!("{what} field {:?}", self.path);
+            if !self.problems.contains(&problem) {
+                self.problems.push(problem);
+            }
+        }
+    }
+
     /// Calls `work` with the path extended by `part`.
     fn within<T>(&mut self, part: fmt::Arguments<'_>, work: impl FnOnce(&mut Found) -> T) -> T {
         let len = self.path.len();
@@ -113,12 +220,13 @@ impl<'de> Visitor<'de> for Node<'_> {
             }
             let dot = if self.0.path.is_empty() { "" } else { "." };
             let value = self.0.within(format_args!("{dot}{key}"), |found| {
-                if found.duplicates.len() < DUPLICATES_MAX && map.contains_key(&key) {
-                    found.duplicates.push(found.path.clone());
-                }
+                found.note(map.contains_key(&key));
                 access.next_value_seed(Node(found))
             })?;
-            map.insert(key, value);
+            match (map.entry(key).or_insert(Value::Null), value) {
+                (Value::Object(earlier), Value::Object(later)) if self.0.merges => earlier.extend(later),
+                (place, value) => *place = value,
+            }
         }
         Ok(Value::Object(map))
     }
@@ -135,7 +243,24 @@ mod tests {
         let text = br#"{"a": 1, "s": {"l": [{"x": 1, "x": null}], "f": 1.5}, "a": 2}"#;
         let read = read(text).unwrap();
         assert_eq!(read.value, json!({"a": 2, "s": {"l": [{"x": null}], "f": 1.5}}));
-        assert_eq!(read.duplicates, ["s.l[0].x", "a"]);
+        assert_eq!(read.duplicates, [r#"duplicate field "s.l[0].x""#, r#"duplicate field "a""#]);
+        let all = problems(text, &["a".to_owned(), "s.f".to_owned()]).join(", ");
+        assert_eq!(all, r#"unknown field "a", duplicate field "s.l[0].x", unknown field "s.f""#);
+        let twice = br#"{"m": {"a": 1}, "m": {"b": 2}}"#;
+        assert_eq!(read_struct(twice).unwrap().value, json!({"m": {"a": 1, "b": 2}}));
+    }
+
+    #[test]
+    fn texts_are_read_and_refused_as_by_go() {
+        let text = b"[\"\\ud800 \\ud83d\\ude00 \\\\ud800 \xff\"]";
+        assert_eq!(read(text).unwrap().value, json!(["\u{fffd} \u{1f600} \\ud800 \u{fffd}"]));
+        for (text, why) in [
+            ("{", "unexpected end of JSON input"),
+            ("{} x", "invalid character 'x' after top-level value"),
+            ("{\n\"a\":}", "invalid character '}' looking for beginning of value"),
+        ] {
+            assert_eq!(read(text.as_bytes()).unwrap_err(), why);
+        }
     }
 
     #[test]

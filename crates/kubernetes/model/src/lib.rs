@@ -14,6 +14,7 @@ pub mod conversion;
 pub mod custom;
 pub mod defaults;
 pub mod fields;
+pub mod go;
 pub mod json;
 pub mod jsonpath;
 pub mod names;

@@ -2,6 +2,36 @@
 
 use serde_json::{Map, Value};
 
+use crate::{
+    api::meta_v1::{ObjectMeta, ObjectMetaMut, PartialObjectMetadata, PartialObjectMetadataMut},
+    view::{View, ViewMut},
+};
+
+/// The metadata of an object of any kind.
+pub fn meta(object: &Value) -> ObjectMeta<'_> {
+    PartialObjectMetadata::of(object).metadata()
+}
+
+/// Like [`meta`], for changes.
+pub fn meta_mut(object: &mut Value) -> ObjectMetaMut<'_> {
+    ObjectMetaMut::of(map_of(object).entry("metadata").or_insert_with(|| Value::Object(Map::new())))
+}
+
+pub fn kind_of(object: &Value) -> &str {
+    PartialObjectMetadata::of(object).kind().get()
+}
+
+pub fn api_version_of(object: &Value) -> &str {
+    PartialObjectMetadata::of(object).api_version().get()
+}
+
+/// Sets the version and the kind of an object.
+pub fn set_type(object: &mut Value, api_version: &str, kind: &str) {
+    let mut object = PartialObjectMetadataMut::of(object);
+    object.api_version().set(api_version);
+    object.kind().set(kind);
+}
+
 /// The value at a path. Null counts as absent.
 pub fn at<'a>(object: &'a Value, path: &str) -> Option<&'a Value> {
     path.split('.').try_fold(object, |value, part| value.get(part)).filter(|value| !value.is_null())

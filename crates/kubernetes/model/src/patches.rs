@@ -4,6 +4,6 @@ mod json;
 mod merge;
 mod strategic;
 
-pub use json::{patch as json_patch, patch_if as json_patch_if};
+pub use json::{OPERATIONS_MAX, patch as json_patch, patch_if as json_patch_if};
 pub use merge::patch as merge_patch;
 pub use strategic::patch as strategic_patch;

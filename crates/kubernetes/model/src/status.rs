@@ -20,6 +20,19 @@ impl Cause {
         Cause { reason, field: field.into(), message: parts.join(": ") }
     }
 
+    /// Several causes as one text. Equal ones appear once.
+    pub fn joined(causes: &[Cause]) -> String {
+        let mut seen = std::collections::HashSet::new();
+        let texts = causes.iter().map(|cause| match cause.field.as_str() {
+            "" => cause.message.clone(),
+            field => format!("{field}: {}", cause.message),
+        });
+        match &texts.filter(|text| seen.insert(text.clone())).collect::<Vec<_>>()[..] {
+            [one] => one.clone(),
+            several => format!("[{}]", several.join(", ")),
+        }
+    }
+
     pub fn required(field: impl Into<String>, detail: &str) -> Cause {
         Cause::new("FieldValueRequired", field, &["Required value", detail])
     }
@@ -191,19 +204,7 @@ impl Status {
 
     /// The error for an invalid object. `what` is its kind, not its resource.
     pub fn invalid(what: Named<'_>, name: &str, causes: Vec<Cause>) -> Status {
-        let mut seen = std::collections::HashSet::new();
-        let texts: Vec<String> = causes
-            .iter()
-            .map(|cause| match cause.field.as_str() {
-                "" => cause.message.clone(),
-                field => format!("{field}: {}", cause.message),
-            })
-            .filter(|text| seen.insert(text.clone()))
-            .collect();
-        let text = match &texts[..] {
-            [one] => one.clone(),
-            several => format!("[{}]", several.join(", ")),
-        };
+        let text = Cause::joined(&causes);
         let details = what.details(name).map(|details| Box::new(Details { causes, ..*details }));
         Status { details, ..Status::new(422, "Invalid", format!("{what} {name:?} is invalid: {text}")) }
     }
@@ -272,6 +273,11 @@ impl Status {
         let cause = Cause { reason: "", field: String::new(), message: why.to_string() };
         let details = Some(Box::new(Details { causes: vec![cause], ..Details::default() }));
         Status { details, ..Status::new(500, "InternalError", format!("Internal error occurred: {why}")) }
+    }
+
+    /// An error for which Kubernetes has no reason. Its code is 500, also if the request is at fault.
+    pub fn unclassified(message: impl Into<String>) -> Status {
+        Status::new(500, "", message)
     }
 
     pub fn not_implemented(message: impl Into<String>) -> Status {

@@ -1,13 +1,19 @@
 //! Converts objects to their built-in kind as Go does. Unknown fields are dropped and reported, fields that
 //! are always written are added, and values are brought into their canonical form.
 
-use base64::{Engine, engine::general_purpose::STANDARD};
+mod errors;
+
+use base64::{
+    Engine, alphabet,
+    engine::{GeneralPurpose, GeneralPurposeConfig},
+};
 use serde_json::{Map, Value};
 
+use self::errors::{Step, path_of};
 use crate::{
     clock::Moment,
-    quantity,
-    types::{Field, Instead, Kind, TYPES, TypeId},
+    json, quantity,
+    types::{Instead, Kind, TYPES, TypeId},
 };
 
 /// The paths of unknown fields.
@@ -19,23 +25,42 @@ pub const UNKNOWN_MAX: usize = 100;
 /// `{}`. Objects that fit into the store have fewer.
 pub const STRUCTURES_MAX: usize = 250_000;
 
+/// Go ignores the unused bits of the last character.
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &alphabet::STANDARD,
+    GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true),
+);
+/// The zero value of Go's times, which is written as null.
+const ZERO_TIME: Moment = Moment { seconds: -62_135_596_800, nanos: 0 };
+
+/// Where an object comes from. Kubernetes has a decoder for each, with its own error texts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Source {
+    /// A text in JSON.
+    Text,
+    /// The result of a strategic merge patch or of an apply. `1.0` is an integer here.
+    Tree,
+}
+
 /// Converts an object to a type.
 ///
 /// # Errors
 /// When a value has the wrong type, with the text of Go, or when there are too many structures.
 pub fn read(id: TypeId, object: Value, unknown: &mut Unknown) -> Result<Value, String> {
-    let owner = TYPES.get(id).short_name();
-    let mut reader = Reader { path: Vec::new(), owner, unknown, left: STRUCTURES_MAX };
-    match object {
-        Value::Object(map) => reader.structure(id, map).map(Value::Object),
-        other => Err(reader.mismatch(&other, &Kind::Struct(id))),
-    }
+    read_from(Source::Text, id, object, unknown)
+}
+
+/// Like [`read`], for any source.
+///
+/// # Errors
+/// As for [`read`].
+pub fn read_from(source: Source, id: TypeId, object: Value, unknown: &mut Unknown) -> Result<Value, String> {
+    Reader { source, path: Vec::new(), unknown, left: STRUCTURES_MAX }.value(&Kind::Struct(id), object)
 }
 
 struct Reader<'a> {
-    path: Vec<String>,
-    /// The type that contains the current field, for errors.
-    owner: &'static str,
+    source: Source,
+    path: Vec<Step>,
     unknown: &'a mut Unknown,
     /// How many more structures the object may have.
     left: usize,
@@ -47,87 +72,72 @@ impl Reader<'_> {
         let too_many = || format!("the object has more than {STRUCTURES_MAX} parts");
         self.left = self.left.checked_sub(1).ok_or_else(too_many)?;
         let mut result = ty.zero.clone();
-        let outer = std::mem::replace(&mut self.owner, ty.short_name());
         for (name, value) in map {
-            let Some(field) = ty.flat.get(name.as_str()) else {
-                if self.unknown.len() < UNKNOWN_MAX {
-                    self.unknown.push(joined(&self.path, &name));
+            match ty.flat.get(name.as_str()) {
+                None if self.unknown.len() < UNKNOWN_MAX => self.unknown.push(path_of(&self.path, &name)),
+                Some(field) if !value.is_null() => {
+                    let value = self.within(Step::Field(id, field.name), &field.kind, value)?;
+                    if !field.is_left_out(&value) {
+                        result.insert(name, value);
+                    }
                 }
-                continue;
-            };
-            if let Some(value) = self.field(field, value)? {
-                result.insert(name, value);
-            } else if field.omit {
-                result.remove(&name);
+                _ => {}
             }
         }
-        self.owner = outer;
         Ok(result)
     }
 
-    /// Returns `None` for null and for values that are omitted.
-    fn field(&mut self, field: &Field, value: Value) -> Result<Option<Value>, String> {
-        if value.is_null() {
-            return Ok(None);
-        }
-        self.path.push(field.name.to_owned());
-        let value = self.value(&field.kind, value)?;
+    fn within(&mut self, step: Step, kind: &Kind, value: Value) -> Result<Value, String> {
+        self.path.push(step);
+        let value = if value.is_null() { self.zero(kind) } else { self.value(kind, value) };
         self.path.pop();
-        Ok((!field.is_left_out(&value)).then_some(value))
+        value
     }
 
-    fn value(&mut self, kind: &Kind, value: Value) -> Result<Value, String> {
+    fn value(&mut self, kind: &Kind, mut value: Value) -> Result<Value, String> {
+        if self.source == Source::Tree && value.is_f64() {
+            json::normalize_numbers(&mut value);
+        }
+        let is_int32 = value.as_i64().is_some_and(|number| i32::try_from(number).is_ok());
         match (kind, value) {
             (Kind::Struct(id), Value::Object(map)) => self.structure(*id, map).map(Value::Object),
-            (Kind::List(element), Value::Array(list)) => {
-                let one = |(at, value): (usize, Value)| {
-                    self.path.push(format!("[{at}]"));
-                    let value = if value.is_null() { self.zero(element) } else { self.value(element, value) };
-                    self.path.pop();
-                    value
-                };
-                list.into_iter().enumerate().map(one).collect::<Result<Vec<_>, _>>().map(Value::Array)
-            }
-            (Kind::Map(element), Value::Object(map)) => {
-                let mut result = Map::new();
-                for (name, value) in map {
-                    self.path.push(name.clone());
-                    let value = if value.is_null() { self.zero(element) } else { self.value(element, value) };
-                    self.path.pop();
-                    result.insert(name, value?);
+            (Kind::List(element), Value::Array(list)) => list
+                .into_iter()
+                .enumerate()
+                .map(|(at, value)| self.within(Step::Index(at), element, value))
+                .collect(),
+            (Kind::Map(element), Value::Object(mut map)) => {
+                for (name, value) in &mut map {
+                    *value = self.within(Step::Key(name.clone()), element, value.take())?;
                 }
-                Ok(Value::Object(result))
+                Ok(Value::Object(map))
             }
-            (Kind::Text, value @ Value::String(_)) | (Kind::Bool, value @ Value::Bool(_)) => Ok(value),
-            (Kind::Float, value @ Value::Number(_)) | (Kind::Embedded, value) => Ok(value),
-            (Kind::Int32, value @ Value::Number(_)) => {
-                match value.as_i64().and_then(|number| i32::try_from(number).ok()) {
-                    Some(number) => Ok(number.into()),
-                    None => Err(self.mismatch(&value, kind)),
-                }
+            (Kind::Text | Kind::IntOrString, value @ Value::String(_))
+            | (Kind::Bool, value @ Value::Bool(_)) => Ok(value),
+            (Kind::Float, mut value @ Value::Number(_)) | (Kind::Embedded, mut value) => {
+                json::normalize_numbers(&mut value);
+                Ok(value)
             }
-            (Kind::Int64, value @ Value::Number(_)) => match value.as_i64() {
-                Some(number) => Ok(number.into()),
-                None => Err(self.mismatch(&value, kind)),
+            (Kind::Int32 | Kind::IntOrString, value) if is_int32 => Ok(value),
+            (Kind::Int64, value) if value.is_i64() => Ok(value),
+            (Kind::Bytes, Value::String(text)) => match BASE64.decode(text.replace(['\n', '\r'], "")) {
+                Ok(bytes) => Ok(BASE64.encode(bytes).into()),
+                Err(_) => Err(errors::base64(self.source, &text)),
             },
-            (Kind::Bytes, Value::String(text)) => match STANDARD.decode(text.replace(['\n', '\r'], "")) {
-                Ok(bytes) => Ok(STANDARD.encode(bytes).into()),
-                Err(error) => Err(format!("illegal base64 data in {}: {error}", joined(&self.path, ""))),
-            },
-            (Kind::IntOrString, value @ (Value::String(_) | Value::Number(_))) => Ok(value),
-            (Kind::Quantity, value @ (Value::String(_) | Value::Number(_))) => {
+            (Kind::Bytes, Value::Array(list)) => {
+                let byte = |value: &Value| u8::try_from(value.as_u64()?).ok();
+                let bytes: Option<Vec<u8>> = list.iter().map(byte).collect();
+                bytes
+                    .map(|bytes| BASE64.encode(bytes).into())
+                    .ok_or_else(|| self.mismatch(&list.into(), kind))
+            }
+            (Kind::Quantity, value) => {
                 let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-                let canonical = quantity::canonical(&text);
-                canonical.map(Value::String).ok_or_else(|| {
-                    "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'".to_owned()
-                })
+                quantity::canonical(&text)
+                    .map(Value::String)
+                    .ok_or_else(|| errors::quantity(&text).to_owned())
             }
-            (Kind::Time | Kind::MicroTime, Value::String(text)) => {
-                let moment = Moment::parse(&text).ok_or_else(|| {
-                    format!("parsing time {text:?} as \"2006-01-02T15:04:05Z07:00\": cannot parse {text:?} as \"2006\"")
-                })?;
-                Ok(if *kind == Kind::Time { moment.text() } else { moment.micro_text() }.into())
-            }
+            (Kind::Time | Kind::MicroTime, Value::String(text)) => time(&text, *kind == Kind::MicroTime),
             (Kind::SchemaOr(instead), value) => self.schema_or(*instead, value),
             (kind, value) => Err(self.mismatch(&value, kind)),
         }
@@ -158,57 +168,17 @@ impl Reader<'_> {
     }
 
     fn mismatch(&self, value: &Value, kind: &Kind) -> String {
-        let found = match value {
-            Value::Null => "null".to_owned(),
-            Value::Bool(_) => "bool".to_owned(),
-            Value::Number(number) if matches!(kind, Kind::Int32 | Kind::Int64) => format!("number {number}"),
-            Value::Number(_) => "number".to_owned(),
-            Value::String(_) => "string".to_owned(),
-            Value::Array(_) => "array".to_owned(),
-            Value::Object(_) => "object".to_owned(),
-        };
-        let path: Vec<&str> =
-            self.path.iter().map(String::as_str).filter(|part| !part.starts_with('[')).collect();
-        let place = match path.is_empty() {
-            true => "Go value".to_owned(),
-            false => format!("Go struct field {}.{}", self.owner, path.join(".")),
-        };
-        format!("json: cannot unmarshal {found} into {place} of type {}", go_name(kind))
+        errors::mismatch(self.source, &self.path, value, kind)
     }
 }
 
-/// Joins a path, such as `spec.containers[0].name`.
-fn joined(path: &[String], name: &str) -> String {
-    let mut text = String::new();
-    for part in path.iter().map(String::as_str).chain(Some(name).filter(|name| !name.is_empty())) {
-        if !text.is_empty() && !part.starts_with('[') {
-            text.push('.');
-        }
-        text.push_str(part);
-    }
-    text
-}
-
-fn go_name(kind: &Kind) -> String {
-    match kind {
-        Kind::Text | Kind::Quantity => "string".to_owned(),
-        Kind::Int32 => "int32".to_owned(),
-        Kind::Int64 => "int64".to_owned(),
-        Kind::Bool => "bool".to_owned(),
-        Kind::Float => "float64".to_owned(),
-        Kind::Bytes => "[]uint8".to_owned(),
-        Kind::IntOrString => "intstr.IntOrString".to_owned(),
-        Kind::Time | Kind::MicroTime => "v1.Time".to_owned(),
-        Kind::Embedded => "runtime.RawExtension".to_owned(),
-        Kind::SchemaOr(_) => "v1.JSONSchemaProps".to_owned(),
-        Kind::List(element) => format!("[]{}", go_name(element)),
-        Kind::Map(element) => format!("map[string]{}", go_name(element)),
-        Kind::Struct(id) => {
-            let mut parts = TYPES.get(*id).name.rsplit('.');
-            let (name, version) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
-            format!("{version}.{name}")
-        }
-    }
+fn time(text: &str, has_micros: bool) -> Result<Value, String> {
+    errors::check_layout(text, has_micros)?;
+    Ok(match Moment::parse(text).ok_or_else(|| errors::out_of_range(text))? {
+        moment if moment == ZERO_TIME => Value::Null,
+        moment if has_micros => moment.micro_text().into(),
+        moment => moment.text().into(),
+    })
 }
 
 #[cfg(test)]
@@ -259,6 +229,14 @@ mod tests {
                 "json: cannot unmarshal number 1.5 into Go struct field PodSpec.spec.priority of type int32",
             ),
             (
+                json!({"containers": [{"livenessProbe": {"httpGet": {"port": 1.5}}}]}),
+                "json: cannot unmarshal number 1.5 into Go struct field HTTPGetAction.spec.containers.livenessProbe.ProbeHandler.httpGet.port of type int32",
+            ),
+            (
+                json!({"nodeSelector": {"a": true}}),
+                "json: cannot unmarshal bool into Go struct field PodSpec.spec.nodeSelector of type string",
+            ),
+            (
                 json!({"containers": [{"name": []}]}),
                 "json: cannot unmarshal array into Go struct field Container.spec.containers.name of type string",
             ),
@@ -272,10 +250,22 @@ mod tests {
     }
 
     #[test]
+    fn times_have_the_layout_of_their_type() {
+        assert_eq!(time("2020-01-01T01:00:00.5+01:00", false).unwrap(), "2020-01-01T00:00:00Z");
+        assert_eq!(time("2020-01-01T00:00:00.000001Z", true).unwrap(), "2020-01-01T00:00:00.000001Z");
+        assert!(
+            time("2020-01-01T00:00:00Z", true).unwrap_err().ends_with("cannot parse \"Z\" as \".000000\"")
+        );
+        assert!(time("2020-01-01", false).unwrap_err().ends_with("cannot parse \"\" as \"T\""));
+        assert!(time("2020-13-01T00:00:00Z", false).unwrap_err().ends_with("month out of range"));
+    }
+
+    #[test]
     fn structures_are_counted() {
         let id = TYPES.of_kind("", "v1", "Pod").unwrap();
         let read = |left: usize| {
-            let mut reader = Reader { path: Vec::new(), owner: "", unknown: &mut Unknown::new(), left };
+            let mut reader =
+                Reader { source: Source::Text, path: Vec::new(), unknown: &mut Unknown::new(), left };
             let pod = Map::from_iter([("spec".to_owned(), json!({"containers": [{}, null]}))]);
             reader.structure(id, pod).map(drop)
         };

@@ -1,34 +1,37 @@
-//! YAML, mostly for people who call the API by hand. Programs use JSON or protobuf.
+//! YAML: bodies of server-side apply, files of settings, and requests that people write by hand.
+
+mod scalars;
+mod tree;
 
 use serde_json::Value;
 
-use crate::object::{DEPTH_MAX, check_paths_at};
+use crate::{json::Read, object::check_paths_at};
 
-/// Limit for the expansion of aliases. Without it, a few bytes could expand to gigabytes.
-const ALIASED_MAX: usize = 100_000;
-/// Limits of a document with its aliases expanded: the bytes of all scalars, and the number of values.
-const SCALAR_BYTES_MAX: usize = 8 << 20;
-const NODES_MAX: usize = 1_000_000;
-
-/// Parses the first document.
+/// Parses the first document of a file of settings, in which no key may occur twice.
 ///
 /// # Errors
-/// The position and the reason.
+/// The line and the reason.
 pub fn read(bytes: &[u8]) -> Result<Value, String> {
-    let text = std::str::from_utf8(bytes).map_err(|error| format!("invalid UTF-8: {error}"))?;
-    let mut options = serde_saphyr::Options::default();
-    options.with_snippet = false;
-    options.alias_limits.max_total_replayed_events = ALIASED_MAX;
-    let budget = options.budget.get_or_insert_default();
-    (budget.max_depth, budget.max_total_scalar_bytes) = (DEPTH_MAX, SCALAR_BYTES_MAX);
-    // The limits here bound the expansion, however often an anchor is used.
-    budget.enforce_alias_anchor_ratio = false;
-    // A list or a map has an event for its start and one for its end.
-    (budget.max_nodes, budget.max_events) = (NODES_MAX, 2 * NODES_MAX);
-    let documents: Vec<Value> =
-        serde_saphyr::from_multiple_with_options(text, options).map_err(|error| error.to_string())?;
-    let document = documents.into_iter().next().ok_or("the document is empty")?;
-    check_paths_at(0, &document).map(|()| document)
+    let read = parse(bytes, false)?;
+    match read.duplicates.into_iter().next() {
+        Some(duplicate) => Err(format!("yaml: {duplicate}")),
+        None if read.value.is_null() => Err("the document is empty".to_owned()),
+        None => Ok(read.value),
+    }
+}
+
+/// Parses the first document of a request. An empty one is null. Of duplicate keys, the last one counts.
+///
+/// # Errors
+/// The line and the reason.
+pub fn read_body(bytes: &[u8]) -> Result<Read, String> {
+    parse(bytes, true)
+}
+
+fn parse(bytes: &[u8], reports_merged: bool) -> Result<Read, String> {
+    let text = std::str::from_utf8(bytes).map_err(|error| format!("yaml: invalid UTF-8: {error}"))?;
+    let read = tree::build(text.trim_start_matches('\u{feff}'), reports_merged)?;
+    check_paths_at(0, &read.value).map(|()| read)
 }
 
 /// Writes a value in block style.
@@ -115,6 +118,28 @@ mod tests {
     }
 
     #[test]
+    fn scalars_are_those_of_yaml_1_1() {
+        let text = "{a: [yes, No, ~, 010, 09, 0x1F, 1_0, 1e1, -.5, 1:30, 2020-01-01, '1', !!str 1, !!binary YQ==], 1: a, y: b,}";
+        let list = json!([true, false, null, 8, 9, 31, 10, 10, -0.5, "1:30", "2020-01-01", "1", "1", "a"]);
+        assert_eq!(read(text.as_bytes()).unwrap(), json!({"a": list, "1": "a", "true": "b"}));
+        assert!(
+            ["a: .inf", "~: a", "[a]: b", "a: !!int x"].iter().all(|text| read(text.as_bytes()).is_err())
+        );
+    }
+
+    #[test]
+    fn duplicate_keys_are_reported_in_requests_and_refused_in_files() {
+        let text = b"x: &x {a: 1, b: 1}\nz: {<<: *x, a: 2}\nx: 3\n---\n[";
+        let body = read_body(text).unwrap();
+        assert_eq!(body.value, json!({"x": 3, "z": {"a": 2, "b": 1}}));
+        assert_eq!(
+            body.duplicates,
+            ["line 2: key \"a\" already set in map", "line 3: key \"x\" already set in map"]
+        );
+        assert_eq!(read(text).unwrap_err(), "yaml: line 3: key \"x\" already set in map");
+    }
+
+    #[test]
     fn nested_aliases_are_bounded() {
         let mut text = "a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n".to_owned();
         for at in 1..9 {
@@ -133,8 +158,6 @@ mod tests {
         let around = |inner: &str| format!("{}{inner}{}", "[".repeat(50), "]".repeat(50));
         let two = format!("a: &a {}\nb: &b {}\n", around("1"), around("*a"));
         let three = format!("{two}c: {}\n", around("*b"));
-        let read_both = move || (read(two.as_bytes()).is_ok(), read(three.as_bytes()).is_ok());
-        let thread = std::thread::Builder::new().stack_size(crate::object::STACK_BYTES).spawn(read_both);
-        assert_eq!(thread.unwrap().join().unwrap(), (true, false));
+        assert!(read(two.as_bytes()).is_ok() && read(three.as_bytes()).is_err());
     }
 }

@@ -27,7 +27,7 @@ fn the_log_has_each_request_and_no_secret() {
     api.create(SECRETS, &json!({"metadata": {"name": "s"}, "data": {"a": "c2VjcmV0"}}));
     assert_eq!((&last()["level"], &last()["objectRef"]["name"]), (&json!("Metadata"), &json!("s")));
     for (name, value) in [("private", "hidden"), ("public", "shown")] {
-        let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "data": {"a": value}});
+        let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"a": value}});
         let path = format!("{MAPS}/{name}?fieldManager=test");
         assert_eq!(api.admin_asks("PATCH", &path, "apply-patch+yaml", &map).0, 201);
         let (_, list) = api.get(&format!("{MAPS}?fieldSelector=metadata.name%3D{name}"));

@@ -108,7 +108,8 @@ fn an_eviction_names_its_pod(api: &Api) {
         api.post(&format!("{PODS}/{pod}/eviction"), &json!({"metadata": {"name": named}}))
     };
     assert_refused(evict("kept", "free"), 400, "name in URL does not match name in Eviction object");
-    assert_refused(evict("kept", ""), 422, "'stay'");
+    assert_refused(evict("kept", ""), 400, "name in URL does not match name in Eviction object");
+    assert_refused(evict("kept", "kept"), 422, "'stay'");
     assert_eq!(evict("free", "free").0, 201);
 }
 

@@ -223,7 +223,7 @@ fn creation(resource: &Resource, mut object: Value) -> (Target, Body) {
     };
     object["kind"] = resource.kind.as_str().into();
     object["apiVersion"] = resource.api_version().into();
-    (target, Body { object, duplicates: Vec::new() })
+    (target, Body::from(object))
 }
 
 /// Creates the default service account of a namespace.

@@ -165,7 +165,7 @@ fn record(call: &Call<'_>, records: &Resource, address: &str, service: &Value) -
     });
     let (target, query) = (Target { verb: "create".into(), ..Target::default() }, Query::default());
     let call = Call::new(call.shared, records, &target, &query, call.user, "kube-apiserver")?;
-    let (key, value) = prepared(&call, Body { object, duplicates: Vec::new() })?;
+    let (key, value) = prepared(&call, Body::from(object))?;
     Ok((key, value.into()))
 }
 

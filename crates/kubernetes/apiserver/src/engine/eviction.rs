@@ -1,72 +1,90 @@
 //! Evicts pods. A pod is deleted if its disruption budget allows one more disruption, which is then recorded
 //! in the budget.
 
-use kube_storage::At;
-use serde_json::{Value, json};
-
-use super::{
-    Call,
-    create::success,
-    delete::{Deletion, delete},
-    revision_of,
-};
-use crate::{
+use kube_model::{
+    api::{
+        core_v1::{Pod, PodMut},
+        policy_v1::{Eviction, PodDisruptionBudget, PodDisruptionBudgetMut},
+    },
     catalog::Resource,
     clock::Moment,
     codec,
-    object::{at, is_deleting, list, name, number, set, text},
+    object::{is_deleting, meta},
     selector::Selector,
-    status::{Cause, Details, Result, Status},
+    status::{Cause, Details, Named, Result, Status},
+    view::{View, ViewMut},
 };
+use kube_storage::{At, Error};
+use serde_json::Value;
+
+use super::{Call, binding::set_condition, commit, delete::remove, options::Deletion, revision_of};
 
 /// Attempts to update a budget, or to delete a pod, while other requests change it.
 const TRIES: usize = 20;
 /// Maximum number of disrupted pods that a budget records.
 const PODS_MAX: usize = 2000;
 const CANNOT: &str = "Cannot evict pod as it would violate the pod's disruption budget.";
+/// The condition of a budget that says whether, or why not, it allows disruptions.
+const ALLOWED: &str = "DisruptionAllowed";
 
 /// Deletes the pod of the request.
-pub(super) async fn evict(call: &Call<'_>, eviction: &Value) -> Result<Value> {
-    let options = Deletion::read(call, at(eviction, "deleteOptions"))?;
+pub(super) async fn evict(call: &Call<'_>, eviction: &Value) -> Result<()> {
+    let mut options =
+        Deletion::read(call, Eviction::of(eviction).delete_options().given().map(|options| options.json()))?;
+    let (name, dry_run, mut is_charged) = (call.target.name.as_str(), options.is_dry_run(), false);
     for _ in 0..TRIES {
-        let pod = call.read(&call.target.name).await?.ok_or_else(|| call.not_found())?;
-        options.check(call, &pod)?;
-        let phase = text(&pod, "status.phase");
-        // A pod that has ended or is being deleted does not count for its budget.
-        let has_ended = is_deleting(&pod) || matches!(phase, "Succeeded" | "Failed");
-        let is_free = !has_ended && (phase == "Pending" || charge(call, &pod, options.is_dry_run()).await?);
-        // The budget was not charged. The pod may have become ready since then, so it is deleted only if it
-        // is unchanged.
-        let exact = if is_free { options.clone().unchanged(&pod) } else { options.clone() };
-        match delete(call, &exact).await {
+        let old = call.read(name).await?.ok_or_else(|| call.not_found())?;
+        options.check(call, &old)?;
+        // A pod that does not run, or is being deleted, does not count for its budget.
+        let is_free =
+            is_deleting(&old) || Pod::of(&old).status().phase().is_any(&["Succeeded", "Failed", "Pending"]);
+        is_charged = is_charged || (!is_free && charge(call, &old, dry_run).await?);
+        // The condition tells controllers, such as that of jobs, that the pod has not failed by itself.
+        let mut pod = old.clone();
+        set_condition(
+            PodMut::of(&mut pod),
+            "DisruptionTarget",
+            "EvictionByEvictionAPI",
+            "Eviction API: evicting",
+        );
+        let Some(pod) = commit::replace(call, pod, &old, dry_run).await? else { continue };
+        if options.view().preconditions().resource_version().is_set() {
+            options.change().preconditions().resource_version().copy_from(meta(&pod).resource_version());
+        }
+        // If the budget was not charged, the pod is deleted only if it is unchanged: it may have become ready.
+        let exact = if is_charged { options.clone() } else { options.clone().unchanged(&pod) };
+        match remove(call, name, &exact).await {
             Err(status) if status.code == 409 && exact != options => {}
-            deleted => return deleted.map(|_| success()),
+            deleted => return deleted.map(drop),
         }
     }
-    Err(Status::stale(call.named(), &call.target.name))
+    Err(Status::stale(call.named(), name))
 }
 
-/// Charges the disruption budget for the eviction. Returns `true` if the budget was not charged, because the
-/// pod is not ready.
+/// Charges the disruption budget of a pod. Returns `false` if there is none, or if it does not protect the pod now.
 async fn charge(call: &Call<'_>, pod: &Value, dry_run: bool) -> Result<bool> {
-    let catalog = call.shared.catalog();
+    let (catalog, store) = (call.shared.catalog(), &call.shared.store);
     let resource =
         catalog.resource("policy", "v1", "poddisruptionbudgets").ok_or_else(Status::unknown_path)?;
     for _ in 0..TRIES {
-        let Some(mut budget) = budget_of(call, resource, pod).await? else { return Ok(false) };
-        if is_free(pod, &budget) {
+        let budget = budget_of(call, resource, pod).await?;
+        let Some(mut budget) =
+            budget.filter(|budget| protects(PodDisruptionBudget::of(budget), Pod::of(pod)))
+        else {
+            return Ok(false);
+        };
+        check(PodDisruptionBudget::of(&budget))?;
+        if dry_run {
             return Ok(true);
         }
-        take(&mut budget, name(pod))?;
-        if dry_run {
-            return Ok(false);
-        }
-        let revision = revision_of(&budget)?.unwrap_or_default();
-        let key = call.shared.store.key(&resource.storage, call.namespace(), name(&budget));
-        let written = call.shared.store.update_if(key, revision, codec::store(resource, &budget)?).await;
-        match written {
-            Ok(_) => return Ok(false),
-            Err(kube_storage::Error::Conflict { .. }) => {}
+        take(PodDisruptionBudgetMut::of(&mut budget), meta(pod).name().get());
+        let key = store.key(&resource.storage, call.namespace(), meta(&budget).name().get());
+        match store
+            .update_if(key, revision_of(&budget)?.unwrap_or_default(), codec::store(resource, &budget)?)
+            .await
+        {
+            Ok(_) => return Ok(true),
+            Err(Error::Conflict { .. }) => {}
             Err(error) => return Err(error.into()),
         }
     }
@@ -79,12 +97,15 @@ async fn budget_of(call: &Call<'_>, resource: &Resource, pod: &Value) -> Result<
     let mut found = None;
     for entry in state.prefix(&prefix) {
         let budget = codec::load(resource, &entry.value, entry.mod_revision.0)?;
-        let selects = at(&budget, "spec.selector").and_then(Selector::of_object);
-        if !selects.is_some_and(|selector| selector.fits(pod)) {
+        let selector = PodDisruptionBudget::of(&budget).spec().selector().given();
+        if !selector
+            .and_then(|selector| Selector::of_object(selector.json()))
+            .is_some_and(|selector| selector.fits(pod))
+        {
             continue;
         }
         if found.replace(budget).is_some() {
-            return Err(Status::internal(
+            return Err(Status::unclassified(
                 "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.",
             ));
         }
@@ -92,48 +113,70 @@ async fn budget_of(call: &Call<'_>, resource: &Resource, pod: &Value) -> Result<
     Ok(found)
 }
 
-/// Whether the pod can be evicted without charging the budget. This holds for a pod that is not ready, if the
-/// policy of the budget allows it or enough other pods are healthy.
-fn is_free(pod: &Value, budget: &Value) -> bool {
-    let is_ready = list(pod, "status.conditions")
-        .iter()
-        .any(|condition| condition["type"] == "Ready" && condition["status"] == "True");
-    let healthy = number(budget, "status.currentHealthy").unwrap_or_default();
-    let wanted = number(budget, "status.desiredHealthy").unwrap_or_default();
-    let always = text(budget, "spec.unhealthyPodEvictionPolicy") == "AlwaysAllow";
-    !is_ready && (always || (wanted > 0 && healthy >= wanted))
+/// A budget protects a pod that is not ready only if its policy says so and too few others are healthy.
+fn protects(budget: PodDisruptionBudget<'_>, pod: Pod<'_>) -> bool {
+    let is_ready = pod.status().conditions().iter().any(|it| it.r#type() == "Ready" && it.status() == "True");
+    let (healthy, wanted) =
+        (budget.status().current_healthy().get(), budget.status().desired_healthy().get());
+    let is_disrupted = wanted <= 0 || healthy < wanted;
+    is_ready || (budget.spec().unhealthy_pod_eviction_policy() != "AlwaysAllow" && is_disrupted)
+}
+
+/// Checks that a budget allows another disruption.
+fn check(budget: PodDisruptionBudget<'_>) -> Result<()> {
+    let (name, status) = (budget.metadata().name(), budget.status());
+    if status.observed_generation().get() < budget.metadata().generation().get() {
+        return Err(refusal(
+            10,
+            format!("The disruption budget {name} is still being processed by the server."),
+        ));
+    }
+    if status.disrupted_pods().len() > PODS_MAX {
+        let why = "DisruptedPods map too big - too many evictions not confirmed by PDB controller";
+        return Err(Status::forbidden(
+            Named { group: "policy", kind: "poddisruptionbudget" },
+            name.get(),
+            why,
+        ));
+    }
+    if status.disruptions_allowed().get() > 0 {
+        return Ok(());
+    }
+    let (healthy, wanted) = (status.current_healthy().get(), status.desired_healthy().get());
+    let refuses = "does not allow evicting pods currently";
+    let why = match status.conditions().iter().find(|it| it.r#type() == ALLOWED && it.status() == "False") {
+        Some(it) if it.reason() == "SyncFailed" => {
+            format!("{refuses} because it failed sync: {}", it.message())
+        }
+        _ if healthy <= wanted => format!("needs {wanted} healthy pods and has {healthy} currently"),
+        Some(it) if it.message().is_set() => format!("{refuses} ({}): {}", it.reason(), it.message()),
+        _ => refuses.to_owned(),
+    };
+    Err(refusal(0, format!("The disruption budget {name} {why}")))
 }
 
 /// Records the disruption of a pod in its budget.
-fn take(budget: &mut Value, pod: &str) -> Result<()> {
-    let of = |part: &str| number(budget, &format!("status.{part}")).unwrap_or_default();
-    if of("observedGeneration") < number(budget, "metadata.generation").unwrap_or_default() {
-        let why = format!("The disruption budget {} is still being processed by the server.", name(budget));
-        return Err(refusal(10, why));
+fn take(mut budget: PodDisruptionBudgetMut<'_>, pod: &str) {
+    let mut status = budget.status();
+    let (left, generation) =
+        (status.read().disruptions_allowed().get() - 1, status.read().observed_generation().get());
+    status.disruptions_allowed().set(left);
+    status.disrupted_pods().entry(pod).set(Moment::now());
+    if left > 0 {
+        return;
     }
-    let allowed = of("disruptionsAllowed");
-    if allowed <= 0 {
-        let why = format!(
-            "The disruption budget {} needs {} healthy pods and has {} currently",
-            name(budget),
-            of("desiredHealthy"),
-            of("currentHealthy")
-        );
-        return Err(refusal(0, why));
+    if status.read().conditions().iter().all(|it| it.r#type() != ALLOWED) {
+        status.conditions().push().r#type().set(ALLOWED);
     }
-    let mut pods = at(budget, "status.disruptedPods").cloned().unwrap_or_else(|| json!({}));
-    if pods.as_object().is_some_and(|pods| pods.len() > PODS_MAX) {
-        let budgets = crate::status::Named { group: "policy", kind: "poddisruptionbudgets" };
-        return Err(Status::forbidden(
-            budgets,
-            name(budget),
-            "DisruptedPods map too big - too many evictions not confirmed by PDB controller",
-        ));
+    for mut condition in status.conditions().into_iter().filter(|it| it.read().r#type() == ALLOWED) {
+        if condition.read().status() != "False" {
+            condition.last_transition_time().set(Moment::now());
+        }
+        condition.status().set("False");
+        condition.reason().set("InsufficientPods");
+        condition.message().set("");
+        condition.observed_generation().set(generation);
     }
-    pods[pod] = Moment::now().text().into();
-    set(budget, "status.disruptedPods", pods);
-    set(budget, "status.disruptionsAllowed", allowed - 1);
-    Ok(())
 }
 
 fn refusal(after: u32, why: String) -> Status {
@@ -144,33 +187,5 @@ fn refusal(after: u32, why: String) -> Status {
         reason: "TooManyRequests",
         message: CANNOT.to_owned(),
         details: Some(Box::new(details)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn evictions_use_up_the_budget() {
-        let mut budget = json!({"metadata": {"name": "b", "generation": 1},
-            "status": {"observedGeneration": 1, "disruptionsAllowed": 1, "currentHealthy": 3, "desiredHealthy": 2}});
-        take(&mut budget, "a").unwrap();
-        assert_eq!(budget["status"]["disruptionsAllowed"], 0);
-        assert!(budget["status"]["disruptedPods"]["a"].is_string());
-        let refused = take(&mut budget, "c").unwrap_err();
-        assert_eq!((refused.code, refused.message.as_str()), (429, CANNOT));
-        let why = "The disruption budget b needs 2 healthy pods and has 3 currently";
-        assert_eq!(refused.details.unwrap().causes[0].message, why);
-        budget["metadata"]["generation"] = 2.into();
-        assert_eq!(take(&mut budget, "c").unwrap_err().details.unwrap().retry_after, 10);
-    }
-
-    #[test]
-    fn budgets_do_not_protect_pods_that_are_not_ready() {
-        let budget = |policy: &str, healthy: i64| json!({"spec": {"unhealthyPodEvictionPolicy": policy}, "status": {"currentHealthy": healthy, "desiredHealthy": 2}});
-        let ready = json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}});
-        assert!(is_free(&json!({}), &budget("", 2)) && is_free(&json!({}), &budget("AlwaysAllow", 0)));
-        assert!(!is_free(&json!({}), &budget("", 1)) && !is_free(&ready, &budget("AlwaysAllow", 5)));
     }
 }

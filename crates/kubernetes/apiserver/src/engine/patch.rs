@@ -1,19 +1,18 @@
-//! Patches: JSON patch, merge patch, strategic merge patch, and server-side apply.
+//! JSON patches, merge patches and strategic merge patches.
 
 use http::HeaderMap;
-use serde_json::{Value, json};
-
-use super::{Call, Written, scale, update::Change, with_node};
-use crate::{
-    catalog::{ScalePaths, Schema},
-    clock::Moment,
-    codec::{self, Body, Validation, read_body},
-    fields,
-    media::Media,
-    object::{self, at, set, text},
-    patches::{json_patch, merge_patch, strategic_patch},
+use kube_model::{
+    catalog::Schema,
+    codec::{self, BodyKind},
+    go, json,
+    object::{api_version_of, kind_of, set_type},
+    patches::{OPERATIONS_MAX, json_patch, merge_patch, strategic_patch},
     status::{Cause, Named, Result, Status},
+    typed::Source,
 };
+use serde_json::Value;
+
+use super::{Call, Written, apply, options, update::Change};
 
 /// The format of a patch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +29,8 @@ const KINDS: [(&str, PatchKind); 4] = [
     ("application/strategic-merge-patch+json", PatchKind::Strategic),
     ("application/apply-patch+yaml", PatchKind::Apply),
 ];
+/// The kind in errors about a patch.
+const NO_KIND: Named<'static> = Named { group: "", kind: "" };
 
 impl PatchKind {
     /// # Errors
@@ -43,178 +44,120 @@ impl PatchKind {
     }
 }
 
+/// A decoded patch.
+pub(super) struct Patch {
+    kind: PatchKind,
+    change: Value,
+    /// The texts for its own duplicate and unknown fields.
+    problems: Vec<String>,
+}
+
 /// Patches an object. Server-side apply creates it if it does not exist.
 pub(crate) async fn patch(call: &Call<'_>, kind: PatchKind, bytes: &[u8]) -> Result<Written> {
-    if kind == PatchKind::Apply {
-        return apply(call, bytes).await;
+    if kind == PatchKind::Strategic && matches!(call.resource.schema, Schema::Custom(_)) {
+        return Err(Status::unsupported_media(&[KINDS[0].0, KINDS[1].0, KINDS[3].0]));
     }
-    let change = crate::json::read(bytes)
-        .map_err(|error| Status::bad_request(format!("error decoding patch: {error}")))?;
-    let (change, duplicates) = (change.value, change.duplicates);
-    if call.target.subresource == "scale" {
-        return scale::patch(call, kind, &change).await;
-    }
-    let problems = std::cell::RefCell::new(Vec::new());
-    let make = |old: Option<&Value>| {
-        let mut object = old.cloned().ok_or_else(|| call.not_found())?;
-        patched(call, kind, &mut object, &change)?;
-        let mut unknown = Vec::new();
-        let shaped = codec::shaped(call.resource, object, &mut unknown);
-        let judged =
-            shaped.and_then(|object| Ok((object, codec::judge(&unknown, &duplicates, call.validation)?)));
-        let (object, warnings) = judged.map_err(|why| unusable(&change, &why))?;
-        *problems.borrow_mut() = warnings;
-        if object::name(&object) != call.target.name {
-            let cause = Cause::invalid("metadata.name", &object["metadata"]["name"], "field is immutable");
-            return Err(Status::invalid(call.resource.named_kind(), &call.target.name, vec![cause]));
+    let fault = match kind {
+        PatchKind::Apply if call.query.get("fieldManager").is_none() => {
+            Some(Cause::required("fieldManager", "is required for apply patch"))
         }
-        Ok(object)
+        PatchKind::Apply => None,
+        _ => call
+            .query
+            .has("force")
+            .then(|| Cause::forbidden("force", "may not be specified for non-apply patch")),
     };
-    let conditional = at(&change, "metadata.resourceVersion").is_some()
-        || change
-            .as_array()
-            .is_some_and(|list| list.iter().any(|step| text(step, "path") == "/metadata/resourceVersion"));
-    let (object, created) = Change { upsert: false, conditional, applied: false }.make(call, &make).await?;
-    Ok(Written { object, created, warnings: problems.into_inner() })
+    options::check(call.query, "PatchOptions", fault.into_iter().collect())?;
+    let change = match kind {
+        PatchKind::Apply => Change::Apply(apply::read(call, bytes)?),
+        _ => Change::Patch(read(kind, bytes)?),
+    };
+    change.make(call).await
 }
 
-/// The error when the patched object does not fit its kind.
-fn unusable(change: &Value, why: &str) -> Status {
-    let cause = Cause::invalid("patch", &change.to_string().into(), why);
-    Status::invalid(Named { group: "", kind: "" }, "", vec![cause])
+fn read(kind: PatchKind, bytes: &[u8]) -> Result<Patch> {
+    let undecodable = |why: String| Status::bad_request(format!("error decoding patch: {why}"));
+    let other_type = |value: &Value, name: &str| {
+        undecodable(format!("json: cannot unmarshal {} into Go value of type {name}", go::json_type(value)))
+    };
+    let read = json::read(bytes).map_err(|why| Status::bad_request(format!("invalid JSON patch: {why}")))?;
+    let (mut change, mut problems) = (read.value, read.duplicates);
+    match (kind, &change) {
+        (PatchKind::Json, Value::Null) => change = Value::Array(Vec::new()),
+        (PatchKind::Json, Value::Array(operations)) => {
+            if let Some(other) =
+                operations.iter().find(|operation| !operation.is_object() && !operation.is_null())
+            {
+                return Err(other_type(other, "handlers.jsonPatchOp"));
+            }
+            if operations.len() > OPERATIONS_MAX {
+                let message = format!(
+                    "Request entity too large: The allowed maximum operations in a JSON patch is {OPERATIONS_MAX}, got {}",
+                    operations.len()
+                );
+                return Err(Status { message, ..Status::too_large(OPERATIONS_MAX) });
+            }
+            problems = codec::problems(problems, &unknown_fields(operations));
+            problems.iter_mut().for_each(|problem| problem.insert_str(0, "json patch "));
+        }
+        (PatchKind::Json, other) => return Err(other_type(other, "[]handlers.jsonPatchOp")),
+        (PatchKind::Merge, Value::Null) => return Err(Status::bad_request("Invalid JSON Patch")),
+        (PatchKind::Merge, other) if !other.is_object() => {
+            return Err(other_type(other, "map[string]interface {}"));
+        }
+        _ => {}
+    }
+    Ok(Patch { kind, change, problems })
 }
 
-/// Applies a patch other than server-side apply.
-pub(super) fn patched(call: &Call<'_>, kind: PatchKind, object: &mut Value, change: &Value) -> Result<()> {
-    match (kind, &call.resource.schema) {
-        (PatchKind::Json, _) => json_patch(object, change).map_err(|why| {
-            let mut status = Status::invalid(Named { group: "", kind: "" }, "", Vec::new());
-            status.message = format!("the server rejected our request due to an error in our request: {why}");
-            status
-        }),
+fn unknown_fields(operations: &[Value]) -> Vec<String> {
+    let names = operations.iter().enumerate().flat_map(|(at, operation)| {
+        let names = operation.as_object().into_iter().flat_map(|fields| fields.keys());
+        names
+            .filter(|name| !["op", "path", "from", "value"].contains(&name.as_str()))
+            .map(move |name| format!("[{at}].{name}"))
+    });
+    names.take(kube_model::typed::UNKNOWN_MAX).collect()
+}
+
+/// Applies a patch, and decodes the result as if the client had sent it.
+pub(super) fn patched(call: &Call<'_>, old: &Value, patch: &Patch) -> Result<Value> {
+    let (kind, mut object) = (BodyKind::of(call.resource, &call.target.subresource), old.clone());
+    let mut source = Source::Text;
+    match (patch.kind, &kind.schema) {
+        (PatchKind::Json, _) => json_patch(&mut object, &patch.change).map_err(|why| {
+            // Kubernetes does not say why.
+            let message = format!("the server rejected our request due to an error in our request: {why}");
+            Status { message, ..Status::invalid(NO_KIND, "", Vec::new()) }
+        })?,
         (PatchKind::Strategic, Schema::BuiltIn(id)) => {
-            strategic_patch(*id, object, change).map_err(Status::bad_request)
+            strategic_patch(*id, &mut object, &patch.change)?;
+            set_type(&mut object, &kind.api_version, kind.kind);
+            source = Source::Tree;
         }
-        (PatchKind::Strategic, Schema::Custom(_)) => {
-            Err(Status::unsupported_media(&[KINDS[0].0, KINDS[1].0, KINDS[3].0]))
-        }
-        _ if !change.is_object() => Err(Status::bad_request("a merge patch is an object")),
-        _ => {
-            merge_patch(object, change);
-            Ok(())
-        }
+        _ => merge_patch(&mut object, &patch.change),
     }
-}
-
-async fn apply(call: &Call<'_>, bytes: &[u8]) -> Result<Written> {
-    if call.query.get("fieldManager").is_none() {
-        let message = "PatchOptions.meta.k8s.io \"\" is invalid: fieldManager: Required value: is required for apply patch";
-        return Err(Status {
-            message: message.to_owned(),
-            ..Status::invalid(Named { group: "meta.k8s.io", kind: "PatchOptions" }, "", Vec::new())
-        });
-    }
-    let force = call.query.flag("force");
-    // JSON is valid YAML, but its own parser is faster.
-    let media = if bytes.first() == Some(&b'{') { Media::Json } else { Media::Yaml };
-    let body = read_body(media, bytes, "", "")?;
-    if !object::list(&body.object, "metadata.managedFields").is_empty() {
-        return Err(Status::bad_request("metadata.managedFields must be nil"));
-    }
-    let (body, is_scale) = match &call.resource.scale {
-        Some(paths) if call.target.subresource == "scale" => (scaled(call, paths, &body.object), true),
-        _ => (body, false),
+    let unusable = |why: String| {
+        let shown = if source == Source::Tree { go::plain(&patch.change) } else { patch.change.to_string() };
+        Status::invalid(NO_KIND, "", vec![Cause::invalid("patch", &shown.into(), &why)])
     };
-    let config = body.object.clone();
-    check_config(call, &body)?;
-    let name = object::name(&config);
-    if !name.is_empty() && name != call.target.name {
-        return Err(Status::bad_request(format!(
-            "the name of the object ({name}) does not match the name on the URL ({})",
-            call.target.name
-        )));
+    if !object.is_object() {
+        return Err(unusable(format!("the result is a JSON {}, and not an object", go::json_type(&object))));
     }
-    let version = text(&config, "apiVersion").to_owned();
-    let now = Moment::now().text();
-    let write = kube_validation::Write::of(call.resource, &call.target.subresource);
-    let reset = write.ok_or_else(Status::method_not_allowed)?.unowned();
-    let make = |old: Option<&Value>| {
-        let nothing = fields::nothing();
-        let before = old.unwrap_or(&nothing);
-        let who = call.writer(&version, &now);
-        let mut merged =
-            with_node(call.resource, |node| fields::apply(node, before, &config, &who, force, reset))?;
-        set(&mut merged, "metadata.name", call.target.name.as_str());
-        for (name, value) in
-            [("kind", call.resource.kind.clone()), ("apiVersion", call.resource.api_version())]
-        {
-            set(&mut merged, name, value);
-        }
-        let managed = at(&merged, "metadata.managedFields").cloned().unwrap_or_else(|| json!([]));
-        let mut object =
-            codec::shaped(call.resource, merged, &mut Vec::new()).map_err(Status::bad_request)?;
-        set(&mut object, "metadata.managedFields", managed);
-        Ok(object)
-    };
-    let conditional = at(&config, "metadata.resourceVersion").is_some();
-    let change = Change { upsert: call.target.subresource.is_empty(), conditional, applied: true };
-    let (object, created) = change.make(call, &make).await?;
-    let object = match call.resource.scale.as_ref().filter(|_| is_scale) {
-        Some(paths) => scale::scale_of(paths, &object),
-        None => object,
-    };
-    Ok(Written { object, created, warnings: Vec::new() })
-}
-
-/// Validates an applied configuration as an object of its kind. The validation uses a copy: the configuration
-/// itself must not get default values, since its manager would then own them.
-fn check_config(call: &Call<'_>, body: &Body) -> Result<()> {
-    let (given, expected) = (text(&body.object, "apiVersion"), call.resource.api_version());
-    if given != expected {
-        return Err(Status::bad_request(format!(
-            "Incorrect version specified in apply patch. Specified patch version: {given}, expected: {expected}"
-        )));
+    if matches!(kind.schema, Schema::BuiltIn(_))
+        && (kind_of(&object).is_empty() || api_version_of(&object).is_empty())
+    {
+        set_type(&mut object, &kind.api_version, kind.kind);
     }
-    let kind = text(&body.object, "kind");
-    if kind != call.resource.kind {
-        return Err(Status::bad_request(format!(
-            "the kind in the data ({kind}) does not match the expected kind ({})",
-            call.resource.kind
-        )));
+    kind.check_kind(&object).map_err(unusable)?;
+    if api_version_of(&object) != kind.api_version {
+        return Err(unusable(format!("the API version cannot be changed: it is {}", kind.api_version)));
     }
     let mut unknown = Vec::new();
-    let mut problems = match codec::shaped(call.resource, body.object.clone(), &mut unknown) {
-        Ok(_) => unknown.iter().map(|path| format!(".{path}: field not declared in schema")).collect(),
-        Err(why) => vec![why],
-    };
-    if problems.is_empty() {
-        if call.validation == Validation::Strict && !body.duplicates.is_empty() {
-            let why = format!("error strict decoding patch: duplicate field {:?}", body.duplicates[0]);
-            return Err(Status::bad_request(why));
-        }
-        return Ok(());
-    }
-    if problems.len() > 1 {
-        problems = problems.iter().map(|problem| format!("  {problem}")).collect();
-        problems.insert(0, "errors:".to_owned());
-    }
-    let (group, version) = (&call.resource.group, &call.resource.version);
-    let message = format!(
-        "failed to create typed patch object ({}/{}; {group}/{version}, Kind={kind}): {}",
-        call.namespace(),
-        call.target.name,
-        problems.join("\n")
-    );
-    Err(Status { code: 500, reason: "", message, details: None })
-}
-
-/// Translates an applied `Scale` into a configuration of the scaled object.
-fn scaled(call: &Call<'_>, paths: &ScalePaths, scale: &Value) -> Body {
-    let mut object =
-        json!({"kind": call.resource.kind, "apiVersion": call.resource.api_version(), "metadata": {}});
-    object::copy(scale, &mut object, "metadata.resourceVersion");
-    if let Some(wanted) = at(scale, "spec.replicas") {
-        set(&mut object, &paths.wanted, wanted.clone());
-    }
-    Body { object, duplicates: Vec::new() }
+    let mut object = kind.shaped(source, object, &mut unknown).map_err(unusable)?;
+    let warnings =
+        call.validation.judge(codec::problems(patch.problems.clone(), &unknown)).map_err(unusable)?;
+    warnings.iter().for_each(|warning| call.warn(warning));
+    call.strategy()?.default(&mut object);
+    Ok(object)
 }

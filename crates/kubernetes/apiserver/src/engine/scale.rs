@@ -1,129 +1,84 @@
 //! The subresource `scale`: the number of replicas, in the same form for all kinds.
 
+use kube_model::{
+    api::{
+        autoscaling_v1::{Scale, ScaleMut},
+        meta_v1::LabelSelector,
+    },
+    catalog::ScalePaths,
+    fields::Replicas,
+    object::{at, meta, meta_mut, number, set, set_type},
+    selector,
+    status::{Named, Result, Status},
+    view::{View, ViewMut},
+};
 use serde_json::{Value, json};
 
-use super::{Call, Written, patch::PatchKind, revision_of, update::Change};
-use crate::{
-    catalog::ScalePaths,
-    codec::Body,
-    object::{at, copy, number, set},
-    patches::{json_patch, merge_patch},
-    selector,
-    status::{Cause, Result, Status},
-};
+use super::{Call, update::Change};
+
+/// The paths of the scaled fields, if the request is for `scale`.
+pub(super) fn paths<'a>(call: &Call<'a>) -> Option<&'a ScalePaths> {
+    call.resource.scale.as_ref().filter(|_| call.target.subresource == "scale")
+}
 
 /// The `Scale` of an object.
 pub(crate) fn scale_of(paths: &ScalePaths, object: &Value) -> Value {
-    let mut scale = json!({"kind": "Scale", "apiVersion": "autoscaling/v1", "metadata": {}, "spec": {}, "status": {"replicas": 0}});
-    for part in ["name", "namespace", "uid", "resourceVersion", "creationTimestamp"] {
-        copy(object, &mut scale, &format!("metadata.{part}"));
-    }
-    if let Some(wanted) = number(object, &paths.wanted).filter(|wanted| *wanted != 0) {
-        set(&mut scale, "spec.replicas", wanted);
-    }
-    set(&mut scale, "status.replicas", number(object, &paths.there).unwrap_or_default());
-    let selector = at(object, &paths.selector)
-        .filter(|_| !paths.selector.is_empty())
-        .map(selector_text)
-        .unwrap_or_default();
-    if !selector.is_empty() {
-        set(&mut scale, "status.selector", selector);
-    }
-    scale
+    let mut tree = json!({});
+    set_type(&mut tree, "autoscaling/v1", "Scale");
+    let (mut scale, from) = (ScaleMut::of(&mut tree), meta(object));
+    scale.metadata().name().copy_from(from.name());
+    scale.metadata().namespace().copy_from(from.namespace());
+    scale.metadata().uid().copy_from(from.uid());
+    scale.metadata().resource_version().copy_from(from.resource_version());
+    scale.metadata().creation_timestamp().copy_from(from.creation_timestamp());
+    scale.spec().ensure();
+    scale.spec().replicas().set(number(object, &paths.wanted).unwrap_or_default());
+    scale.status().replicas().set(number(object, &paths.there).unwrap_or_default());
+    let selector = at(object, &paths.selector).filter(|_| !paths.selector.is_empty());
+    scale.status().selector().set(&selector.map(selector_text).unwrap_or_default());
+    tree
 }
 
-/// A selector in the syntax of `labelSelector`.
+/// A selector in the syntax of `labelSelector`. It is a text, a map of labels, or a `LabelSelector`.
 fn selector_text(selector: &Value) -> String {
     if let Some(text) = selector.as_str() {
         return text.to_owned();
     }
-    let labels = at(selector, "matchLabels")
-        .or_else(|| selector.get("matchExpressions").is_none().then_some(selector));
-    let pairs = labels.and_then(Value::as_object).into_iter().flatten();
+    let is_map = selector.as_object().is_some_and(|map| map.values().all(Value::is_string));
+    let labels = if is_map { selector } else { LabelSelector::of(selector).match_labels().json() };
+    let pairs = labels.as_object().into_iter().flatten();
     let mut terms: Vec<String> =
         pairs.map(|(name, value)| format!("{name}={}", value.as_str().unwrap_or_default())).collect();
     terms.extend(selector::expressions(selector));
+    let key = |term: &String| term.trim_start_matches('!').split(['=', ' ']).next().map(str::to_owned);
+    terms.sort_by_cached_key(key);
     terms.join(",")
 }
 
-pub(super) async fn update(call: &Call<'_>, body: Body) -> Result<Written> {
-    let scale = body.object;
-    change(call, &|_| Ok(scale.clone())).await
-}
-
-pub(super) async fn patch(call: &Call<'_>, kind: PatchKind, change_of: &Value) -> Result<Written> {
-    change(call, &|mut scale| {
-        match kind {
-            PatchKind::Json => json_patch(&mut scale, change_of).map_err(Status::bad_request)?,
-            _ => merge_patch(&mut scale, change_of),
-        }
-        Ok(scale)
-    })
-    .await
-}
-
-/// The requested number of replicas. A value that is not a number is an error. If it counted as missing, all
-/// replicas would be stopped.
-fn replicas(scale: &Value) -> Result<i64> {
-    match at(scale, "spec.replicas") {
-        None => Ok(0),
-        Some(value) => value
-            .as_i64()
-            .ok_or_else(|| Status::bad_request(format!("spec.replicas must be a whole number, not {value}"))),
+/// Applies a change to the `Scale` of an object, and returns the object with these replicas and their owners.
+pub(super) async fn propose(
+    call: &Call<'_>,
+    paths: &ScalePaths,
+    change: &Change,
+    old: &Value,
+) -> Result<Value> {
+    let (owners, mut before) = (Replicas(&paths.wanted), scale_of(paths, old));
+    owners.lend(old, &mut before);
+    let scale = change.propose(call, Some(&before)).await?;
+    let options = call.rule_options();
+    let causes = call.strategy()?.validate(&scale, None, &call.context(&options));
+    if !causes.is_empty() {
+        return Err(Status::invalid(
+            Named { group: "autoscaling", kind: "Scale" },
+            &call.target.name,
+            causes,
+        ));
     }
-}
-
-async fn change(call: &Call<'_>, new: &dyn Fn(Value) -> Result<Value>) -> Result<Written> {
-    let paths = call.resource.scale.as_ref().ok_or_else(Status::unknown_path)?;
-    let make = |old: Option<&Value>| {
-        let mut object = old.cloned().ok_or_else(|| call.not_found())?;
-        let before = scale_of(paths, &object);
-        let scale = new(before.clone())?;
-        if let Some(revision) = revision_of(&scale)?
-            && Some(revision) != revision_of(&before)?
-        {
-            return Err(Status::stale(call.named(), &call.target.name));
-        }
-        let wanted = replicas(&scale)?;
-        if wanted < 0 {
-            let cause = Cause::invalid("spec.replicas", &wanted.into(), "must be greater than or equal to 0");
-            return Err(Status::invalid(call.resource.named_kind(), &call.target.name, vec![cause]));
-        }
-        if wanted > i64::from(i32::MAX) {
-            return Err(Status::bad_request(format!("spec.replicas must not be more than {}", i32::MAX)));
-        }
-        set(&mut object, &paths.wanted, wanted);
-        Ok(object)
-    };
-    let (object, created) =
-        Change { upsert: false, conditional: false, applied: false }.make(call, &make).await?;
-    Ok(Written { object: scale_of(paths, &object), created, warnings: Vec::new() })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::catalog::Catalog;
-
-    #[test]
-    fn replicas_are_whole_numbers() {
-        let of = |wanted: Value| replicas(&json!({"spec": {"replicas": wanted}}));
-        assert_eq!((of(json!(3)), of(Value::Null), replicas(&json!({}))), (Ok(3), Ok(0), Ok(0)));
-        assert!(
-            [json!("3"), json!(2.5), json!([])].into_iter().all(|wrong| of(wrong).unwrap_err().code == 400)
-        );
+    let mut object = old.clone();
+    set(&mut object, &paths.wanted, Scale::of(&scale).spec().replicas().get());
+    owners.take_back(&scale, &mut object);
+    if let Some(revision) = meta(&scale).resource_version().opt() {
+        meta_mut(&mut object).resource_version().set(revision);
     }
-
-    #[test]
-    fn a_scale_has_only_replicas_and_selector() {
-        let catalog = Catalog::built_in();
-        let paths = catalog.resource("apps", "v1", "deployments").unwrap().scale.clone().unwrap();
-        let object = json!({"metadata": {"name": "a", "resourceVersion": "5", "labels": {"x": "y"}},
-            "spec": {"replicas": 3, "selector": {"matchLabels": {"a": "b"}}}, "status": {"replicas": 2}});
-        assert_eq!(
-            scale_of(&paths, &object),
-            json!({"kind": "Scale", "apiVersion": "autoscaling/v1", "metadata": {"name": "a", "resourceVersion": "5"},
-                "spec": {"replicas": 3}, "status": {"replicas": 2, "selector": "a=b"}})
-        );
-    }
+    Ok(object)
 }

@@ -1,18 +1,20 @@
-//! Reads subresources, and creates through `binding`, `eviction` and `token`.
+//! Reads subresources, and answers creations that store no object: bindings, evictions, tokens and reviews.
 
+use kube_model::{
+    api::{authentication_v1::TokenRequest, core_v1::Pod},
+    codec::Body,
+    object::{kind_of, meta, meta_mut},
+    status::{Cause, Named, Result, Status},
+    view::View,
+};
 use serde_json::{Value, json};
 
-use super::{Call, Written, create::success, eviction::evict, in_time, scale, update::Change};
-use crate::{
-    admission,
-    clock::Moment,
-    codec::Body,
-    object::{is_deleting, list, number, set, text},
-    status::{Result, Status},
-};
+use super::{Call, binding::bind, eviction::evict, reviews::review, scale};
+use crate::admission;
 
 /// Subresources that are answered by the kubelet of a pod's node.
 const OF_NODES: [&str; 5] = ["attach", "exec", "log", "portforward", "proxy"];
+const TOKEN_REQUEST: Named<'static> = Named { group: "authentication.k8s.io", kind: "TokenRequest" };
 
 /// Whether the request is for a kubelet.
 pub(crate) fn is_of_node(call: &Call<'_>) -> bool {
@@ -23,7 +25,7 @@ pub(crate) fn is_of_node(call: &Call<'_>) -> bool {
 pub(crate) async fn ask_node(call: &Call<'_>) -> Result<()> {
     let (name, subresource) = (call.target.name.as_str(), call.target.subresource.as_str());
     let object = call.read(name).await?.ok_or_else(|| call.not_found())?;
-    let runs = call.resource.plural != "pods" || !text(&object, "spec.nodeName").is_empty();
+    let runs = call.resource.plural != "pods" || Pod::of(&object).spec().node_name().is_set();
     match subresource {
         "log" if !runs => Ok(()),
         "attach" | "exec" | "portforward" if !runs => {
@@ -38,84 +40,83 @@ pub(crate) async fn ask_node(call: &Call<'_>) -> Result<()> {
 /// Reads a subresource.
 pub(crate) async fn get_below(call: &Call<'_>) -> Result<Value> {
     let object = call.read(&call.target.name).await?.ok_or_else(|| call.not_found())?;
-    match call.target.subresource.as_str() {
-        "status" | "ephemeralcontainers" | "resize" | "approval" => Ok(object),
-        "scale" => {
-            let paths = call.resource.scale.as_ref().ok_or_else(Status::unknown_path)?;
-            Ok(scale::scale_of(paths, &object))
-        }
-        _ => Err(Status::unknown_path()),
-    }
+    Ok(scale::paths(call).map(|paths| scale::scale_of(paths, &object)).unwrap_or(object))
 }
 
-/// Creates through a subresource.
-pub(crate) async fn create_below(call: &Call<'_>, mut body: Body) -> Result<Written> {
-    // Admission sees the body, so it must be about the object that the request changes.
-    for (part, wanted) in [("name", call.target.name.as_str()), ("namespace", call.namespace())] {
-        let path = format!("metadata.{part}");
-        if !["", wanted].contains(&text(&body.object, &path)) {
-            let kind = text(&body.object, "kind");
-            return Err(Status::bad_request(format!("{part} in URL does not match {part} in {kind} object")));
-        }
-        set(&mut body.object, &path, wanted);
-    }
-    admission::part(call, &mut body.object).await?;
-    let object = match (call.resource.plural.as_str(), call.target.subresource.as_str()) {
-        ("pods", "binding") => bind(call, &body.object).await?,
-        ("pods", "eviction") => in_time(evict(call, &body.object)).await?,
-        ("serviceaccounts", "token") => {
-            let account = call.read(&call.target.name).await?.ok_or_else(|| call.not_found())?;
-            let answer = call.shared.accounts.issue(call.shared, &account, &body.object).await?;
-            let [asked, given] = [&body.object, &answer]
-                .map(|request| number(request, "spec.expirationSeconds").unwrap_or_default());
-            if asked > given {
-                call.warn(&format!("requested expiration of {asked} seconds shortened to {given} seconds"));
+/// Carries out a decoded request, and returns the response.
+pub(super) async fn answer(call: &Call<'_>, mut request: Value) -> Result<Value> {
+    match kind_of(&request) {
+        "Binding" => {
+            admit_for_pod(call, &mut request).await?;
+            let causes = validate(call, &request)?;
+            if !causes.is_empty() {
+                return Err(Status::unclassified(Cause::joined(&causes)));
             }
-            answer
+            bind(call, &request).await?;
         }
-        _ => return Err(Status::unknown_path()),
+        "Eviction" => {
+            admit_for_pod(call, &mut request).await?;
+            evict(call, &request).await?;
+        }
+        "TokenRequest" => return token(call, request).await,
+        _ => {
+            refuse(Named { group: &call.resource.group, kind: "" }, "", validate(call, &request)?)?;
+            return review(call, Body::from(request)).await;
+        }
+    }
+    Ok(json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}))
+}
+
+/// Admission sees the body, so it must be about the pod that the request changes, before and afterwards.
+async fn admit_for_pod(call: &Call<'_>, request: &mut Value) -> Result<()> {
+    let name =
+        if call.target.name.is_empty() { meta(request).name().get() } else { &call.target.name }.to_owned();
+    let check = |request: &Value| match meta(request).name().get() {
+        "" if name.is_empty() => Err(Status::bad_request("Name parameter required.")),
+        sent if sent == name => Ok(()),
+        _ => Err(Status::bad_request(format!(
+            "name in URL does not match name in {} object",
+            kind_of(request)
+        ))),
     };
-    Ok(Written { object, created: true, warnings: Vec::new() })
+    check(request)?;
+    admission::part(call, request).await?;
+    check(request)
 }
 
-/// Assigns a pod to a node.
-async fn bind(call: &Call<'_>, binding: &Value) -> Result<Value> {
-    let node = text(binding, "target.name");
-    if node.is_empty() {
-        return Err(Status::bad_request("a binding has a target with a name"));
+async fn token(call: &Call<'_>, mut request: Value) -> Result<Value> {
+    let name = call.target.name.as_str();
+    let account = call.read(name).await?.ok_or_else(|| call.not_found())?;
+    let (sent, stored) = (meta(&request), meta(&account));
+    if sent.name().is_set() && sent.name() != name {
+        let why = "must match the service account name if specified";
+        refuse(TOKEN_REQUEST, name, vec![Cause::invalid(sent.name().field_path(), sent.name().json(), why)])?;
     }
-    let make = |old: Option<&Value>| {
-        let mut pod = old.cloned().ok_or_else(|| call.not_found())?;
-        let before = text(&pod, "spec.nodeName");
-        let why = if is_deleting(&pod) {
-            "is being deleted, cannot be assigned to a host".to_owned()
-        } else if !before.is_empty() {
-            format!("is already assigned to node {before:?}")
-        } else if !list(&pod, "spec.schedulingGates").is_empty() {
-            "has non-empty .spec.schedulingGates".to_owned()
-        } else {
-            String::new()
-        };
-        if !why.is_empty() {
-            let why = format!("pod {} {why}", call.target.name);
-            return Err(Status::conflict(call.named(), &call.target.name, &why));
-        }
-        // The UID and revision that the scheduler has seen. The write fails if a new pod has the same name.
-        for path in ["metadata.uid", "metadata.resourceVersion"] {
-            let seen = text(binding, path);
-            if !seen.is_empty() {
-                set(&mut pod, path, seen);
-            }
-        }
-        set(&mut pod, "spec.nodeName", node);
-        let mut conditions = list(&pod, "status.conditions").to_vec();
-        conditions.retain(|condition| condition["type"] != "PodScheduled");
-        conditions.push(
-            json!({"type": "PodScheduled", "status": "True", "lastTransitionTime": Moment::now().text()}),
+    if sent.uid().is_set() && sent.uid() != stored.uid() {
+        let (sent, stored) = (sent.uid(), stored.uid());
+        let why = format!(
+            "the UID in the token request ({sent}) does not match the UID of the service account ({stored})"
         );
-        set(&mut pod, "status.conditions", conditions);
-        Ok(pod)
-    };
-    Change { upsert: false, conditional: false, applied: false }.make(call, &make).await?;
-    Ok(success())
+        return Err(Status::conflict(TOKEN_REQUEST, name, &why));
+    }
+    meta_mut(&mut request).name().set(name);
+    admission::part(call, &mut request).await?;
+    refuse(TOKEN_REQUEST, "", validate(call, &request)?)?;
+    let mut answer = call.shared.accounts.issue(call.shared, &account, &request).await?;
+    let [asked, given] =
+        [&request, &answer].map(|request| TokenRequest::of(request).spec().expiration_seconds().get());
+    if asked > given {
+        call.warn(&format!("requested expiration of {asked} seconds shortened to {given} seconds"));
+    }
+    meta_mut(&mut answer).uid().copy_from(meta(&account).uid());
+    meta_mut(&mut answer).managed_fields().copy_from(meta(&request).managed_fields());
+    Ok(answer)
+}
+
+fn validate(call: &Call<'_>, request: &Value) -> Result<Vec<Cause>> {
+    Ok(call.strategy()?.validate(request, None, &call.context(&call.rule_options())))
+}
+
+fn refuse(kind: Named<'_>, name: &str, causes: Vec<Cause>) -> Result<()> {
+    if causes.is_empty() { Ok(()) } else { Err(Status::invalid(kind, name, causes)) }
 }

@@ -1,189 +1,153 @@
-//! Updates of existing objects.
+//! Updates objects: reads the stored one, computes the new one from it, and repeats that if another write came first.
 
-use kube_storage::{Error, Outcome};
-use serde_json::Value;
-
-use super::{
-    Call, Written,
-    addresses::release,
-    create::{place, write_new},
-    finish, in_time, revision_of, scale,
-    write::transaction,
-};
-use crate::{
-    admission,
-    auth::authorize,
-    codec::{self, Body},
-    object::{is_deleting, list, name, number, set, text},
+use kube_model::{
+    codec::Body,
+    object::{meta, meta_mut},
     request::Target,
     status::{Cause, Result, Status},
 };
+use serde_json::Value;
+
+use super::{
+    Call, Written, apply,
+    commit::{Reads, Stored},
+    create::insert,
+    in_time, options,
+    owners::Owners,
+    patch::{self, Patch},
+    pipeline, revision_of, scale,
+};
+use crate::auth::authorize;
 
 /// Attempts at a change, if other writes conflict with it.
 const TRIES: usize = 50;
 
+/// What a client asks for.
+pub(super) enum Change {
+    /// This decoded object replaces the stored one.
+    Replace(Value),
+    Patch(Patch),
+    /// Server-side apply of this configuration.
+    Apply(Value),
+}
+
 /// Replaces an object, or a part of it through a subresource (`PUT`).
 pub(crate) async fn update(call: &Call<'_>, body: Body) -> Result<Written> {
-    if call.target.subresource == "scale" {
-        return scale::update(call, body).await;
-    }
-    let (mut object, warnings) = codec::shape(call.resource, body, call.validation)?;
-    place(call, &mut object)?;
-    let given = name(&object);
-    if given.is_empty() {
-        set(&mut object, "metadata.name", call.target.name.as_str());
-    } else if given != call.target.name {
-        let why = format!(
-            "the name of the object ({given}) does not match the name on the URL ({})",
-            call.target.name
-        );
-        return Err(Status::bad_request(why));
-    }
-    let conditional = revision_of(&object)?.is_some();
-    let rules = kube_validation::Rules::of(call.resource);
-    let make = |old: Option<&Value>| match old {
-        Some(_) if rules.conditional && !conditional => Err(without_revision(call)),
-        _ => Ok(object.clone()),
-    };
-    // A write of a subresource does not create the object.
-    let upsert = rules.upsert && call.target.subresource.is_empty();
-    let change = Change { upsert, conditional, applied: false };
-    let (object, created) = change.make(call, &make).await?;
-    Ok(Written { object, created, warnings })
-}
-
-fn without_revision(call: &Call<'_>) -> Status {
-    let cause = Cause {
-        reason: "FieldValueInvalid",
-        field: "metadata.resourceVersion".to_owned(),
-        message: "Invalid value: 0: must be specified for an update".to_owned(),
-    };
-    Status::invalid(call.named(), &call.target.name, vec![cause])
-}
-
-/// How an object is changed.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Change {
-    /// Create the object if it does not exist.
-    pub(super) upsert: bool,
-    /// The client has specified the revision that it changes. A conflict is then an error; otherwise the
-    /// change is repeated.
-    pub(super) conditional: bool,
-    /// The managed fields are already up to date.
-    pub(super) applied: bool,
+    options::check(call.query, "UpdateOptions", Vec::new())?;
+    let object = pipeline::decode(call, body)?;
+    pipeline::check_name(call, &object)?;
+    Change::Replace(object).make(call).await
 }
 
 impl Change {
-    /// Computes the new state from the old one with `new`, and stores it. The second value says whether the
-    /// object was created.
-    pub(super) async fn make(
-        self,
-        call: &Call<'_>,
-        new: &dyn Fn(Option<&Value>) -> Result<Value>,
-    ) -> Result<(Value, bool)> {
-        in_time(self.repeat(call, new)).await
-    }
-
-    async fn repeat(
-        self,
-        call: &Call<'_>,
-        new: &dyn Fn(Option<&Value>) -> Result<Value>,
-    ) -> Result<(Value, bool)> {
-        for _ in 0..TRIES {
-            let Some(old) = call.read(&call.target.name).await? else {
-                if !self.upsert {
-                    return Err(call.not_found());
+    pub(super) async fn make(self, call: &Call<'_>) -> Result<Written> {
+        in_time(async {
+            for _ in 0..TRIES {
+                let written = match call.read(&call.target.name).await? {
+                    Some(old) => self.attempt(call, old).await?.map(Written::changed),
+                    None => self.upsert(call).await?.map(Written::created),
+                };
+                if let Some(written) = written {
+                    return Ok(written);
                 }
-                let mut object = new(None)?;
-                if revision_of(&object)?.is_some() {
-                    return Err(call.not_found());
-                }
-                let uid = text(&object, "metadata.uid");
-                if !uid.is_empty() {
-                    // The client means an object that has been deleted. It must not come back.
-                    let why = format!(
-                        "uid mismatch: the provided object specified uid {uid}, and no existing object was found"
-                    );
-                    return Err(Status::conflict(call.named(), &call.target.name, &why));
-                }
-                place(call, &mut object)?;
-                // The right to update does not include the right to create.
-                let creation = Target { verb: "create".into(), ..call.target.clone() };
-                authorize(call.shared, call.user, &creation)?;
-                match write_new(call, object, self.applied).await {
-                    // Another request has created the object since the read.
-                    Err(status) if status.reason == "AlreadyExists" => continue,
-                    created => return created.map(|object| (object, true)),
-                }
-            };
-            if let Some(written) = self.write(call, &old, new(Some(&old))?).await? {
-                return Ok((written, false));
             }
-        }
-        Err(Status::stale(call.named(), &call.target.name))
+            Err(Status::stale(call.named(), &call.target.name))
+        })
+        .await
     }
 
-    /// Returns `None` if another write came first. The change then has to be repeated.
-    async fn write(self, call: &Call<'_>, old: &Value, mut object: Value) -> Result<Option<Value>> {
-        let uid = text(&object, "metadata.uid");
-        if !uid.is_empty() && uid != text(old, "metadata.uid") {
+    /// The object that the client asks for, with its defaults and owners. For `scale`, both objects are a `Scale`.
+    pub(super) async fn propose(&self, call: &Call<'_>, old: Option<&Value>) -> Result<Value> {
+        let owners = Owners::of(call)?;
+        let mut object = match self {
+            Change::Apply(config) => apply::applied(call, &owners.manager(), old, config).await?,
+            Change::Patch(patch) => patch::patched(call, old.ok_or_else(|| call.not_found())?, patch)?,
+            Change::Replace(object) => {
+                check_precondition(
+                    call,
+                    "UID",
+                    meta(object).uid().get(),
+                    old.map_or("", |old| meta(old).uid().get()),
+                )?;
+                object.clone()
+            }
+        };
+        pipeline::place(call, &mut object)?;
+        pipeline::check_name(call, &object)?;
+        if !matches!(self, Change::Apply(_)) {
+            owners.manager().update(old, &mut object).await;
+        }
+        Ok(object)
+    }
+
+    /// Returns `None` if another write came first.
+    async fn attempt(&self, call: &Call<'_>, mut old: Value) -> Result<Option<Value>> {
+        let scaled = scale::paths(call);
+        let strategy = if scaled.is_some() { call.strategy_of("")? } else { call.strategy()? };
+        // An earlier release may have had fewer defaults. They must not look like changes of the client.
+        strategy.default(&mut old);
+        let mut object = match scaled {
+            Some(paths) => scale::propose(call, paths, self, &old).await?,
+            None => self.propose(call, Some(&old)).await?,
+        };
+        pipeline::mutate(call, &strategy, &mut object, Some(&old)).await?;
+        match revision_of(&object)? {
+            None if strategy.rules().conditional => return Err(without_revision(call)),
+            Some(revision) if Some(revision) != revision_of(&old)? => {
+                return Err(Status::stale(call.named(), &call.target.name));
+            }
+            _ => meta_mut(&mut object).resource_version().copy_from(meta(&old).resource_version()),
+        }
+        Ok(match pipeline::store(call, &strategy, object, Some(&old), Reads::Store).await? {
+            Stored::Written(object) => {
+                Some(scaled.map(|paths| scale::scale_of(paths, &object)).unwrap_or(object))
+            }
+            Stored::Changed | Stored::Outdated => None,
+        })
+    }
+
+    /// Creates the object, if this change can. Returns `None` if another request has created it since the read.
+    async fn upsert(&self, call: &Call<'_>) -> Result<Option<Value>> {
+        let creates = match self {
+            Change::Replace(_) => call.strategy()?.rules().upsert,
+            Change::Patch(_) => false,
+            Change::Apply(_) => true,
+        };
+        if !creates || !call.target.subresource.is_empty() {
+            return Err(call.not_found());
+        }
+        let mut object = self.propose(call, None).await?;
+        if let Some(uid) = meta(&object).uid().opt() {
+            // The client means an object that has been deleted. It must not come back.
             let why = format!(
-                "Precondition failed: UID in precondition: {uid}, UID in object meta: {}",
-                text(old, "metadata.uid")
+                "uid mismatch: the provided object specified uid {uid}, and no existing object was found"
             );
             return Err(Status::conflict(call.named(), &call.target.name, &why));
         }
-        let now = revision_of(old)?.unwrap_or_default();
-        if revision_of(&object)?.is_some_and(|revision| revision != now) {
-            return Err(Status::stale(call.named(), &call.target.name));
-        }
-        admission::mutate(call, &mut object, Some(old)).await?;
-        place(call, &mut object)?;
-        let gift = call.shared.addresses.give(call, &mut object, Some(old)).await?;
-        finish::update(call, &mut object, old, self.applied)?;
-        let ends = is_deleting(old)
-            && list(&object, "metadata.finalizers").is_empty()
-            && !call.has_content(&object)
-            && number(old, "metadata.deletionGracePeriodSeconds").unwrap_or_default() == 0;
-        let is_same = !ends && finish::is_same(&object, old) && !call.has_old_form()?;
-        // Encoding can call a conversion webhook. It happens before the lock of a quota is taken, which must
-        // not be held during the call.
-        let value = match ends || is_same || call.dry_run {
-            true => Vec::new(),
-            false => call.encode(&object).await?,
-        };
-        let charged = admission::validate(call, &object, Some(old)).await?;
-        if is_same {
-            return Ok(Some(old.clone()));
-        }
-        if call.dry_run {
-            set(&mut object, "metadata.resourceVersion", now.to_string());
-            return Ok(Some(object));
-        }
-        let (store, key) = (&call.shared.store, call.key(&call.target.name));
-        let outcome = if ends {
-            match store.delete_if(key, now).await {
-                Ok(revision) => Outcome::Written(revision),
-                Err(Error::Conflict { current }) => Outcome::Changed { exists: current.is_some() },
-                Err(other) => return Err(other.into()),
-            }
-        } else {
-            // A put without a lease would remove the old one, and the event would never expire.
-            let lease = call.lease().await?;
-            store.commit(transaction((key, now), value, lease, gift.as_ref(), charged.as_ref())).await?
-        };
-        match outcome {
-            Outcome::Written(revision) => {
-                call.shared.wait_for_force(call.resource, revision).await;
-                release(call, old, Some(&object).filter(|_| !ends), revision).await;
-                set(&mut object, "metadata.resourceVersion", revision.to_string());
-                Ok(Some(object))
-            }
-            // Another service has allocated the same address or port, or another write was charged to the quota.
-            Outcome::Outdated => Ok(None),
-            Outcome::Changed { .. } if !self.conditional => Ok(None),
-            Outcome::Changed { exists: false } => Err(call.not_found()),
-            Outcome::Changed { exists: true } => Err(Status::stale(call.named(), &call.target.name)),
+        pipeline::clear_system_fields(&mut object);
+        meta_mut(&mut object).resource_version().clear();
+        // The right to update does not include the right to create.
+        authorize(call.shared, call.user, &Target { verb: "create".into(), ..call.target.clone() })?;
+        match insert(call, object).await {
+            Err(status) if status.reason == "AlreadyExists" => Ok(None),
+            created => created.map(Some),
         }
     }
+}
+
+/// Checks that the `UID` or `ResourceVersion` that a client has sent, if any, is that of the stored object.
+pub(super) fn check_precondition(call: &Call<'_>, what: &str, sent: &str, stored: &str) -> Result<()> {
+    if sent.is_empty() || sent == stored {
+        return Ok(());
+    }
+    let why = format!(
+        "StorageError: invalid object, Code: 4, Key: {}, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: {what} in precondition: {sent}, {what} in object meta: {stored}",
+        call.key(&call.target.name)
+    );
+    Err(Status::conflict(call.named(), &call.target.name, &why))
+}
+
+fn without_revision(call: &Call<'_>) -> Status {
+    let cause = Cause::invalid("metadata.resourceVersion", &0.into(), "must be specified for an update");
+    Status::invalid(call.named(), &call.target.name, vec![cause])
 }

@@ -9,8 +9,8 @@ use super::reply::Reply;
 use crate::{
     audit::Trail,
     auth::User,
-    catalog::{Encoding, Resource, api_version},
-    codec::{self, read_body},
+    catalog::Resource,
+    codec::{self, BodyKind, read_body},
     engine::{self, Call, Deletion, Listed, PatchKind, Watching, Written},
     list_writer::ListWriter,
     media::{self, Form},
@@ -92,30 +92,18 @@ impl Incoming {
         if target.verb == "patch" {
             let kind = PatchKind::of_body(&self.headers)?;
             if let Some(trail) = &self.trail {
-                trail.sent(|| crate::yaml::read(bytes).unwrap_or_default());
+                trail.sent(|| crate::yaml::read_body(bytes).unwrap_or_default().value);
             }
             return self.finish(engine::patch(call, kind, bytes).await?);
         }
         let media = media::of_body(&self.headers)?;
-        let (kind, version) = match self.resource.subresource(&target.subresource) {
-            Some(sub) if !sub.version.is_empty() => {
-                (sub.kind.as_str(), api_version(&sub.group, &sub.version))
-            }
-            Some(sub) => (sub.kind.as_str(), self.resource.api_version()),
-            None => (self.resource.kind.as_str(), self.resource.api_version()),
-        };
-        let body = read_body(media, bytes, kind, &version)?;
+        let expected = BodyKind::of(&self.resource, &target.subresource);
+        let body = read_body(media, bytes, expected.kind, &expected.api_version)?;
         if let Some(trail) = &self.trail {
             trail.name(crate::object::name(&body.object));
             trail.sent(|| body.object.clone());
         }
         match target.verb.as_ref() {
-            "create" if !target.subresource.is_empty() => {
-                self.finish(engine::create_below(call, body).await?)
-            }
-            "create" if self.resource.storage.encoding == Encoding::Nowhere => {
-                self.object(201, engine::review(call, body).await?)
-            }
             "create" => self.finish(engine::create(call, body).await?),
             _ => self.finish(engine::update(call, body).await?),
         }
@@ -128,13 +116,13 @@ impl Incoming {
         };
         let deletion = Deletion::read(call, body.as_ref())?;
         if self.target.verb == "delete" {
-            return self.object(200, engine::delete(call, &deletion).await?);
+            return self.finish(engine::delete(call, &deletion).await?);
         }
         self.written(200, &engine::delete_collection(call, &deletion).await?)
     }
 
     fn finish(&self, written: Written) -> Result<Reply> {
-        Ok(self.object(if written.created { 201 } else { 200 }, written.object)?.warn(&written.warnings))
+        self.object(written.code, written.object)
     }
 
     fn object(&self, code: u16, object: Value) -> Result<Reply> {

@@ -8,7 +8,6 @@ use crate::{
     catalog::split_api_version,
     object::set,
     protobuf::{self, Fields, Wire, put_bytes, put_varint},
-    status::{Result, Status},
     types::TYPES,
 };
 
@@ -42,7 +41,7 @@ pub const ENVELOPE_TAIL: &[u8] = b"\x1a\0\x22\0";
 /// The content of an envelope: version, kind, message.
 pub(super) type Parts<'a> = (Option<Cow<'a, str>>, Option<Cow<'a, str>>, &'a [u8]);
 
-pub(super) fn parts_of(bytes: &[u8]) -> std::result::Result<Parts<'_>, String> {
+pub(super) fn parts_of(bytes: &[u8]) -> Result<Parts<'_>, String> {
     let bytes = bytes.strip_prefix(MAGIC).ok_or("it does not begin with k8s and a zero")?;
     let (mut message, mut version, mut kind) = (&[][..], None, None);
     for field in Fields(bytes) {
@@ -67,16 +66,21 @@ pub(super) fn parts_of(bytes: &[u8]) -> std::result::Result<Parts<'_>, String> {
     Ok((version, kind, message))
 }
 
+/// The version that is read in place of an old one with the same fields. Clients still send old evictions.
+pub(super) fn successor<'a>(version: &'a str, kind: &str) -> &'a str {
+    if (version, kind) == ("policy/v1beta1", "Eviction") { "policy/v1" } else { version }
+}
+
 /// Decodes an object with at most `most` structures.
-pub(super) fn open_envelope(bytes: &[u8], kind: &str, version: &str, most: usize) -> Result<Value> {
-    let wrong = |why: &str| Status::bad_request(format!("the body is not a {kind} in protobuf: {why}"));
-    let (named_version, named_kind, message) = parts_of(bytes).map_err(|why| wrong(&why))?;
+pub(super) fn open_envelope(bytes: &[u8], kind: &str, version: &str, most: usize) -> Result<Value, String> {
+    let (named_version, named_kind, message) = parts_of(bytes)?;
     let (version, kind) = (named_version.unwrap_or(version.into()), named_kind.unwrap_or(kind.into()));
-    let (group, number) = split_api_version(&version);
+    let version = successor(&version, &kind);
+    let (group, number) = split_api_version(version);
     let id = TYPES.of_kind(group, number, &kind).or_else(|| TYPES.named(&format!("meta.v1.{kind}")));
-    let id = id.ok_or_else(|| wrong("the kind has no form in protobuf"))?;
-    let mut object = protobuf::decode_up_to(most, id, message).map_err(|why| wrong(&why))?;
-    set(&mut object, "apiVersion", &*version);
+    let id = id.ok_or_else(|| format!("no kind {kind:?} is registered for version {version:?}"))?;
+    let mut object = protobuf::decode_up_to(most, id, message)?;
+    set(&mut object, "apiVersion", version);
     set(&mut object, "kind", &*kind);
     Ok(object)
 }

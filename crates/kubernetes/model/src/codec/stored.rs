@@ -184,9 +184,9 @@ pub fn load(resource: &Resource, bytes: &[u8], revision: i64) -> Result<Value> {
     let mut object = if bytes.starts_with(MAGIC) {
         open_envelope(bytes, &resource.kind, &version, usize::MAX)
     } else {
-        serde_json::from_slice(bytes).map_err(Status::internal)
+        serde_json::from_slice(bytes).map_err(|error| error.to_string())
     }
-    .map_err(|status| unreadable(resource, &status.message))?;
+    .map_err(|why| unreadable(resource, &why))?;
     let stored = text(&object, "apiVersion").to_owned();
     set(&mut object, "kind", resource.kind.as_str());
     set(&mut object, "metadata.resourceVersion", revision.to_string());

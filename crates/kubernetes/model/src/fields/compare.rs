@@ -1,4 +1,4 @@
-//! Compares two states of an object.
+//! Compares two states of an object, and finds the fields of a configuration.
 
 use std::collections::BTreeMap;
 
@@ -6,142 +6,124 @@ use serde_json::Value;
 
 use super::{
     node::{Form, Node},
-    set::Set,
+    set::{Set, field},
 };
 
-/// The fields that were added, removed or changed.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Difference {
-    pub added: Set,
-    pub removed: Set,
-    pub changed: Set,
+/// The difference between two states. A part that appears or disappears is in it with everything below it.
+#[derive(Debug, Default)]
+pub(super) struct Difference {
+    /// The fields that are new or have another value.
+    pub(super) changed: Set,
+    pub(super) removed: Set,
 }
 
-pub(crate) fn compare(node: Node<'_>, old: &Value, new: &Value) -> Difference {
-    let mut walk = Walk::default();
-    walk.compare(node, Some(old), Some(new));
-    walk.found
-}
+impl Difference {
+    fn put(&mut self, name: impl Fn() -> String, below: Difference) {
+        self.changed.put(&name, below.changed);
+        self.removed.put(&name, below.removed);
+    }
 
-/// The fields of a configuration. A manager owns them after applying it.
-pub(crate) fn fields_of(node: Node<'_>, value: &Value) -> Set {
-    let mut walk = Walk::default();
-    walk.fields(node, value);
-    walk.found.added
-}
-
-#[derive(Default)]
-struct Walk {
-    path: Vec<String>,
-    found: Difference,
-}
-
-/// The elements of a list by name. If several elements have the same name, the first one is used.
-fn by_name<'a>(node: Node<'_>, form: &Form<'_>, list: Option<&'a Value>) -> BTreeMap<String, &'a Value> {
-    let list = list.and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-    list.iter().rev().map(|element| (node.name_of(form, element), element)).collect()
-}
-
-fn is_empty(value: Option<&Value>) -> bool {
-    match value {
-        None | Some(Value::Null) => true,
-        Some(Value::Object(map)) => map.is_empty(),
-        Some(Value::Array(list)) => list.is_empty(),
-        Some(_) => false,
+    pub(super) fn cut(mut self, ignored: &Set) -> Difference {
+        self.changed.cut(ignored);
+        self.removed.cut(ignored);
+        self
     }
 }
 
-impl Walk {
-    fn within(&mut self, part: String, work: impl FnOnce(&mut Walk)) {
-        self.path.push(part);
-        work(self);
-        self.path.pop();
+/// `None` is an absent part. Null is a value, but one without fields or elements.
+pub(super) fn compare(node: Node<'_>, old: Option<&Value>, new: Option<&Value>) -> Difference {
+    let mut found = Difference::default();
+    if old == new {
+        return found;
     }
+    let form = node.form();
+    let has_parts = |value: &Value| match value {
+        Value::Object(map) => form.has_fields() && !map.is_empty(),
+        Value::Array(list) => form.has_elements() && !list.is_empty(),
+        _ => false,
+    };
+    let is_leaf = !old.into_iter().chain(new).any(has_parts);
+    if !is_leaf && form.has_fields() {
+        fields(node, old, new, &mut found);
+    } else if !is_leaf {
+        elements(node, old, new, &mut found);
+    }
+    let is_other_type = |value: &Value| form == Form::Open && !value.is_object() && !value.is_null();
+    match (old, new) {
+        (_, None) => found.removed.member = true,
+        (None, _) => found.changed.member = true,
+        (Some(old), Some(new)) => found.changed.member = is_leaf || is_other_type(old) || is_other_type(new),
+    }
+    found
+}
 
-    /// Records a value that was added or removed.
-    fn mark(&mut self, old: Option<&Value>, new: Option<&Value>) {
-        match (old, new) {
-            (None, Some(_)) => self.found.added.insert(&self.path),
-            (Some(_), None) => self.found.removed.insert(&self.path),
-            _ => {}
+fn fields(node: Node<'_>, old: Option<&Value>, new: Option<&Value>, found: &mut Difference) {
+    let (old, new) = (old.and_then(Value::as_object), new.and_then(Value::as_object));
+    for (name, value) in old.into_iter().flatten() {
+        if new.is_none_or(|new| !new.contains_key(name)) {
+            found.put(|| field(name), compare(node.field(name), Some(value), None));
         }
     }
+    for (name, value) in new.into_iter().flatten() {
+        found.put(|| field(name), compare(node.field(name), old.and_then(|old| old.get(name)), Some(value)));
+    }
+}
 
-    fn compare(&mut self, node: Node<'_>, old: Option<&Value>, new: Option<&Value>) {
-        let Some(example) = new.filter(|new| !new.is_null()).or(old) else { return };
-        let same_kind = match (old, new) {
-            (Some(old), Some(new)) => std::mem::discriminant(old) == std::mem::discriminant(new),
-            _ => true,
+fn elements(node: Node<'_>, old: Option<&Value>, new: Option<&Value>, found: &mut Difference) {
+    let keys = node.keys();
+    let mut by_name: BTreeMap<String, [Vec<&Value>; 2]> = BTreeMap::new();
+    for (side, list) in [old, new].into_iter().enumerate() {
+        for element in list.and_then(Value::as_array).into_iter().flatten() {
+            by_name.entry(keys.name_of(element)).or_default()[side].push(element);
+        }
+    }
+    for (name, [old, new]) in by_name.iter().filter(|(_, [old, new])| old != new) {
+        // Updates can store several elements with one name. They have an owner only as a whole.
+        let below = match (&old[..], &new[..]) {
+            ([_, _, ..], [_, _, ..]) => Difference { changed: Set::MEMBER, ..Difference::default() },
+            ([_, _, ..], _) => {
+                Difference { removed: Set::MEMBER, ..compare(node.element(), None, new.first().copied()) }
+            }
+            (_, [_, _, ..]) => {
+                Difference { changed: Set::MEMBER, ..compare(node.element(), old.first().copied(), None) }
+            }
+            _ => compare(node.element(), old.first().copied(), new.first().copied()),
         };
-        let form = node.form(example);
-        if form == Form::Whole || !same_kind || (is_empty(old) && is_empty(new)) {
-            if let (Some(old), Some(new)) = (old, new)
-                && old != new
-            {
-                self.found.changed.insert(&self.path);
-            }
-            return self.mark(old, new);
-        }
-        match form {
-            Form::Fields(_) => {
-                let (old_map, new_map) = (old.and_then(Value::as_object), new.and_then(Value::as_object));
-                let is_gone = |name: &str| new_map.is_none_or(|new| !new.contains_key(name));
-                for (name, value) in old_map.into_iter().flatten().filter(|(name, _)| is_gone(name)) {
-                    self.within(format!("f:{name}"), |walk| {
-                        walk.compare(node.field(name), Some(value), None);
-                    });
-                }
-                for (name, value) in new_map.into_iter().flatten() {
-                    let before = old_map.and_then(|old| old.get(name));
-                    self.within(format!("f:{name}"), |walk| {
-                        walk.compare(node.field(name), before, Some(value));
-                    });
-                }
-            }
-            _ => self.elements(node, &form, old, new),
-        }
-        self.mark(old, new);
+        found.put(|| name.clone(), below);
     }
+}
 
-    fn elements(&mut self, node: Node<'_>, form: &Form<'_>, old: Option<&Value>, new: Option<&Value>) {
-        let (old, new) = (by_name(node, form, old), by_name(node, form, new));
-        for (name, &value) in old.iter().filter(|(name, _)| !new.contains_key(*name)) {
-            self.within(name.clone(), |walk| walk.compare(node.element(), Some(value), None));
+/// The fields that a manager owns after it has applied a value: its leaves, the elements of its lists, and the
+/// entries of its maps. Structs are not owned themselves, unless they are empty.
+pub(super) fn fields_of(node: Node<'_>, value: &Value) -> Set {
+    let mut set = Set::default();
+    match value {
+        Value::Object(map) if node.form().has_fields() && !map.is_empty() => {
+            for (name, value) in map {
+                let mut below = fields_of(node.field(name), value);
+                below.member |= node.declared(name).is_none();
+                set.put(|| field(name), below);
+            }
         }
-        for (name, &value) in &new {
-            let before = old.get(name).copied();
-            self.within(name.clone(), |walk| walk.compare(node.element(), before, Some(value)));
+        Value::Array(list) if node.form().has_elements() => {
+            let keys = node.keys();
+            for element in list {
+                let below = Set { member: true, ..fields_of(node.element(), element) };
+                set.below.insert(keys.name_of(element), below);
+            }
         }
+        _ => set.member = true,
     }
+    set
+}
 
-    fn fields(&mut self, node: Node<'_>, value: &Value) {
-        let form = node.form(value);
-        if form == Form::Whole || is_empty(Some(value)) {
-            return self.found.added.insert(&self.path);
-        }
-        match (&form, value) {
-            (Form::Fields(of_type), Value::Object(map)) => {
-                for (name, value) in map {
-                    self.within(format!("f:{name}"), |walk| {
-                        // The entries of a map are owned themselves, and not only the fields in them.
-                        if !of_type {
-                            walk.found.added.insert(&walk.path);
-                        }
-                        walk.fields(node.field(name), value);
-                    });
-                }
-            }
-            (_, Value::Array(list)) => {
-                for element in list {
-                    self.within(node.name_of(&form, element), |walk| {
-                        walk.found.added.insert(&walk.path);
-                        if form != Form::Set {
-                            walk.fields(node.element(), element);
-                        }
-                    });
-                }
-            }
-            _ => self.found.added.insert(&self.path),
-        }
+/// Adapts the fields of an owner to a changed schema: the owner of a field in a part that is now atomic owns that
+/// part.
+pub(super) fn follow_schema(node: Node<'_>, set: &mut Set) {
+    if matches!(node.form(), Form::AtomicObject | Form::AtomicList) {
+        *set = Set::MEMBER;
+    }
+    for (name, below) in set.below.iter_mut().filter(|(_, below)| !below.below.is_empty()) {
+        follow_schema(name.strip_prefix("f:").map_or_else(|| node.element(), |name| node.field(name)), below);
     }
 }

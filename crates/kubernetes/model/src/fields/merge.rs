@@ -1,83 +1,63 @@
-//! Merges a configuration into an object, and removes fields.
+//! Merges a configuration into an object.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{
-    node::{Form, Node},
-    set::Set,
-};
+use super::node::Node;
 
-/// Merges a configuration into an object.
-pub(crate) fn merge(node: Node<'_>, object: Value, config: &Value) -> Value {
-    let form = node.form(config);
-    match (&form, object, config) {
-        (Form::Fields(_), Value::Object(mut map), Value::Object(wanted)) => {
+/// Merges a configuration into an object. Null in the configuration replaces only values without parts that have
+/// owners of their own.
+pub(super) fn merge(node: Node<'_>, object: Value, config: &Value) -> Value {
+    let form = node.form();
+    match (object, config) {
+        (Value::Object(mut map), Value::Object(wanted)) if form.has_fields() => {
             for (name, value) in wanted {
-                let merged = match map.remove(name) {
-                    Some(before) => merge(node.field(name), before, value),
-                    None => value.clone(),
-                };
-                map.insert(name.clone(), merged);
+                let before = map.entry(name).or_insert(Value::Null);
+                *before = merge(node.field(name), before.take(), value);
             }
             Value::Object(map)
         }
-        (Form::Keyed(_) | Form::Set, Value::Array(list), Value::Array(wanted)) => {
-            Value::Array(merge_lists(node, &form, list, wanted))
+        (Value::Array(list), Value::Array(wanted)) if form.has_elements() => {
+            Value::Array(merge_lists(node, list, wanted))
         }
-        (_, _, config) => config.clone(),
+        (Value::Object(map), Value::Null) if form.has_fields() && !map.is_empty() => Value::Object(map),
+        (Value::Array(list), Value::Null) if form.has_elements() && !list.is_empty() => Value::Array(list),
+        _ => config.clone(),
     }
 }
 
-/// Merges two lists. The elements of the configuration keep their order. Elements that are only in the object
-/// stay before the element that followed them.
-fn merge_lists(node: Node<'_>, form: &Form<'_>, list: Vec<Value>, wanted: &[Value]) -> Vec<Value> {
-    let names: Vec<String> = wanted.iter().map(|element| node.name_of(form, element)).collect();
-    let known: BTreeSet<&String> = names.iter().collect();
-    let of_old: Vec<String> = list.iter().map(|element| node.name_of(form, element)).collect();
-    // If several elements have the same name, the first one is used.
-    let places: BTreeMap<&String, usize> =
-        of_old.iter().enumerate().rev().map(|(at, name)| (name, at)).collect();
-    // Merged elements are taken out of this list, and leave `None`.
-    let mut old: Vec<Option<Value>> = list.into_iter().map(Some).collect();
-    let (mut merged, mut next) = (Vec::with_capacity(old.len().max(wanted.len())), 0);
-    for (name, value) in names.iter().zip(wanted) {
-        while next < old.len() && (old[next].is_none() || !known.contains(&of_old[next])) {
-            merged.extend(old[next].take());
-            next += 1;
+/// The elements of the configuration keep their order. The object's other elements are placed as early as possible,
+/// but behind the shared element that they followed.
+fn merge_lists(node: Node<'_>, list: Vec<Value>, wanted: &[Value]) -> Vec<Value> {
+    let keys = node.keys();
+    let names: Vec<String> = wanted.iter().map(|element| keys.name_of(element)).collect();
+    let indexes: BTreeMap<&str, usize> =
+        names.iter().enumerate().map(|(at, name)| (name.as_str(), at)).collect();
+    // For each element of the configuration, the elements of the object with its name, and their indexes.
+    let mut shared: Vec<Vec<(usize, Value)>> = vec![Vec::new(); wanted.len()];
+    let mut others = Vec::new();
+    for (at, element) in list.into_iter().enumerate() {
+        match indexes.get(keys.name_of(&element).as_str()) {
+            Some(index) => shared[*index].push((at, element)),
+            None => others.push((at, element)),
         }
-        let before = places.get(name).and_then(|at| old[*at].take());
-        merged.push(match before {
-            Some(before) if *form != Form::Set => merge(node.element(), before, value),
-            _ => value.clone(),
-        });
     }
-    merged.extend(old.into_iter().flatten());
+    let mut merged = Vec::with_capacity(others.len() + wanted.len());
+    let mut others = others.into_iter().peekable();
+    let (mut position, mut placed) = (0, 0);
+    for (index, mut before) in shared.into_iter().enumerate().filter(|(_, before)| !before.is_empty()) {
+        // If the configuration reverses two elements, the rest of the object's list comes first.
+        position = before.iter().map(|(at, _)| *at).find(|at| *at >= position).unwrap_or(usize::MAX);
+        merged
+            .extend(std::iter::from_fn(|| others.next_if(|(at, _)| *at < position)).map(|(_, other)| other));
+        merged.extend_from_slice(&wanted[placed..index]);
+        // The configuration replaces several elements with one name.
+        let only = before.pop().filter(|_| before.is_empty()).map(|(_, element)| element);
+        merged.push(merge(node.element(), only.unwrap_or_default(), &wanted[index]));
+        placed = index + 1;
+    }
+    merged.extend(others.map(|(_, other)| other));
+    merged.extend_from_slice(&wanted[placed..]);
     merged
-}
-
-/// Removes the fields in a set, with everything below them.
-pub(crate) fn remove(node: Node<'_>, value: &mut Value, gone: &Set) {
-    if gone.is_empty() {
-        return;
-    }
-    let form = node.form(value);
-    match value {
-        Value::Object(map) if matches!(form, Form::Fields(_)) => map.retain(|name, value| {
-            let part = gone.0.get(&format!("f:{name}"));
-            part.is_none_or(|part| {
-                remove(node.field(name), value, &part.below);
-                !part.member
-            })
-        }),
-        Value::Array(list) if form != Form::Whole => list.retain_mut(|element| {
-            let part = gone.0.get(&node.name_of(&form, element));
-            part.is_none_or(|part| {
-                remove(node.element(), element, &part.below);
-                !part.member
-            })
-        }),
-        _ => {}
-    }
 }

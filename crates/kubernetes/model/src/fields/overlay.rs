@@ -2,10 +2,7 @@
 
 use serde_json::Value;
 
-use super::{
-    merge::merge,
-    node::{Form, Node},
-};
+use super::{merge::merge, node::Node};
 
 /// Returns the object with the fields of the configuration.
 ///
@@ -18,7 +15,7 @@ pub fn overlay(node: Node<'_>, object: Value, config: &Value) -> Result<Value, V
 }
 
 fn find_atomic(node: Node<'_>, value: &Value, path: &str, found: &mut Vec<String>) {
-    if (value.is_object() || value.is_array()) && node.form(value) == Form::Whole {
+    if (value.is_object() && !node.form().has_fields()) || (value.is_array() && !node.form().has_elements()) {
         found.push(path.to_owned());
     }
     match value {

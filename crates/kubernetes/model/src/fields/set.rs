@@ -1,153 +1,178 @@
 //! Sets of fields in the format of `fieldsV1`, such as `{"f:spec": {"f:replicas": {}}}`.
+//!
+//! An operation on two sets visits the smaller one, so that many small owners are cheap beside one large change.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-/// The fields below a part of an object. The keys are the names in the format: `f:NAME`, `k:{KEYS}` or
-/// `v:VALUE`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Set(pub BTreeMap<String, Part>);
+use crate::go;
 
+/// A part of an object, with the fields below it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Part {
-    /// Whether the field itself is in the set, and not only fields below it.
-    pub member: bool,
-    pub below: Set,
+pub(super) struct Set {
+    /// Whether the part itself is in the set.
+    pub(super) member: bool,
+    /// By the names of the format: `f:NAME`, `k:{KEYS}` or `v:VALUE`. None of these sets is empty.
+    pub(super) below: BTreeMap<String, Set>,
 }
 
 /// Marks a field that is in the set itself, if fields below it are as well.
 const SELF: &str = ".";
 
+/// The name of a field, or of an entry of a map.
+pub(super) fn field(name: &str) -> String {
+    ["f:", name].concat()
+}
+
 impl Set {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+    /// The set of only the part itself.
+    pub(super) const MEMBER: Set = Set { member: true, below: BTreeMap::new() };
+
+    /// The set of one field, such as `spec.replicas`.
+    pub(super) fn of_path(path: &str) -> Set {
+        path.rsplit('.').fold(Set::MEMBER, |below, name| Set {
+            member: false,
+            below: BTreeMap::from([(field(name), below)]),
+        })
     }
 
-    pub(crate) fn insert(&mut self, path: &[String]) {
-        let Some((last, way)) = path.split_last() else { return };
-        let holder = way.iter().fold(self, |set, part| &mut set.0.entry(part.clone()).or_default().below);
-        holder.0.entry(last.clone()).or_default().member = true;
+    pub(super) fn is_empty(&self) -> bool {
+        !self.member && self.below.is_empty()
     }
 
-    pub(crate) fn union(mut self, other: &Set) -> Set {
-        for (name, theirs) in &other.0 {
-            let part = self.0.entry(name.clone()).or_default();
-            part.member |= theirs.member;
-            part.below = std::mem::take(&mut part.below).union(&theirs.below);
+    /// Puts a set below a name, unless it is empty.
+    pub(super) fn put(&mut self, name: impl FnOnce() -> String, set: Set) {
+        if !set.is_empty() {
+            self.below.insert(name(), set);
         }
-        self
+    }
+
+    pub(super) fn add(&mut self, other: &Set) {
+        self.member |= other.member;
+        for (name, theirs) in &other.below {
+            match self.below.get_mut(name) {
+                Some(mine) => mine.add(theirs),
+                None => drop(self.below.insert(name.clone(), theirs.clone())),
+            }
+        }
+    }
+
+    /// Removes the members of another set. The fields below them stay.
+    pub(super) fn subtract(&mut self, other: &Set) {
+        self.member &= !other.member;
+        if self.below.len() <= other.below.len() {
+            return self.below.retain(|name, mine| {
+                other.below.get(name).inspect(|theirs| mine.subtract(theirs));
+                !mine.is_empty()
+            });
+        }
+        for (name, theirs) in &other.below {
+            let Some(mine) = self.below.get_mut(name) else { continue };
+            mine.subtract(theirs);
+            if mine.is_empty() {
+                self.below.remove(name);
+            }
+        }
+    }
+
+    /// Removes the members of another set, with everything below them.
+    pub(super) fn cut(&mut self, other: &Set) {
+        if other.member {
+            *self = Set::default();
+        }
+        for (name, theirs) in &other.below {
+            let Some(mine) = self.below.get_mut(name) else { continue };
+            mine.cut(theirs);
+            if mine.is_empty() {
+                self.below.remove(name);
+            }
+        }
     }
 
     /// The fields that are in both sets.
-    pub(crate) fn intersection(&self, other: &Set) -> Set {
-        self.combine(other, |mine, theirs| mine && theirs, |_| Set::default())
-    }
-
-    /// The fields that are only in this set.
-    pub(crate) fn difference(&self, other: &Set) -> Set {
-        self.combine(other, |mine, theirs| mine && !theirs, Set::clone)
-    }
-
-    fn combine(&self, other: &Set, member: fn(bool, bool) -> bool, alone: fn(&Set) -> Set) -> Set {
-        let mut result = Set::default();
-        for (name, mine) in &self.0 {
-            let part = match other.0.get(name) {
-                Some(theirs) => Part {
-                    member: member(mine.member, theirs.member),
-                    below: mine.below.combine(&theirs.below, member, alone),
-                },
-                None => Part { member: member(mine.member, false), below: alone(&mine.below) },
-            };
-            if part.member || !part.below.is_empty() {
-                result.0.insert(name.clone(), part);
+    pub(super) fn intersection(&self, other: &Set) -> Set {
+        let (small, large) =
+            if self.below.len() <= other.below.len() { (self, other) } else { (other, self) };
+        let mut both = Set { member: self.member && other.member, ..Set::default() };
+        for (name, one) in &small.below {
+            if let Some(another) = large.below.get(name) {
+                both.put(|| name.clone(), one.intersection(another));
             }
         }
-        result
+        both
     }
 
-    /// Removes a field and everything below it.
-    pub(crate) fn without(&mut self, path: &[&str]) {
-        match path {
-            [] => {}
-            [last] => drop(self.0.remove(&format!("f:{last}"))),
-            [first, rest @ ..] => {
-                let name = format!("f:{first}");
-                if let Some(part) = self.0.get_mut(&name) {
-                    part.below.without(rest);
-                    if !part.member && part.below.is_empty() {
-                        self.0.remove(&name);
-                    }
-                }
-            }
-        }
+    /// The number of members.
+    pub(super) fn len(&self) -> usize {
+        usize::from(self.member) + self.below.values().map(Set::len).sum::<usize>()
     }
 
-    /// Removes a field itself, but keeps the fields below it.
-    pub(crate) fn without_itself(&mut self, name: &str) {
-        if let Some(part) = self.0.get_mut(name) {
-            part.member = false;
-            if part.below.is_empty() {
-                self.0.remove(name);
-            }
-        }
-    }
-
-    /// Adds the named fields that contain a field of the set.
-    pub(crate) fn with_holders(&self) -> Set {
-        let parts = self.0.iter().map(|(name, part)| {
-            let member = part.member || name.starts_with("f:");
-            (name.clone(), Part { member, below: part.below.with_holders() })
-        });
-        Set(parts.collect())
-    }
-
-    /// The paths of the fields as errors show them, such as `.spec.replicas`.
-    pub(crate) fn paths(&self) -> Vec<String> {
+    /// The paths of the first `most` members as errors show them, such as `.spec.replicas`.
+    pub(super) fn paths(&self, most: usize) -> Vec<String> {
         let mut paths = Vec::new();
-        self.collect("", &mut paths);
+        self.collect("", most, &mut paths);
         paths
     }
 
-    fn collect(&self, before: &str, paths: &mut Vec<String>) {
-        for (name, part) in &self.0 {
-            let shown = match name.split_once(':') {
-                Some(("f", name)) => format!("{before}.{name}"),
-                Some(("k", keys)) => {
-                    let keys: Map<String, Value> = serde_json::from_str(keys).unwrap_or_default();
-                    let keys: Vec<String> =
-                        keys.iter().map(|(key, value)| format!("{key}={value}")).collect();
-                    format!("{before}[{}]", keys.join(","))
-                }
-                Some(("v", value)) => format!("{before}[={value}]"),
-                _ => format!("{before}[{}]", name.trim_start_matches("i:")),
-            };
-            if part.member {
-                paths.push(shown.clone());
+    /// The members of one level come before those of deeper levels.
+    fn collect(&self, path: &str, most: usize, paths: &mut Vec<String>) {
+        let members = self.below.iter().filter(|(_, set)| set.member).take(most - paths.len());
+        paths.extend(members.map(|(name, _)| format!("{path}{}", shown(name))));
+        for (name, set) in self.below.iter().filter(|(_, set)| !set.below.is_empty()) {
+            if paths.len() < most {
+                set.collect(&format!("{path}{}", shown(name)), most, paths);
             }
-            part.below.collect(&shown, paths);
         }
     }
 
-    pub(crate) fn to_json(&self) -> Value {
-        let parts = self.0.iter().map(|(name, part)| {
-            let mut below = part.below.to_json();
-            // An empty object already means that the field itself is in the set.
-            if let (true, false, Value::Object(map)) = (part.member, part.below.is_empty(), &mut below) {
-                map.insert(SELF.to_owned(), Value::Object(Map::new()));
-            }
-            (name.clone(), below)
-        });
-        Value::Object(parts.collect())
+    pub(super) fn into_json(self) -> Value {
+        // An empty object already means that the field itself is in the set.
+        let mark = (self.member && !self.below.is_empty()).then(|| (SELF.to_owned(), Set::MEMBER));
+        let parts = mark.into_iter().chain(self.below);
+        Value::Object(parts.map(|(name, set)| (name, set.into_json())).collect())
     }
 
-    /// Reads a set. Unknown forms of names are kept.
-    pub(crate) fn from_json(json: &Value) -> Set {
-        let Value::Object(map) = json else { return Set::default() };
-        let parts = map.iter().filter(|(name, _)| *name != SELF).map(|(name, below)| {
-            let is_leaf = below.as_object().is_none_or(|map| map.is_empty() || map.contains_key(SELF));
-            (name.clone(), Part { member: is_leaf, below: Set::from_json(below) })
-        });
-        Set(parts.collect())
+    /// Reads `fieldsV1`. `None` if it is malformed.
+    pub(super) fn from_json(json: &Value) -> Option<Set> {
+        let mut set = Set::default();
+        if json.is_null() {
+            return Some(set);
+        }
+        for (name, below) in json.as_object()? {
+            if name == SELF {
+                set.member = true;
+                continue;
+            }
+            let mut below = Set::from_json(below)?;
+            below.member |= below.below.is_empty();
+            let name = match name.split_once(':')? {
+                ("f", _) => name.clone(),
+                // Equal keys can be written in several ways.
+                (form @ ("k" | "v" | "i"), text) => {
+                    let value: Value = serde_json::from_str(text).ok()?;
+                    (form != "k" || value.is_object()).then(|| format!("{form}:{}", go::json(&value)))?
+                }
+                // A later release of Kubernetes may know more forms of names.
+                (form, _) if form.len() == 1 => continue,
+                _ => return None,
+            };
+            set.below.insert(name, below);
+        }
+        Some(set)
+    }
+}
+
+/// A name as errors show it: `.spec`, `[name="a",port=80]` or `[="a"]`.
+pub(super) fn shown(name: &str) -> String {
+    match name.split_once(':').unwrap_or(("f", name)) {
+        ("k", keys) => {
+            let keys: Map<String, Value> = serde_json::from_str(keys).unwrap_or_default();
+            let keys: Vec<String> = keys.iter().map(|(key, value)| format!("{key}={value}")).collect();
+            format!("[{}]", keys.join(","))
+        }
+        ("v", value) => format!("[={}]", serde_json::from_str::<Value>(value).unwrap_or_default()),
+        ("i", index) => format!("[{index}]"),
+        (_, name) => format!(".{name}"),
     }
 }

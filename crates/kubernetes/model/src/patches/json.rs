@@ -1,11 +1,12 @@
-//! JSON patches (RFC 6902).
+//! JSON patches (RFC 6902), as Kubernetes applies them. It accepts more than the RFC and its libraries do: negative
+//! indexes count from the end of a list, and a missing field can be replaced, copied and tested as if it were null.
 
 use serde_json::Value;
 
 use crate::object::{check_depth_at, check_paths_at};
 
 /// Maximum number of operations, as in Kubernetes.
-const OPERATIONS_MAX: usize = 10_000;
+pub const OPERATIONS_MAX: usize = 10_000;
 /// Maximum number of bytes that `copy` and `move` may duplicate. Without it, a few operations could double an
 /// object again and again.
 const COPIED_MAX: usize = 3 << 20;
@@ -107,79 +108,99 @@ fn apply(object: &mut Value, operation: &Value, budget: &mut Budget) -> Result<(
     let text = |name: &str| operation.get(name).and_then(Value::as_str);
     let path = text("path").ok_or("an operation has no path")?;
     let from = || text("from").ok_or("an operation has no from");
-    let value = || operation.get("value").cloned().unwrap_or(Value::Null);
+    let value = &operation["value"];
     match text("op").unwrap_or_default() {
-        "add" => add(object, path, value(), budget)?,
+        "add" => add(object, path, value.clone(), budget)?,
         "remove" => drop(remove(object, path, budget)?),
-        "replace" => match object.pointer_mut(path) {
-            Some(place) => {
-                let value = value();
-                check_limits(path, &value)?;
-                *place = value;
-            }
-            None => {
-                let why =
-                    format!("replace operation does not apply: doc is missing key: {path}: missing value");
-                return Err(why.into());
-            }
-        },
+        "replace" => {
+            check_limits(path, value)?;
+            *place(object, path)? = value.clone();
+        }
         "move" => {
             let moved = remove(object, from()?, budget)?;
             budget.copy(&moved)?;
             add(object, path, moved, budget)?;
         }
         "copy" => {
-            let from = from()?;
-            let copied = object.pointer(from).ok_or_else(|| format!("there is nothing to copy at {from}"))?;
+            let copied = get(object, from()?)?;
             budget.copy(copied)?;
             let copied = copied.clone();
             add(object, path, copied, budget)?;
         }
-        "test" if object.pointer(path).unwrap_or(&Value::Null) == &value() => {}
+        "test" if path.is_empty() && object == value => {}
+        "test" if !path.is_empty() && get(object, path)? == value => {}
         "test" => return Err(Fault::Test(format!("testing value {path} failed: test failed"))),
         other => return Err(format!("Unexpected kind: {other}").into()),
     }
     Ok(())
 }
 
-/// The object or array that contains the value, and its key or index.
+fn missing(path: &str) -> String {
+    format!("doc is missing path: {path}: missing value")
+}
+
+/// The position in a list of `len` places. Negative numbers count from the end.
+fn index(name: &str, len: usize) -> Option<usize> {
+    let at: isize = name.parse().ok()?;
+    if at < 0 { len.checked_add_signed(at) } else { Some(at.unsigned_abs()).filter(|at| *at < len) }
+}
+
+/// The object or list that contains the value, and its key or index. Text before the first slash is ignored.
 fn holder<'a>(object: &'a mut Value, path: &str) -> Result<(&'a mut Value, String), String> {
-    let (way, name) =
-        path.rsplit_once('/').ok_or_else(|| format!("{path:?} is not a path: paths begin with a slash"))?;
-    let name = name.replace("~1", "/").replace("~0", "~");
-    let holder =
-        object.pointer_mut(way).ok_or_else(|| format!("doc is missing path: {path}: missing value"))?;
-    Ok((holder, name))
+    let unescaped = |name: &str| name.replace("~1", "/").replace("~0", "~");
+    let (way, last) = path.rsplit_once('/').ok_or_else(|| missing(path))?;
+    let (mut names, last) = (way.split('/').skip(1).map(unescaped), unescaped(last));
+    let holder = names.try_fold(object, |value, name| match value {
+        Value::Array(list) => index(&name, list.len()).map(|at| &mut list[at]),
+        value => value.get_mut(&name),
+    });
+    Ok((holder.ok_or_else(|| missing(path))?, last))
+}
+
+fn get<'a>(object: &'a mut Value, path: &str) -> Result<&'a Value, String> {
+    let found = match holder(object, path)? {
+        (Value::Object(map), name) => Some(map.get(&name).unwrap_or(&Value::Null)),
+        (Value::Array(list), name) => index(&name, list.len()).map(|at| &list[at]),
+        _ => None,
+    };
+    found.ok_or_else(|| missing(path))
+}
+
+/// The value that `replace` overwrites.
+fn place<'a>(object: &'a mut Value, path: &str) -> Result<&'a mut Value, String> {
+    if path.is_empty() {
+        return Ok(object);
+    }
+    let found = match holder(object, path)? {
+        (Value::Object(map), name) => Some(map.entry(name).or_insert(Value::Null)),
+        (Value::Array(list), name) => index(&name, list.len()).map(|at| &mut list[at]),
+        _ => None,
+    };
+    found.ok_or_else(|| missing(path))
 }
 
 fn add(object: &mut Value, path: &str, value: Value, budget: &mut Budget) -> Result<(), String> {
     check_limits(path, &value)?;
-    if path.is_empty() {
-        *object = value;
-        return Ok(());
-    }
-    let (holder, name) = holder(object, path)?;
-    match holder {
-        Value::Object(map) => drop(map.insert(name, value)),
-        Value::Array(list) if name == "-" => list.push(value),
-        Value::Array(list) => {
-            let at = name.parse::<usize>().ok().filter(|at| *at <= list.len());
+    match holder(object, path)? {
+        (Value::Object(map), name) => drop(map.insert(name, value)),
+        (Value::Array(list), name) if name == "-" => list.push(value),
+        (Value::Array(list), name) => {
+            let at = index(&name, list.len() + 1);
             let at = at.ok_or_else(|| format!("{name} is not an index in the list at {path}"))?;
             budget.shift(list.len() - at)?;
             list.insert(at, value);
         }
-        _ => return Err(format!("nothing can be added at {path}")),
+        _ => return Err(missing(path)),
     }
     Ok(())
 }
 
 fn remove(object: &mut Value, path: &str, budget: &mut Budget) -> Result<Value, String> {
     let missing = || format!("remove operation does not apply: doc is missing key: {path}: missing value");
-    let (holder, name) = holder(object, path)?;
-    match holder {
-        Value::Object(map) => map.remove(&name).ok_or_else(missing),
-        Value::Array(list) => {
-            let at = name.parse::<usize>().ok().filter(|at| *at < list.len()).ok_or_else(missing)?;
+    match holder(object, path)? {
+        (Value::Object(map), name) => map.remove(&name).ok_or_else(missing),
+        (Value::Array(list), name) => {
+            let at = index(&name, list.len()).ok_or_else(missing)?;
             budget.shift(list.len() - at)?;
             Ok(list.remove(at))
         }
@@ -211,7 +232,10 @@ mod tests {
             json!({}),
             json!([{"op": "test", "path": "/c", "value": 1}]),
             json!([{"op": "remove", "path": "/none"}]),
-            json!([{"op": "replace", "path": "/none", "value": 1}]),
+            json!([{"op": "replace", "path": "/none/x", "value": 1}]),
+            json!([{"op": "replace", "path": "/l/-", "value": 1}]),
+            json!([{"op": "remove", "path": "/l/-4"}]),
+            json!([{"op": "add", "path": "", "value": {}}]),
             json!([{"op": "add", "path": "/l/99", "value": 1}]),
             json!([{"op": "add", "path": "x", "value": 1}]),
             json!([{"op": "dance", "path": "/c"}]),
@@ -219,8 +243,22 @@ mod tests {
         ] {
             assert!(patch(&mut object.clone(), &wrong).is_err(), "{wrong}");
         }
-        let doubling = vec![json!({"op": "copy", "from": "", "path": "/l/-"}); 64];
+        let doubling = vec![json!({"op": "copy", "from": "/l", "path": "/l/-"}); 64];
         assert!(patch(&mut object.clone(), &doubling.into()).unwrap_err().contains("bytes in all"));
+    }
+
+    #[test]
+    fn kubernetes_accepts_more_than_the_rfc() {
+        let mut object = json!({"l": [1, 2]});
+        let operations = json!([
+            {"op": "add", "path": "/l/-1", "value": 3},
+            {"op": "remove", "path": "/l/-3"},
+            {"op": "test", "path": "/a", "value": null},
+            {"op": "replace", "path": "/a", "value": 1},
+            {"op": "copy", "from": "/none", "path": "/b"},
+        ]);
+        patch(&mut object, &operations).unwrap();
+        assert_eq!(object, json!({"l": [2, 3], "a": 1, "b": null}));
     }
 
     #[test]

@@ -1,236 +1,238 @@
-//! Strategic merge patches. Unlike JSON merge patches, they can merge lists by the keys of their elements.
+//! Strategic merge patches. Unlike JSON merge patches, they merge some lists by a key of their elements, and can have
+//! directives:
+//!
+//! | directive | effect |
+//! |---|---|
+//! | `$patch: replace`, `$patch: delete` | replaces or empties an object; as an element, replaces the list or deletes an element |
+//! | `$retainKeys: [..]` | removes the other fields of an object |
+//! | `$deleteFromPrimitiveList/NAME: [..]` | removes values from a list |
+//! | `$setElementOrder/NAME: [..]` | orders a merged list |
 
-use std::collections::{BTreeMap, BTreeSet};
+mod lists;
+
+use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
-use crate::types::{Kind, Merging, TYPES, TypeId};
+use self::lists::{List, elements};
+use crate::{
+    go,
+    status::{Result, Status},
+    types::{Kind, TYPES, TypeId},
+};
 
 const PATCH: &str = "$patch";
 const RETAIN: &str = "$retainKeys";
-const ORDER: &str = "$setElementOrder/";
-const DELETE: &str = "$deleteFromPrimitiveList/";
-/// Maximum number of comparisons for one patch. Each element of a patch is compared with the whole list.
-const COMPARED_MAX: usize = 20_000_000;
-/// The comparisons that one element of a sorted list counts as.
-const SORTED: usize = 32;
+const ORDER: &str = "$setElementOrder";
+const DELETE: &str = "$deleteFromPrimitiveList";
+/// Maximum number of elements in all lists that a patch merges. A list counts again each time: a patch can name one
+/// element many times, with a change of the same long list in it.
+const MERGED_MAX: usize = 1_000_000;
+/// So many bytes in the keys of elements count as another element.
+const NAME_BYTES: usize = 256;
 
-/// Applies a patch to an object.
+type Fields = Map<String, Value>;
+
+/// Applies a patch to an object of a built-in type.
 ///
 /// # Errors
-/// For invalid directives.
-pub fn patch(id: TypeId, object: &mut Value, patch: &Value) -> Result<(), String> {
-    let found = match patch {
-        Value::Object(changes) => {
-            return merge(&Kind::Struct(id), object, changes, &mut COMPARED_MAX.clone());
+/// For malformed directives, and for elements without their key. Kubernetes answers most of these with 500.
+pub fn patch(id: TypeId, object: &mut Value, patch: &Value) -> Result<()> {
+    match (object, patch) {
+        (_, Value::Null) => Ok(()),
+        (Value::Object(map), Value::Object(changes)) => {
+            Merge { elements_left: MERGED_MAX }.object(&Kind::Struct(id), map, changes)
         }
-        Value::Array(_) => "array",
-        Value::String(_) => "string",
-        Value::Number(_) => "number",
-        _ => "bool",
-    };
-    Err(format!("json: cannot unmarshal {found} into Go value of type map[string]interface {{}}"))
+        _ => Err(Status::bad_request(format!(
+            "json: cannot unmarshal {} into Go value of type map[string]interface {{}}",
+            go::json_type(patch)
+        ))),
+    }
 }
 
-/// `left` is the number of comparisons that the patch may still cause.
-fn merge(
-    kind: &Kind,
-    object: &mut Value,
-    changes: &Map<String, Value>,
-    left: &mut usize,
-) -> Result<(), String> {
-    if !object.is_object() {
-        *object = Value::Object(Map::new());
-    }
-    let Value::Object(map) = object else { return Ok(()) };
-    match changes.get(PATCH).map(|word| word.as_str().unwrap_or_default()) {
-        Some("replace") => {
-            *map = changes
-                .iter()
-                .filter(|(name, _)| *name != PATCH)
-                .map(|(name, value)| (name.clone(), value.clone()))
-                .collect();
+struct Merge {
+    elements_left: usize,
+}
+
+/// How a field is patched.
+#[derive(Clone, Copy)]
+struct Field<'a> {
+    kind: &'a Kind,
+    /// `merge`, `replace` and `retainKeys`, with commas.
+    strategy: &'a str,
+    /// The field that identifies the elements of a list. Empty for a list of scalars.
+    key: &'a str,
+}
+
+impl Merge {
+    fn object(&mut self, kind: &Kind, map: &mut Fields, changes: &Fields) -> Result<()> {
+        if let Some(directive) = changes.get(PATCH) {
+            *map = match directive.as_str() {
+                Some("replace") => changes.clone(),
+                Some("delete") => Fields::new(),
+                _ => return Err(unknown_directive(changes)),
+            };
+            map.remove(PATCH);
             return Ok(());
         }
-        Some("delete") => {
-            map.clear();
-            return Ok(());
+        if let Some(kept) = changes.get(RETAIN) {
+            retain(map, kept, changes)?;
         }
-        Some("merge") | None => {}
-        Some(other) => return Err(format!("Unknown patch type: {other}")),
-    }
-    if let Some(Value::Array(kept)) = changes.get(RETAIN) {
-        let kept: BTreeSet<&str> = kept.iter().filter_map(Value::as_str).collect();
-        map.retain(|name, _| kept.contains(name.as_str()));
-    }
-    for (name, gone) in changes.iter().filter_map(|(name, gone)| Some((name.strip_prefix(DELETE)?, gone))) {
-        let (Some(Value::Array(list)), Value::Array(gone)) = (map.get_mut(name), gone) else { continue };
-        charge(list, gone, left)?;
-        list.retain(|value| !gone.contains(value));
-    }
-    for (name, change) in changes.iter().filter(|(name, _)| !name.starts_with('$')) {
-        let (inner, merging) = field_of(kind, name);
-        match change {
-            Value::Null => drop(map.remove(name)),
-            Value::Object(changes) => merge(inner, map.entry(name).or_insert(Value::Null), changes, left)?,
-            Value::Array(changes) if merging.is_some_and(|merging| merging.strategy.contains("merge")) => {
-                let key = merging.map_or("", |merging| merging.key);
-                let element = if let Kind::List(element) = inner { element } else { inner };
-                merge_list(element, key, map.entry(name).or_insert(Value::Null), changes, left)?;
+        // Directives come before the names of fields in the order of the map.
+        let mut ordered = BTreeSet::new();
+        for (name, change) in changes.iter().filter(|(name, _)| *name != RETAIN) {
+            if let Some(name) = argument(name, DELETE, "primitive list")? {
+                self.delete_values(map, name, change)?;
+            } else if let Some(name) = argument(name, ORDER, "setElementOrder list")? {
+                self.ordered(kind, map, name, changes.get(name), elements(change)?)?;
+                ordered.insert(name);
+            } else if !ordered.contains(name.as_str()) {
+                self.field(kind, map, name, change)?;
             }
-            change => drop(map.insert(name.clone(), change.clone())),
         }
+        Ok(())
     }
-    for (name, order) in changes.iter().filter_map(|(name, order)| Some((name.strip_prefix(ORDER)?, order))) {
-        let key = field_of(kind, name).1.map_or("", |merging| merging.key);
-        if let (Some(Value::Array(list)), Value::Array(order)) = (map.get_mut(name), order) {
-            spend(list.len().saturating_mul(SORTED), left)?;
-            sort(list, order, key);
+
+    fn field(&mut self, owner: &Kind, map: &mut Fields, name: &str, change: &Value) -> Result<()> {
+        match (map.get_mut(name), change) {
+            (Some(Value::Object(inner)), Value::Object(changes)) => match field_of(owner, name)? {
+                field if field.strategy == "replace" => inner.clone_from(changes),
+                field => self.object(field.kind, inner, changes)?,
+            },
+            (Some(Value::Array(list)), Value::Array(changes)) => match field_of(owner, name)? {
+                field if field.strategy.contains("merge") => {
+                    List::of(field, self).merge(list, changes, None)?
+                }
+                _ => list.clone_from(changes),
+            },
+            _ => match without_directives(change) {
+                Some(value) => drop(map.insert(name.to_owned(), value)),
+                None => drop(map.remove(name)),
+            },
         }
+        Ok(())
     }
+
+    /// Patches a list for which the patch has an order.
+    fn ordered(
+        &mut self,
+        owner: &Kind,
+        map: &mut Fields,
+        name: &str,
+        change: Option<&Value>,
+        order: &[Value],
+    ) -> Result<()> {
+        let changes = change.map(elements).transpose()?;
+        let field = field_of(owner, name)?;
+        let mut list = List::of(field, self);
+        list.check_order(changes.unwrap_or_default(), order)?;
+        match (map.get_mut(name), changes) {
+            (Some(Value::Array(old)), _) if field.strategy.contains("merge") => {
+                list.merge(old, changes.unwrap_or_default(), Some(order))?;
+            }
+            (Some(old), _) if !old.is_array() => drop(elements(old)?),
+            (_, Some(changes)) => {
+                map.insert(name.to_owned(), changes.iter().filter_map(without_directives).collect());
+            }
+            (_, None) => {}
+        }
+        Ok(())
+    }
+
+    fn delete_values(&mut self, map: &mut Fields, name: &str, values: &Value) -> Result<()> {
+        match (map.get_mut(name), values) {
+            (Some(Value::Array(list)), Value::Array(values)) => {
+                self.spend(
+                    list.iter().map(|value| 1 + value.as_str().map_or(0, str::len) / NAME_BYTES).sum(),
+                )?;
+                let gone: BTreeSet<String> = values.iter().map(Value::to_string).collect();
+                list.retain(|value| value.is_object() || !gone.contains(&value.to_string()));
+            }
+            (_, Value::Null) => drop(map.remove(name)),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn spend(&mut self, elements: usize) -> Result<()> {
+        let why = "the lists of the patch are too long to be merged: replace them instead";
+        self.elements_left =
+            self.elements_left.checked_sub(elements).ok_or_else(|| Status::bad_request(why))?;
+        Ok(())
+    }
+}
+
+/// The field that a directive such as `$setElementOrder/ports` is about.
+fn argument<'a>(name: &'a str, directive: &str, what: &str) -> Result<Option<&'a str>> {
+    let malformed = || Status::bad_request(format!("invalid patch format of {what}"));
+    name.strip_prefix(directive).map(|rest| rest.strip_prefix('/').ok_or_else(malformed)).transpose()
+}
+
+/// Applies `$retainKeys`, which must name all fields that the patch sets.
+fn retain(map: &mut Fields, kept: &Value, changes: &Fields) -> Result<()> {
+    let malformed = || Status::bad_request("invalid patch format of retainKeys");
+    let kept: BTreeSet<&str> =
+        kept.as_array().ok_or_else(malformed)?.iter().filter_map(Value::as_str).collect();
+    let is_directive =
+        |name: &str| [RETAIN, ORDER, DELETE].iter().any(|directive| name.starts_with(directive));
+    if changes
+        .iter()
+        .any(|(name, value)| !value.is_null() && !is_directive(name) && !kept.contains(name.as_str()))
+    {
+        return Err(malformed());
+    }
+    map.retain(|name, _| kept.contains(name.as_str()));
     Ok(())
 }
 
-/// The type of a field, and how it is merged. Fields of an unknown type are merged like plain JSON.
-fn field_of<'a>(kind: &'a Kind, name: &str) -> (&'a Kind, Option<&'a Merging>) {
-    match kind {
+fn field_of<'a>(owner: &'a Kind, name: &str) -> Result<Field<'a>> {
+    let type_name = match owner {
+        Kind::Map(element) => return Ok(Field { kind: element, strategy: "", key: "" }),
         Kind::Struct(id) => match TYPES.get(*id).flat.get(name) {
-            Some(field) => (&field.kind, Some(&field.merging)),
-            None => (&Kind::Embedded, None),
+            Some(field) => {
+                return Ok(Field {
+                    kind: &field.kind,
+                    strategy: field.merging.strategy,
+                    key: field.merging.key,
+                });
+            }
+            None => TYPES.get(*id).short_name(),
         },
-        Kind::Map(element) => (element, None),
-        _ => (&Kind::Embedded, None),
-    }
-}
-
-/// # Errors
-/// When the lists of the patch are too long to be merged.
-fn charge(list: &[Value], others: &[Value], left: &mut usize) -> Result<(), String> {
-    spend(others.len().saturating_mul(list.len() + others.len()), left)
-}
-
-fn spend(comparisons: usize, left: &mut usize) -> Result<(), String> {
-    *left = left
-        .checked_sub(comparisons)
-        .ok_or("the lists of the patch are too long to be merged: replace them instead")?;
-    Ok(())
-}
-
-fn merge_list(
-    element: &Kind,
-    key: &str,
-    list: &mut Value,
-    changes: &[Value],
-    left: &mut usize,
-) -> Result<(), String> {
-    if !list.is_array() {
-        *list = Value::Array(Vec::new());
-    }
-    let Value::Array(list) = list else { return Ok(()) };
-    charge(list, changes, left)?;
-    // An element with the directive `replace` means that the other elements replace the whole list.
-    if changes.iter().any(|change| change.get(PATCH).is_some_and(|word| word == "replace")) {
-        *list = changes.iter().filter(|change| change.get(PATCH).is_none()).cloned().collect();
-        return Ok(());
-    }
-    for change in changes {
-        let Value::Object(fields) = change else {
-            if !list.contains(change) {
-                list.push(change.clone());
-            }
-            continue;
-        };
-        let name = fields
-            .get(key)
-            .ok_or_else(|| format!("map: {change} does not contain declared merge key: {key}"))?;
-        let at = list.iter().position(|old| old.get(key) == Some(name));
-        match (at, fields.get(PATCH).and_then(Value::as_str)) {
-            (Some(at), Some("delete")) => drop(list.remove(at)),
-            (None, Some("delete")) => {}
-            (Some(at), _) => merge(element, &mut list[at], fields, left)?,
-            (None, _) => {
-                let mut new = Value::Null;
-                merge(element, &mut new, fields, left)?;
-                list.push(new);
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Sorts the elements that are in `order`. The others keep their positions.
-fn sort(list: &mut [Value], order: &[Value], key: &str) {
-    let name = |value: &Value| {
-        if key.is_empty() { value.to_string() } else { value.get(key).unwrap_or(&Value::Null).to_string() }
+        _ => "RawExtension",
     };
-    let ranks: BTreeMap<String, usize> =
-        order.iter().enumerate().rev().map(|(at, value)| (name(value), at)).collect();
-    let rank = |value: &Value| ranks.get(&name(value)).copied();
-    let places: Vec<usize> = (0..list.len()).filter(|at| rank(&list[*at]).is_some()).collect();
-    let mut sorted: Vec<Value> = places.iter().map(|at| list[*at].take()).collect();
-    sorted.sort_by_cached_key(rank);
-    for (at, value) in places.into_iter().zip(sorted) {
-        list[at] = value;
+    Err(Status::unclassified(format!(
+        "unable to find api field in struct {type_name} for the json field {name:?}"
+    )))
+}
+
+/// A value of the patch that has nothing to be merged with. Its nulls are dropped, and so are objects with `$patch`.
+fn without_directives(value: &Value) -> Option<Value> {
+    match value {
+        Value::Null => None,
+        Value::Object(map) if map.contains_key(PATCH) => None,
+        Value::Object(map) => {
+            let fields =
+                map.iter().filter_map(|(name, value)| Some((name.clone(), without_directives(value)?)));
+            Some(Value::Object(fields.collect()))
+        }
+        Value::Array(list) => {
+            let kept = |element: &Value| {
+                if element.is_null() { Some(Value::Null) } else { without_directives(element) }
+            };
+            Some(list.iter().filter_map(kept).collect())
+        }
+        scalar => Some(scalar.clone()),
     }
+}
+
+fn unknown_directive(changes: &Fields) -> Status {
+    let changes = Value::Object(changes.clone());
+    let word = match &changes[PATCH] {
+        Value::String(word) => word.clone(),
+        other => format!("%!s({}={})", go::type_name(other), go::plain(other)),
+    };
+    Status::unclassified(format!("unknown patch type: {word} in map: {}", go::plain(&changes)))
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    fn patched(mut object: Value, change: Value) -> Value {
-        patch(TYPES.of_kind("", "v1", "Pod").unwrap(), &mut object, &change).unwrap();
-        object
-    }
-
-    #[test]
-    fn lists_with_names_are_merged() {
-        let pod = json!({"metadata": {"finalizers": ["a", "b"]}, "spec": {"containers": [{"name": "x", "image": "1", "args": ["a"]}, {"name": "y"}],
-            "tolerations": [{"key": "k"}]}});
-        let change = json!({"spec": {"containers": [{"name": "z"}, {"name": "x", "image": "2", "args": ["b"]}, {"name": "y", "$patch": "delete"}],
-            "$setElementOrder/containers": [{"name": "z"}, {"name": "x"}], "tolerations": [{"key": "l"}]},
-            "metadata": {"$deleteFromPrimitiveList/finalizers": ["a"], "finalizers": ["c"]}});
-        assert_eq!(
-            patched(pod, change),
-            json!({"metadata": {"finalizers": ["b", "c"]}, "spec": {"containers": [{"name": "z"}, {"name": "x", "image": "2", "args": ["b"]}],
-                "tolerations": [{"key": "l"}]}})
-        );
-    }
-
-    #[test]
-    fn instructions() {
-        let pod = json!({"metadata": {"labels": {"a": "1", "b": "2"}}, "spec": {"securityContext": {"runAsUser": 1}}});
-        let change = json!({"metadata": {"labels": {"$patch": "replace", "c": "3"}}, "spec": {"securityContext": {"$retainKeys": [], "fsGroup": 2}}});
-        assert_eq!(
-            patched(pod, change),
-            json!({"metadata": {"labels": {"c": "3"}}, "spec": {"securityContext": {"fsGroup": 2}}})
-        );
-        let id = TYPES.of_kind("", "v1", "Pod").unwrap();
-        assert!(
-            patch(id, &mut json!({}), &json!({"spec": {"containers": [{"image": "1"}]}}))
-                .unwrap_err()
-                .contains("merge key: name")
-        );
-        assert!(patch(id, &mut json!({}), &json!([])).is_err());
-    }
-
-    #[test]
-    fn all_lists_of_a_patch_share_one_budget() {
-        let variables: Vec<Value> = (0..10).map(|at| json!({"name": at.to_string()})).collect();
-        let within = |lists: usize| {
-            let containers: Vec<Value> =
-                (0..lists).map(|at| json!({"name": at.to_string(), "env": variables})).collect();
-            let pod = Kind::Struct(TYPES.of_kind("", "v1", "Pod").unwrap());
-            merge(
-                &pod,
-                &mut json!({}),
-                json!({"spec": {"containers": containers}}).as_object().unwrap(),
-                &mut 250,
-            )
-        };
-        assert_eq!(within(2), Ok(()));
-        assert!(within(3).unwrap_err().contains("too long to be merged"));
-    }
-}
+mod tests;

@@ -68,12 +68,23 @@ fn structure(id: TypeId, bytes: &[u8], map: &mut Map<String, Value>, room: Room<
             (Kind::Struct(inner), Wire::Bytes(bytes)) if field.inline => {
                 structure(*inner, bytes, map, room)?;
             }
-            (Kind::List(element), value) => {
-                let value = read(element, value, room).map_err(|why| within(field, why))?;
-                match map.entry(field.name).or_insert(Value::Null) {
-                    Value::Array(list) => list.push(value),
-                    other => *other = Value::Array(vec![value]),
+            // A message that occurs again is merged into the earlier one.
+            (Kind::Struct(inner), Wire::Bytes(bytes))
+                if map.get(field.name).is_some_and(Value::is_object) =>
+            {
+                if let Some(Value::Object(earlier)) = map.get_mut(field.name) {
+                    structure(*inner, bytes, earlier, room).map_err(|why| within(field, why))?;
                 }
+            }
+            (Kind::List(element), Wire::Bytes(packed)) if matches!(**element, Kind::Int32 | Kind::Int64) => {
+                let mut numbers = Fields(packed);
+                while !numbers.0.is_empty() {
+                    let number = Wire::Number(numbers.varint().ok_or("unexpected EOF")?);
+                    append(map, field, read(element, number, room)?);
+                }
+            }
+            (Kind::List(element), value) => {
+                append(map, field, read(element, value, room).map_err(|why| within(field, why))?);
             }
             (Kind::Map(element), Wire::Bytes(bytes)) => {
                 let (key, value) = entry(element, bytes, room).map_err(|why| within(field, why))?;
@@ -93,6 +104,13 @@ fn structure(id: TypeId, bytes: &[u8], map: &mut Map<String, Value>, room: Room<
     Ok(())
 }
 
+fn append(map: &mut Map<String, Value>, field: &Field, value: Value) {
+    match map.entry(field.name).or_insert(Value::Null) {
+        Value::Array(list) => list.push(value),
+        other => *other = Value::Array(vec![value]),
+    }
+}
+
 pub(super) fn field_of(ty: &'static Type, number: u32) -> Option<&'static Field> {
     let at = ty.fields.partition_point(|field| field.number < number);
     ty.fields.get(at).filter(|field| field.number == number)
@@ -106,7 +124,7 @@ pub(super) fn entry(element: &Kind, bytes: &[u8], room: Room<'_>) -> Result<(Str
     let (mut key, mut value) = (String::new(), None);
     for part in Fields(bytes) {
         match part? {
-            (1, Wire::Bytes(bytes)) => key = text(bytes)?,
+            (1, Wire::Bytes(bytes)) => key = text(bytes),
             (2, Wire::Bytes(bytes)) if matches!(element, Kind::List(_)) => {
                 let Kind::List(inner) = element else { continue };
                 let parts = Fields(bytes).map(|part| read(inner, part?.1, room));
@@ -124,13 +142,14 @@ pub(super) fn entry(element: &Kind, bytes: &[u8], room: Room<'_>) -> Result<(Str
     Ok((key, value.unwrap_or_else(empty)))
 }
 
-fn text(bytes: &[u8]) -> Result<String, String> {
-    String::from_utf8(bytes.to_vec()).map_err(|_| "a text is not UTF-8".to_owned())
+/// Go's strings can have any bytes. It writes those that are not UTF-8 as U+FFFD in JSON.
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
 }
 
 pub(super) fn read(kind: &Kind, value: Wire<'_>, room: Room<'_>) -> Result<Value, String> {
     Ok(match (kind, value) {
-        (Kind::Text, Wire::Bytes(bytes)) => text(bytes)?.into(),
+        (Kind::Text, Wire::Bytes(bytes)) => text(bytes).into(),
         (Kind::Int32, Wire::Number(number)) => (number as i32).into(),
         (Kind::Int64, Wire::Number(number)) => number.cast_signed().into(),
         (Kind::Bool, Wire::Number(number)) => (number != 0).into(),
@@ -138,13 +157,13 @@ pub(super) fn read(kind: &Kind, value: Wire<'_>, room: Room<'_>) -> Result<Value
         (Kind::Bytes, Wire::Bytes(bytes)) => STANDARD.encode(bytes).into(),
         (Kind::Struct(id), Wire::Bytes(bytes)) => object(*id, bytes, room)?,
         (Kind::Quantity, Wire::Bytes(bytes)) => match parts(bytes)?.get(&1) {
-            Some(Wire::Bytes(amount)) if !amount.is_empty() => text(amount)?.into(),
+            Some(Wire::Bytes(amount)) if !amount.is_empty() => text(amount).into(),
             _ => "0".into(),
         },
         (Kind::IntOrString, Wire::Bytes(bytes)) => {
             let parts = parts(bytes)?;
             match (parts.get(&1), parts.get(&2), parts.get(&3)) {
-                (Some(Wire::Number(1)), _, Some(Wire::Bytes(bytes))) => text(bytes)?.into(),
+                (Some(Wire::Number(1)), _, Some(Wire::Bytes(bytes))) => text(bytes).into(),
                 (Some(Wire::Number(1)), ..) => "".into(),
                 (_, Some(Wire::Number(number)), _) => (*number as i32).into(),
                 _ => 0.into(),
@@ -193,7 +212,7 @@ fn schema_or(instead: Instead, bytes: &[u8], room: Room<'_>) -> Result<Value, St
                 value = read(&schema, bytes, room)?;
             }
             (Instead::Schemas, (2, bytes)) => list.push(read(&schema, bytes, room)?),
-            (Instead::Texts, (2, Wire::Bytes(bytes))) => list.push(text(bytes)?.into()),
+            (Instead::Texts, (2, Wire::Bytes(bytes))) => list.push(text(bytes).into()),
             _ => {}
         }
     }

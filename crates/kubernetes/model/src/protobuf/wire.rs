@@ -28,7 +28,7 @@ impl<'a> Iterator for Fields<'a> {
         if field.is_none() {
             self.0 = &[];
         }
-        Some(field.ok_or_else(|| "the protobuf message is cut off or damaged".to_owned()))
+        Some(field.ok_or_else(|| "unexpected EOF".to_owned()))
     }
 }
 
@@ -54,7 +54,7 @@ impl<'a> Fields<'a> {
         Some(taken)
     }
 
-    fn varint(&mut self) -> Option<u64> {
+    pub(super) fn varint(&mut self) -> Option<u64> {
         let mut value = 0u64;
         for shift in (0..64).step_by(7) {
             let byte = *self.take(1)?.first()?;

@@ -1,0 +1,91 @@
+//! Assigns pods to nodes.
+
+use kube_model::{
+    api::core_v1::{Binding, Pod, PodConditionMut, PodMut},
+    clock::Moment,
+    object::{is_deleting, meta},
+    request::Target,
+    status::{Named, Result, Status},
+    view::{View, ViewMut},
+};
+use serde_json::Value;
+
+use super::{Call, commit, update::check_precondition};
+
+/// Attempts to change a pod while other requests change it.
+const TRIES: usize = 20;
+
+/// Assigns the pod that a valid binding names. It was sent to the subresource of the pod, or to `bindings`.
+pub(super) async fn bind(call: &Call<'_>, binding: &Value) -> Result<()> {
+    let (binding, catalog) = (Binding::of(binding), call.shared.catalog());
+    let (sent, name) = (binding.metadata(), binding.metadata().name().get());
+    let pods = catalog.resource("", "v1", "pods").ok_or_else(Status::unknown_path)?;
+    let target = Target { name: name.to_owned(), ..call.target.clone() };
+    let call = &Call::new(call.shared, pods, &target, call.query, call.user, "")?;
+    for _ in 0..TRIES {
+        let old = call.read(name).await?.ok_or_else(|| call.not_found())?;
+        // The scheduler names the pod that it has seen, and not a later one with that name.
+        check_precondition(call, "UID", sent.uid().get(), meta(&old).uid().get())?;
+        check_precondition(
+            call,
+            "ResourceVersion",
+            sent.resource_version().get(),
+            meta(&old).resource_version().get(),
+        )?;
+        if let Some(why) = obstacle(&old) {
+            return Err(Status::conflict(
+                Named { group: "", kind: "pods/binding" },
+                name,
+                &format!("pod {name} {why}"),
+            ));
+        }
+        let mut pod = old.clone();
+        assign(PodMut::of(&mut pod), binding);
+        if commit::replace(call, pod, &old, call.dry_run).await?.is_some() {
+            return Ok(());
+        }
+    }
+    Err(Status::stale(call.named(), name))
+}
+
+fn obstacle(pod: &Value) -> Option<String> {
+    let spec = Pod::of(pod).spec();
+    match spec.node_name().opt() {
+        _ if is_deleting(pod) => Some("is being deleted, cannot be assigned to a host".to_owned()),
+        Some(node) => Some(format!("is already assigned to node {node:?}")),
+        None => spec.scheduling_gates().given().map(|_| "has non-empty .spec.schedulingGates".to_owned()),
+    }
+}
+
+fn assign(mut pod: PodMut<'_>, binding: Binding<'_>) {
+    pod.spec().node_name().copy_from(binding.target().name());
+    pod.status().nominated_node_name().clear();
+    for (key, value) in binding.metadata().labels() {
+        pod.metadata().labels().insert(key, value.get());
+    }
+    for (key, value) in binding.metadata().annotations() {
+        pod.metadata().annotations().insert(key, value.get());
+    }
+    set_condition(pod, "PodScheduled", "", "");
+}
+
+/// Makes a condition of a pod true. If it already is, it keeps the time of its last transition.
+pub(super) fn set_condition(mut pod: PodMut<'_>, name: &str, reason: &str, message: &str) {
+    let mut status = pod.status();
+    let known = status.read().conditions().iter().position(|condition| condition.r#type() == name);
+    let mut fill = |mut condition: PodConditionMut<'_>| {
+        let since =
+            condition.read().last_transition_time().opt().filter(|_| condition.read().status() == "True");
+        condition.r#type().set(name);
+        condition.status().set("True");
+        condition.observed_generation().clear();
+        condition.last_probe_time().clear();
+        condition.last_transition_time().set(since.unwrap_or_else(Moment::now));
+        condition.reason().set(reason);
+        condition.message().set(message);
+    };
+    match known {
+        Some(at) => status.conditions().get(at).into_iter().for_each(&mut fill),
+        None => fill(status.conditions().push()),
+    }
+}

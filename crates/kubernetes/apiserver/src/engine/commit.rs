@@ -1,0 +1,166 @@
+//! The last step of a write: stores an object, if it and the objects that it was validated against are unchanged.
+
+use kube_model::{
+    catalog::{Schema, api_version},
+    codec, custom,
+    object::{meta, meta_mut},
+    status::{Result, Status},
+};
+use kube_storage::{Error, Outcome, Revision, Seen, Write};
+use serde_json::Value;
+
+use super::{
+    Call,
+    addresses::{Gift, release},
+    hooks, revision_of,
+};
+use crate::{admission::Charge, converters};
+
+/// Where an attempt reads the objects that it depends on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reads {
+    /// The cache is nearly always current, so the first attempt uses it.
+    Cache,
+    Store,
+}
+
+/// The result of an attempt to write.
+#[derive(Debug)]
+pub(super) enum Stored {
+    /// The object as clients now read it.
+    Written(Value),
+    /// Another request has created, changed or deleted the object.
+    Changed,
+    /// Another request has changed something that the write depends on, such as a quota.
+    Outdated,
+}
+
+/// What belongs to the transaction of a write, besides its object.
+#[derive(Default)]
+pub(super) struct Extras<'a> {
+    /// The namespace and the definition, which must be unchanged.
+    pub(super) containers: Vec<Seen>,
+    pub(super) allocation: Option<&'a Gift<'a>>,
+    pub(super) charge: Option<&'a Charge<'a>>,
+}
+
+/// The stored form of an object.
+pub(super) struct Encoded {
+    bytes: Vec<u8>,
+    /// The object as it is read again, if conversions, pruning or defaults can make a difference.
+    reread: Option<Value>,
+}
+
+pub(super) async fn encode(call: &Call<'_>, object: &Value) -> Result<Encoded> {
+    let (resource, storage) = (call.resource, &call.resource.storage);
+    let mut stored = converters::stored(call.shared, resource, object).await?;
+    let is_converted = api_version(&storage.group, &storage.version) != resource.api_version();
+    if is_converted
+        && let Some(of_store) =
+            call.shared.catalog().resource(&storage.group, &storage.version, &resource.plural)
+        && let Schema::Custom(schema) = &of_store.schema
+    {
+        custom::prune(&schema.root, stored.to_mut(), true, "", &mut Vec::new());
+        custom::fill_in(&schema.root, stored.to_mut(), true);
+    }
+    let bytes = codec::store(resource, &stored)?;
+    if !is_converted && matches!(resource.schema, Schema::BuiltIn(_)) {
+        return Ok(Encoded { bytes, reread: None });
+    }
+    let mut reread = codec::load(resource, &bytes, 0)?;
+    converters::bring(call.shared, resource, std::slice::from_mut(&mut reread)).await?;
+    meta_mut(&mut reread).resource_version().copy_from(meta(object).resource_version());
+    Ok(Encoded { bytes, reread: Some(reread) })
+}
+
+/// Creates an object, or replaces `old`. An update that changes nothing is not stored.
+pub(super) async fn put(
+    call: &Call<'_>,
+    object: Value,
+    encoded: Encoded,
+    old: Option<&Value>,
+    extras: Extras<'_>,
+    dry_run: bool,
+) -> Result<Stored> {
+    let mut object = encoded.reread.unwrap_or(object);
+    let name = meta(&object).name().get().to_owned();
+    match old {
+        Some(old) if is_same(&mut object, old) && !call.has_old_form()? => {
+            return Ok(Stored::Written(old.clone()));
+        }
+        None if dry_run && call.read(&name).await?.is_some() => return Ok(Stored::Changed),
+        _ if dry_run => return Ok(Stored::Written(object)),
+        _ => {}
+    }
+    let expected = old.map(revision_of).transpose()?.flatten().unwrap_or_default();
+    let lease = hooks::lease(call).await?;
+    let seen = (call.key(&name), expected);
+    let mut write =
+        Write { seen, value: encoded.bytes.into(), lease, others: extras.containers, also: Vec::new() };
+    if let Some(allocation) = extras.allocation {
+        write.others.push(allocation.seen.clone());
+        write.also.extend_from_slice(&allocation.also);
+    }
+    for (key, revision, value) in extras.charge.into_iter().flat_map(|charge| &charge.quotas) {
+        write.others.push((key.clone(), *revision));
+        write.also.push((key.clone(), value.clone()));
+    }
+    let revision = match call.shared.store.commit(write).await? {
+        Outcome::Written(revision) => revision,
+        Outcome::Changed { .. } => return Ok(Stored::Changed),
+        Outcome::Outdated => return Ok(Stored::Outdated),
+    };
+    call.shared.wait_for_force(call.resource, revision).await;
+    if let Some(old) = old {
+        release(call, old, Some(&object), revision).await;
+    }
+    meta_mut(&mut object).resource_version().set(&revision.to_string());
+    Ok(Stored::Written(object))
+}
+
+/// Replaces an object by a change that the server has made itself, which needs neither admission nor validation.
+/// `None` if another write came first.
+pub(super) async fn replace(
+    call: &Call<'_>,
+    object: Value,
+    old: &Value,
+    dry_run: bool,
+) -> Result<Option<Value>> {
+    let encoded = encode(call, &object).await?;
+    Ok(match put(call, object, encoded, Some(old), Extras::default(), dry_run).await? {
+        Stored::Written(object) => Some(object),
+        Stored::Changed | Stored::Outdated => None,
+    })
+}
+
+/// Removes an object from the store, and returns the revision of that. `None` if another write came first.
+pub(super) async fn remove(call: &Call<'_>, old: &Value, dry_run: bool) -> Result<Option<Revision>> {
+    let expected = revision_of(old)?.unwrap_or_default();
+    if dry_run {
+        return Ok(Some(expected));
+    }
+    let revision = match call.shared.store.delete_if(call.key(meta(old).name().get()), expected).await {
+        Ok(revision) => revision,
+        Err(Error::Conflict { .. }) => return Ok(None),
+        Err(other) => return Err(Status::from(other)),
+    };
+    call.shared.wait_for_force(call.resource, revision).await;
+    release(call, old, None, revision).await;
+    Ok(Some(revision))
+}
+
+/// Whether an update changes nothing but the times of its field managers.
+fn is_same(object: &mut Value, old: &Value) -> bool {
+    let (owners, before) = (meta(object).managed_fields(), meta(old).managed_fields());
+    if owners.json() == before.json() {
+        return object == old;
+    }
+    if !owners.same_but(before, &["time"]) {
+        return false;
+    }
+    let owners = meta_mut(object).managed_fields().take();
+    meta_mut(object).managed_fields().copy_from(before);
+    let is_same = object == old;
+    meta_mut(object).managed_fields().set_json(owners);
+    is_same
+}

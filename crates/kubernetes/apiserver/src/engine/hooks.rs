@@ -1,0 +1,125 @@
+//! What the server adds to writes of a few kinds, because it takes the store or the server's settings. All other rules
+//! of kinds are in their strategies. The allocators of services are in `addresses`.
+
+use kube_model::{
+    api::core_v1::Namespace,
+    catalog::Resource,
+    codec,
+    object::{is_deleting, meta},
+    status::{Cause, Named, Result, Status},
+    view::View,
+};
+use kube_storage::{LeaseId, Revision, Seen};
+use serde_json::Value;
+
+use super::{Call, commit::Reads};
+use crate::admission;
+
+/// Namespaces that cannot be deleted.
+const IMMORTAL: [&str; 3] = ["default", "kube-system", "kube-public"];
+const DEFINITIONS: (&str, &str) = ("apiextensions.k8s.io", "customresourcedefinitions");
+
+fn is_definitions(resource: &Resource) -> bool {
+    (resource.group.as_str(), resource.plural.as_str()) == DEFINITIONS
+}
+
+/// Refuses a new object whose namespace or definition does not exist or is being deleted. Returns their keys and
+/// revisions, which must be unchanged when the object is written: no object may outlive them.
+pub(super) async fn check_container(call: &Call<'_>, object: &Value, reads: Reads) -> Result<Vec<Seen>> {
+    let name = meta(object).name().get();
+    let namespace = namespace_is_open(call, name, reads).await?;
+    Ok(namespace.into_iter().chain(definition_is_open(call, name, reads).await?).collect())
+}
+
+async fn namespace_is_open(call: &Call<'_>, name: &str, reads: Reads) -> Result<Option<Seen>> {
+    let namespace = call.namespace();
+    if namespace.is_empty() {
+        return Ok(None);
+    }
+    let (catalog, store) = (call.shared.catalog(), &call.shared.store);
+    let namespaces = catalog.resource("", "v1", "namespaces").ok_or_else(Status::unknown_path)?;
+    let key = store.key(&namespaces.storage, "", namespace);
+    let known = if reads == Reads::Cache { store.cache.any().get(&key).cloned() } else { None };
+    let entry = match known {
+        Some(entry) => entry,
+        None => {
+            let found = store.get(&key).await?;
+            found.ok_or_else(|| Status::not_found(Named { group: "", kind: "namespaces" }, namespace))?
+        }
+    };
+    let state = codec::glance(namespaces, &entry.value, entry.mod_revision.0, &["metadata", "status"])?;
+    if !is_deleting(&state) && Namespace::of(&state).status().phase() != "Terminating" {
+        return Ok(Some((key, entry.mod_revision)));
+    }
+    let why = format!("unable to create new content in namespace {namespace} because it is being terminated");
+    let mut refusal = Status::forbidden(call.named(), name, &why);
+    if let Some(details) = &mut refusal.details {
+        details.causes = vec![Cause {
+            reason: "NamespaceTerminating",
+            field: "metadata.namespace".to_owned(),
+            message: format!("namespace {namespace} is being terminated"),
+        }];
+    }
+    Err(refusal)
+}
+
+async fn definition_is_open(call: &Call<'_>, object: &str, reads: Reads) -> Result<Option<Seen>> {
+    let Some((name, revision)) = &call.resource.definition else { return Ok(None) };
+    let why = "create not allowed while custom resource definition is terminating";
+    let refusal = || Status::forbidden(call.named(), object, why);
+    if !call.resource.verbs.contains(&"create") {
+        return Err(refusal());
+    }
+    let catalog = call.shared.catalog();
+    let definitions =
+        catalog.resource(DEFINITIONS.0, "v1", DEFINITIONS.1).ok_or_else(Status::unknown_path)?;
+    let key = call.shared.store.key(&definitions.storage, "", name);
+    if reads == Reads::Cache {
+        return Ok(Some((key, Revision(*revision))));
+    }
+    let entry = call.shared.store.get(&key).await?.ok_or_else(Status::unknown_path)?;
+    if is_deleting(&codec::glance(definitions, &entry.value, entry.mod_revision.0, &["metadata"])?) {
+        return Err(refusal());
+    }
+    Ok(Some((key, entry.mod_revision)))
+}
+
+/// Validates an object against the other objects of its kind.
+pub(super) fn validate(call: &Call<'_>, object: &Value, old: Option<&Value>) -> Result<()> {
+    if is_definitions(call.resource) && old.is_none() { call.shared.names_are_free(object) } else { Ok(()) }
+}
+
+/// The lease that an object is stored with, at each write. Only events have one.
+pub(super) async fn lease(call: &Call<'_>) -> Result<Option<LeaseId>> {
+    let is_event = call.resource.storage.path == "events";
+    Ok(if is_event {
+        Some(call.shared.store.shared_lease(call.shared.settings.event_ttl).await?)
+    } else {
+        None
+    })
+}
+
+/// Refuses to delete what the server cannot work without.
+pub(super) fn check_deletion(call: &Call<'_>, name: &str) -> Result<()> {
+    match call.is_of_namespaces() && IMMORTAL.contains(&name) {
+        true => Err(Status::forbidden(call.named(), name, "this namespace may not be deleted")),
+        false => Ok(()),
+    }
+}
+
+/// Whether the first deletion of an object takes a propagation policy. A definition first deletes its custom resources.
+pub(super) fn takes_policy(call: &Call<'_>) -> bool {
+    !is_definitions(call.resource)
+}
+
+/// The finalizer that protects a volume in use. Volumes get it when they are created, but clients that replace the object
+/// may drop it.
+pub(super) fn protection(call: &Call<'_>) -> Option<&'static str> {
+    let settings = &call.shared.settings;
+    // Without the controllers of this server, the controller manager restores the finalizer.
+    let is_off =
+        !settings.controllers || settings.plugins_off.iter().any(|off| off == "StorageObjectInUseProtection");
+    let own = (call.resource.group.as_str(), call.resource.plural.as_str());
+    let known = admission::FINALIZERS.into_iter().find(|(group, plural, _)| own == (*group, *plural));
+    known.filter(|_| !is_off).map(|(_, _, finalizer)| finalizer)
+}

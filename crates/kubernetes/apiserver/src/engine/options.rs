@@ -1,0 +1,217 @@
+//! The options of writes: `CreateOptions`, `UpdateOptions` and `PatchOptions` in the query, and `DeleteOptions`.
+
+use kube_model::{
+    api::meta_v1::{DeleteOptions, DeleteOptionsMut},
+    codec::Validation,
+    object::{kind_of, meta, set_type},
+    query::Query,
+    status::{Cause, Named, Result, Status},
+    typed,
+    types::TYPES,
+    view::{View, ViewMut},
+};
+use serde_json::{Value, json};
+
+use super::Call;
+
+/// Longest name of a field manager, in bytes.
+const MANAGER_MAX: usize = 128;
+
+/// The options that creations, updates and patches share.
+#[derive(Debug, Default)]
+pub(super) struct WriteOptions {
+    pub(super) dry_run: bool,
+    pub(super) validation: Validation,
+    pub(super) manager: String,
+}
+
+impl WriteOptions {
+    /// Reads the options leniently. [`check`] refuses wrong ones, once it is known which the request has.
+    pub(super) fn read(query: &Query, agent: &str) -> WriteOptions {
+        let validation = match query.get("fieldValidation") {
+            Some("Strict") => Validation::Strict,
+            Some("Ignore") => Validation::Ignore,
+            _ => Validation::Warn,
+        };
+        let program = agent.split('/').next().unwrap_or_default();
+        let mut manager: String = query
+            .get("fieldManager")
+            .unwrap_or(program)
+            .chars()
+            .filter(|letter| !letter.is_control())
+            .collect();
+        manager.truncate(manager.floor_char_boundary(MANAGER_MAX));
+        WriteOptions { dry_run: query.has("dryRun"), validation, manager }
+    }
+}
+
+/// Validates the options of a request. `kind` is such as `CreateOptions`, and `causes` has faults of that kind's own options.
+pub(super) fn check(query: &Query, kind: &str, mut causes: Vec<Cause>) -> Result<()> {
+    let manager = query.get("fieldManager").unwrap_or_default();
+    if manager.len() > MANAGER_MAX {
+        causes.push(Cause::too_long("fieldManager", MANAGER_MAX));
+    }
+    if let Some((at, letter)) = manager.char_indices().find(|(_, letter)| letter.is_control()) {
+        let why = format!("invalid character U+{:04X} (at position {at})", u32::from(letter));
+        causes.push(Cause::invalid("fieldManager", &manager.into(), &why));
+    }
+    causes.extend(check_dry_run(query.all("dryRun")));
+    let (validation, known) =
+        (query.get("fieldValidation").unwrap_or_default(), ["", "Ignore", "Strict", "Warn"]);
+    if !known.contains(&validation) {
+        causes.push(Cause::unsupported("fieldValidation", &validation.into(), &known));
+    }
+    refuse(kind, causes)
+}
+
+fn check_dry_run<'a>(words: impl Iterator<Item = &'a str>) -> Option<Cause> {
+    let words: Vec<&str> = words.collect();
+    words.iter().any(|word| *word != "All").then(|| Cause::unsupported("dryRun", &json!(words), &["All"]))
+}
+
+fn refuse(kind: &str, causes: Vec<Cause>) -> Result<()> {
+    if causes.is_empty() {
+        Ok(())
+    } else {
+        Err(Status::invalid(Named { group: "meta.k8s.io", kind }, "", causes))
+    }
+}
+
+/// What happens to the dependents of a deleted object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Propagation {
+    /// They lose their owner, and stay.
+    Orphan,
+    /// They are deleted after the object.
+    Background,
+    /// They are deleted before the object.
+    Foreground,
+}
+
+/// The options of a deletion, as valid `DeleteOptions`.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Deletion(Value);
+
+impl Deletion {
+    /// Deletes only the object with this UID. `policy` says what happens to its dependents.
+    pub(crate) fn exact(uid: &str, policy: &str) -> Deletion {
+        let mut deletion = Deletion::of(json!({}));
+        deletion.change().preconditions().uid().set(uid);
+        deletion.change().propagation_policy().set(policy);
+        deletion
+    }
+
+    /// Deletes the object only if it is unchanged. A revision that the client has specified takes precedence.
+    pub(crate) fn unchanged(mut self, object: &Value) -> Deletion {
+        self.change().preconditions().resource_version().set_default(meta(object).resource_version().get());
+        self
+    }
+
+    /// Reads the options from the body, or from the query if there is no body.
+    ///
+    /// # Errors
+    /// `Invalid` for wrong values, and other errors for values of the wrong type.
+    pub(crate) fn read(call: &Call<'_>, body: Option<&Value>) -> Result<Deletion> {
+        if let Some(kind) = body.map(kind_of).filter(|kind| !["", "DeleteOptions"].contains(kind)) {
+            return Err(Status::bad_request(format!(
+                "the body of a deletion is DeleteOptions, and not {kind}"
+            )));
+        }
+        let mut deletion = match body.zip(TYPES.named(DeleteOptions::TYPE)) {
+            Some((body, id)) => {
+                Deletion::of(typed::read(id, body.clone(), &mut Vec::new()).map_err(Status::bad_request)?)
+            }
+            None => Deletion::of_query(call.query)?,
+        };
+        // Kubernetes ignores the query beside a body. But a request that asks for a dry run must never delete.
+        if deletion.view().dry_run().is_empty() {
+            deletion.change().dry_run().set(call.query.all("dryRun"));
+        }
+        deletion.validate().map(|()| deletion)
+    }
+
+    fn of(mut options: Value) -> Deletion {
+        set_type(&mut options, "meta.k8s.io/v1", "DeleteOptions");
+        Deletion(options)
+    }
+
+    fn of_query(query: &Query) -> Result<Deletion> {
+        let mut deletion = Deletion::of(json!({}));
+        let mut options = deletion.change();
+        if let Some(text) = query.get("gracePeriodSeconds") {
+            let wrong =
+                |_| Status::bad_request(format!("strconv.ParseInt: parsing {text:?}: invalid syntax"));
+            options.grace_period_seconds().set(text.parse().map_err(wrong)?);
+        }
+        if query.has("orphanDependents") {
+            options.orphan_dependents().set(query.flag("orphanDependents"));
+        }
+        query.get("propagationPolicy").inspect(|policy| options.propagation_policy().set(policy));
+        query.get("uid").inspect(|uid| options.preconditions().uid().set(uid));
+        Ok(deletion)
+    }
+
+    fn validate(&self) -> Result<()> {
+        let (options, mut causes) = (self.view(), Vec::new());
+        let policy = options.propagation_policy();
+        if policy.is_set() && options.orphan_dependents().is_set() {
+            let why = "orphanDependents and deletionPropagation cannot be both set";
+            causes.push(Cause::invalid(policy.field_name(), policy.json(), why));
+        }
+        let known = ["Foreground", "Background", "Orphan", "nil"];
+        if policy.is_set() && !policy.is_any(&known[..3]) {
+            causes.push(Cause::unsupported(policy.field_name(), policy.json(), &known));
+        }
+        causes.extend(check_dry_run(options.dry_run().texts()));
+        refuse("DeleteOptions", causes)
+    }
+
+    pub(super) fn view(&self) -> DeleteOptions<'_> {
+        DeleteOptions::of(&self.0)
+    }
+
+    pub(super) fn change(&mut self) -> DeleteOptionsMut<'_> {
+        DeleteOptionsMut::of(&mut self.0)
+    }
+
+    pub(super) fn is_dry_run(&self) -> bool {
+        !self.view().dry_run().is_empty()
+    }
+
+    /// The grace period that the client asks for, in seconds. A negative one counts as one second.
+    pub(super) fn grace(&self) -> Option<i64> {
+        self.view().grace_period_seconds().opt().map(|seconds| if seconds < 0 { 1 } else { seconds })
+    }
+
+    /// The policy that the client asks for.
+    pub(super) fn propagation(&self) -> Option<Propagation> {
+        match (self.view().orphan_dependents().opt(), self.view().propagation_policy().opt()) {
+            (Some(true), _) | (_, Some("Orphan")) => Some(Propagation::Orphan),
+            (_, Some("Foreground")) => Some(Propagation::Foreground),
+            (None, None) => None,
+            _ => Some(Propagation::Background),
+        }
+    }
+
+    /// # Errors
+    /// `Conflict` when the object has another UID or revision than the client wants to delete.
+    pub(super) fn check(&self, call: &Call<'_>, object: &Value) -> Result<()> {
+        let (wanted, stored) = (self.view().preconditions(), meta(object));
+        if self.view().ignore_store_read_error_with_cluster_breaking_potential().get() {
+            let why = "unsafe deletion is not allowed because the object is decodable from storage";
+            return Err(Status::conflict(call.named(), stored.name().get(), why));
+        }
+        for (wanted, now, what, hint) in [
+            (wanted.uid(), stored.uid(), "UID", "deleted and then recreated"),
+            (wanted.resource_version(), stored.resource_version(), "ResourceVersion", "modified"),
+        ] {
+            if wanted.is_set() && wanted != now {
+                let why = format!(
+                    "the {what} in the precondition ({wanted}) does not match the {what} in record ({now}). The object might have been {hint}"
+                );
+                return Err(Status::conflict(call.resource.named_kind(), stored.name().get(), &why));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,186 @@
+//! The steps of every creation and update, in the order of Kubernetes:
+//!
+//! 1. [`decode`] and set defaults
+//! 2. the field manager (`owners`)
+//! 3. [`mutate`]: mutating admission
+//! 4. [`store`]: prepare, validate, validating admission, and the transaction
+//!
+//! Patches take the place of the first step, and server-side apply that of the first two. What a kind does in a step is
+//! in its strategy (`kube_validation`), or in `hooks` if it needs the store.
+
+use kube_model::{
+    clock::Moment,
+    codec::{Body, BodyKind},
+    fields::unreadable_owners,
+    object::{check_depth, is_deleting, kind_of, meta, meta_mut},
+    status::{Cause, Named, Result, Status},
+    view::View,
+};
+use kube_validation::Write;
+use serde_json::Value;
+
+use super::{
+    Call,
+    commit::{self, Extras, Reads, Stored},
+    hooks, new_uid,
+};
+use crate::{admission, auth::may_grant};
+
+/// Converts a body to the kind that the request is about, with its defaults and its namespace.
+pub(super) fn decode(call: &Call<'_>, body: Body) -> Result<Value> {
+    let kind = BodyKind::of(call.resource, &call.target.subresource);
+    let (mut object, warnings) = kind.shape(body, call.validation)?;
+    warnings.iter().for_each(|warning| call.warn(warning));
+    call.strategy()?.default(&mut object);
+    place(call, &mut object).map(|()| object)
+}
+
+/// Gives an object the namespace of the request.
+pub(super) fn place(call: &Call<'_>, object: &mut Value) -> Result<()> {
+    let (given, wanted) = (meta(object).namespace().get(), call.namespace());
+    if call.resource.namespaced && wanted.is_empty() {
+        return Err(Status::bad_request("an empty namespace may not be set during creation"));
+    }
+    if call.resource.namespaced && !given.is_empty() && given != wanted {
+        let why = "the namespace of the provided object does not match the namespace sent on the request";
+        return Err(Status::bad_request(why));
+    }
+    if given != wanted {
+        meta_mut(object).namespace().set(wanted);
+    }
+    Ok(())
+}
+
+/// Checks that an object has the name in the path. The rights of the user were checked for that name.
+pub(super) fn check_name(call: &Call<'_>, object: &Value) -> Result<()> {
+    let wanted = &call.target.name;
+    Err(Status::bad_request(match meta(object).name().get() {
+        given if given == wanted => return Ok(()),
+        "" => format!(
+            "the name of the object ({wanted} based on URL) was undeterminable: name must be provided"
+        ),
+        given => format!("the name of the object ({given}) does not match the name on the URL ({wanted})"),
+    }))
+}
+
+/// Removes the metadata that only the server sets in a new object.
+pub(super) fn clear_system_fields(object: &mut Value) {
+    let mut metadata = meta_mut(object);
+    metadata.uid().clear();
+    metadata.creation_timestamp().clear();
+    metadata.deletion_timestamp().clear();
+    metadata.deletion_grace_period_seconds().clear();
+    metadata.self_link().clear();
+}
+
+/// Lets admission change an object. `old` is the object that it replaces.
+pub(super) async fn mutate(
+    call: &Call<'_>,
+    strategy: &Write<'_>,
+    object: &mut Value,
+    old: Option<&Value>,
+) -> Result<()> {
+    if old.is_none() {
+        hooks::check_container(call, object, Reads::Cache).await?;
+    }
+    Write::drop_repeated_owners(object).inspect(|warning| call.warn(warning));
+    let owners = meta(object).managed_fields().json().clone();
+    admission::mutate(call, object, old).await?;
+    if *meta(object).managed_fields().json() != owners
+        && let Some(why) = unreadable_owners(object)
+    {
+        call.warn(&format!(
+            ".metadata.managedFields was in an invalid state after admission; this could be caused by an outdated mutating admission controller; please fix your requests: {why}"
+        ));
+        meta_mut(object).managed_fields().set_json(owners);
+    }
+    Write::drop_repeated_owners(object).inspect(|warning| call.warn(warning));
+    strategy.default(object);
+    place(call, object)
+}
+
+/// Completes, validates and stores an object that has passed mutating admission. An update has the revision of `old`.
+pub(super) async fn store(
+    call: &Call<'_>,
+    strategy: &Write<'_>,
+    mut object: Value,
+    old: Option<&Value>,
+    reads: Reads,
+) -> Result<Stored> {
+    let containers =
+        if old.is_none() { hooks::check_container(call, &object, reads).await? } else { Vec::new() };
+    may_grant(call.shared, call.user, call.target, &object, old)?;
+    let allocation = call.shared.addresses.give(call, &mut object, old).await?;
+    complete(call, strategy, &mut object, old)?;
+    hooks::validate(call, &object, old)?;
+    if let Some(old) = old.filter(|old| is_released(strategy, &object, old)) {
+        admission::validate(call, &object, Some(old)).await?;
+        return Ok(commit::remove(call, old, call.dry_run)
+            .await?
+            .map_or(Stored::Changed, |_| Stored::Written(object)));
+    }
+    // Encoding can call a conversion webhook. It comes before validating admission, which takes the lock of a quota.
+    let encoded = commit::encode(call, &object).await?;
+    let charge = admission::validate(call, &object, old).await?;
+    let extras = Extras { containers, allocation: allocation.as_ref(), charge: charge.as_ref() };
+    commit::put(call, object, encoded, old, extras, call.dry_run).await
+}
+
+/// Sets the metadata of the server, and applies the strategy.
+pub(super) fn complete(
+    call: &Call<'_>,
+    strategy: &Write<'_>,
+    object: &mut Value,
+    old: Option<&Value>,
+) -> Result<()> {
+    let options = call.rule_options();
+    let cx = call.context(&options);
+    match old {
+        Some(old) => keep_system_fields(object, old),
+        None => {
+            clear_system_fields(object);
+            meta_mut(object).uid().set(&new_uid()?);
+            meta_mut(object).creation_timestamp().set(Moment::now());
+        }
+    }
+    strategy.prepare(object, old, &cx);
+    let mut causes = strategy.validate(object, old, &cx);
+    // Decoding checks the kind only of built-in objects.
+    if kind_of(object) != call.resource.kind && causes.iter().all(|cause| cause.field != "kind") {
+        causes.push(Cause::invalid(
+            "kind",
+            &kind_of(object).into(),
+            &format!("must be {}", call.resource.kind),
+        ));
+    }
+    if !causes.is_empty() {
+        let kind = Named { group: &call.resource.group, kind: kind_of(object) };
+        return Err(Status::invalid(kind, meta(object).name().get(), causes));
+    }
+    strategy.warnings(object, old, &cx).iter().for_each(|warning| call.warn(warning));
+    strategy.canonicalize(object);
+    check_depth(object).map_err(Status::bad_request)
+}
+
+/// Clients may leave out the metadata of the server. If they send other values, validation refuses some of them.
+fn keep_system_fields(object: &mut Value, old: &Value) {
+    let (mut new, old) = (meta_mut(object), meta(old));
+    new.generation().copy_from(old.generation());
+    new.creation_timestamp().copy_from(old.creation_timestamp());
+    new.uid().set_default(old.uid().get());
+    new.self_link().clear();
+    if let Some(timestamp) = old.deletion_timestamp().given() {
+        new.deletion_timestamp().copy_from(timestamp);
+    }
+    if let Some(seconds) = old.deletion_grace_period_seconds().opt() {
+        new.deletion_grace_period_seconds().set_default(seconds);
+    }
+}
+
+/// Whether an update removes the last thing that keeps a deleted object.
+fn is_released(strategy: &Write<'_>, object: &Value, old: &Value) -> bool {
+    is_deleting(old)
+        && meta(old).deletion_grace_period_seconds().get() == 0
+        && meta(object).finalizers().is_empty()
+        && !strategy.holds_deletion(object)
+}

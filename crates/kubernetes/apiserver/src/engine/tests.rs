@@ -1,0 +1,107 @@
+//! The write path over a store in memory. The expected results are those of kube-apiserver.
+
+mod deletions;
+mod subresources;
+mod updates;
+
+use std::sync::Arc;
+
+use http::Method;
+use kube_model::codec::{BodyKind, Media, read_body};
+use serde_json::json;
+
+use super::*;
+
+const MAPS: &str = "/api/v1/namespaces/default/configmaps";
+const PODS: &str = "/api/v1/namespaces/default/pods";
+
+struct Api(Arc<Shared>);
+
+/// The code, the object or the error, and the warnings.
+#[derive(Debug)]
+struct Reply {
+    code: u16,
+    body: Value,
+    warnings: Vec<String>,
+}
+
+impl Api {
+    async fn start() -> Api {
+        Api(Shared::in_memory(&["--disable-admission-plugins=ServiceAccount"]).await)
+    }
+
+    /// `method` is that of HTTP, or for a patch `JSON`, `MERGE`, `STRATEGIC` or `APPLY`. A text is sent as it is.
+    async fn ask(&self, method: &str, uri: &str, body: &Value) -> Reply {
+        let kinds = [
+            ("JSON", PatchKind::Json),
+            ("MERGE", PatchKind::Merge),
+            ("STRATEGIC", PatchKind::Strategic),
+            ("APPLY", PatchKind::Apply),
+        ];
+        let kind = kinds.into_iter().find(|(name, _)| *name == method).map(|(_, kind)| kind);
+        let method = if kind.is_some() { Method::PATCH } else { method.parse().unwrap() };
+        let (path, query) = uri.split_once('?').unwrap_or((uri, ""));
+        let (query, catalog, user) = (Query::parse(query), self.0.catalog(), User::default());
+        let target = Target::read(&method, path, &query);
+        let resource = catalog.resource(&target.group, &target.version, &target.resource).unwrap();
+        let call = Call::new(&self.0, resource, &target, &query, &user, "test/1").unwrap();
+        let bytes = body.as_str().map_or_else(|| body.to_string(), str::to_owned).into_bytes();
+        let sent = BodyKind::of(resource, &target.subresource);
+        let decoded = || read_body(Media::Json, &bytes, sent.kind, &sent.api_version);
+        let written = async {
+            let deletion = || Deletion::read(&call, Some(body).filter(|body| !body.is_null()));
+            match (kind, method) {
+                (Some(kind), _) => patch(&call, kind, &bytes).await,
+                (_, Method::POST) => create(&call, decoded()?).await,
+                (_, Method::PUT) => update(&call, decoded()?).await,
+                (_, Method::GET) => get_below(&call).await.map(Written::changed),
+                _ if target.name.is_empty() => {
+                    delete_collection(&call, &deletion()?).await.map(Written::changed)
+                }
+                _ => delete(&call, &deletion()?).await,
+            }
+        };
+        let (code, body) = match written.await {
+            Ok(written) => (written.code, written.object),
+            Err(status) => (status.code, status.to_json()),
+        };
+        Reply { code, body, warnings: call.take_warnings() }
+    }
+
+    async fn ok(&self, method: &str, uri: &str, body: &Value) -> Value {
+        let reply = self.ask(method, uri, body).await;
+        assert!(reply.code < 300, "{method} {uri}: {reply:?}");
+        reply.body
+    }
+
+    async fn refused(&self, method: &str, uri: &str, body: &Value, code: u16, text: &str) {
+        let reply = self.ask(method, uri, body).await;
+        let message = reply.body["message"].as_str().unwrap_or_default();
+        assert!(reply.code == code && message.contains(text), "{method} {uri} {body}: {reply:?}");
+    }
+
+    /// The stored object; null if there is none.
+    async fn get(&self, path: &str) -> Value {
+        Some(self.ask("GET", path, &Value::Null).await)
+            .filter(|reply| reply.code == 200)
+            .map_or(Value::Null, |reply| reply.body)
+    }
+}
+
+fn map(name: &str) -> Value {
+    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"a": "1"}})
+}
+
+fn pod(name: &str) -> Value {
+    json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": {"containers": [{"name": "c", "image": "i:1"}]}})
+}
+
+/// An object with a merge patch applied.
+fn with(mut object: Value, change: &Value) -> Value {
+    kube_model::patches::merge_patch(&mut object, change);
+    object
+}
+
+fn managers(object: &Value) -> Vec<&str> {
+    meta(object).managed_fields().iter().map(|entry| entry.manager().get()).collect()
+}
