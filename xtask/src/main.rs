@@ -1,7 +1,8 @@
 //! Commands for developers:
 //!
 //! `cargo xtask fuzz [--seconds N] [--target NAME] [--write]`, `cargo xtask sim --seed N | --hours H |
-//! --minutes M`, `cargo xtask instructions [--write]`, `cargo xtask bench`, `cargo xtask dist`.
+//! --minutes M`, `cargo xtask instructions [--write]`, `cargo xtask bench`, `cargo xtask dist`,
+//! `cargo xtask kube-tables [--check]`.
 //!
 //! For fuzzing, Cargo also calls this program in place of rustc: see [`instrument`].
 
@@ -10,6 +11,7 @@ mod dist;
 mod fuzz;
 mod instructions;
 mod instrument;
+mod kube_tables;
 mod report;
 mod sim;
 
@@ -50,7 +52,13 @@ usage: cargo xtask dist [--out FOLDER] [--binary FILE]
   makes the files of a release: tarball, Debian packages, container image, chart, list of parts, checksums
 
   --out FOLDER    where they go; target/packages if not given
-  --binary FILE   packs this binary instead of building one";
+  --binary FILE   packs this binary instead of building one
+
+usage: cargo xtask kube-tables [--check]
+
+  derives the tables of Kubernetes' built-in API from the release that tests/interop/kube-apiserver/go.mod names
+
+  --check         writes nothing, and fails if a table differs";
 
 fn main() -> ExitCode {
     let args: Vec<String> = env::args().skip(1).collect();
@@ -68,6 +76,10 @@ fn main() -> ExitCode {
         Some((command, [])) if command == "instructions" => Some(instructions::run(false)),
         Some((command, [write])) if command == "instructions" && write == "--write" => {
             Some(instructions::run(true))
+        }
+        Some((command, [])) if command == "kube-tables" => Some(kube_tables::run(false)),
+        Some((command, [check])) if command == "kube-tables" && check == "--check" => {
+            Some(kube_tables::run(true))
         }
         _ => None,
     };
