@@ -33,8 +33,8 @@ mod workers;
 
 use kube_cel as cel;
 use kube_model::{
-    catalog, clock, codec, conversion, defaults, fields, jsonpath, names, object, openapi, openapi_v2,
-    patches, protobuf, quantity, query, request, selector, status, tables, types, version, yaml,
+    catalog, clock, codec, conversion, defaults, fields, jsonpath, names, object, openapi, patches, protobuf,
+    quantity, query, request, selector, status, tables, types, version, yaml,
 };
 use kube_validation::{definitions, kinds};
 

@@ -21,7 +21,6 @@ pub mod names;
 pub mod net;
 pub mod object;
 pub mod openapi;
-pub mod openapi_v2;
 pub mod patches;
 pub mod protobuf;
 pub mod quantity;

@@ -11,6 +11,7 @@ pub use encode::encode;
 pub use part::part;
 pub use text::write_json;
 pub use wire::{Fields, Wire, put_bytes, put_varint};
+pub(crate) use wire::{put_fixed, put_number};
 
 #[cfg(test)]
 mod tests;

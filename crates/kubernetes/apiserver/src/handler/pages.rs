@@ -5,10 +5,10 @@ use serde_json::{Value, json};
 
 use super::reply::Reply;
 use crate::{
-    catalog::Catalog,
+    catalog::{Catalog, Version},
     codec, discovery,
-    media::{self, Offer, View},
-    openapi, openapi_v2,
+    media::{self, Form, Media, Offer, View},
+    openapi::{v2, v3},
     query::Query,
     shared::Shared,
     status::{Result, Status},
@@ -57,9 +57,11 @@ pub(super) fn answer(shared: &Shared, headers: &HeaderMap, query: &Query, path: 
         ["api", version] => discovery::resources("", version_of("", version)?),
         ["apis", group] => discovery::group(catalog.group(group).ok_or_else(Status::nowhere)?),
         ["apis", group, version] => discovery::resources(group, version_of(group, version)?),
-        ["openapi", "v3"] => openapi::index(&catalog),
-        ["openapi", "v3", "api", version] => openapi::document(version_of("", version)?),
-        ["openapi", "v3", "apis", group, version] => openapi::document(version_of(group, version)?),
+        ["openapi", "v3"] => v3::index(&catalog),
+        ["openapi", "v3", "api", version] => return schemas(form, "", version_of("", version)?),
+        ["openapi", "v3", "apis", group, version] => {
+            return schemas(form, group, version_of(group, version)?);
+        }
         _ => return Err(Status::nowhere()),
     };
     // As upstream, the version is always written for people.
@@ -73,12 +75,23 @@ pub(super) fn answer(shared: &Shared, headers: &HeaderMap, query: &Query, path: 
     })
 }
 
+/// A document of `/openapi/v3`. Compact JSON, which programs ask for, needs no tree.
+fn schemas(form: Form, group: &str, version: &Version) -> Result<Reply> {
+    let mut bytes = v3::document(group, version);
+    if form.media != Media::Json || form.pretty {
+        let document: Value =
+            serde_json::from_slice(&bytes).map_err(|error| Status::internal(error.to_string()))?;
+        bytes = codec::write(form.media, &document, form.pretty)?;
+    }
+    Ok(Reply::new(200, form.media.name(), bytes))
+}
+
 /// `/openapi/v2`, which has special media types.
 fn old_schemas(catalog: &Catalog, headers: &HeaderMap) -> Reply {
     let accept = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    match openapi_v2::wants_protobuf(accept) {
-        true => Reply::new(200, openapi_v2::PROTOBUF, openapi_v2::encoded(catalog)),
-        false => Reply::new(200, media::JSON, openapi_v2::document(catalog).to_string()),
+    match v2::wants_protobuf(accept) {
+        true => Reply::new(200, v2::PROTOBUF, v2::encoded(catalog)),
+        false => Reply::new(200, media::JSON, v2::document(catalog)),
     }
 }
 

@@ -1,0 +1,65 @@
+//! `/openapi/v2`: one document for everything, in JSON or protobuf.
+
+use serde_json::{Value, json};
+
+use super::{
+    Dialect, Members,
+    built_in::BuiltIn,
+    custom,
+    gnostic::{self, Part},
+    info, paths, security_schemes,
+};
+use crate::catalog::Catalog;
+
+/// Media type of the protobuf form.
+pub const PROTOBUF: &str = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf";
+/// The same type in requests. It is not a valid media type, so clients could not parse it in a response.
+const PROTOBUF_ASKED: &str = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
+
+/// Whether the client prefers protobuf to JSON.
+pub fn wants_protobuf(accept: &str) -> bool {
+    let first = accept.split(',').next().unwrap_or_default().split(';').next().unwrap_or_default().trim();
+    matches!(first, PROTOBUF | PROTOBUF_ASKED)
+}
+
+/// The document as JSON.
+pub fn document(catalog: &Catalog) -> Vec<u8> {
+    let (mut paths, mut definitions) = (Members::default(), Members::default());
+    each_part(catalog, &mut |part, name, value| match part {
+        Part::Path => paths.push(name, value),
+        Part::Definition => definitions.push(name, value),
+    });
+    let head = head().to_string();
+    let head = head.strip_suffix('}').unwrap_or_default();
+    format!(r#"{head},"paths":{paths},"definitions":{definitions}}}"#).into_bytes()
+}
+
+/// The document in protobuf.
+pub fn encoded(catalog: &Catalog) -> Vec<u8> {
+    let mut document = gnostic::Document::default();
+    each_part(catalog, &mut |part, name, value| document.push(part, name, value));
+    document.finish(&head())
+}
+
+/// The document without its paths and definitions.
+fn head() -> Value {
+    json!({"swagger": "2.0", "info": info(), "securityDefinitions": security_schemes(), "security": [{"BearerToken": []}]})
+}
+
+/// Makes the parts one by one, since the whole tree would take many times the memory of its text.
+fn each_part(catalog: &Catalog, write: &mut dyn FnMut(Part, &str, &Value)) {
+    let mut types = BuiltIn::new(Dialect::V2);
+    for group in &catalog.groups {
+        for version in &group.versions {
+            paths::each(&group.name, version, &mut types, &mut |path, item| write(Part::Path, &path, &item));
+            for resource in &version.resources {
+                for (name, schema) in custom::schemas(resource, &mut types) {
+                    write(Part::Definition, &name, &schema);
+                }
+            }
+        }
+    }
+    while let Some((name, schema)) = types.next_schema() {
+        write(Part::Definition, &name, &schema);
+    }
+}

@@ -1,0 +1,66 @@
+//! `/openapi/v3`: an index, and a document for each group and version.
+
+use ring::digest;
+use serde_json::{Map, Value, json};
+
+use super::{Dialect, Members, built_in::BuiltIn, custom, info, paths, security_schemes};
+use crate::{
+    catalog::{Catalog, Schema, Version},
+    version::KUBERNETES_VERSION,
+};
+
+/// The list of documents. Each URL contains a hash that changes with the document, so that clients can cache
+/// it.
+pub fn index(catalog: &Catalog) -> Value {
+    let mut paths = Map::new();
+    for group in &catalog.groups {
+        for version in &group.versions {
+            let path = match group.name.as_str() {
+                "" => format!("api/{}", version.name),
+                name => format!("apis/{name}/{}", version.name),
+            };
+            let url = format!("/openapi/v3/{path}?hash={}", hash(version));
+            paths.insert(path, json!({"serverRelativeURL": url}));
+        }
+    }
+    json!({"paths": paths})
+}
+
+fn hash(version: &Version) -> String {
+    let mut context = digest::Context::new(&digest::SHA256);
+    context.update(concat!(env!("CARGO_PKG_VERSION"), " ").as_bytes());
+    context.update(KUBERNETES_VERSION.as_bytes());
+    for resource in &version.resources {
+        let subresources: Vec<&String> = resource.subresources.iter().map(|own| &own.name).collect();
+        let names = (&resource.plural, &resource.kind, &resource.list_kind);
+        context.update(
+            json!([names, resource.namespaced, resource.verbs, subresources, resource.selectable])
+                .to_string()
+                .as_bytes(),
+        );
+        if let Schema::Custom(schema) = &resource.schema {
+            context.update(schema.root.to_string().as_bytes());
+        }
+    }
+    context.finish().as_ref().iter().map(|byte| format!("{byte:02X}")).collect()
+}
+
+/// The document of one group and version, as JSON. It is written path by path, since the whole tree would take
+/// many times the memory of its text.
+pub fn document(group: &str, version: &Version) -> Vec<u8> {
+    let mut types = BuiltIn::new(Dialect::V3);
+    let mut items = Members::default();
+    paths::each(group, version, &mut types, &mut |path, item| items.push(&path, &item));
+    let mut schemas = Members::default();
+    for resource in &version.resources {
+        custom::schemas(resource, &mut types).iter().for_each(|(name, schema)| schemas.push(name, schema));
+    }
+    while let Some((name, schema)) = types.next_schema() {
+        schemas.push(&name, &schema);
+    }
+    let (info, security) = (info(), security_schemes());
+    format!(
+        r#"{{"openapi":"3.0.0","info":{info},"paths":{items},"components":{{"schemas":{schemas},"securitySchemes":{security}}}}}"#
+    )
+    .into_bytes()
+}
