@@ -11,10 +11,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"mainstay.dev/tests/interop/judge/cases"
 	"mainstay.dev/tests/interop/judge/protobuf"
+	"mainstay.dev/tests/interop/judge/recording"
 	"mainstay.dev/tests/interop/judge/servers"
 	"mainstay.dev/tests/interop/judge/tables"
 	"mainstay.dev/tests/interop/judge/tree"
@@ -38,8 +38,20 @@ var (
 	width     = flag.Int("width", 300, "most characters of a line of an example")
 	byMistake = flag.Bool("by-mistake", false, "group by kind, field and type of mistake, instead of by cause")
 	only      = flag.String("case", "", "run only the case with this ID, and print its requests and verdicts; give the flags that made it")
+	explained = flag.Bool("explained", false, "also list the differences that testdata/reasons.tsv explains")
+	record    = flag.Bool("record", false, "write the cases, the real server's verdicts and the known differences into testdata")
+	documents = flag.Bool("openapi", false, "compare the OpenAPI documents instead of running cases")
+	twice     = flag.Bool("twice", false, "compare the real server with itself, which shows what the masks miss")
 	unreached = flag.Bool("unreached", false, "list the fields that no example has, and exit")
 	workers   = flag.Int("workers", 3, "resources that are judged at the same time")
+)
+
+// The directory of this program in the repository, and its files.
+const (
+	here         = "tests/interop/judge"
+	recordedFile = "testdata/recorded.json.gz"
+	knownFile    = "testdata/known.tsv"
+	reasonsFile  = "testdata/reasons.tsv"
 )
 
 func main() {
@@ -55,7 +67,7 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	for variable, fallback := range map[*string]string{binary: "target/debug/mainstay", cache: "target/judge", examples: "tests/interop/judge/examples"} {
+	for variable, fallback := range map[*string]string{binary: "target/debug/mainstay", cache: "target/judge", examples: here + "/examples"} {
 		if *variable == "" {
 			*variable = filepath.Join(root, fallback)
 		}
@@ -77,6 +89,10 @@ func run() error {
 		fmt.Println(strings.Join(corpus.Unreached(selection.Kinds), "\n"))
 		return withoutExamples(corpus, selection)
 	}
+	reasons, err := verdicts.LoadReasons(filepath.Join(root, here, reasonsFile))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
 	suites := corpus.Generate(selection)
 	theirs, err := realServer(codec)
 	if err != nil {
@@ -91,9 +107,28 @@ func run() error {
 	if err := errors.Join(theirs.Server.Prepare(corpus.Fixtures), ours.Prepare(corpus.Fixtures)); err != nil {
 		return err
 	}
-	report := &verdicts.Report{}
-	err = inParallel(suites, *workers, func(suite *cases.Suite) error { return judge(suite, theirs, ours, report) })
-	report.WriteDifferences(os.Stdout, verdicts.Listing{Aspects: strings.Split(*aspects, ","), ByMistake: *byMistake, Groups: *groups, Width: *width})
+	j := &judge{theirs: theirs, ours: ours, only: *only, twice: *twice}
+	if *documents {
+		return j.compareDocuments(t, *groups)
+	}
+	if *record {
+		j.recording = &recording.Recording{Version: filepath.Base(theirs.Directory), Fixtures: corpus.Fixtures}
+		if err := j.compareDocuments(t, *groups); err != nil {
+			return err
+		}
+	}
+	err = cases.InParallel(suites, *workers, j.run)
+	report := &j.report
+	if *record && err == nil {
+		err = errors.Join(j.recording.Save(filepath.Join(root, here, recordedFile)), recording.SaveKnown(filepath.Join(root, here, knownFile), report.Differences, reasons))
+	}
+	listing := verdicts.Listing{Aspects: strings.Split(*aspects, ","), ByMistake: *byMistake, Groups: *groups, Width: *width}
+	if !*explained {
+		listing.Hidden = reasons
+	}
+	report.WriteDifferences(os.Stdout, listing)
+	fmt.Println()
+	reasons.Write(os.Stdout, report.Differences)
 	fmt.Println()
 	report.WriteFigures(os.Stdout)
 	fmt.Printf("%d fields are in no example (-unreached lists them)\n", len(corpus.Unreached(selection.Kinds)))
@@ -101,65 +136,10 @@ func run() error {
 		slices.Sort(report.Invalid)
 		err = errors.Join(err, fmt.Errorf("the real server refuses examples:\n%s", strings.Join(report.Invalid, "\n")))
 	}
-	if !report.Total().Passes() {
+	if !report.Total().Passes() && !*record {
 		err = errors.Join(err, errors.New("the figures are outside of the limits"))
 	}
 	return errors.Join(err, withoutExamples(corpus, selection))
-}
-
-// judge runs a suite on both servers.
-func judge(suite *cases.Suite, theirs servers.Cached, ours *servers.Server, report *verdicts.Report) error {
-	if *only != "" {
-		suite.Cases = slices.DeleteFunc(suite.Cases, func(one *cases.Case) bool { return verdicts.ID(suite, one) != *only })
-		if len(suite.Cases) == 0 {
-			return nil
-		}
-	}
-	realReplies, err := theirs.Run(suite)
-	if err != nil {
-		return fmt.Errorf("the real server: %w", err)
-	}
-	ourReplies, err := ours.Run(suite.Setup, suite.Cases)
-	if err != nil {
-		return fmt.Errorf("our server: %w", err)
-	}
-	for i, one := range suite.Cases {
-		r, o := verdicts.Of(suite.Setup, one, realReplies[i]), verdicts.Of(suite.Setup, one, ourReplies[i])
-		report.Add(suite, one, r, o)
-		if *only != "" {
-			fmt.Printf("setup: %s\n", tree.Text(suite.Setup))
-			for step := range min(len(r), len(o)) {
-				fmt.Printf("\nstep %d: %s\nreal: %s\nours: %s\n", step, tree.Text(one.Requests[step]), tree.Text(r[step]), tree.Text(o[step]))
-			}
-		}
-	}
-	return nil
-}
-
-// inParallel runs the suites of each resource in order, and several resources at a time. A resource
-// ends at its first error.
-func inParallel(suites []*cases.Suite, workers int, run func(*cases.Suite) error) error {
-	byResource := map[string][]*cases.Suite{}
-	for _, suite := range suites {
-		byResource[suite.Resource] = append(byResource[suite.Resource], suite)
-	}
-	resources := tree.Keys(byResource)
-	failures := make([]error, len(resources))
-	slots := make(chan struct{}, workers)
-	var group sync.WaitGroup
-	for i, resource := range resources {
-		slots <- struct{}{}
-		group.Go(func() {
-			defer func() { <-slots }()
-			for _, suite := range byResource[resource] {
-				if failures[i] = run(suite); failures[i] != nil {
-					return
-				}
-			}
-		})
-	}
-	group.Wait()
-	return errors.Join(failures...)
 }
 
 func realServer(codec *protobuf.Codec) (theirs servers.Cached, err error) {

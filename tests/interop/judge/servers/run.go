@@ -92,7 +92,7 @@ func (s *session) do(request cases.Request) (Reply, error) {
 	ours := slices.Contains(s.created, path) || slices.Contains(s.outer, path)
 	if request.Method == "POST" && tree.String(reply.Body, "reason") == "AlreadyExists" && name == tree.String(request.Body, "metadata", "name") && !ours {
 		// An interrupted run has left the object behind.
-		if err := s.purge(path); err != nil {
+		if err := s.Purge(path); err != nil {
 			return reply, err
 		}
 		reply, err = s.attempt(request)
@@ -179,15 +179,15 @@ func (s *session) settle(path string, object any) error {
 func (s *session) clean() error {
 	for _, path := range slices.Backward(s.created) {
 		clear(s.read)
-		if err := s.purge(path); err != nil {
+		if err := s.Purge(path); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// purge removes an object, whatever finalizers it has.
-func (s *Server) purge(path string) error {
+// Purge removes an object, whatever finalizers it has.
+func (s *Server) Purge(path string) error {
 	var last Reply
 	for attempt := range 40 {
 		reply, err := s.send(cases.Request{Method: "DELETE", Path: path, Query: "gracePeriodSeconds=0&propagationPolicy=Background"}, nil)

@@ -23,8 +23,8 @@ type Report struct {
 	Invalid []string
 }
 
-// Add compares the verdicts of one case.
-func (r *Report) Add(suite *cases.Suite, one *cases.Case, real, ours []Verdict) {
+// Add compares the verdicts of one case. `describe`, if not nil, may rewrite each difference.
+func (r *Report) Add(suite *cases.Suite, one *cases.Case, real, ours []Verdict, describe func(*Difference)) {
 	r.mutex.Lock()
 	defer r.mutex.Unlock()
 	if r.byKind == nil {
@@ -33,7 +33,12 @@ func (r *Report) Add(suite *cases.Suite, one *cases.Case, real, ours []Verdict) 
 	if r.byKind[one.Kind] == nil {
 		r.byKind[one.Kind] = &Tally{}
 	}
-	r.Differences = append(r.Differences, r.byKind[one.Kind].Compare(suite, one, real, ours)...)
+	for _, d := range r.byKind[one.Kind].Compare(suite, one, real, ours) {
+		if describe != nil {
+			describe(&d)
+		}
+		r.Differences = append(r.Differences, d)
+	}
 	if step := slices.IndexFunc(real, func(v Verdict) bool { return !v.accepted() }); step >= 0 && one.Phase == "example" {
 		r.Invalid = append(r.Invalid, fmt.Sprintf("%s, %s %s: %.600s", one.Source, one.Requests[step].Method, path.Base(one.Requests[step].Path), real[step].summary()))
 	}
@@ -88,6 +93,8 @@ func (r *Report) WriteFigures(out io.Writer) {
 // Listing says which differences to write, and how.
 type Listing struct {
 	Aspects []string
+	// Hidden are the reasons whose differences are not listed.
+	Hidden Reasons
 	// ByMistake groups by kind, field and type of mistake, instead of by cause.
 	ByMistake bool
 	// Groups is the most groups of each aspect; Width is the most characters of a line.
@@ -99,7 +106,7 @@ func (r *Report) WriteDifferences(out io.Writer, listing Listing) {
 	for _, aspect := range listing.Aspects {
 		groups := map[string][]Difference{}
 		for _, d := range r.Differences {
-			if key := d.Cause; d.Aspect == aspect {
+			if key := d.Cause; d.Aspect == aspect && listing.Hidden.Of(d) == Open {
 				if listing.ByMistake {
 					key = strings.Join([]string{d.Case.Kind, d.Case.Phase, d.Case.Field, d.Case.Mistake}, " ")
 				}
