@@ -71,7 +71,7 @@ func (c *Corpus) design(random *rand.Rand, kind string) (*Corpus, *example) {
 
 	resource := &tables.Resource{Group: "judge.example.com", Version: "v1", Name: strings.ToLower(kind) + "s", Kind: kind, Namespaced: random.IntN(4) > 0, Verbs: []string{"get", "patch"}}
 	resource.Subresources = []string{"status", "scale"}[:random.IntN(3)]
-	own := &Corpus{tables: c.tables, examples: map[string][]*example{}, donors: map[string][]any{}}
+	own := &Corpus{tables: c.tables, examples: map[string][]*example{}, donors: map[string][]any{}, vocabularies: c.vocabularies}
 	for i := range 3 {
 		object := named(resource.APIVersion(), kind, "thing")
 		object["spec"], object["status"] = spec.value(), status.value()

@@ -20,6 +20,8 @@ type Corpus struct {
 	examples map[string][]*example
 	// donors has the distinct values that examples give to each `type.field`.
 	donors map[string][]any
+	// vocabularies caches the words of each `type.field`.
+	vocabularies map[string]*pool
 	// Fixtures create what examples refer to.
 	Fixtures []Request
 }
@@ -32,6 +34,8 @@ type example struct {
 	subresource string
 	object      any
 	sites       []*site
+	// grafted examples are generated, and may be invalid.
+	grafted bool
 }
 
 // bodies are kinds that are posted to a subresource of an object of another kind.
@@ -43,8 +47,8 @@ var bodies = map[string][2]string{
 
 // Load reads GROUP/KIND.yaml and fixtures/*.yaml in a directory.
 func Load(t *tables.Tables, directory string) (*Corpus, error) {
-	c := &Corpus{tables: t, examples: map[string][]*example{}, donors: map[string][]any{}}
-	for _, name := range []string{Namespace, Namespace + "-limitranges", Namespace + "-resourcequotas"} {
+	c := &Corpus{tables: t, examples: map[string][]*example{}, donors: map[string][]any{}, vocabularies: map[string]*pool{}}
+	for _, name := range []string{Namespace, Namespace + "-limitranges", Namespace + "-resourcequotas", Namespace + "-poddisruptionbudgets"} {
 		c.Fixtures = append(c.Fixtures, Request{Method: "POST", Path: "/api/v1/namespaces", Body: named("v1", "Namespace", name)})
 	}
 	files, _ := filepath.Glob(filepath.Join(directory, "*", "*.yaml"))
@@ -121,17 +125,20 @@ func (e *example) name() string { return tree.String(e.object, "metadata", "name
 func (e *example) path() string { return e.collection() + "/" + e.name() }
 
 // shared names what the example's cases need for themselves. Services get their addresses from
-// ServiceCIDRs, and record them as IPAddresses.
+// ServiceCIDRs, and record them as IPAddresses. Reviews depend on roles and bindings.
 func (e *example) shared() string {
 	if e.resource.Name == "servicecidrs" || e.resource.Name == "ipaddresses" {
 		return "services"
+	}
+	if strings.HasSuffix(e.resource.Group, "authorization.k8s.io") {
+		return "roles"
 	}
 	return e.resource.Name
 }
 
 // collection gives kinds that act on their whole namespace a namespace of their own.
 func (e *example) collection() string {
-	if e.resource.Name == "limitranges" || e.resource.Name == "resourcequotas" {
+	if slices.Contains([]string{"limitranges", "resourcequotas", "poddisruptionbudgets"}, e.resource.Name) {
 		return e.resource.Collection(Namespace + "-" + e.resource.Name)
 	}
 	return e.resource.Collection(Namespace)

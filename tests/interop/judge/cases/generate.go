@@ -31,6 +31,7 @@ const (
 	shareRequests  = 0.04
 	sharePatches   = 0.12
 	shareCombined  = 0.08
+	shareReversed  = 0.25
 	shareStored    = 0.12
 	shareProtobuf  = 0.15
 )
@@ -103,7 +104,7 @@ func (c *Corpus) ofKind(kind string, selection Selection, count int) (suites []*
 	}
 	generate("sequence", shareSequences, c.sequence)
 	generate("request", shareRequests, c.awkward)
-	return append(suites, c.withMistakes(examples, selection, max(count-len(suites), count/2))...)
+	return append(suites, c.withMistakes(slices.Concat(examples, c.grafts(examples, selection)), selection, max(count-len(suites), count/2))...)
 }
 
 // valid returns the case that writes an example as it is, and reads it back.
@@ -192,6 +193,9 @@ func (c *Corpus) withMistakes(examples []*example, selection Selection, count in
 	return suites
 }
 
+// plausibleMistakes are those that often leave an object valid.
+var plausibleMistakes = regexp.MustCompile(`^(added|removed|flipped|off by one|enum|well-known)|another example`)
+
 func (c *Corpus) build(chosen candidate, selection Selection) *Suite {
 	random := rand.New(rand.NewPCG(chosen.hash, 0))
 	e, p := chosen.example, chosen.phase
@@ -218,6 +222,11 @@ func (c *Corpus) build(chosen candidate, selection Selection) *Suite {
 		media = p.request.Media
 	}
 	suite := p.suite(e, edits, stored, media, query)
+	if media == "" && plausibleMistakes.MatchString(name) && random.Float64() < shareReversed {
+		if reversed := p.reversed(e, edits); reversed != nil {
+			suite, name = reversed, name+", reversed"
+		}
+	}
 	suite.Cases[0].Field, suite.Cases[0].Mistake = chosen.site.general, name
 	return suite
 }

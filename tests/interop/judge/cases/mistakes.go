@@ -34,6 +34,14 @@ func (c *Corpus) mistakes(s *site) []mistake {
 			return list
 		}
 	}
+	if s.typeName == "string" {
+		one(1.5, "enum", c.tables.Enums[strings.TrimSuffix(s.field, "[]")]...)
+		if c.vocabularies[s.field] == nil {
+			words := vocabulary(s.field)
+			c.vocabularies[s.field] = &words
+		}
+		add(min(float64(len(c.vocabularies[s.field].values))/3, 3), *c.vocabularies[s.field])
+	}
 	if !s.present {
 		one(1.5, "added", c.donors[s.field]...)
 		one(0.4, "added empty", c.zero(s.typeName))

@@ -25,6 +25,9 @@ func (c *Corpus) phases(e *example) []*phase {
 	if e.subresource != "" {
 		return []*phase{{e.subresource, []Request{e.parent()}, e.create(), e.path(), e.sites, always}}
 	}
+	if e.grafted {
+		return []*phase{{"create", nil, e.create(), e.path(), e.sites, func(*site) float64 { return 0.15 }}}
+	}
 	if !e.resource.Has("get") {
 		return []*phase{{"create", nil, e.create(), "", e.sites, always}}
 	}

@@ -60,6 +60,11 @@ func (c *Corpus) awkward(random *rand.Rand, e *example, others []*example) *Suit
 	if e.resource.Kind == "CustomResourceDefinition" || len(text) > 20_000 {
 		delete(choices, "after a client-side apply")
 	}
+	if tree.Has(body, "data") && e.resource.Group == "" {
+		// 1 MiB is the limit, and the data of a secret are counted after decoding.
+		data := tree.Map{"a": letters(pick(random, []int{1 << 20, 1<<20 + 4, 1398100, 1398104}))}
+		choices["data at the limit"] = []Request{{Method: "POST", Path: create.Path, Query: dryRun, Body: tree.Edited(body, set(data, "data"))}}
+	}
 	name := pick(random, tree.Keys(choices))
 	return &Suite{Resource: e.shared(), Cases: []*Case{{Kind: e.kind, Phase: "request", Mistake: name, Source: e.source, Requests: choices[name]}}}
 }

@@ -34,8 +34,9 @@ func domain(length int) string {
 var (
 	names = words("name", "Not Valid!", "UPPER", "under_score", "a.b", "-a", "a-", "1a", "123", "a/b", "a/b/c", "example.com/a", "a:b", "*", ".", "..",
 		"a%b", " a", "a ", "é", "a=b", "a,b", "a\nb", "a--b", "a.", "other")
-	lengths = words("length", letters(16), letters(53), letters(63), letters(64), domain(64), domain(129), domain(253), domain(254), letters(257), letters(1025), letters(4097))
-	keys    = words("key", "", "Not Valid!", "UPPER", "a/b/c", "/a", "a/", "Example.com/a", "example.com/a", "kubernetes.io/a", "a.k8s.io/b", "-a", "a_b.c", ".", "..", "..a", "1", "other",
+	lengths = words("length", letters(16), letters(53), letters(63), letters(64), domain(64), domain(129), domain(253), domain(254), letters(257), letters(1025), letters(4097),
+		letters(128), letters(256), letters(513), letters(1024), letters(10241), letters(32769), strings.Repeat("é", 40), strings.Repeat("é", 100), strings.Repeat("é", 600))
+	keys = words("key", "", "Not Valid!", "UPPER", "a/b/c", "/a", "a/", "Example.com/a", "example.com/a", "kubernetes.io/a", "a.k8s.io/b", "-a", "a_b.c", ".", "..", "..a", "1", "other",
 		letters(63), letters(64), domain(254), domain(254)+"/a", "example.com/"+letters(64))
 	resourceNames = words("resource name", "cpu", "memory", "storage", "ephemeral-storage", "pods", "hugepages-2Mi", "hugepages-x", "example.com/gpu", "requests.cpu", "limits.memory",
 		"requests.example.com/gpu", "count/pods", "kubernetes.io/x", "gpu")

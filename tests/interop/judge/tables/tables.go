@@ -3,6 +3,7 @@
 package tables
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -26,7 +27,9 @@ type Tables struct {
 	Kinds map[string]string
 	// Structs maps a type to its fields as declared, with inlined structs as one field.
 	Structs map[string][]Field
-	flat    map[string][]Field
+	// Enums maps `type.field` to the values that OpenAPI allows.
+	Enums map[string][]any
+	flat  map[string][]Field
 }
 
 // Resource is a resource in one version.
@@ -56,10 +59,10 @@ func Load(root string) (*Tables, error) {
 	if len(found) != 1 {
 		return nil, fmt.Errorf("%s has %d files crates/kubernetes/*/data/resources.tsv, not one", root, len(found))
 	}
-	t := &Tables{Kinds: map[string]string{}, Structs: map[string][]Field{}, flat: map[string][]Field{}}
-	for name, add := range map[string]func(map[string]string){"fields": t.addField, "kinds": t.addKind, "resources": t.addResource} {
+	t := &Tables{Kinds: map[string]string{}, Enums: map[string][]any{}, Structs: map[string][]Field{}, flat: map[string][]Field{}}
+	for name, add := range map[string]func(map[string]string){"fields": t.addField, "kinds": t.addKind, "resources": t.addResource, "schemas": t.addEnum} {
 		rows, err := Rows(filepath.Join(filepath.Dir(found[0]), name+".tsv"))
-		if err != nil {
+		if err != nil && name != "schemas" {
 			return nil, err
 		}
 		for _, row := range rows {
@@ -97,6 +100,13 @@ func (t *Tables) addField(row map[string]string) {
 	t.Structs[row["type"]] = append(t.Structs[row["type"]], Field{
 		Owner: row["type"], Name: row["field"], Type: name, Pointer: pointer, Number: number, MergeKey: row["patchMergeKey"],
 	})
+}
+
+func (t *Tables) addEnum(row map[string]string) {
+	var values []any
+	if json.Unmarshal([]byte(row["enum"]), &values) == nil {
+		t.Enums[row["type"]+"."+row["field"]] = values
+	}
 }
 
 func (t *Tables) addKind(row map[string]string) {

@@ -144,7 +144,7 @@ var (
 	clusterIPs = regexp.MustCompile(`\b10\.0\.\d+\.\d+\b`)
 	nodePorts  = regexp.MustCompile(`\b3[0-2]\d{3}\b`)
 	revisions  = regexp.MustCompile(`((?i:resourceVersion)(?: in \w+(?: meta)?)?[\\":( ]+)\d{2,}`)
-	pointers   = regexp.MustCompile(`0x[\da-f]{8,}`)
+	pointers   = regexp.MustCompile(`0x[\da-f]{8,}|selfType\d+`)
 )
 
 func (m mask) text(text string) string {
