@@ -149,13 +149,14 @@ func Controlled(object any) bool {
 // settle waits until the server's own controllers have seen a new object. It gives up silently:
 // what they have left undone shows in the replies.
 func (s *session) settle(path string, object any) error {
-	if !Controlled(object) {
+	isService := tree.String(object, "kind") == "APIService"
+	if !Controlled(object) || isService && s.ignoresServices.Load() {
 		return nil
 	}
 	settled := func() (bool, error) {
 		reply, err := s.get(path)
 		conditions := tree.Text(tree.At(reply.Body, "status", "conditions"))
-		if tree.String(object, "kind") == "APIService" || err != nil {
+		if isService || err != nil {
 			return conditions != "null", err
 		}
 		for _, version := range tree.List(object, "spec", "versions") {
@@ -173,6 +174,7 @@ func (s *session) settle(path string, object any) error {
 		}
 		time.Sleep(pause)
 	}
+	s.ignoresServices.CompareAndSwap(false, isService)
 	return nil
 }
 

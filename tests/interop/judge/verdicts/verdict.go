@@ -144,7 +144,9 @@ var (
 	clusterIPs = regexp.MustCompile(`\b10\.0\.\d+\.\d+\b`)
 	nodePorts  = regexp.MustCompile(`\b3[0-2]\d{3}\b`)
 	revisions  = regexp.MustCompile(`((?i:resourceVersion)(?: in \w+(?: meta)?)?[\\":( ]+)\d{2,}`)
-	pointers   = regexp.MustCompile(`0x[\da-f]{8,}|selfType\d+`)
+	// The server's own writes have the name of its program file as their manager.
+	programs = regexp.MustCompile(`kube-apiserver-\d+(\.\d+)*`)
+	pointers = regexp.MustCompile(`0x[\da-f]{8,}|selfType\d+`)
 )
 
 func (m mask) text(text string) string {
@@ -153,6 +155,9 @@ func (m mask) text(text string) string {
 	}
 	if m.service {
 		text = clusterIPs.ReplaceAllStringFunc(text, m.unlessSent("<address>"))
+	}
+	if strings.Contains(text, "kube-apiserver-") {
+		text = programs.ReplaceAllString(text, "kube-apiserver")
 	}
 	if len(text) < 20 || strings.Count(text, "-") < 2 {
 		return text
