@@ -86,6 +86,9 @@ func (c *Corpus) design(random *rand.Rand, kind string) (*Corpus, *example) {
 	}
 	definition := &example{kind: definitionKind, source: kind, resource: c.tables.Resource("apiextensions.k8s.io/v1", "CustomResourceDefinition")}
 	definition.object = define(random, resource, root)
+	for _, e := range own.examples[CustomKind] {
+		e.secondVersion = tree.Has(definition.object, "spec", "versions", 1)
+	}
 	return own, definition
 }
 

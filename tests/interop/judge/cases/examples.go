@@ -36,6 +36,8 @@ type example struct {
 	sites       []*site
 	// grafted examples are generated, and may be invalid.
 	grafted bool
+	// secondVersion says that a custom resource is also served as v2.
+	secondVersion bool
 }
 
 // bodies are kinds that are posted to a subresource of an object of another kind.

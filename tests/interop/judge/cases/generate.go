@@ -113,7 +113,7 @@ func (e *example) valid() *Suite {
 	if e.subresource != "" {
 		requests = []Request{e.parent(), e.create()}
 	} else if e.resource.Has("get") {
-		requests = append(append([]Request{e.harmless().create()}, e.parts()...), get(e.path()))
+		requests = slices.Concat([]Request{e.harmless().create()}, e.parts(), e.readBack())
 	}
 	return &Suite{Resource: e.shared(), Cases: []*Case{{Kind: e.kind, Phase: "example", Source: e.source, Requests: requests}}}
 }
@@ -216,7 +216,7 @@ func (c *Corpus) build(chosen candidate, selection Selection) *Suite {
 	} else if strings.Contains(name, "field") {
 		query = pick(random, []string{"", "fieldValidation=Strict", "fieldValidation=Ignore"})
 	}
-	stored := random.Float64() < shareStored
+	stored := random.Float64() < shareStored || e.twin() != "" && random.IntN(3) == 0
 	if media == "" && random.Float64() < sharePatches && e.subresource == "" && e.resource.Has("patch") {
 		p = p.asPatch(e, edits)
 		media = p.request.Media

@@ -1,6 +1,7 @@
 package cases
 
 import (
+	"slices"
 	"strings"
 
 	"mainstay.dev/tests/interop/judge/tree"
@@ -12,9 +13,7 @@ type phase struct {
 	setup []Request
 	// request is valid until a mistake's edits are added.
 	request Request
-	// readBack is the path of the object that the request changes; empty if nothing is stored.
-	readBack string
-	sites    []*site
+	sites   []*site
 	// weight says how often a site is chosen in this phase.
 	weight func(s *site) float64
 }
@@ -23,13 +22,13 @@ type phase struct {
 func (c *Corpus) phases(e *example) []*phase {
 	always := func(*site) float64 { return 1 }
 	if e.subresource != "" {
-		return []*phase{{e.subresource, []Request{e.parent()}, e.create(), e.path(), e.sites, always}}
+		return []*phase{{e.subresource, []Request{e.parent()}, e.create(), e.sites, always}}
 	}
 	if e.grafted {
-		return []*phase{{"create", nil, e.create(), e.path(), e.sites, func(*site) float64 { return 0.15 }}}
+		return []*phase{{"create", nil, e.create(), e.sites, func(*site) float64 { return 0.15 }}}
 	}
 	if !e.resource.Has("get") {
-		return []*phase{{"create", nil, e.create(), "", e.sites, always}}
+		return []*phase{{"create", nil, e.create(), e.sites, always}}
 	}
 	// weights gives one weight to the sites below a path, and another to the rest.
 	weights := func(general string, inside, outside float64) func(*site) float64 {
@@ -46,29 +45,29 @@ func (c *Corpus) phases(e *example) []*phase {
 	created := []Request{stored.create()}
 	complete := append(created[:1:1], stored.parts()...)
 	phases := []*phase{
-		{"create", nil, e.create(), path, e.sites, weights("status", 0, 1)},
-		{"update", created, put(path, ""), path, e.sites, weights("status", 0, 0.35)},
-		{"update", complete, put(path, ""), path, e.sites, weights("status", 0.02, 0.2)},
+		{"create", nil, e.create(), e.sites, weights("status", 0, 1)},
+		{"update", created, put(path, ""), e.sites, weights("status", 0, 0.35)},
+		{"update", complete, put(path, ""), e.sites, weights("status", 0.02, 0.2)},
 	}
 	for _, part := range e.parts() {
 		subresource := part.Path[len(path)+1:]
 		general := part.Edits[0].Path.String()
 		phases = append(phases,
-			&phase{subresource, created, part, path, e.sites, weights(general, 0.8, 0.01)},
-			&phase{subresource, complete, put(path, subresource), path, e.sites, weights(general, 0.6, 0.02)})
+			&phase{subresource, created, part, e.sites, weights(general, 0.8, 0.01)},
+			&phase{subresource, complete, put(path, subresource), e.sites, weights(general, 0.6, 0.02)})
 	}
 	if status := tree.At(e.object, "status"); status != nil {
 		whole := e.create()
 		whole.Edits = []tree.Edit{set(status, "status")}
-		phases = append(phases, &phase{"create", nil, whole, path, e.sites, weights("status", 0.1, 0)})
+		phases = append(phases, &phase{"create", nil, whole, e.sites, weights("status", 0.1, 0)})
 	} else if e.resource.Has("status") {
-		phases = append(phases, &phase{"status", created, put(path, "status"), path, e.sites, weights("status", 0.5, 0.01)})
+		phases = append(phases, &phase{"status", created, put(path, "status"), e.sites, weights("status", 0.5, 0.01)})
 	}
 	if e.resource.Has("finalize") {
-		phases = append(phases, &phase{"finalize", created, put(path, "finalize"), path, e.sites, weights("spec", 1, 0.1)})
+		phases = append(phases, &phase{"finalize", created, put(path, "finalize"), e.sites, weights("spec", 1, 0.1)})
 	}
 	if e.resource.Has("resize") {
-		phases = append(phases, &phase{"resize", complete, put(path, "resize"), path, e.sites, func(s *site) float64 {
+		phases = append(phases, &phase{"resize", complete, put(path, "resize"), e.sites, func(s *site) float64 {
 			if s.under("spec") && (strings.Contains(s.general, ".resources") || strings.Contains(s.general, ".resizePolicy")) {
 				return 1
 			}
@@ -78,7 +77,7 @@ func (c *Corpus) phases(e *example) []*phase {
 	if e.resource.Has("scale") {
 		scale := tree.Literal(`{"metadata":{"name":"x"},"spec":{"replicas":2},"status":{"replicas":0}}`)
 		scaleSites := sites(c.tables, c.tables.Kinds["autoscaling/v1/Scale"], scale)
-		phases = append(phases, &phase{"scale", created, put(path+"/scale", ""), path, scaleSites, weights("spec", 1, 0.1)})
+		phases = append(phases, &phase{"scale", created, put(path+"/scale", ""), scaleSites, weights("spec", 1, 0.1)})
 	}
 	return phases
 }
@@ -106,12 +105,14 @@ func (p *phase) suite(e *example, edits []tree.Edit, stored bool, media, query s
 	one := &Case{Kind: e.kind, Phase: p.name, Source: e.source}
 	suite := &Suite{Resource: e.shared(), Cases: []*Case{one}}
 	switch {
-	case p.readBack == "":
+	case !e.resource.Has("get"):
 		one.Requests = []Request{request}
 	case stored && storable(e, request):
-		readBack := get(p.readBack)
-		readBack.Media = media
-		one.Requests = append(p.setup[:len(p.setup):len(p.setup)], request, readBack)
+		readBack := e.readBack()
+		if media == Protobuf {
+			readBack[0].Media = media
+		}
+		one.Requests = slices.Concat(p.setup, []Request{request}, readBack)
 	default:
 		suite.Setup, one.Requests = p.setup, []Request{request.with(dryRun)}
 	}

@@ -30,6 +30,9 @@ func (c *Corpus) sequence(random *rand.Rand, e *example, others []*example) *Sui
 		requests[0] = s.patch(ApplyPatch, "", s.body)
 	}
 	steps := []func() Request{s.update, s.replace, s.apply, s.apply, s.applyPart, s.applyPart, s.mergePatch, s.strategicPatch, s.strategicPatch, s.jsonPatch, s.status, s.scale, s.finalizer}
+	if e.twin() != "" {
+		steps = append(steps, s.throughTwin, s.throughTwin, s.throughTwin)
+	}
 	for range 2 + random.IntN(4) {
 		request := pick(random, steps)()
 		if random.IntN(8) == 0 || !storable(e, request) {
@@ -37,7 +40,7 @@ func (c *Corpus) sequence(random *rand.Rand, e *example, others []*example) *Sui
 		}
 		requests = append(requests, request)
 	}
-	requests = append(requests, get(e.path()))
+	requests = append(requests, e.readBack()...)
 	if e.resource.Kind != "CustomResourceDefinition" {
 		requests = append(requests, s.deletion(), get(e.path()))
 		if random.IntN(2) == 0 {
@@ -88,6 +91,17 @@ func (s *story) change() tree.Edit {
 }
 
 func (s *story) update() Request { return put(s.e.path(), "", s.change()).with(s.manager()) }
+
+// throughTwin writes the object in another version.
+func (s *story) throughTwin() Request {
+	label := set(pick(s.random, []string{"a", "b"}), "metadata", "labels", "x")
+	if s.random.IntN(2) == 0 {
+		return put(s.e.twin(), "", label).with(s.manager())
+	}
+	request := s.patch(MergePatch, "", tree.Edited(nil, label))
+	request.Path = s.e.twin()
+	return request
+}
 
 // replace writes the object without having read it.
 func (s *story) replace() Request {
