@@ -1,6 +1,6 @@
 //! Writes a list object by object, so that it needs little more memory than its reply.
 //!
-//! Built-in kinds are copied from their stored bytes. Other objects are decoded one at a time.
+//! Objects are copied from their stored bytes where possible. Otherwise they are decoded one at a time.
 
 use bytes::Bytes;
 use kube_storage::Entry;
@@ -25,8 +25,8 @@ const ITEMS: u32 = 2;
 pub(crate) struct ListWriter<'r> {
     resource: &'r Resource,
     form: Form,
-    /// The type of the objects, if they can be copied.
-    copied: Option<TypeId>,
+    /// Whether stored bytes can be copied.
+    copies: bool,
     pieces: Vec<Bytes>,
     out: Vec<u8>,
     is_empty: bool,
@@ -37,12 +37,9 @@ pub(crate) struct ListWriter<'r> {
 impl<'r> ListWriter<'r> {
     pub(crate) fn new(resource: &'r Resource, form: Form, keeps: bool) -> ListWriter<'r> {
         let is_plain = form.media == Media::Protobuf || (form.media == Media::Json && !form.pretty);
-        let copied = match resource.schema {
-            Schema::BuiltIn(id) if is_plain && form.view == View::Whole && !keeps => Some(id),
-            _ => None,
-        };
+        let copies = is_plain && form.view == View::Whole && !keeps && resource.converter.is_none();
         let kept = keeps.then(Vec::new);
-        ListWriter { resource, form, copied, pieces: Vec::new(), out: Vec::new(), is_empty: true, kept }
+        ListWriter { resource, form, copies, pieces: Vec::new(), out: Vec::new(), is_empty: true, kept }
     }
 
     /// Adds an object. `converted` is its form in the requested version, if a webhook was needed for that.
@@ -54,12 +51,17 @@ impl<'r> ListWriter<'r> {
         if !std::mem::take(&mut self.is_empty) && self.form.media == Media::Json {
             self.out.push(b',');
         }
-        match (self.copied, self.form.media) {
-            (Some(id), Media::Protobuf) => {
-                put_bytes(&mut self.out, ITEMS, &codec::message(resource, id, bytes, revision)?)
+        match &resource.schema {
+            Schema::BuiltIn(id) if self.copies && self.form.media == Media::Protobuf => {
+                put_bytes(&mut self.out, ITEMS, &codec::message(resource, *id, bytes, revision)?)
             }
-            (Some(id), _) => codec::put_json(resource, id, bytes, revision, false, &mut self.out)?,
-            (None, _) => {
+            Schema::Custom(_) if self.copies => {
+                codec::put_whole_json(resource, bytes, revision, &mut self.out)?
+            }
+            Schema::BuiltIn(id) if self.copies => {
+                codec::put_json(resource, *id, bytes, revision, false, &mut self.out)?
+            }
+            _ => {
                 let object = converted.map_or_else(|| codec::load(resource, bytes, revision), Ok)?;
                 let item = view::item(resource, self.form, object);
                 self.write(&item)?;
@@ -168,7 +170,8 @@ mod tests {
     fn lists_in_pieces_equal_whole_lists() {
         let catalog = Catalog::built_in();
         let maps = catalog.resource("", "v1", "configmaps").unwrap();
-        let map = json!({"metadata": {"name": "a"}, "data": {"text": "one\n  two\n", "long": "x".repeat(PIECE_BYTES / 2)}});
+        let map =
+            json!({"metadata": {}, "data": {"text": "one\n  two\n", "long": "x".repeat(PIECE_BYTES / 2)}});
         let (value, revision) = (codec::store(maps, &map).unwrap().into(), Revision(7));
         let entry = Entry {
             key: "a".into(),

@@ -50,8 +50,7 @@ impl Selector {
         // Built-in kinds with selectable fields of their own list all of them.
         let lists_all = !resource.selectable.is_empty() && matches!(resource.schema, Schema::BuiltIn(_));
         for Term { path, .. } in &fields {
-            let known = path == "metadata.name"
-                || (path == "metadata.namespace" && (resource.namespaced || !lists_all));
+            let known = path == "metadata.name" || (path == "metadata.namespace" && !lists_all);
             if !known && !resource.selectable.contains(path) {
                 let is_plain =
                     resource.selectable.is_empty() && matches!(resource.schema, Schema::BuiltIn(_));

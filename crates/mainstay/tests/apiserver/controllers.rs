@@ -1,6 +1,9 @@
 //! Tests garbage collection, quotas and limits.
 
-use std::process::{Command, Stdio};
+use std::{
+    os::unix::process::CommandExt,
+    process::{Command, Stdio},
+};
 
 use serde_json::{Value, json};
 
@@ -168,4 +171,31 @@ fn two_servers_keep_one_quota(api: &Api) {
     assert_eq!(made, 5, "the quota allows 5");
     let used = || api.get(&format!("{FEW}/resourcequotas/limit")).1["status"]["used"].clone();
     until(|| (used() == json!({"configmaps": "5"})).then_some(()));
+}
+
+#[test]
+fn a_variable_turns_the_controllers_of_kube_apiserver_on() {
+    let start = |dir: &std::path::Path, value: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_mainstay"));
+        command
+            .arg0("kube-apiserver")
+            .env("MAINSTAY_CONTROLLERS", value)
+            .current_dir(dir)
+            .stdout(Stdio::piped());
+        command.args(["--bind-address=127.0.0.1", "--secure-port=0", "--authorization-mode=RBAC"]);
+        command.args(["--data-dir=data", "--write-kubeconfig=config"]).spawn().unwrap()
+    };
+    let dir = tempfile::tempdir().unwrap();
+    assert!(!start(dir.path(), "please").wait().unwrap().success());
+    let mut api =
+        Api { child: start(dir.path(), ""), address: String::new(), dir, flags: Vec::new() }.ready();
+    let owner = map(&api, "owner", &[]);
+    map(&api, "dependent", &[&owner]);
+    assert_eq!(api.admin_asks("DELETE", &format!("{MAPS}/owner"), "json", &Value::Null).0, 200);
+    let account = "/api/v1/namespaces/default/serviceaccounts/default";
+    assert_eq!((is_gone(&api, "dependent"), api.get(account).0), (None, 404));
+    api.stop();
+    api.child = start(api.dir.path(), "true");
+    let api = api.ready();
+    until(|| is_gone(&api, "dependent").filter(|()| api.get(account).0 == 200));
 }

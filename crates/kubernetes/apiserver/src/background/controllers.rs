@@ -390,5 +390,6 @@ impl Controllers {
 
 /// Only metadata and the phase are used, which are the same in all versions.
 fn load(resource: &Resource, bytes: &[u8]) -> Option<Value> {
-    codec::glance(resource, bytes, 0, &["metadata", "status"]).ok()
+    let names = if resource.definition.is_some() { &["metadata"][..] } else { &["metadata", "status"] };
+    codec::glance(resource, bytes, 0, names).ok()
 }

@@ -11,8 +11,8 @@ use crate::{
 };
 
 /// Limits of a light request, in bytes: its body, and each set of stored objects that it reads.
-const BODY_MAX: usize = 16 << 10;
-const STORED_MAX: usize = 32 << 10;
+const BODY_MAX: usize = 8 << 10;
+const STORED_MAX: usize = 16 << 10;
 /// The most that the sizes of a custom object and of its definition may give when multiplied. Each part of a schema, such
 /// as a default, can apply to each part of the object.
 const SCHEMA_WORK_MAX: usize = 2 << 20;

@@ -2,11 +2,12 @@
 
 use std::borrow::Cow;
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::{
     envelope::{MAGIC, envelope, open_envelope, parts_of},
     json_line,
+    members::{self, is_named, is_settled, members},
 };
 use crate::{
     catalog::{Encoding, Resource, Schema, api_version},
@@ -143,6 +144,40 @@ pub fn put_json(
     serde_json::to_writer(out, &object).map_err(Status::internal)
 }
 
+/// Appends a stored object of any kind as JSON, with its kind and version. It must not need a conversion webhook.
+///
+/// # Errors
+/// As for [`load`].
+pub fn put_whole_json(resource: &Resource, bytes: &[u8], revision: i64, out: &mut Vec<u8>) -> Result<()> {
+    let schema = match &resource.schema {
+        Schema::BuiltIn(id) => return put_json(resource, *id, bytes, revision, true, out),
+        Schema::Custom(schema) => schema,
+    };
+    let plain = opened(resource, bytes)?;
+    let mut copied = || {
+        str::from_utf8(&plain).ok()?;
+        let members = members(&plain).filter(|_| is_settled(&schema.root, &plain))?;
+        let (_, metadata) = members.iter().find(|member| is_named(member, "metadata"))?;
+        let mut metadata: Map<String, Value> = serde_json::from_slice(metadata).ok()?;
+        metadata.insert("resourceVersion".to_owned(), revision.to_string().into());
+        let texts = [resource.api_version().into(), resource.kind.as_str().into(), Value::Object(metadata)]
+            .map(|own| own.to_string());
+        let own = [&b"\"apiVersion\""[..], b"\"kind\"", b"\"metadata\""]
+            .into_iter()
+            .zip(texts.iter().map(String::as_bytes));
+        let others = members.into_iter().filter(|member| !COMMON.iter().any(|name| is_named(member, name)));
+        members::write(own.chain(others), out);
+        Some(())
+    };
+    match copied() {
+        Some(()) => Ok(()),
+        None => serde_json::to_writer(out, &load(resource, bytes, revision)?).map_err(Status::internal),
+    }
+}
+
+/// The fields that all objects have.
+const COMMON: [&str; 3] = ["apiVersion", "kind", "metadata"];
+
 /// Decodes only the given fields of a stored object, or all fields if `names` is empty. `managedFields` are left out.
 ///
 /// # Errors
@@ -158,7 +193,17 @@ pub fn glance(resource: &Resource, bytes: &[u8], revision: i64, names: &[&str]) 
         set(&mut object, "apiVersion", resource.api_version());
         return Ok(object);
     }
-    load(resource, bytes, revision)
+    // Other built-in kinds may need all their fields for a conversion.
+    let is_json = resource.storage.encoding == Encoding::Json && !names.is_empty();
+    let Some(all) = is_json.then(|| members(&plain)).flatten() else {
+        return decode(resource, &plain, revision);
+    };
+    let mut part = Vec::new();
+    members::write(
+        all.into_iter().filter(|member| names.iter().chain(&COMMON).any(|name| is_named(member, name))),
+        &mut part,
+    );
+    decode(resource, &part, revision)
 }
 
 /// Whether a custom resource is stored in another version than new ones.
@@ -179,8 +224,12 @@ pub fn has_old_version(resource: &Resource, bytes: &[u8]) -> Result<bool> {
 /// # Errors
 /// `InternalError` when the bytes cannot be decoded.
 pub fn load(resource: &Resource, bytes: &[u8], revision: i64) -> Result<Value> {
+    decode(resource, &opened(resource, bytes)?, revision)
+}
+
+/// Like [`load`], for bytes that are not encrypted.
+fn decode(resource: &Resource, bytes: &[u8], revision: i64) -> Result<Value> {
     let version = resource.api_version();
-    let bytes = &*opened(resource, bytes)?;
     let mut object = if bytes.starts_with(MAGIC) {
         open_envelope(bytes, &resource.kind, &version, usize::MAX)
     } else {

@@ -107,13 +107,13 @@ impl Encoder {
         converted: Option<Value>,
     ) -> Result<Bytes> {
         let (resource, bytes, revision) = (&*self.resource, &object.value[..], revision.0);
-        if let (View::Whole, Schema::BuiltIn(id)) = (self.form.view, &resource.schema) {
-            if self.form.media == Media::Protobuf {
+        if self.form.view == View::Whole && converted.is_none() {
+            if let (Media::Protobuf, Schema::BuiltIn(id)) = (self.form.media, &resource.schema) {
                 let message = codec::message(resource, *id, bytes, revision)?;
                 return codec::write_message_event(resource, kind, &message).map(Bytes::from);
             }
             let mut event = format!("{{\"type\":{kind:?},\"object\":").into_bytes();
-            codec::put_json(resource, *id, bytes, revision, true, &mut event)?;
+            codec::put_whole_json(resource, bytes, revision, &mut event)?;
             event.extend_from_slice(b"}\n");
             return Ok(event.into());
         }

@@ -1,0 +1,211 @@
+package main
+
+import (
+	"bufio"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	token = "a-token"
+	// patience is the longest wait for anything that the server does by itself.
+	patience = time.Minute
+	// writers is the number of clients that fill the store.
+	writers = 64
+	inJSON  = "application/json"
+)
+
+// server is `mainstay apiserver` with a data directory of its own.
+type server struct {
+	program, dir, url string
+	process           *exec.Cmd
+	client            *http.Client
+}
+
+func start(program string) (*server, error) {
+	dir, err := os.MkdirTemp(*parent, "scaling")
+	if err != nil {
+		return nil, err
+	}
+	s := &server{program: program, dir: dir, client: newClient()}
+	err = os.WriteFile(filepath.Join(dir, "tokens"), []byte(token+",admin,1,system:masters\n"), 0o600)
+	if err == nil {
+		err = s.restart()
+	}
+	if err != nil {
+		s.remove()
+		return nil, err
+	}
+	return s, nil
+}
+
+// newClient has a connection of its own. It talks only to servers that this program has started,
+// so it need not verify their new certificates.
+func newClient() *http.Client {
+	return &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, ForceAttemptHTTP2: true}}
+}
+
+func (s *server) restart() error {
+	s.stop()
+	process := exec.Command(s.program, "apiserver", "--secure-port=0", "--data-dir="+filepath.Join(s.dir, "data"),
+		"--token-auth-file="+filepath.Join(s.dir, "tokens"), "--disable-admission-plugins=ServiceAccount")
+	// Ends the server if this program is killed.
+	process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	output, err := process.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := process.Start(); err != nil {
+		return err
+	}
+	s.process = process
+	line, _ := bufio.NewReader(output).ReadString('\n')
+	_, address, ok := strings.Cut(strings.TrimSpace(line), "https://")
+	if !ok {
+		return errors.New("the server does not start")
+	}
+	s.url = "https://" + address
+	return s.await("/readyz", "ok")
+}
+
+func (s *server) stop() {
+	if s.process != nil {
+		_ = s.process.Process.Signal(syscall.SIGTERM)
+		_ = s.process.Wait()
+		s.process = nil
+	}
+}
+
+func (s *server) remove() {
+	if s.process != nil {
+		_ = s.process.Process.Kill()
+	}
+	s.stop()
+	os.RemoveAll(s.dir)
+}
+
+// request is what a client sends. A method can be followed by the type of the body.
+type request struct{ method, path, body, accept string }
+
+func (s *server) open(client *http.Client, r request) (*http.Response, error) {
+	method, kind, ok := strings.Cut(r.method, " ")
+	if !ok {
+		kind = "json"
+	}
+	sent, err := http.NewRequest(method, s.url+r.path, strings.NewReader(r.body))
+	if err != nil {
+		return nil, err
+	}
+	sent.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/" + kind}, "Accept": {r.accept}}
+	return client.Do(sent)
+}
+
+// send fails unless the response is successful. It returns the size of the body.
+func (s *server) send(r request, body io.Writer) (int64, error) {
+	answer, err := s.open(s.client, r)
+	if err != nil {
+		return 0, err
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode >= 300 {
+		text, _ := io.ReadAll(io.LimitReader(answer.Body, 500))
+		return 0, fmt.Errorf("%s %s: %s: %s", r.method, r.path, answer.Status, text)
+	}
+	return io.Copy(body, answer.Body)
+}
+
+func (s *server) do(method, path, body string) error {
+	_, err := s.send(request{method: method, path: path, body: body}, io.Discard)
+	return err
+}
+
+// await polls a path until its body contains a text.
+func (s *server) await(path, text string) (err error) {
+	for begun := time.Now(); time.Since(begun) < patience; time.Sleep(10 * time.Millisecond) {
+		var body strings.Builder
+		if _, err = s.send(request{method: "GET", path: path}, &body); strings.Contains(body.String(), text) {
+			return nil
+		}
+	}
+	return errors.Join(fmt.Errorf("%s does not show %s", path, text), err)
+}
+
+// fill calls create with the numbers from first to before end, from many clients.
+func fill(first, end int, create func(n int) error) error {
+	var next atomic.Int64
+	var all sync.WaitGroup
+	failures := make([]error, writers)
+	for writer := range writers {
+		all.Go(func() {
+			for n := first + int(next.Add(1)) - 1; n < end && failures[writer] == nil; n = first + int(next.Add(1)) - 1 {
+				failures[writer] = create(n)
+			}
+		})
+	}
+	all.Wait()
+	for _, failure := range failures {
+		if failure != nil {
+			return failure
+		}
+	}
+	return nil
+}
+
+// processor returns the CPU time of the server with all its threads, also those that have ended.
+func (s *server) processor() time.Duration {
+	// This is the number that clock_getcpuclockid returns for a process.
+	clock := int32(^s.process.Process.Pid<<3 | 2)
+	var used unix.Timespec
+	if err := unix.ClockGettime(clock, &used); err != nil {
+		panic(err)
+	}
+	return time.Duration(used.Nano())
+}
+
+// settle waits until the server has no work left in the background.
+func (s *server) settle() {
+	const interval = 300 * time.Millisecond
+	for begun := time.Now(); time.Since(begun) < patience; {
+		before := s.processor()
+		time.Sleep(interval)
+		if s.processor()-before < interval/20 {
+			return
+		}
+	}
+}
+
+// growth returns by how many bytes the server's resident memory rises at most during work.
+func (s *server) growth(work func() error) (int64, error) {
+	dir := fmt.Sprintf("/proc/%d/", s.process.Process.Pid)
+	peak := func() (bytes int64, err error) {
+		status, err := os.ReadFile(dir + "status")
+		if err == nil {
+			_, rest, _ := strings.Cut(string(status), "VmHWM:")
+			_, err = fmt.Sscan(rest, &bytes)
+		}
+		return bytes << 10, err
+	}
+	// This sets the peak to the current size.
+	if err := os.WriteFile(dir+"clear_refs", []byte("5"), 0); err != nil {
+		return 0, err
+	}
+	before, err := peak()
+	if err == nil {
+		err = work()
+	}
+	after, failure := peak()
+	return after - before, errors.Join(err, failure)
+}
