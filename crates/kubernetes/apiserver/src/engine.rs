@@ -28,7 +28,7 @@ use std::{
     time::Duration,
 };
 
-use kube_model::{clock::Moment, net::Cidr, object::meta};
+use kube_model::{clock::Moment, object::meta};
 use kube_storage::{Entry, Revision};
 use kube_validation::{Context, Options, Write};
 use serde_json::Value;
@@ -179,9 +179,7 @@ impl<'a> Call<'a> {
 
     /// The settings that strategies depend on.
     fn rule_options(&self) -> Options {
-        let settings = &self.shared.settings;
-        let service_ranges = Cidr::parse(&settings.addresses.to_string()).into_iter().collect();
-        Options { allow_privileged: settings.allow_privileged, service_ranges }
+        Options { allow_privileged: self.shared.settings.allow_privileged }
     }
 
     fn context<'c>(&'c self, options: &'c Options) -> Context<'c> {

@@ -1,69 +1,113 @@
 //! The ranges of cluster IPs and node ports.
+//!
+//! As in Kubernetes, the start of a range is meant for services that choose their value. It is allocated only when the rest is full.
 
-use std::{fmt, net::Ipv4Addr, str::FromStr};
+use std::{
+    fmt,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
+    str::FromStr,
+};
 
-/// `--service-cluster-ip-range`: the addresses of an IPv4 network, except the network address and the
-/// broadcast address.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AddressRange {
-    base: u32,
-    bits: u32,
-}
+use kube_model::net::Cidr;
+use kube_validation::kinds::service::family_of;
 
-/// Longest prefix of a network, in bits. Smaller networks have no room for services.
-const BITS_MAX: u32 = 30;
-/// Bounds for the number of addresses at the start of the network that are reserved for services with a
-/// chosen address. They are allocated only when the rest is full, as in Kubernetes.
-const NAMED_MIN: u32 = 16;
-const NAMED_MAX: u32 = 256;
+/// `--service-cluster-ip-range`: one network, or one of each IP family. The first is the primary one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServiceRanges(Vec<AddressRange>);
 
-impl AddressRange {
-    fn size(self) -> u32 {
-        // A network with a prefix of 0 bits has 2^32 addresses. The result is one less, since the last
-        // address is never used.
-        u32::MAX.checked_shr(self.bits).unwrap_or_default()
+impl ServiceRanges {
+    pub(crate) fn networks(&self) -> &[AddressRange] {
+        &self.0
     }
 
-    fn address(self, host: u32) -> Ipv4Addr {
-        Ipv4Addr::from(self.base | host)
+    pub(crate) fn families(&self) -> Vec<&'static str> {
+        self.0.iter().map(|range| family_of(range.0.address)).collect()
     }
 
     /// The address of the service `kubernetes`.
-    pub(crate) fn first(self) -> Ipv4Addr {
-        self.address(1)
+    pub(crate) fn first(&self) -> IpAddr {
+        self.0[0].address(1)
+    }
+}
+
+impl FromStr for ServiceRanges {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<ServiceRanges, ()> {
+        let ranges = text.split(',').map(|part| Cidr::parse(part.trim()).map(AddressRange::new));
+        let ranges: Vec<AddressRange> = ranges.collect::<Option<_>>().ok_or(())?;
+        let is_one_or_pair = match ranges[..] {
+            [_] => true,
+            [first, second] => first.is_ipv6() != second.is_ipv6(),
+            _ => false,
+        };
+        let have_room = ranges.iter().all(|range| range.last_host() >= 2);
+        if is_one_or_pair && have_room { Ok(ServiceRanges(ranges)) } else { Err(()) }
+    }
+}
+
+/// The addresses of a network, except its own and, in IPv4, the broadcast address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct AddressRange(Cidr);
+
+impl AddressRange {
+    pub(crate) fn new(network: Cidr) -> AddressRange {
+        AddressRange(Cidr { address: network.network(), ..network })
     }
 
-    pub(crate) fn contains(self, address: Ipv4Addr) -> bool {
-        let host = u32::from(address).wrapping_sub(self.base);
-        (1..self.size()).contains(&host)
+    pub(crate) fn is_ipv6(self) -> bool {
+        !self.0.is_ipv4()
     }
 
-    /// The first address that is not taken.
-    pub(crate) fn free(self, is_taken: impl Fn(Ipv4Addr) -> bool) -> Option<Ipv4Addr> {
-        let named = (self.size() / 16).clamp(NAMED_MIN, NAMED_MAX).min(self.size());
-        let hosts = (named..self.size()).chain(2..named);
+    /// The hosts are numbered from 1 to this number, inclusive.
+    fn last_host(self) -> u128 {
+        let prefix = u32::from(self.0.prefix);
+        match self.is_ipv6() {
+            true => u128::MAX.unbounded_shr(prefix),
+            false => u32::MAX.unbounded_shr(prefix).saturating_sub(1).into(),
+        }
+    }
+
+    fn address(self, host: u128) -> IpAddr {
+        let bits = bits_of(self.0.address) | host;
+        match u32::try_from(bits) {
+            Ok(bits) if !self.is_ipv6() => Ipv4Addr::from(bits).into(),
+            _ => Ipv6Addr::from(bits).into(),
+        }
+    }
+
+    fn host(self, address: IpAddr) -> Option<u128> {
+        let host = self.0.contains(address).then(|| bits_of(address) - bits_of(self.0.address))?;
+        (1..=self.last_host()).contains(&host).then_some(host)
+    }
+
+    pub(crate) fn contains(self, address: IpAddr) -> bool {
+        self.host(address).is_some()
+    }
+
+    /// An address that is not taken. The search begins behind `latest`, so that it seldom passes addresses in use. It never gives
+    /// the first address, which may be that of the service `kubernetes`.
+    pub(crate) fn free(self, latest: Option<IpAddr>, is_taken: impl Fn(IpAddr) -> bool) -> Option<IpAddr> {
+        let last = self.last_host();
+        let chosen = (last / 16).clamp(16, 256).min(last.saturating_add(1)).max(2);
+        let start = latest
+            .and_then(|latest| self.host(latest))
+            .map_or(chosen, |host| host.saturating_add(1).max(chosen));
+        let hosts = (start..=last).chain(chosen..start).chain(2..chosen);
         hosts.map(|host| self.address(host)).find(|address| !is_taken(*address))
+    }
+}
+
+fn bits_of(address: IpAddr) -> u128 {
+    match address {
+        IpAddr::V4(address) => address.to_bits().into(),
+        IpAddr::V6(address) => address.to_bits(),
     }
 }
 
 impl fmt::Display for AddressRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", Ipv4Addr::from(self.base), self.bits)
-    }
-}
-
-impl FromStr for AddressRange {
-    type Err = ();
-
-    fn from_str(text: &str) -> Result<AddressRange, ()> {
-        let (address, bits) = text.split_once('/').ok_or(())?;
-        let (address, bits) =
-            (address.parse::<Ipv4Addr>().map_err(drop)?, bits.parse::<u32>().map_err(drop)?);
-        if bits > BITS_MAX {
-            return Err(());
-        }
-        let hosts = u32::MAX.checked_shr(bits).unwrap_or_default();
-        Ok(AddressRange { base: u32::from(address) & !hosts, bits })
+        self.0.fmt(f)
     }
 }
 
@@ -80,7 +124,9 @@ impl PortRange {
     }
 
     pub(crate) fn free(self, is_taken: impl Fn(i64) -> bool) -> Option<i64> {
-        (self.first..=self.last).map(i64::from).find(|port| !is_taken(*port))
+        let (first, end) = (i64::from(self.first), i64::from(self.last) + 1);
+        let start = (first + ((end - first) / 32).clamp(16, 128)).min(end);
+        (start..end).chain(first..start).find(|port| !is_taken(*port))
     }
 
     /// One bit for each used port. The first port is the lowest bit, as in the format of Kubernetes.
@@ -125,26 +171,34 @@ mod tests {
 
     #[test]
     fn the_first_addresses_are_assigned_last() {
-        let range: AddressRange = "10.0.0.77/24".parse().unwrap();
-        assert_eq!((range.to_string(), range.first().to_string()), ("10.0.0.0/24".into(), "10.0.0.1".into()));
-        let address = |text: &str| text.parse::<Ipv4Addr>().unwrap();
-        assert_eq!(range.free(|_| false), Some(address("10.0.0.16")));
-        assert_eq!(range.free(|taken| u32::from(taken) & 0xff >= 16), Some(address("10.0.0.2")));
-        assert_eq!(range.free(|_| true), None);
-        assert!(range.contains(address("10.0.0.254")));
+        let range = |text: &str| text.parse::<ServiceRanges>().unwrap().networks()[0];
+        let address = |text: &str| text.parse::<IpAddr>().ok();
+        let usual = range("10.0.0.77/24");
+        assert_eq!(usual.to_string(), "10.0.0.0/24");
+        assert_eq!(usual.free(None, |_| false), address("10.0.0.16"));
+        assert_eq!(usual.free(address("10.0.0.20"), |_| false), address("10.0.0.21"));
+        assert_eq!(usual.free(address("10.0.0.254"), |_| false), address("10.0.0.16"));
+        assert_eq!(usual.free(None, |taken| bits_of(taken) & 0xff >= 16), address("10.0.0.2"));
+        assert_eq!(usual.free(None, |_| true), None);
+        assert_eq!(range("10.0.0.4/30").free(None, |_| false), address("10.0.0.6"));
+        assert_eq!(range("::/0").free(None, |_| false), address("::100"));
+        let contains = |network, text| range(network).contains(address(text).unwrap());
+        assert!(contains("10.0.0.0/24", "10.0.0.254") && contains("0.0.0.0/0", "200.1.1.1"));
+        assert!(contains("fd00::/120", "fd00::ff") && !contains("fd00::/120", "fd00::"));
         assert!(
-            ["10.0.0.0", "10.0.0.255", "10.0.1.1", "9.0.0.1"]
+            ["10.0.0.0", "10.0.0.255", "10.0.1.1", "9.0.0.1", "::1"]
                 .iter()
-                .all(|text| !range.contains(address(text)))
+                .all(|text| !contains("10.0.0.0/24", text))
         );
-        let small: AddressRange = "10.0.0.4/30".parse().unwrap();
-        assert_eq!(small.free(|_| false), Some(address("10.0.0.6")));
-        assert!("0.0.0.0/0".parse::<AddressRange>().unwrap().contains(address("200.1.1.1")));
-        assert!(
-            ["10.0.0.0", "10.0.0.0/31", "fd00::/108", "x/8", ""]
-                .iter()
-                .all(|text| text.parse::<AddressRange>().is_err())
-        );
+    }
+
+    #[test]
+    fn the_flag_has_at_most_one_network_of_each_family() {
+        let both: ServiceRanges = "fd00::/108,10.0.0.0/24".parse().unwrap();
+        assert_eq!((both.families(), both.first().to_string()), (vec!["IPv6", "IPv4"], "fd00::1".to_owned()));
+        for text in ["10.0.0.0", "10.0.0.0/31", "x/8", "", "10.0.0.0/24,10.1.0.0/24", "10.0.0.0/24,"] {
+            assert!(text.parse::<ServiceRanges>().is_err(), "{text}");
+        }
     }
 
     #[test]
@@ -152,7 +206,8 @@ mod tests {
         let range: PortRange = "30000-32767".parse().unwrap();
         assert_eq!("30000+2767".parse(), Ok(range));
         assert_eq!(range.to_string(), "30000-32767");
-        assert_eq!(range.free(|port| port < 30_002), Some(30_002));
+        assert_eq!(range.free(|_| false), Some(30_086));
+        assert_eq!(range.free(|port| port != 30_002), Some(30_002));
         assert_eq!(range.bits([30_000, 30_009, 80].into_iter()), [0b10, 0b1]);
         assert!(range.bits(std::iter::empty()).is_empty());
         assert_eq!(range.bits(std::iter::once(32_767)).len(), 346);

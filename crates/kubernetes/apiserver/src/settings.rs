@@ -7,7 +7,7 @@ use crate::{
     admission,
     audit::AuditSettings,
     cel::span,
-    ranges::{AddressRange, PortRange},
+    ranges::{PortRange, ServiceRanges},
     runtime_config::RuntimeConfig,
     tables::rows,
 };
@@ -81,7 +81,7 @@ pub struct Settings {
     /// `--api-audiences`: a token must be valid for one of them.
     pub audiences: Vec<String>,
     /// `--service-cluster-ip-range`.
-    pub addresses: AddressRange,
+    pub addresses: ServiceRanges,
     /// `--service-node-port-range`.
     pub node_ports: PortRange,
     /// `--encryption-provider-config`: how objects are encrypted in the store.
@@ -258,7 +258,7 @@ impl Given {
             addresses: self.parsed(
                 "service-cluster-ip-range",
                 "10.0.0.0/24",
-                "one IPv4 network such as 10.0.0.0/24, with at most 30 bits",
+                "a network with at least four addresses such as 10.0.0.0/24, or one of IPv4 and one of IPv6",
             )?,
             node_ports: self.parsed("service-node-port-range", "30000-32767", "ports such as 30000-32767")?,
             encryption: self.path("encryption-provider-config"),
@@ -473,7 +473,7 @@ mod tests {
             ("--data-dir d --tls-cert-file x", "go together"),
             ("--data-dir d --event-ttl soon", "--event-ttl"),
             ("--data-dir d --service-account-max-token-expiration 59m", "between 1h and"),
-            ("--data-dir d --service-cluster-ip-range fd00::/108", "one IPv4 network"),
+            ("--data-dir d --service-cluster-ip-range 10.0.0.0/31", "at least four addresses"),
             ("--data-dir d --service-node-port-range 5-4", "ports such as"),
             ("--data-dir d --watch-cache-sizes pods", "like events#0"),
             ("word", "unexpected argument"),

@@ -34,6 +34,9 @@ pub(super) const PATCH: &str = "JSONPatch";
 /// Types that are known only to mutating admission policies.
 pub const MUTATING: [(&str, Form<'static>); 2] = [(OBJECT, Form::Kind("type")), (PATCH, Form::Kind("type"))];
 
+/// Among the variables, this allows `cel.bind`. Only selectors of devices have that macro.
+pub const BINDING: (&str, Form<'static>) = ("cel", Form::Kind("type"));
+
 impl<'s> Form<'s> {
     fn kind(self) -> Option<&'static str> {
         match self {
@@ -63,6 +66,7 @@ fn kind_of(schema: &Value) -> Option<&'static str> {
         ("integer", _) => "int",
         ("number", _) => "double",
         ("boolean", _) => "bool",
+        ("kubernetes.Quantity", _) => "kubernetes.Quantity",
         ("string", "byte") => "bytes",
         ("string", "date" | "date-time" | "datetime") => "google.protobuf.Timestamp",
         ("string", "duration") => "google.protobuf.Duration",
@@ -293,6 +297,15 @@ impl<'n, 's> Checker<'n, 's> {
         args: &'n [Node],
     ) -> Result<Form<'s>, Fault> {
         let form = self.form(of)?;
+        if let (Each::Bind, [name], [arg]) = (kind, names, args) {
+            if !self.names.contains(&BINDING) {
+                return Err(undeclared(of, BINDING.0));
+            }
+            self.names.push((name, form));
+            let made = self.form(arg);
+            self.names.pop();
+            return made;
+        }
         let is_optional = matches!(kind, Each::Optional { .. });
         if !is_optional && form.kind().is_some_and(|kind| !matches!(kind, "list" | "map")) {
             let why = format!(
@@ -322,7 +335,7 @@ impl<'n, 's> Checker<'n, 's> {
             Each::SortBy => form,
             Each::Filter | Each::Map => Form::Kind("list"),
             Each::TransformMap => Form::Kind("map"),
-            Each::Optional { .. } => Form::Any,
+            Each::Optional { .. } | Each::Bind => Form::Any,
         })
     }
 }

@@ -252,6 +252,12 @@ impl<'n, 's> Estimate<'n, 's> {
         if let Each::Optional { flat } = kind {
             return self.optional(node, &of, names, args, flat);
         }
+        if let (Each::Bind, [name], [arg]) = (kind, names, args) {
+            self.locals.push(Local { name, place: of.place, size: of.size, entries: of.entries });
+            let made = self.of(arg);
+            self.locals.pop();
+            return Known { cost: made.cost.saturating_add(of.cost).saturating_add(LIST), ..made };
+        }
         let is_list = of.kind == Some("list");
         let depth = self.locals.len();
         let (key, value) = of.entries.unzip();
@@ -284,7 +290,7 @@ impl<'n, 's> Estimate<'n, 's> {
             Each::Map => (12, LIST + 1),
             // `sortBy` binds the list to a variable, and computes the keys with `map`.
             Each::SortBy => (12, 2 * LIST + 3),
-            Each::Optional { .. } => (0, 0),
+            Each::Optional { .. } | Each::Bind => (0, 0),
         };
         let count = of.size();
         let turns = count.most.saturating_mul(last.saturating_add(filter).saturating_add(turn));

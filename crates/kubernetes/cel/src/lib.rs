@@ -31,7 +31,7 @@ mod value;
 mod versions;
 
 pub use authority::{Authority, Judge};
-pub use check::{Form, MUTATING};
+pub use check::{BINDING, Form, MUTATING};
 pub use eval::{Patterns, Trouble};
 pub use json::{config, operations};
 pub use patterns::compiled;
@@ -76,6 +76,11 @@ impl Program {
             return Err(format!("must evaluate to {result}"));
         }
         Ok(Program { root })
+    }
+
+    /// The type of the result, if it is known before the evaluation.
+    pub fn result(&self, names: &[(&str, Form<'_>)]) -> Option<&'static str> {
+        check::check(&self.root, names).ok().flatten()
     }
 
     /// The maximum cost of the expression for a `self` that matches `schema`.

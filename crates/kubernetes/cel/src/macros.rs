@@ -18,6 +18,12 @@ pub(super) fn each<'v>(
     if let Each::Optional { flat } = kind {
         return optional(run, &of, names, args, flat);
     }
+    if let (Each::Bind, [name], [arg]) = (kind, names, args) {
+        run.names.push((name, of));
+        let made = run.eval(arg);
+        run.names.pop();
+        return made;
+    }
     run.pay(of.size())?;
     let is_map = matches!(of, Val::Map(_));
     let (mut list, mut map, mut count, mut failed) = (Vec::new(), Vec::new(), 0, None);

@@ -338,7 +338,7 @@ impl Parser {
     }
 
     /// Creates a method call, or a macro such as `all`.
-    fn method(&self, at: usize, of: Node, name: String, mut args: Vec<Node>) -> Parsed {
+    fn method(&self, at: usize, mut of: Node, name: String, mut args: Vec<Node>) -> Parsed {
         let (kind, names) = match (name.as_str(), args.len()) {
             ("all", 2) => (Each::All, 1),
             ("exists", 2) => (Each::Exists, 1),
@@ -350,6 +350,10 @@ impl Parser {
             ("existsOne", 3) => (Each::ExistsOne, 2),
             ("transformList", 3 | 4) => (Each::Map, 2),
             ("transformMap", 3 | 4) => (Each::TransformMap, 2),
+            ("bind", 3) if matches!(&of.expr, Expr::Name(space) if space == "cel") => {
+                of = args.remove(1);
+                (Each::Bind, 1)
+            }
             ("sortBy", 2) => (Each::SortBy, 1),
             ("optMap", 2) => (Each::Optional { flat: false }, 1),
             ("optFlatMap", 2) => (Each::Optional { flat: true }, 1),

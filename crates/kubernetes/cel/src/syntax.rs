@@ -100,6 +100,8 @@ pub(super) enum Each {
     Map,
     TransformMap,
     SortBy,
+    /// `cel.bind(name, value, expression)`, which gives a value a name.
+    Bind,
     /// The macros `optMap` and `optFlatMap`, which work on optional values.
     Optional {
         flat: bool,

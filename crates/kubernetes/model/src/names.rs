@@ -49,11 +49,12 @@ pub enum Format {
     PortName,
     HttpHeaderName,
     Percent,
-    /// An address without leading zeros, and not IPv4 written as IPv6.
+    /// Like `LegacyIp`, and IPv6 only in its canonical form.
     Ip,
-    /// A range with such an address, which is the first one of the range.
     Cidr,
+    /// An address without leading zeros, and not IPv4 written as IPv6.
     LegacyIp,
+    /// A range with such an address, which is the first one of the range.
     LegacyCidr,
     Any,
     /// A function that returns the problems.
@@ -117,10 +118,10 @@ impl Format {
                     |digits: &str| !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
                 found.unless(text.strip_suffix('%').is_some_and(is_number), PERCENT)
             }
-            Format::Ip => found.ip(),
-            Format::Cidr => found.cidr(),
-            Format::LegacyIp => found.unless(net::parse_ip(text).is_some(), IP),
-            Format::LegacyCidr => found.unless(Cidr::parse(text).is_some(), CIDR),
+            Format::Ip => found.ip().canonical(net::parse_ip(text)),
+            Format::Cidr => found.cidr().canonical(Cidr::parse(text)),
+            Format::LegacyIp => found.ip(),
+            Format::LegacyCidr => found.cidr(),
             Format::Any => &mut found,
             Format::Own(problems) => return problems(text),
         };
@@ -178,6 +179,13 @@ impl Problems<'_> {
                 self.unless(address.to_canonical() == address, "must not be an IPv4-mapped IPv6 address")
             }
         }
+    }
+
+    /// Refuses an otherwise valid address or range that is not written as it is displayed.
+    fn canonical(&mut self, parsed: Option<impl ToString>) -> &mut Self {
+        let text =
+            parsed.filter(|_| self.all.is_empty()).map_or(self.text.to_owned(), |parsed| parsed.to_string());
+        self.unless(text == self.text, &format!("must be in canonical form ({text:?})"))
     }
 
     fn cidr(&mut self) -> &mut Self {
@@ -265,9 +273,9 @@ mod tests {
             (Format::CIdentifier, &["_a1"], &["1a", "a-b"]),
             (Format::PortName, &["http-2"], &["80", "a--b", "a-", "A", "abcdefghijklmnop"]),
             (Format::Percent, &["0%"], &["%", "5", "-5%"]),
-            (Format::Ip, &["10.0.0.1", "fd00::1"], &["010.0.0.1", "::ffff:10.0.0.1", "a"]),
+            (Format::Ip, &["10.0.0.1", "fd00::1"], &["010.0.0.1", "::ffff:10.0.0.1", "FD00::1", "a"]),
             (Format::Cidr, &["0.0.0.0/0", "fd00::/64"], &["10.0.0.1/8", "10.0.0.0/08", "10.0.0.0"]),
-            (Format::LegacyCidr, &["010.0.0.1/8"], &["300.0.0.0/8"]),
+            (Format::LegacyCidr, &["FD00::/8"], &["010.0.0.0/8", "300.0.0.0/8"]),
         ];
         for (format, good, bad) in cases {
             good.iter().for_each(|text| assert!(format.fits(text), "{format:?} refuses {text}"));

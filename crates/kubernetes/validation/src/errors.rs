@@ -4,13 +4,16 @@
 //! for parts that many kinds have.
 
 mod check;
+mod go_values;
 mod parts;
 pub(crate) mod selector;
 
 use std::collections::HashMap;
 
 pub(crate) use check::Check;
+pub(crate) use go_values::{go_struct, in_order};
 use kube_model::{
+    names::Format,
     object::memory_of,
     status::Cause,
     view::{Located, Path, Shown, View},
@@ -75,6 +78,15 @@ impl Errors {
     pub(crate) fn invalid_value(&mut self, at: impl Located, value: impl Shown, detail: impl AsRef<str>) {
         let value = self.show(value);
         self.push(Cause::invalid(at.location(), &value, detail.as_ref()));
+    }
+
+    /// Checks the format of a text that is not the value of a field, such as a key or a part of a value.
+    pub(crate) fn format(&mut self, at: impl Located, text: &str, format: Format) {
+        let problems = format.problems(text);
+        if !problems.is_empty() {
+            let at = at.location();
+            problems.iter().for_each(|problem| self.invalid_value(&at, text, problem));
+        }
     }
 
     pub(crate) fn type_invalid(&mut self, at: impl Located, value: impl Shown, detail: impl AsRef<str>) {

@@ -25,11 +25,12 @@ mod storage;
 mod storagemigration;
 
 pub use earlier::{
-    APP_ARMOR, DEFINITION_FINALIZER, MIRROR, NAMESPACE_FINALIZER, all_containers, has_own_resources,
-    pod_totals, quality, request_limits, template_path, volume_sources,
+    APP_ARMOR, DEFINITION_FINALIZER, MIRROR, all_containers, has_own_resources, pod_totals, quality,
+    request_limits, template_path, volume_sources,
 };
 use kube_model::served::Served;
 
+pub use self::core::{namespace::FINALIZER as NAMESPACE_FINALIZER, service};
 use crate::strategy::Entry;
 
 /// Neither this table nor that of a group has a default: a served kind without a strategy does not compile.

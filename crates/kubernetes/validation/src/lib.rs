@@ -15,6 +15,7 @@ mod strategy;
 #[cfg(test)]
 mod testing;
 mod write;
+mod x509;
 
 pub use strategy::{Context, Options, Rules};
 pub use write::Write;

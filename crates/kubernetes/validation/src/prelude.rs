@@ -16,6 +16,6 @@ pub(crate) use kube_model::{
 };
 
 pub(crate) use crate::{
-    errors::{Check, Errors, Warnings, selector},
+    errors::{Check, Errors, Warnings, go_struct, in_order, selector},
     strategy::{Context, Entry, Options, Rules, Strategy, Subresource, object, subresource},
 };

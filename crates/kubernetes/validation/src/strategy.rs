@@ -6,7 +6,6 @@ mod rules;
 pub(crate) use entry::{Entry, Steps, object, subresource};
 use kube_model::{
     clock::Moment,
-    net::Cidr,
     user::User,
     view::{View, ViewMut},
 };
@@ -34,8 +33,6 @@ pub struct Context<'a> {
 pub struct Options {
     /// Whether containers may be privileged.
     pub allow_privileged: bool,
-    /// The ranges of cluster IPs. The first one has the default family.
-    pub service_ranges: Vec<Cidr>,
 }
 
 /// The strategy of a resource, or of a subresource that has a kind of its own. It serves all versions: objects

@@ -71,8 +71,7 @@ pub(crate) fn write(resource: &Resource, subresource: &str, new: Value, old: Opt
         object
     };
     let (mut object, old) = (decode(new), old.map(decode));
-    let options =
-        Options { allow_privileged: true, service_ranges: Vec::from_iter(Cidr::parse("10.0.0.0/16")) };
+    let options = Options { allow_privileged: true };
     let user = User { name: "tester".to_owned(), ..User::default() };
     let now = Moment { seconds: 1_800_000_000, nanos: 0 };
     let cx =

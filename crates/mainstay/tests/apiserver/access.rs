@@ -6,6 +6,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use serde_json::{Value, json};
 
@@ -169,7 +170,10 @@ fn signers_keep_their_bundles_and_decisions() {
     assert_refused(publish("x", "example.com/s"), 422, "must be named with prefix example.com:s:");
     assert_eq!(publish("example.com:s:x", "example.com/s").0, 201);
 
-    api.create(REQUESTS, &json!({"metadata": {"name": "r"}, "spec": {"signerName": "example.com/s"}}));
+    let request = CertificateParams::default().serialize_request(&KeyPair::generate().unwrap()).unwrap();
+    let request = STANDARD.encode(request.pem().unwrap());
+    let spec = json!({"signerName": "example.com/s", "request": request, "usages": ["client auth"]});
+    api.create(REQUESTS, &json!({"metadata": {"name": "r"}, "spec": spec}));
     let decide = |kinds: &[&str]| {
         let conditions: Vec<Value> =
             kinds.iter().map(|kind| json!({"type": kind, "status": "True"})).collect();
@@ -177,6 +181,6 @@ fn signers_keep_their_bundles_and_decisions() {
     };
     assert_eq!(decide(&["Denied"]).0, 200);
     assert_refused(decide(&["Approved"]), 422, "may not remove a condition of type \"Denied\"");
-    assert_refused(decide(&["Denied", "Approved"]), 422, "mutually exclusive");
+    assert_refused(decide(&["Denied", "Approved"]), 422, "must specify at most one of");
     api.stop();
 }

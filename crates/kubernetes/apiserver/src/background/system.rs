@@ -79,8 +79,8 @@ pub(super) async fn make(shared: &Arc<Shared>) -> Result<()> {
 /// Creates the object that describes the range of cluster IPs.
 async fn range(shared: &Shared) -> Result<()> {
     let name = "kubernetes";
-    let object =
-        json!({"metadata": {"name": name}, "spec": {"cidrs": [shared.settings.addresses.to_string()]}});
+    let cidrs: Vec<String> = shared.settings.addresses.networks().iter().map(ToString::to_string).collect();
+    let object = json!({"metadata": {"name": name}, "spec": {"cidrs": cidrs}});
     if is_there(shared, NETWORKING, "servicecidrs", &object) {
         return Ok(());
     }

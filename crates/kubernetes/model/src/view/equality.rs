@@ -35,7 +35,7 @@ pub(super) fn same(kind: &Kind, a: &Value, b: &Value, ignored: &[&str]) -> bool 
             let amount = |value: &Value| value.as_str().map_or(Some(0), billionths);
             amount(a).is_some() && amount(a) == amount(b)
         }
-        _ => (a.is_null() || b.is_null()) && [a, b].contains(&&TYPES.zero_value(kind)),
+        _ => [a, b].iter().all(|value| value.is_null() || **value == TYPES.zero_value(kind)),
     }
 }
 

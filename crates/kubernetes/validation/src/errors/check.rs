@@ -185,4 +185,12 @@ impl<'a> Check<'_, 'a> {
         }
         self
     }
+
+    /// Like [`Check::immutable`], for the newer fields whose error does not show the value.
+    pub(crate) fn unchanged<'b>(self, old: impl View<'b>) -> Self {
+        if !self.has_ended && !self.field.same(old.node()) {
+            self.errors.invalid_value(self.field, Value::Null, "field is immutable");
+        }
+        self
+    }
 }

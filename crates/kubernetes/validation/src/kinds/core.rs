@@ -1,5 +1,22 @@
 //! The kinds of the core group.
 
+pub(crate) mod addresses;
+mod config_map;
+mod embedded_json;
+mod endpoints;
+pub(crate) mod event;
+mod limit_range;
+pub(crate) mod namespace;
+mod node;
+pub(crate) mod node_selector;
+mod resource_quota;
+pub(crate) mod resources;
+mod secret;
+pub mod service;
+mod service_account;
+pub(crate) mod signer_name;
+mod token_request;
+
 use kube_model::served::Core;
 
 use super::earlier;
@@ -8,29 +25,15 @@ use crate::prelude::*;
 pub(super) fn strategy(served: Core) -> Entry {
     match served {
         Core::Binding => earlier::request(),
-        Core::ConfigMap => {
-            earlier::object("", "configmaps", Rules::named(Format::DnsSubdomain).standard_finalizers())
-        }
-        Core::Endpoints => earlier::object(
-            "",
-            "endpoints",
-            Rules::named(Format::DnsSubdomain)
-                .upsert()
-                .deprecated("v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice"),
-        ),
-        Core::Event => {
-            earlier::object("", "events", Rules::named(Format::DnsSubdomain).upsert().ungarbaged())
-        }
-        Core::LimitRange => earlier::object("", "limitranges", Rules::named(Format::DnsSubdomain).upsert()),
-        Core::Namespace => {
-            earlier::object("", "namespaces", Rules::named(Format::DnsLabel).resets(&["status"]).returned())
-        }
-        Core::NamespaceFinalize => earlier::part("finalize", "", "namespaces", &["status"]),
-        Core::NamespaceStatus => earlier::part("status", "", "namespaces", &["spec"]),
-        Core::Node => {
-            earlier::object("", "nodes", Rules::named(Format::DnsSubdomain).resets(&["status"]).reported())
-        }
-        Core::NodeStatus => earlier::part("status", "", "nodes", &["spec"]),
+        Core::ConfigMap => object::<config_map::ConfigMaps>(),
+        Core::Endpoints => object::<endpoints::AllEndpoints>(),
+        Core::Event => object::<event::Events>(),
+        Core::LimitRange => object::<limit_range::LimitRanges>(),
+        Core::Namespace => object::<namespace::Namespaces>(),
+        Core::NamespaceFinalize => subresource::<namespace::Finalize>(),
+        Core::NamespaceStatus => subresource::<namespace::Status>(),
+        Core::Node => object::<node::Nodes>(),
+        Core::NodeStatus => subresource::<node::Status>(),
         Core::PersistentVolumeClaim => earlier::object(
             "",
             "persistentvolumeclaims",
@@ -70,22 +73,12 @@ pub(super) fn strategy(served: Core) -> Entry {
         ),
         Core::ReplicationControllerScale => earlier::request(),
         Core::ReplicationControllerStatus => earlier::part("status", "", "replicationcontrollers", &["spec"]),
-        Core::ResourceQuota => earlier::object(
-            "",
-            "resourcequotas",
-            Rules::named(Format::DnsSubdomain).resets(&["status"]).returned(),
-        ),
-        Core::ResourceQuotaStatus => earlier::part("status", "", "resourcequotas", &["spec"]),
-        Core::Secret => earlier::object("", "secrets", Rules::named(Format::DnsSubdomain)),
-        Core::ServiceAccount => {
-            earlier::object("", "serviceaccounts", Rules::named(Format::DnsSubdomain).returned())
-        }
-        Core::ServiceAccountToken => earlier::request(),
-        Core::Service => earlier::object(
-            "",
-            "services",
-            Rules::named(Format::DnsLabel).resets(&["status"]).upsert().returned(),
-        ),
-        Core::ServiceStatus => earlier::part("status", "", "services", &["spec"]),
+        Core::ResourceQuota => object::<resource_quota::ResourceQuotas>(),
+        Core::ResourceQuotaStatus => subresource::<resource_quota::Status>(),
+        Core::Secret => object::<secret::Secrets>(),
+        Core::ServiceAccount => object::<service_account::ServiceAccounts>(),
+        Core::ServiceAccountToken => object::<token_request::TokenRequests>(),
+        Core::Service => object::<service::Services>(),
+        Core::ServiceStatus => subresource::<service::Status>(),
     }
 }

@@ -1,21 +1,13 @@
 //! The kinds of the group `discovery.k8s.io`.
 
+mod endpoint_slice;
+
 use kube_model::served::Discovery;
 
-use super::earlier;
 use crate::prelude::*;
 
 pub(super) fn strategy(served: Discovery) -> Entry {
     match served {
-        Discovery::EndpointSlice => earlier::object(
-            "discovery.k8s.io",
-            "endpointslices",
-            Rules::named(Format::DnsSubdomain).generation(&[
-                "metadata.labels",
-                "endpoints",
-                "ports",
-                "addressType",
-            ]),
-        ),
+        Discovery::EndpointSlice => object::<endpoint_slice::EndpointSlices>(),
     }
 }

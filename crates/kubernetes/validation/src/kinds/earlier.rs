@@ -2,20 +2,16 @@
 //! for a write, and one that validates it.
 
 mod adapter;
-mod certificates;
 mod containers;
 mod definitions;
 mod disks;
 mod jobs;
 mod limits;
 mod mutations;
-mod network;
 mod pods;
 mod policies;
 mod resources;
-mod rights;
 mod schedule;
-mod services;
 mod small;
 mod strategies;
 mod webhooks;
@@ -29,7 +25,6 @@ pub(super) use adapter::{object, part, request};
 pub use definitions::FINALIZER as DEFINITION_FINALIZER;
 pub use pods::{APP_ARMOR, MIRROR, all_containers, quality, request_limits, volume_sources};
 pub use resources::{has_own_resources, pod_totals};
-pub use small::FINALIZER as NAMESPACE_FINALIZER;
 
 /// The rules of a kind. `old` is the object that is replaced; `None` for a new one.
 #[derive(Clone, Copy)]
@@ -51,23 +46,12 @@ impl Kind {
 fn of(group: &str, plural: &str) -> Kind {
     match (group, plural) {
         ("", "pods") => pods::KIND,
-        ("", "services") => services::KIND,
-        ("", "secrets") => small::SECRETS,
-        ("", "configmaps") => small::CONFIG_MAPS,
-        ("", "namespaces") => small::NAMESPACES,
-        ("", "nodes") => small::NODES,
-        ("", "limitranges") => limits::LIMIT_RANGES,
         ("", "persistentvolumes") => disks::VOLUMES,
         ("", "persistentvolumeclaims") => disks::CLAIMS,
         ("autoscaling", _) => limits::AUTOSCALERS,
         ("policy", "poddisruptionbudgets") => limits::BUDGETS,
-        ("networking.k8s.io", "ingresses") => network::INGRESSES,
-        ("networking.k8s.io", "networkpolicies") => network::POLICIES,
         ("scheduling.k8s.io", "priorityclasses") => limits::PRIORITY_CLASSES,
         ("storage.k8s.io", "storageclasses") => small::STORAGE_CLASSES,
-        ("coordination.k8s.io", "leases") => small::LEASES,
-        ("certificates.k8s.io", "certificatesigningrequests") => certificates::SIGNING_REQUESTS,
-        ("certificates.k8s.io", "clustertrustbundles") => certificates::TRUST_BUNDLES,
         ("", "podtemplates") => workloads::POD_TEMPLATES,
         ("apps", "deployments") => workloads::DEPLOYMENTS,
         ("apps", "replicasets") => workloads::REPLICA_SETS,
@@ -76,8 +60,6 @@ fn of(group: &str, plural: &str) -> Kind {
         ("", "replicationcontrollers") => workloads::REPLICATION_CONTROLLERS,
         ("batch", "jobs") => jobs::JOBS,
         ("batch", "cronjobs") => jobs::CRON_JOBS,
-        ("rbac.authorization.k8s.io", "roles" | "clusterroles") => rights::ROLES,
-        ("rbac.authorization.k8s.io", _) => rights::BINDINGS,
         ("apiextensions.k8s.io", _) => definitions::KIND,
         (
             "admissionregistration.k8s.io",

@@ -1,30 +1,18 @@
 //! The kinds of the group `flowcontrol.apiserver.k8s.io`.
 
+mod conditions;
+mod flow_schema;
+mod priority_level;
+
 use kube_model::served::Flowcontrol;
 
-use super::earlier;
 use crate::prelude::*;
 
 pub(super) fn strategy(served: Flowcontrol) -> Entry {
     match served {
-        Flowcontrol::FlowSchema => earlier::object(
-            "flowcontrol.apiserver.k8s.io",
-            "flowschemas",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).resets(&["status"]),
-        ),
-        Flowcontrol::FlowSchemaStatus => {
-            earlier::part("status", "flowcontrol.apiserver.k8s.io", "flowschemas", &["metadata", "spec"])
-        }
-        Flowcontrol::PriorityLevelConfiguration => earlier::object(
-            "flowcontrol.apiserver.k8s.io",
-            "prioritylevelconfigurations",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).resets(&["status"]),
-        ),
-        Flowcontrol::PriorityLevelConfigurationStatus => earlier::part(
-            "status",
-            "flowcontrol.apiserver.k8s.io",
-            "prioritylevelconfigurations",
-            &["spec", "metadata"],
-        ),
+        Flowcontrol::FlowSchema => object::<flow_schema::FlowSchemas>(),
+        Flowcontrol::FlowSchemaStatus => subresource::<flow_schema::Status>(),
+        Flowcontrol::PriorityLevelConfiguration => object::<priority_level::PriorityLevels>(),
+        Flowcontrol::PriorityLevelConfigurationStatus => subresource::<priority_level::Status>(),
     }
 }

@@ -1,42 +1,24 @@
 //! The kinds of the group `resource.k8s.io`.
 
+mod claim;
+mod device_class;
+mod names;
+mod parts;
+mod slice;
+mod taint_rule;
+
 use kube_model::served::Resource;
 
-use super::earlier;
 use crate::prelude::*;
 
 pub(super) fn strategy(served: Resource) -> Entry {
     match served {
-        Resource::DeviceClass => earlier::object(
-            "resource.k8s.io",
-            "deviceclasses",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).returned(),
-        ),
-        Resource::DeviceTaintRule => earlier::object(
-            "resource.k8s.io",
-            "devicetaintrules",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).resets(&["status"]),
-        ),
-        Resource::DeviceTaintRuleStatus => {
-            earlier::part("status", "resource.k8s.io", "devicetaintrules", &["metadata", "spec"])
-        }
-        Resource::ResourceClaim => earlier::object(
-            "resource.k8s.io",
-            "resourceclaims",
-            Rules::named(Format::DnsSubdomain).resets(&["status"]).returned(),
-        ),
-        Resource::ResourceClaimStatus => {
-            earlier::part("status", "resource.k8s.io", "resourceclaims", &["metadata", "spec"])
-        }
-        Resource::ResourceClaimTemplate => earlier::object(
-            "resource.k8s.io",
-            "resourceclaimtemplates",
-            Rules::named(Format::DnsSubdomain).returned(),
-        ),
-        Resource::ResourceSlice => earlier::object(
-            "resource.k8s.io",
-            "resourceslices",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).returned(),
-        ),
+        Resource::DeviceClass => object::<device_class::DeviceClasses>(),
+        Resource::DeviceTaintRule => object::<taint_rule::TaintRules>(),
+        Resource::DeviceTaintRuleStatus => subresource::<taint_rule::Status>(),
+        Resource::ResourceClaim => object::<claim::Claims>(),
+        Resource::ResourceClaimStatus => subresource::<claim::Status>(),
+        Resource::ResourceClaimTemplate => object::<claim::Templates>(),
+        Resource::ResourceSlice => object::<slice::Slices>(),
     }
 }

@@ -1,9 +1,9 @@
 apiVersion: v1
 kind: Event
 metadata: {name: node-a.17a}
-involvedObject: {kind: Node, name: node-a, apiVersion: v1, uid: 0b0e3f0c-6f3e-4c0a-9d55-0a1b2c3d4e5f}
-reason: Rebooted
-message: the node has restarted
+involvedObject: {kind: Service, namespace: judge, name: web, apiVersion: v1, uid: 0b0e3f0c-6f3e-4c0a-9d55-0a1b2c3d4e5f}
+reason: Unreachable
+message: no endpoint is ready
 type: Warning
 source: {component: kubelet, host: node-a}
 count: 2
@@ -13,7 +13,7 @@ lastTimestamp: "2026-01-02T03:05:05Z"
 apiVersion: v1
 kind: Event
 metadata: {name: web.17b}
-involvedObject: {kind: Pod, namespace: default, name: web, fieldPath: spec, resourceVersion: "7"}
+involvedObject: {kind: Pod, namespace: judge, name: web, fieldPath: spec, resourceVersion: "7"}
 related: {kind: Node, name: node-a}
 eventTime: "2026-01-02T03:04:05.000006Z"
 series: {count: 3, lastObservedTime: "2026-01-02T03:05:05.000006Z"}

@@ -7,7 +7,7 @@ use super::{
     strategies::{check_amount, not_negative},
 };
 use kube_model::{
-    object::{at, list, number, set, text},
+    object::{at, list, number, text},
     status::Cause,
 };
 
@@ -88,44 +88,11 @@ pub(super) const AUTOSCALERS: Kind = Kind {
     ..Kind::PLAIN
 };
 
-pub(super) const LIMIT_RANGES: Kind = Kind {
-    prepare: |range, _| {
-        let limits = range["spec"]["limits"].as_array_mut().into_iter().flatten();
-        for limit in limits.filter(|limit| limit["type"] == "Container") {
-            // Missing defaults are taken from the other limits.
-            for (part, from) in [("default", "max"), ("defaultRequest", "default"), ("defaultRequest", "min")]
-            {
-                let mut amounts = at(limit, from).and_then(Value::as_object).cloned().unwrap_or_default();
-                amounts.extend(at(limit, part).and_then(Value::as_object).cloned().unwrap_or_default());
-                if !amounts.is_empty() {
-                    set(limit, part, amounts);
-                }
-            }
-        }
-    },
-    ..Kind::PLAIN
-};
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn limits_follow_from_each_other() {
-        let mut range = json!({"spec": {"limits": [
-            {"type": "Container", "max": {"cpu": "2"}, "min": {"memory": "4Mi"}, "default": {"memory": "8Mi"}},
-            {"type": "Pod", "max": {"cpu": "2"}},
-        ]}});
-        (LIMIT_RANGES.prepare)(&mut range, None);
-        let both = json!({"cpu": "2", "memory": "8Mi"});
-        assert_eq!(
-            (&range["spec"]["limits"][0]["default"], &range["spec"]["limits"][0]["defaultRequest"]),
-            (&both, &both)
-        );
-        assert!(range["spec"]["limits"][1].get("default").is_none());
-    }
 
     #[test]
     fn numbers_fit_each_other() {

@@ -1,0 +1,93 @@
+//! Gives a service an address of each of its IP families.
+
+use std::{net::IpAddr, ops::Range};
+
+use kube_model::{
+    api::{
+        core_v1::{ServiceSpec, ServiceSpecMut},
+        networking_v1::ServiceCIDR,
+    },
+    codec,
+    net::{Cidr, parse_ip},
+    status::{Cause, Result, Status},
+    view::View,
+};
+use kube_storage::Snapshot;
+use kube_validation::kinds::service::{is_external_name, is_headless};
+
+use super::{Refusal, Usage};
+use crate::{engine::Call, ranges::AddressRange};
+
+/// The positions in `ipFamilies` that the write allocates an address for. Validation refuses a change of the others.
+pub(super) fn missing(spec: ServiceSpec<'_>, old: Option<ServiceSpec<'_>>) -> Range<usize> {
+    if is_external_name(spec) || is_headless(spec) || old.is_some_and(is_headless) {
+        return 0..0;
+    }
+    old.map_or(0, |old| old.cluster_ips().len())..spec.ip_families().len()
+}
+
+/// The networks of the flag, then those of the service CIDRs that are open to new services.
+pub(super) fn networks(call: &Call<'_>, state: &Snapshot) -> Result<Vec<AddressRange>> {
+    let mut networks = call.shared.settings.addresses.networks().to_vec();
+    let catalog = call.shared.catalog();
+    let Some(resource) = catalog.resource("networking.k8s.io", "v1", "servicecidrs") else {
+        return Ok(networks);
+    };
+    for entry in state.prefix(&call.shared.store.prefix_of(&resource.storage, "")) {
+        let object =
+            codec::glance(resource, &entry.value, entry.mod_revision.0, &["metadata", "spec", "status"])?;
+        let range = ServiceCIDR::of(&object);
+        let is_closed = range.metadata().deletion_timestamp().is_set()
+            || range
+                .status()
+                .conditions()
+                .iter()
+                .any(|one| one.r#type() == "Ready" && one.status() != "True");
+        if !is_closed {
+            networks.extend(range.spec().cidrs().texts().filter_map(Cidr::parse).map(AddressRange::new));
+        }
+    }
+    Ok(networks)
+}
+
+/// Fills in `clusterIPs` and `clusterIP`, and returns the addresses that are new.
+pub(super) fn allocate(
+    mut spec: ServiceSpecMut<'_>,
+    old: Option<ServiceSpec<'_>>,
+    networks: &[AddressRange],
+    usage: &Usage,
+    dry_run: bool,
+) -> std::result::Result<Vec<IpAddr>, Refusal> {
+    let mut allocated = Vec::new();
+    for index in missing(spec.read(), old) {
+        let (list, family) = (spec.read().cluster_ips(), spec.read().ip_families().get(index));
+        let is_ipv6 = family == "IPv6";
+        let mut networks = networks.iter().filter(|network| network.is_ipv6() == is_ipv6);
+        if let Some(wanted) = parse_ip(list.get(index).get()) {
+            let first = networks.clone().next().map(ToString::to_string).unwrap_or_default();
+            // The dry run of kube-apiserver does not look at the addresses in use, and has another text.
+            let why = match (networks.any(|network| network.contains(wanted)), dry_run) {
+                (false, true) => format!(
+                    "the provided IP ({wanted}) is not in the valid range. The range of valid IPs is {first}"
+                ),
+                (false, false) => "the provided network does not match the current range".to_owned(),
+                (true, false) if usage.has_address(wanted) => "provided IP is already allocated".to_owned(),
+                (true, _) => {
+                    allocated.push(wanted);
+                    continue;
+                }
+            };
+            let why = format!("failed to allocate IP {wanted}: {why}");
+            return Err(Refusal::Invalid(Cause::invalid("spec.clusterIPs", list.json(), &why)));
+        }
+        let free = networks
+            .find_map(|network| network.free(usage.latest(is_ipv6), |address| usage.has_address(address)));
+        let free = free.ok_or_else(|| {
+            Refusal::Other(Status::internal("failed to allocate a serviceIP: range is full"))
+        })?;
+        spec.cluster_ips().push_text(&free.to_string());
+        spec.cluster_ip().set_default(&free.to_string());
+        allocated.push(free);
+    }
+    Ok(allocated)
+}

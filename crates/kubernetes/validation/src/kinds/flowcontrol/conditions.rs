@@ -1,0 +1,12 @@
+//! The conditions of flow schemas and priority levels.
+
+use crate::prelude::*;
+
+/// Each condition needs a type of its own. Nothing else is prescribed.
+pub(super) fn validate<'a>(types: impl Iterator<Item = Text<'a>>, e: &mut Errors) {
+    let types: Vec<Text<'a>> = types.collect();
+    for kind in &types {
+        e.check(*kind).required();
+    }
+    e.unique(types.into_iter());
+}

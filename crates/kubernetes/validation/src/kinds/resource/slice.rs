@@ -1,0 +1,121 @@
+//! Resource slices: the devices that a driver offers.
+
+mod capacity;
+mod device;
+
+use kube_model::api::resource_v1::{Device, ResourceSlice, ResourceSliceMut, ResourceSliceSpec};
+
+use super::{
+    names,
+    parts::{bounded, distinct},
+};
+use crate::prelude::*;
+
+const DEVICES_MAX: usize = 128;
+/// The limit if any device has taints or consumes counters.
+const LARGE_DEVICES_MAX: usize = 64;
+const COUNTER_SETS_MAX: usize = 8;
+
+pub(super) struct Slices;
+
+impl Strategy for Slices {
+    type Object<'a> = ResourceSlice<'a>;
+    type Mut<'a> = ResourceSliceMut<'a>;
+    const RULES: Rules =
+        Rules::named(Format::DnsSubdomain).standard_finalizers().generation(&["spec"]).returned();
+
+    fn defaults(mut slice: ResourceSliceMut<'_>) {
+        let now = Moment::now();
+        for mut device in slice.spec().devices() {
+            device.taints().into_iter().for_each(|mut taint| taint.time_added().set_default(now));
+        }
+    }
+
+    fn prepare_create(slice: ResourceSliceMut<'_>, _: &Context<'_>) {
+        drop_disabled(slice);
+    }
+
+    fn prepare_update(slice: ResourceSliceMut<'_>, old: ResourceSlice<'_>, _: &Context<'_>) {
+        if !slice.read().spec().same(old.spec()) {
+            drop_disabled(slice);
+        }
+    }
+
+    fn validate_create(slice: ResourceSlice<'_>, _: &Context<'_>, e: &mut Errors) {
+        let (spec, pool) = (slice.spec(), slice.spec().pool());
+        names::driver(spec.driver(), e);
+        names::pool(pool.name(), e);
+        e.check(pool.resource_slice_count()).positive();
+        e.check(pool.generation())
+            .that(pool.generation().get() >= 0, "must be greater than or equal to zero");
+        nodes(spec, e);
+        if spec.devices().is_set() && spec.shared_counters().is_set() {
+            e.invalid_value(spec, "", "only one of `sharedCounters` or `devices` is allowed");
+        }
+        devices(spec, e);
+        let sets = bounded(spec.shared_counters(), COUNTER_SETS_MAX, e);
+        distinct(sets.clone(), |set| set.name().get(), e);
+        sets.for_each(|set| device::counters(set.name(), set.counters(), e));
+    }
+
+    fn validate_update(slice: ResourceSlice<'_>, old: ResourceSlice<'_>, cx: &Context<'_>, e: &mut Errors) {
+        Self::validate_create(slice, cx, e);
+        let (spec, old) = (slice.spec(), old.spec());
+        e.check(spec.pool().name()).immutable(old.pool().name());
+        e.check(spec.driver()).immutable(old.driver());
+        e.check(spec.node_name()).immutable(old.node_name());
+    }
+
+    fn warnings(slice: ResourceSlice<'_>, _: Option<ResourceSlice<'_>>, _: &Context<'_>, w: &mut Warnings) {
+        names::warn_of_capitals(slice.spec().driver(), w);
+    }
+}
+
+/// Removes the fields of features that are off by default.
+fn drop_disabled(mut slice: ResourceSliceMut<'_>) {
+    let mut spec = slice.spec();
+    spec.partition_type_attribute().clear();
+    spec.skip_node_operations().clear();
+    for mut device in spec.devices() {
+        device.node_allocatable_resources().clear();
+        device
+            .consumes_counters()
+            .into_iter()
+            .for_each(|mut consumed| consumed.compatibility_groups().clear());
+        for (_, mut attribute) in device.attributes() {
+            attribute.ints().clear();
+            attribute.bools().clear();
+            attribute.strings().clear();
+            attribute.versions().clear();
+        }
+    }
+}
+
+/// A slice says in exactly one way which nodes can use its devices.
+fn nodes(spec: ResourceSliceSpec<'_>, e: &mut Errors) {
+    const ONE: &str =
+        "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required";
+    let flags = [spec.all_nodes(), spec.per_device_node_selection()];
+    let empty_name = "must be either unset or set to a non-empty string";
+    let chosen = device::node_choices(spec.node_name(), empty_name, spec.node_selector(), &flags, e);
+    let terms = spec.node_selector().node_selector_terms();
+    if spec.node_selector().is_set() && terms.len() != 1 {
+        e.invalid_shown(terms, &go_struct(terms), "must have exactly one node selector term");
+    }
+    match chosen.len() {
+        0 => e.required(spec, ONE),
+        1 => {}
+        _ => e.invalid_value(spec, device::listed(&chosen), format!("{ONE}, but multiple fields are set")),
+    }
+}
+
+fn devices(spec: ResourceSliceSpec<'_>, e: &mut Errors) {
+    let is_large = |device: Device<'_>| device.taints().is_set() || device.consumes_counters().is_set();
+    let most = if spec.devices().iter().any(is_large) { LARGE_DEVICES_MAX } else { DEVICES_MAX };
+    let devices = bounded(spec.devices(), most, e);
+    for one in devices.clone() {
+        device::validate(one, e);
+        device::nodes(one, spec.per_device_node_selection().get(), e);
+    }
+    e.unique_by(devices, |device| device.name().get());
+}

@@ -1,0 +1,170 @@
+//! Reads certificates, signing requests and PEM text. Errors are worded as Go's library words them.
+
+mod signature;
+
+use pem::Pem;
+use x509_cert::{
+    SubjectPublicKeyInfo,
+    certificate::{CertificateInner, Raw},
+    der::{
+        Decode, Encode,
+        asn1::{AnyRef, UintRef},
+        oid::db::{rfc5912 as oid, rfc8410::ID_ED_25519},
+    },
+    ext::pkix::{BasicConstraints, SubjectAltName, name::GeneralName},
+    request::CertReq,
+    spki::ObjectIdentifier,
+};
+
+/// The PEM blocks in a text. As in Go, other text and damaged blocks are skipped.
+pub(crate) fn blocks(text: &[u8]) -> Vec<Pem> {
+    let (mut blocks, mut open) = (Vec::new(), None::<Vec<u8>>);
+    for line in text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii_end) {
+        if line.starts_with(b"-----BEGIN ") {
+            open = Some(Vec::new());
+        }
+        if let Some(block) = &mut open {
+            block.extend_from_slice(line);
+            block.push(b'\n');
+        }
+        if line.starts_with(b"-----END ") {
+            blocks.extend(open.take().and_then(|block| pem::parse(block).ok()));
+        }
+    }
+    blocks
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Curve {
+    P224,
+    P256,
+    P384,
+    P521,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Algorithm {
+    Rsa { bits: usize },
+    Ecdsa(Curve),
+    Ed25519,
+    Unknown,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct PublicKey {
+    pub(crate) algorithm: Algorithm,
+    bytes: Vec<u8>,
+}
+
+impl PublicKey {
+    /// Parses a `SubjectPublicKeyInfo`.
+    pub(crate) fn parse(der: &[u8]) -> Option<PublicKey> {
+        PublicKey::new(&SubjectPublicKeyInfo::from_der(der).ok()?).ok()
+    }
+
+    fn new(info: &SubjectPublicKeyInfo) -> Result<PublicKey, &'static str> {
+        let bytes = info.subject_public_key.raw_bytes().to_vec();
+        let algorithm = match info.algorithm.oid {
+            oid::RSA_ENCRYPTION => {
+                Algorithm::Rsa { bits: modulus_bits(&bytes).ok_or("x509: invalid RSA public key")? }
+            }
+            oid::ID_EC_PUBLIC_KEY => {
+                let name = info
+                    .algorithm
+                    .parameters
+                    .as_ref()
+                    .and_then(|any| any.decode_as::<ObjectIdentifier>().ok());
+                Algorithm::Ecdsa(match name {
+                    Some(oid::SECP_224_R_1) => Curve::P224,
+                    Some(oid::SECP_256_R_1) => Curve::P256,
+                    Some(oid::SECP_384_R_1) => Curve::P384,
+                    Some(oid::SECP_521_R_1) => Curve::P521,
+                    _ => return Err("x509: unsupported elliptic curve"),
+                })
+            }
+            ID_ED_25519 => Algorithm::Ed25519,
+            _ => Algorithm::Unknown,
+        };
+        Ok(PublicKey { algorithm, bytes })
+    }
+
+    pub(crate) fn is_of_same_algorithm(&self, other: &PublicKey) -> bool {
+        std::mem::discriminant(&self.algorithm) == std::mem::discriminant(&other.algorithm)
+    }
+}
+
+fn modulus_bits(key: &[u8]) -> Option<usize> {
+    let bytes = Vec::<UintRef<'_>>::from_der(key).ok()?.first()?.as_bytes();
+    Some(bytes.len() * 8 - usize::try_from(bytes.first()?.leading_zeros()).ok()?)
+}
+
+/// What validation needs to know of a certificate.
+#[derive(Debug)]
+pub(crate) struct Certificate {
+    pub(crate) public_key: PublicKey,
+    pub(crate) is_authority: bool,
+    /// The first and the last second of validity, since 1970.
+    pub(crate) not_before: i64,
+    pub(crate) not_after: i64,
+    pub(crate) dns_names: Vec<String>,
+    pub(crate) email_addresses: Vec<String>,
+}
+
+impl Certificate {
+    pub(crate) fn parse(der: &[u8]) -> Result<Certificate, &'static str> {
+        const MALFORMED: &str = "x509: malformed certificate";
+        // Certificates in use break the finer rules of RFC 5280, such as that for the length of a serial number.
+        let certificate = CertificateInner::<Raw>::from_der(der).map_err(|_| MALFORMED)?;
+        let signed = certificate.tbs_certificate();
+        let constraints = signed.get_extension::<BasicConstraints>().map_err(|_| MALFORMED)?;
+        let [not_before, not_after] = [signed.validity().not_before, signed.validity().not_after]
+            .map(|time| i64::try_from(time.to_unix_duration().as_secs()).unwrap_or(i64::MAX));
+        let (mut dns_names, mut email_addresses) = (Vec::new(), Vec::new());
+        for name in
+            signed.get_extension::<SubjectAltName>().ok().flatten().into_iter().flat_map(|(_, names)| names.0)
+        {
+            match name {
+                GeneralName::DnsName(name) => dns_names.push(name.to_string()),
+                GeneralName::Rfc822Name(address) => email_addresses.push(address.to_string()),
+                _ => {}
+            }
+        }
+        Ok(Certificate {
+            public_key: PublicKey::new(signed.subject_public_key_info())?,
+            is_authority: constraints.is_some_and(|(_, constraints)| constraints.ca),
+            not_before,
+            not_after,
+            dns_names,
+            email_addresses,
+        })
+    }
+}
+
+/// A request for a certificate, in the form of PKCS #10.
+#[derive(Debug)]
+pub(crate) struct SigningRequest {
+    pub(crate) public_key: PublicKey,
+    parsed: CertReq,
+    /// The signed part as it was sent. Encoding it again could sort its sets differently.
+    signed: Vec<u8>,
+}
+
+impl SigningRequest {
+    pub(crate) fn parse(der: &[u8]) -> Result<SigningRequest, String> {
+        let malformed = |error: x509_cert::der::Error| format!("asn1: structure error: {error}");
+        let parsed = CertReq::from_der(der).map_err(malformed)?;
+        let parts = Vec::<AnyRef<'_>>::from_der(der).map_err(malformed)?;
+        let signed = parts.first().map_or(Ok(Vec::new()), Encode::to_der).map_err(malformed)?;
+        Ok(SigningRequest { public_key: PublicKey::new(&parsed.info.public_key)?, parsed, signed })
+    }
+
+    /// Checks that the requester has the private key.
+    pub(crate) fn verify(&self) -> Result<(), &'static str> {
+        signature::verify(
+            &self.public_key,
+            &self.parsed.algorithm,
+            &self.signed,
+            self.parsed.signature.raw_bytes(),
+        )
+    }
+}
