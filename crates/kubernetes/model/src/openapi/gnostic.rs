@@ -124,7 +124,7 @@ fn schema(given: &Value) -> Vec<u8> {
             ("minimum", _) => put_fixed(&mut out, 9, double),
             ("enum", _) => elements(value).iter().for_each(|choice| put_bytes(&mut out, 20, &any(choice))),
             ("additionalProperties", Value::Bool(_)) => {
-                put_bytes(&mut out, 21, &scalars(given, &[(keyword, 2)]))
+                put_bytes(&mut out, 21, &scalars(given, &[(keyword, 2)]));
             }
             ("additionalProperties", _) => put_bytes(&mut out, 21, &wrapped(1, &schema(value))),
             ("type", _) => put_bytes(&mut out, 22, &scalars(given, &[(keyword, 1)])),
@@ -136,7 +136,7 @@ fn schema(given: &Value) -> Vec<u8> {
                 put_bytes(&mut out, 25, &properties);
             }
             ("externalDocs", _) => {
-                put_bytes(&mut out, 29, &scalars(value, &[("description", 1), ("url", 2)]))
+                put_bytes(&mut out, 29, &scalars(value, &[("description", 1), ("url", 2)]));
             }
             ("example", _) => put_bytes(&mut out, 30, &any(value)),
             _ => {}
@@ -156,7 +156,7 @@ fn scalars(object: &Value, numbers: &[(&str, u32)]) -> Vec<u8> {
                 Value::String(text) => put_bytes(&mut out, *number, text.as_bytes()),
                 Value::Bool(flag) => put_number(&mut out, *number, u64::from(*flag)),
                 Value::Number(count) => {
-                    put_number(&mut out, *number, count.as_i64().unwrap_or_default().cast_unsigned())
+                    put_number(&mut out, *number, count.as_i64().unwrap_or_default().cast_unsigned());
                 }
                 _ => {}
             }
