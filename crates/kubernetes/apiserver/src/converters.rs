@@ -5,7 +5,7 @@
 
 use std::{borrow::Cow, time::Duration};
 
-use kube_model::{custom, webhook::Converter};
+use kube_model::webhook::Converter;
 use kube_storage::Object;
 use serde_json::{Value, json};
 
@@ -131,8 +131,7 @@ pub(crate) async fn bring(shared: &Shared, resource: &Resource, objects: &mut [V
             convert(&resource.kind, &before, &wanted, object);
             set(object, "apiVersion", wanted.as_str());
             if let Schema::Custom(schema) = &resource.schema {
-                custom::prune(&schema.root, object, true, "", &mut Vec::new());
-                custom::fill_in(&schema.root, object, true);
+                schema.shape_stored(object, &wanted);
             }
         }
     }

@@ -1,210 +1,127 @@
-//! Checks an expression before it is evaluated. Finds unknown names, fields and functions, and operands of
-//! types that do not match. If a type is not known, the check is left to the evaluation.
+//! Finds the type of an expression, and refuses unknown names and operands of the wrong types.
+
+mod literals;
+mod overloads;
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-
 use super::{
-    calls::{GLOBAL, METHODS, space_of, type_named},
+    calls::{space_of, type_named},
+    formats,
     lexer::Fault,
-    names::unescaped,
-    syntax::{Each, Expr, Literal, Node, Operator, Way},
-    times::span,
+    syntax::{Each, Expr, Literal, Node, Way},
+    types::{BINDINGS, BOOL, Form, INT, OBJECT, PATCH, STRING, Type},
 };
-use kube_model::clock::Moment;
 
-/// What is known about the type of a value.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Form<'s> {
-    Any,
-    /// The name of a type.
-    Kind(&'static str),
-    /// A structural schema.
-    Schema(&'s Value),
-}
+/// Most parts of a type. A larger one counts as `dyn`.
+const PARTS_MAX: usize = 128;
 
-const NUMBERS: [&str; 3] = ["int", "uint", "double"];
-
-/// The type of the object that a mutation changes. The types of its fields are `Object.spec` and so on.
-pub(super) const OBJECT: &str = "Object";
-/// The type of an operation of a JSON patch.
-pub(super) const PATCH: &str = "JSONPatch";
-
-/// Types that are known only to mutating admission policies.
-pub const MUTATING: [(&str, Form<'static>); 2] = [(OBJECT, Form::Kind("type")), (PATCH, Form::Kind("type"))];
-
-/// Among the variables, this allows `cel.bind`. Only selectors of devices have that macro.
-pub const BINDING: (&str, Form<'static>) = ("cel", Form::Kind("type"));
-
-impl<'s> Form<'s> {
-    fn kind(self) -> Option<&'static str> {
-        match self {
-            Form::Any => None,
-            Form::Kind(kind) => Some(kind),
-            Form::Schema(schema) => kind_of(schema),
-        }
-    }
-
-    /// The type of the elements of a list, or of the values of a map.
-    fn element(self) -> Form<'s> {
-        let Form::Schema(schema) = self else { return Form::Any };
-        let inner = schema.get("items").or_else(|| schema.get("additionalProperties"));
-        inner.filter(|inner| inner.is_object()).map_or(Form::Any, Form::Schema)
-    }
-}
-
-/// The type of the values that a schema describes.
-fn kind_of(schema: &Value) -> Option<&'static str> {
-    let word = |name: &str| schema.get(name).and_then(Value::as_str).unwrap_or_default();
-    if schema.get("nullable") == Some(&Value::Bool(true)) {
-        return None;
-    }
-    Some(match (word("type"), word("format")) {
-        ("object", _) => "map",
-        ("array", _) => "list",
-        ("integer", _) => "int",
-        ("number", _) => "double",
-        ("boolean", _) => "bool",
-        ("kubernetes.Quantity", _) => "kubernetes.Quantity",
-        ("string", "byte") => "bytes",
-        ("string", "date" | "date-time" | "datetime") => "google.protobuf.Timestamp",
-        ("string", "duration") => "google.protobuf.Duration",
-        ("string", _) => "string",
-        _ => return None,
-    })
-}
-
-/// The types of the parts of an expression by their addresses, as far as they are known.
+/// The kinds of the parts of an expression by their addresses, as far as they are known.
 pub(super) type Kinds = BTreeMap<usize, Option<&'static str>>;
 
-/// The type of the result, as far as it is known.
+type Checked<'s> = Result<Type<'s>, Fault>;
+
+/// The type of the result, and the kinds of all parts.
 ///
 /// # Errors
 /// For an expression that would fail for all values.
-pub(super) fn check(node: &Node, names: &[(&str, Form<'_>)]) -> Result<Option<&'static str>, Fault> {
-    let mut checker = Checker { names: names.to_vec(), formats: false, kinds: None };
-    checker.form(node).map(Form::kind)
-}
-
-/// The types of all parts of an expression.
-///
-/// # Errors
-/// As for [`check`].
-pub(super) fn kinds(node: &Node, names: &[(&str, Form<'_>)]) -> Result<Kinds, Fault> {
-    let mut checker = Checker { names: names.to_vec(), formats: false, kinds: Some(Kinds::new()) };
-    checker.form(node)?;
-    Ok(checker.kinds.unwrap_or_default())
+pub(super) fn check<'s>(node: &Node, names: &[(&str, Form<'s>)]) -> Result<(Type<'s>, Kinds), Fault> {
+    let names = names.iter().map(|(name, form)| (*name, form.resolved())).collect();
+    let mut checker = Checker { names, formats: false, kinds: Kinds::new() };
+    Ok((checker.of(node)?, checker.kinds))
 }
 
 struct Checker<'n, 's> {
-    names: Vec<(&'n str, Form<'s>)>,
+    names: Vec<(&'n str, Type<'s>)>,
     /// Whether the current part is an argument of `format`, which accepts lists with several types.
     formats: bool,
-    /// The types of all parts. `None` if they are not needed.
-    kinds: Option<Kinds>,
-}
-
-fn no_overload(node: &Node, name: &str, kinds: &[Option<&str>]) -> Fault {
-    let kinds: Vec<&str> = kinds.iter().map(|kind| kind.unwrap_or("dyn")).collect();
-    Fault::new(
-        node.at,
-        format!("found no matching overload for '{name}' applied to '({})'", kinds.join(", ")),
-    )
+    kinds: Kinds,
 }
 
 impl<'n, 's> Checker<'n, 's> {
-    fn form(&mut self, node: &'n Node) -> Result<Form<'s>, Fault> {
-        let form = self.judge(node)?;
-        if let Some(kinds) = &mut self.kinds {
-            kinds.insert(std::ptr::from_ref(node).addr(), form.kind());
-        }
-        Ok(form)
+    fn of(&mut self, node: &'n Node) -> Checked<'s> {
+        let found =
+            Some(self.judge(node)?).filter(|found| found.fits(&mut PARTS_MAX.clone())).unwrap_or(Type::Dyn);
+        self.kinds.insert(std::ptr::from_ref(node).addr(), found.kind());
+        Ok(found)
     }
 
-    fn judge(&mut self, node: &'n Node) -> Result<Form<'s>, Fault> {
-        Ok(match &node.expr {
-            Expr::Literal(literal) => Form::Kind(match literal {
-                Literal::Null => return Ok(Form::Any),
-                Literal::Bool(_) => "bool",
-                Literal::Int(_) => "int",
-                Literal::Uint(_) => "uint",
-                Literal::Double(_) => "double",
-                Literal::Text(_) => "string",
-                Literal::Bytes(_) => "bytes",
-            }),
-            Expr::Name(name) => {
-                let known = self.names.iter().rev().find(|(known, _)| known == name).map(|(_, form)| *form);
-                let known = known.or_else(|| type_named(name).map(|_| Form::Kind("type")));
-                known.ok_or_else(|| undeclared(node, name))?
+    fn all(&mut self, nodes: impl IntoIterator<Item = &'n Node>) -> Result<Vec<Type<'s>>, Fault> {
+        nodes.into_iter().map(|node| self.of(node)).collect()
+    }
+
+    fn judge(&mut self, node: &'n Node) -> Checked<'s> {
+        match &node.expr {
+            Expr::Literal(literal) => Ok(of_literal(literal)),
+            Expr::Name(name) => self.named(name).ok_or_else(|| undeclared(node, name)),
+            Expr::Select { of, field, way } => match node.dotted().and_then(|name| self.named(&name)) {
+                Some(known) => Ok(known),
+                None => select(node, self.of(of)?, field, *way),
+            },
+            Expr::Index { optional, .. } => self.operator(node, if *optional { "_[?_]" } else { "_[_]" }),
+            Expr::Not(_) => self.operator(node, "!_"),
+            Expr::Negative(_) => self.operator(node, "-_"),
+            Expr::If(_) => self.operator(node, "_?_:_"),
+            Expr::Binary(operator, ..) => self.operator(node, operator.name()),
+            Expr::And(nodes) | Expr::Or(nodes) => {
+                nodes.iter().try_fold(BOOL, |_, part| expect(part, &BOOL, &self.of(part)?).map(|()| BOOL))
             }
-            Expr::Select { of, field, way } => {
-                let of = self.form(of)?;
-                let inner = field_of(node, of, field)?;
-                match way {
-                    Way::Must => inner,
-                    Way::May => Form::Any,
-                    Way::Test => Form::Kind("bool"),
-                }
-            }
-            Expr::Index { of, at, optional } => {
-                let of = self.form(of)?;
-                let index = self.form(at)?.kind();
-                if of.kind() == Some("list") && index.is_some_and(|kind| !NUMBERS.contains(&kind)) {
-                    return Err(no_overload(node, "_[_]", &[of.kind(), index]));
-                }
-                if *optional { Form::Any } else { of.element() }
-            }
-            Expr::Call { name, target, args } => self.call(node, name, target.as_deref(), args)?,
+            Expr::Call { name, target, args } => self.call(node, name, target.as_deref(), args),
             Expr::List(items) => {
-                self.alike(items.iter().map(|(optional, item)| (*optional, item)))?;
-                Form::Kind("list")
+                Ok(self.alike(items.iter().map(|(optional, item)| (*optional, item)))?.list())
             }
             Expr::Map(entries) => {
-                self.alike(entries.iter().map(|(_, key, _)| (false, key)))?;
-                self.alike(entries.iter().map(|(optional, _, value)| (*optional, value)))?;
-                Form::Kind("map")
+                let keys = self.alike(entries.iter().map(|(_, key, _)| (false, key)))?;
+                let values = self.alike(entries.iter().map(|(optional, _, value)| (*optional, value)))?;
+                Ok(Type::Map(keys.into(), values.into()))
             }
-            Expr::Message { name, fields } => self.message(node, name, fields)?,
-            Expr::Each { kind, of, names, args } => self.each(*kind, of, names, args)?,
-            Expr::Not(of) => self.all_bool(node, "!_", std::slice::from_ref(&**of))?,
-            Expr::Negative(of) => self.form(of)?,
-            Expr::Binary(operator, left, right) => {
-                let (left, right) = (self.form(left)?, self.form(right)?);
-                binary(node, *operator, left, right)?
-            }
-            Expr::And(nodes) => self.all_bool(node, "_&&_", nodes)?,
-            Expr::Or(nodes) => self.all_bool(node, "_||_", nodes)?,
-            Expr::If(nodes) => {
-                let [condition, yes, no] = &**nodes;
-                self.all_bool(node, "_?_:_", std::slice::from_ref(condition))?;
-                let (yes, no) = (self.form(yes)?, self.form(no)?);
-                if yes.kind() == no.kind() { yes } else { Form::Any }
-            }
+            Expr::Message { name, fields } => self.message(node, name, fields),
+            Expr::Each { kind, of, names, args } => self.each(node, *kind, of, names, args),
+        }
+    }
+
+    fn variable(&self, name: &str) -> Option<&Type<'s>> {
+        self.names.iter().rev().find(|(known, _)| *known == name).map(|(_, found)| found)
+    }
+
+    /// The type of a variable, or of the name of a type.
+    fn named(&self, name: &str) -> Option<Type<'s>> {
+        self.variable(name).cloned().or_else(|| {
+            let meant = match type_named(name)? {
+                "list" => Type::Dyn.list(),
+                "map" => Type::Map(Type::Dyn.into(), Type::Dyn.into()),
+                "optional_type" => Type::Dyn.optional(),
+                "null_type" => Type::Null,
+                other => Type::Simple(other),
+            };
+            Some(Type::Of(meant.into()))
         })
     }
 
-    /// Checks that all elements of a list, or all keys or values of a map, have the same type.
-    fn alike(&mut self, parts: impl Iterator<Item = (bool, &'n Node)>) -> Result<(), Fault> {
-        let mut first = None;
-        for (optional, part) in parts {
-            let Some(kind) = self.form(part)?.kind().filter(|_| !optional) else { continue };
-            let expected = *first.get_or_insert(kind);
-            if kind != expected && !self.formats {
-                return Err(Fault::new(part.at, format!("expected type '{expected}' but found '{kind}'")));
-            }
-        }
-        Ok(())
+    fn operator(&mut self, node: &'n Node, name: &str) -> Checked<'s> {
+        overload(node, name, &self.all(node.children())?)
     }
 
-    fn all_bool(&mut self, node: &Node, name: &str, parts: &'n [Node]) -> Result<Form<'s>, Fault> {
-        for part in parts {
-            let kind = self.form(part)?.kind();
-            if kind.is_some_and(|kind| kind != "bool") {
-                return Err(no_overload(node, name, &[kind]));
+    /// The type of a value in a literal. An optional one is written as `?x`.
+    fn element(&mut self, optional: bool, node: &'n Node) -> Checked<'s> {
+        match self.of(node)? {
+            Type::Optional(value) if optional => Ok((*value).clone()),
+            found if optional && !found.is_unknown() => {
+                Err(unexpected(node, &found.clone().optional(), &found))
             }
+            found => Ok(found),
         }
-        Ok(Form::Kind("bool"))
+    }
+
+    /// The type that all elements of a list, or all keys or values of a map, must have.
+    fn alike(&mut self, parts: impl Iterator<Item = (bool, &'n Node)>) -> Checked<'s> {
+        let mut common = Type::Open;
+        for (optional, part) in parts {
+            let found = self.element(optional, part)?;
+            let both = common.equal(&found).or(self.formats.then_some(Type::Dyn));
+            common = both.ok_or_else(|| unexpected(part, &common, &found))?;
+        }
+        Ok(common)
     }
 
     fn call(
@@ -213,191 +130,173 @@ impl<'n, 's> Checker<'n, 's> {
         name: &str,
         target: Option<&'n Node>,
         args: &'n [Node],
-    ) -> Result<Form<'s>, Fault> {
-        let is_value = |space: &&str| self.names.iter().any(|(name, _)| name == space);
-        let space = space_of(target).filter(|space| !is_value(space));
-        let is_method = target.is_some() && space.is_none();
-        let mut kinds = Vec::new();
+    ) -> Checked<'s> {
+        let space = space_of(target).filter(|space| self.variable(space).is_none());
+        let receiver = target.filter(|_| space.is_none());
+        let dot = if target.is_some() { "." } else { "" };
+        let function = format!("{}{dot}{name}", space.unwrap_or_default());
         let formats = self.formats;
-        self.formats |= is_method && name == "format";
-        for part in target.filter(|_| is_method).into_iter().chain(args) {
-            kinds.push(self.form(part)?.kind());
-        }
+        self.formats |= function == ".format";
+        let types = self.all(receiver.into_iter().chain(args))?;
         self.formats = formats;
-        if let [Node { at, expr: Expr::Literal(Literal::Text(text)), .. }] = args
-            && ((name == "duration" && span(text).is_none())
-                || (name == "timestamp" && Moment::parse(text).is_none()))
+        if space == Some("format") && args.is_empty() && formats::named(name).is_some() {
+            return Ok(Type::Simple("kubernetes.NamedFormat"));
+        }
+        if let Some((space, target)) = space.zip(target)
+            && (!overloads::exists(&function) || (space == "jsonpatch" && self.variable(PATCH).is_none()))
         {
-            return Err(Fault::new(*at, format!("invalid {name} argument")));
+            return Err(undeclared(target, space));
         }
-        let full = space.map_or_else(|| name.to_owned(), |space| format!("{space}.{name}"));
-        let table = if is_method { METHODS } else { GLOBAL };
-        if space == Some("format") && super::formats::named(name).is_some() {
-            return if args.is_empty() { Ok(Form::Any) } else { Err(no_overload(node, &full, &kinds)) };
-        }
-        let is_known = space != Some("jsonpatch") || self.has_type(PATCH);
-        let known = table.iter().find(|(known, ..)| *known == full && is_known);
-        let (_, least, most) = known.ok_or_else(|| undeclared(node, &full))?;
-        if !(*least..=*most).contains(&args.len()) {
-            return Err(no_overload(node, &full, &kinds));
-        }
-        Ok(match name {
-            "size" | "int" => Form::Kind("int"),
-            "string" | "lowerAscii" | "upperAscii" | "trim" | "replace" | "substring" | "join" | "format"
-            | "charAt" | "find" => Form::Kind("string"),
-            "matches" | "startsWith" | "endsWith" | "contains" | "bool" | "hasValue" | "isSorted"
-            | "isURL" | "isIP" | "isCIDR" | "isQuantity" | "containsIP" | "containsCIDR" => {
-                Form::Kind("bool")
-            }
-            "double" => Form::Kind("double"),
-            "uint" => Form::Kind("uint"),
-            "split" | "findAll" => Form::Kind("list"),
-            _ => Form::Any,
-        })
-    }
-
-    fn has_type(&self, name: &str) -> bool {
-        self.names.iter().any(|(known, form)| *known == name && *form == Form::Kind("type"))
-    }
-
-    fn message(
-        &mut self,
-        node: &'n Node,
-        name: &str,
-        fields: &'n [(bool, String, Node)],
-    ) -> Result<Form<'s>, Fault> {
-        let is_object = name.split('.').next() == Some(OBJECT);
-        if !(is_object || name == PATCH) || !self.has_type(if is_object { OBJECT } else { PATCH }) {
+        if !overloads::exists(name) && !overloads::exists(&format!(".{name}")) && space.is_none() {
             return Err(undeclared(node, name));
         }
+        let result = overload(node, &function, &types)?;
+        args.last().map_or(Ok(()), |last| literals::argument(name, last))?;
+        if let (".format", Some(format), [Node { expr: Expr::List(values), .. }]) =
+            (function.as_str(), receiver.and_then(literals::text), args)
+        {
+            let typed = |(_, value): &(bool, Node)| {
+                let kind = self.kinds.get(&std::ptr::from_ref(value).addr()).copied().flatten();
+                (value.at, kind.map_or(Type::Dyn, Type::Simple))
+            };
+            literals::clauses(node.at, format, &values.iter().map(typed).collect::<Vec<_>>())?;
+        }
+        Ok(result)
+    }
+
+    fn message(&mut self, node: &'n Node, name: &str, fields: &'n [(bool, String, Node)]) -> Checked<'s> {
+        let made = match name.split('.').next() {
+            Some(OBJECT) if self.variable(OBJECT).is_some() => Type::Message(name.into()),
+            _ if name == PATCH && self.variable(PATCH).is_some() => Type::Simple(PATCH),
+            _ => return Err(undeclared(node, name)),
+        };
         for (optional, field, value) in fields {
-            let kind = self.form(value)?.kind().filter(|_| !optional);
-            match field.as_str() {
-                _ if is_object => {}
-                "value" => {}
-                "op" | "path" | "from" => {
-                    if let Some(kind) = kind.filter(|kind| *kind != "string") {
-                        let why = format!(
-                            "expected type of field '{field}' is 'string' but provided type is '{kind}'"
-                        );
-                        return Err(Fault::new(value.at, why));
-                    }
-                }
-                _ => return Err(Fault::new(node.at, format!("undefined field '{field}'"))),
+            let (wanted, found) =
+                (select(node, made.clone(), field, Way::Must)?, self.element(*optional, value)?);
+            if wanted.join(&found).is_none() {
+                let why =
+                    format!("expected type of field '{field}' is '{wanted}' but provided type is '{found}'");
+                return Err(Fault::new(value.at, why));
             }
         }
-        Ok(Form::Kind(if name == OBJECT { OBJECT } else { "map" }))
+        Ok(made)
     }
 
     fn each(
         &mut self,
+        node: &Node,
         kind: Each,
         of: &'n Node,
         names: &'n [String],
         args: &'n [Node],
-    ) -> Result<Form<'s>, Fault> {
-        let form = self.form(of)?;
-        if let (Each::Bind, [name], [arg]) = (kind, names, args) {
-            if !self.names.contains(&BINDING) {
-                return Err(undeclared(of, BINDING.0));
+    ) -> Checked<'s> {
+        if kind == Each::Bind && self.variable(BINDINGS.0).is_none() {
+            return Err(undeclared(node, "cel"));
+        }
+        let range = self.of(of)?;
+        // The types of two variables, and of a single one.
+        let (key, value, single) = match (kind, &range) {
+            (Each::Bind, _) => (Type::Dyn, Type::Dyn, range.clone()),
+            (_, Type::Dyn | Type::Open) => (Type::Dyn, Type::Dyn, Type::Dyn),
+            (Each::Optional { .. }, _) => {
+                (Type::Dyn, Type::Dyn, overload(node, ".value", std::slice::from_ref(&range))?)
             }
-            self.names.push((name, form));
-            let made = self.form(arg);
-            self.names.pop();
-            return made;
-        }
-        let is_optional = matches!(kind, Each::Optional { .. });
-        if !is_optional && form.kind().is_some_and(|kind| !matches!(kind, "list" | "map")) {
-            let why = format!(
-                "expression of type '{}' cannot be range of a comprehension",
-                form.kind().unwrap_or("dyn")
-            );
-            return Err(Fault::new(of.at, why));
-        }
+            (_, Type::List(element)) => (INT, (**element).clone(), (**element).clone()),
+            (_, Type::Map(key, value)) => ((**key).clone(), (**value).clone(), (**key).clone()),
+            _ => {
+                let why = "cannot be range of a comprehension (must be list, map, or dynamic)";
+                return Err(Fault::new(of.at, format!("expression of type '{}' {why}", range.operand())));
+            }
+        };
         let depth = self.names.len();
-        let key = if form.kind() == Some("list") { Form::Kind("int") } else { Form::Any };
         match names {
-            [one] => {
-                let is_list = form.kind() == Some("list");
-                self.names.push((one, if is_list { form.element() } else { Form::Any }));
+            [first, second] if first == second => {
+                return Err(Fault::new(node.at, format!("duplicate variable name: {first}")));
             }
-            [first, second, ..] => {
-                self.names.extend([(first.as_str(), key), (second.as_str(), form.element())]);
-            }
-            [] => {}
+            [first, second] => self.names.extend([(first.as_str(), key.clone()), (second, value)]),
+            _ => self.names.extend(names.iter().map(|name| (name.as_str(), single.clone()))),
         }
-        let made = args.iter().try_for_each(|arg| self.form(arg).map(drop));
+        let types = self.all(args)?;
         self.names.truncate(depth);
-        made?;
-        Ok(match kind {
-            Each::All | Each::Exists | Each::ExistsOne => Form::Kind("bool"),
-            Each::Filter if form.kind() == Some("list") => form,
-            Each::SortBy => form,
-            Each::Filter | Each::Map => Form::Kind("list"),
-            Each::TransformMap => Form::Kind("map"),
-            Each::Optional { .. } | Each::Bind => Form::Any,
-        })
+        let last = types.last().cloned().unwrap_or(Type::Dyn);
+        // Errors name the operators that a macro stands for.
+        let chosen = |made: Type<'s>| overload(node, "_?_:_", &[types[0].clone(), made.clone(), made]);
+        let filtered = |made: Type<'s>| if types.len() == 2 { chosen(made) } else { Ok(made) };
+        match kind {
+            Each::All | Each::Exists => expect(&args[0], &BOOL, &last).map(|()| BOOL),
+            Each::ExistsOne => chosen(INT).map(|_| BOOL),
+            Each::Filter => chosen(single.list()),
+            Each::Map => filtered(last.list()),
+            Each::TransformMap => filtered(Type::Map(key.into(), last.into())),
+            Each::TransformEntry if last.is_unknown() => {
+                filtered(Type::Map(Type::Dyn.into(), Type::Dyn.into()))
+            }
+            Each::TransformEntry => expect(node, &Type::Map(Type::Dyn.into(), Type::Dyn.into()), &last)
+                .and_then(|()| filtered(last)),
+            Each::SortBy => overload(node, ".@sortByAssociatedKeys", &[range, last.list()]),
+            Each::Optional { flat: false } => Ok(last.optional()),
+            Each::Optional { flat: true } => overload(node, "_?_:_", &[BOOL, last, Type::Open.optional()]),
+            Each::Bind => Ok(last),
+        }
     }
+}
+
+fn of_literal(literal: &Literal) -> Type<'static> {
+    match literal {
+        Literal::Null => Type::Null,
+        Literal::Bool(_) => BOOL,
+        Literal::Int(_) => INT,
+        Literal::Uint(_) => Type::Simple("uint"),
+        Literal::Double(_) => Type::Simple("double"),
+        Literal::Text(_) => STRING,
+        Literal::Bytes(_) => Type::Simple("bytes"),
+    }
+}
+
+fn select<'s>(node: &Node, of: Type<'s>, field: &str, way: Way) -> Checked<'s> {
+    let (of, is_optional) = match of {
+        Type::Optional(value) => ((*value).clone(), true),
+        other => (other, way == Way::May),
+    };
+    let found = match &of {
+        Type::Dyn | Type::Open => Type::Dyn,
+        Type::Map(_, value) => (**value).clone(),
+        Type::Object(_) | Type::Fields(_) | Type::Message(_) | Type::Simple(PATCH) => {
+            of.field(field).ok_or_else(|| Fault::new(node.at, format!("undefined field '{field}'")))?
+        }
+        _ => {
+            return Err(Fault::new(
+                node.at,
+                format!("type '{}' does not support field selection", of.operand()),
+            ));
+        }
+    };
+    Ok(match way {
+        Way::Test => BOOL,
+        _ if is_optional => found.optional(),
+        _ => found,
+    })
+}
+
+fn overload<'s>(node: &Node, function: &str, args: &[Type<'s>]) -> Checked<'s> {
+    overloads::result(function, args).ok_or_else(|| {
+        let types: Vec<String> = args.iter().map(Type::operand).collect();
+        let (name, given) = match (function.strip_prefix('.'), &types[..]) {
+            (Some(method), [receiver, rest @ ..]) => (method, format!("{receiver}.({})", rest.join(", "))),
+            _ => (function, format!("({})", types.join(", "))),
+        };
+        Fault::new(node.at, format!("found no matching overload for '{name}' applied to '{given}'"))
+    })
+}
+
+fn expect<'s>(node: &Node, wanted: &Type<'s>, found: &Type<'s>) -> Result<(), Fault> {
+    wanted.join(found).map(drop).ok_or_else(|| unexpected(node, wanted, found))
+}
+
+fn unexpected(node: &Node, wanted: &Type<'_>, found: &Type<'_>) -> Fault {
+    Fault::new(node.at, format!("expected type '{}' but found '{}'", wanted.operand(), found.operand()))
 }
 
 fn undeclared(node: &Node, name: &str) -> Fault {
     Fault::new(node.at, format!("undeclared reference to '{name}' (in container '')"))
-}
-
-fn field_of<'s>(node: &Node, of: Form<'s>, field: &str) -> Result<Form<'s>, Fault> {
-    let Form::Schema(schema) = of else {
-        return match of.kind() {
-            Some(kind) if !matches!(kind, "map" | "optional_type" | OBJECT) => {
-                Err(Fault::new(node.at, format!("type '{kind}' does not support field selection")))
-            }
-            _ => Ok(Form::Any),
-        };
-    };
-    if let Some(kind) = of.kind().filter(|kind| *kind != "map") {
-        return Err(Fault::new(node.at, format!("type '{kind}' does not support field selection")));
-    }
-    let properties = schema.get("properties").and_then(Value::as_object);
-    if properties.is_none() && (schema.get("additionalProperties").is_some() || schema.get("type").is_none())
-    {
-        return Ok(of.element());
-    }
-    let found = properties
-        .and_then(|properties| properties.get(field).or_else(|| properties.get(&unescaped(field)?)));
-    match found {
-        Some(found) => Ok(Form::Schema(found)),
-        None if schema.get("x-kubernetes-preserve-unknown-fields") == Some(&Value::Bool(true)) => {
-            Ok(Form::Any)
-        }
-        None => Err(Fault::new(node.at, format!("undefined field '{field}'"))),
-    }
-}
-
-fn binary<'s>(node: &Node, operator: Operator, left: Form<'s>, right: Form<'s>) -> Result<Form<'s>, Fault> {
-    let (a, b) = (left.kind(), right.kind());
-    let both = a.zip(b);
-    let wrong = || Err(no_overload(node, operator.name(), &[a, b]));
-    let comparable = |a: &str, b: &str| a == b || (NUMBERS.contains(&a) && NUMBERS.contains(&b));
-    match operator {
-        Operator::In => match b {
-            Some("list" | "map") | None => Ok(Form::Kind("bool")),
-            _ => wrong(),
-        },
-        Operator::Equal
-        | Operator::Unequal
-        | Operator::Less
-        | Operator::LessOrEqual
-        | Operator::Greater
-        | Operator::GreaterOrEqual => match both {
-            Some((a, b)) if !comparable(a, b) => wrong(),
-            _ => Ok(Form::Kind("bool")),
-        },
-        _ => match both {
-            // A duration can be added to a time.
-            Some((a, b)) if a.starts_with("google") || b.starts_with("google") => Ok(Form::Any),
-            Some((a, b)) if a != b || matches!(a, "bool" | "map") => wrong(),
-            Some((kind, _)) if operator != Operator::Add && !NUMBERS.contains(&kind) => wrong(),
-            Some((kind, _)) => Ok(Form::Kind(kind)),
-            None => Ok(Form::Any),
-        },
-    }
 }

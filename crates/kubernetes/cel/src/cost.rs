@@ -252,9 +252,9 @@ impl<'n, 's> Estimate<'n, 's> {
         if let Each::Optional { flat } = kind {
             return self.optional(node, &of, names, args, flat);
         }
-        if let (Each::Bind, [name], [arg]) = (kind, names, args) {
+        if let (Each::Bind, [name], [body]) = (kind, names, args) {
             self.locals.push(Local { name, place: of.place, size: of.size, entries: of.entries });
-            let made = self.of(arg);
+            let made = self.of(body);
             self.locals.pop();
             return Known { cost: made.cost.saturating_add(of.cost).saturating_add(LIST), ..made };
         }
@@ -286,7 +286,7 @@ impl<'n, 's> Estimate<'n, 's> {
             Each::Exists => (4, 1),
             Each::ExistsOne => (2, 2),
             Each::Filter => (13, LIST + 1),
-            Each::TransformMap => (3, MAP + 1),
+            Each::TransformMap | Each::TransformEntry => (3, MAP + 1),
             Each::Map => (12, LIST + 1),
             // `sortBy` binds the list to a variable, and computes the keys with `map`.
             Each::SortBy => (12, 2 * LIST + 3),
@@ -305,7 +305,7 @@ impl<'n, 's> Estimate<'n, 's> {
                 let size = one.flatten().unwrap_or(UNKNOWN).or(NONE);
                 Known { entries: Some((ONE, size)), ..made(cost, count) }
             }
-            Each::TransformMap => made(cost, count),
+            Each::TransformMap | Each::TransformEntry => made(cost, count),
             Each::SortBy => {
                 let (own, size) = sorting(count, inner.last().is_some_and(Known::is_text));
                 self.made(node, cost.saturating_add(own), size)

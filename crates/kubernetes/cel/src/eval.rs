@@ -88,6 +88,12 @@ impl<'v> Run<'v> {
                 self.name(name).ok_or_else(|| format!("no such attribute(s): {name}").into())
             }
             Expr::Select { of, field, way } => {
+                // The name of a type, such as `net.IP`.
+                if field.starts_with(char::is_uppercase)
+                    && let Some(name) = node.dotted().as_deref().and_then(calls::type_named)
+                {
+                    return Ok(Val::Type(name));
+                }
                 let of = self.eval(of)?;
                 self.pay(0)?;
                 select(&of, &Val::text(field.as_str()), *way)

@@ -5,7 +5,7 @@ use serde_json::{Map as JsonMap, Number, Value};
 
 use super::{
     calls::shown,
-    check::{OBJECT, PATCH},
+    types::{OBJECT, PATCH},
     value::{Map, Val},
 };
 
@@ -150,7 +150,7 @@ mod tests {
         assert_eq!(made(source, kind), Ok(expected));
         for (source, why) in [
             ("JSONPatch{op: 'test'}", "must evaluate to list(JSONPatch)"),
-            ("[1]", "array of JSONPatch"),
+            ("dyn([1])", "array of JSONPatch"),
             ("[JSONPatch{op: 1}]", "expected type of field 'op' is 'string' but provided type is 'int'"),
             ("[JSONPatch{ops: ''}]", "undefined field 'ops'"),
         ] {

@@ -87,13 +87,16 @@ impl<'a> Lexer<'a> {
             return Ok(Token::Name(rest[..word].to_owned()));
         }
         if let Some(quoted) = rest.strip_prefix('`') {
-            let end = quoted.find('`').ok_or_else(|| Fault::new(self.at, "the backtick has no end"))?;
+            let end = quoted
+                .find('`')
+                .ok_or_else(|| Fault::new(self.at, "Syntax error: the backtick has no end"))?;
             self.at += end + 2;
             return Ok(Token::Quoted(quoted[..end].to_owned()));
         }
         let sign = SIGNS.into_iter().find(|sign| rest.starts_with(sign));
-        let sign =
-            sign.ok_or_else(|| Fault::new(self.at, format!("token recognition error at: '{first}'")))?;
+        let sign = sign.ok_or_else(|| {
+            Fault::new(self.at, format!("Syntax error: token recognition error at: '{first}'"))
+        })?;
         self.at += sign.len();
         Ok(Token::Sign(sign))
     }
@@ -154,13 +157,13 @@ impl<'a> Lexer<'a> {
         loop {
             let rest = &body[at..];
             let letter = rest.chars().next().filter(|letter| *letter != '\n' || quote.len() == 3);
-            let letter = letter.ok_or_else(|| Fault::new(start, "the text has no end"))?;
+            let letter = letter.ok_or_else(|| Fault::new(start, "Syntax error: the text has no end"))?;
             if rest.starts_with(quote) {
                 break;
             }
             if letter == '\\' && !raw {
                 at += escape(&rest[1..], bytes, &mut out)
-                    .ok_or_else(|| Fault::new(start, "invalid escape sequence"))?
+                    .ok_or_else(|| Fault::new(start, "Syntax error: invalid escape sequence"))?
                     + 1;
                 continue;
             }

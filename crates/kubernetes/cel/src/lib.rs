@@ -27,15 +27,16 @@ mod strings;
 mod syntax;
 mod text;
 mod times;
+mod types;
 mod value;
 mod versions;
 
 pub use authority::{Authority, Judge};
-pub use check::{BINDING, Form, MUTATING};
 pub use eval::{Patterns, Trouble};
 pub use json::{config, operations};
-pub use patterns::compiled;
+pub use patterns::{compiled, problem_of_pattern};
 pub use times::span;
+pub use types::{BINDINGS, Form, MUTATING, Type};
 pub use value::{ANY, Val};
 
 use lexer::Fault;
@@ -61,31 +62,41 @@ pub struct Program {
 }
 
 impl Program {
-    /// Compiles an expression. `names` are the variables that it may use, with their types as far as known.
-    /// `result` is the required type of the result; if empty, any type is allowed. The element type in `list(JSONPatch)` is
-    /// checked only when the expression is evaluated.
+    /// Parses an expression without checking its types. This is for stored expressions: they were checked when they
+    /// were written, perhaps less strictly.
     ///
     /// # Errors
     /// The position and the reason, formatted as in Kubernetes.
-    pub fn compile(text: &str, names: &[(&str, Form<'_>)], result: &str) -> Result<Program, String> {
-        let shown = |fault: Fault| show(text, &fault);
-        let root = parser::parse(text).map_err(shown)?;
-        let kind = check::check(&root, names).map_err(shown)?;
-        let wanted = result.split_once('(').map_or(result, |(wanted, _)| wanted);
-        if !wanted.is_empty() && kind.is_some_and(|kind| kind != wanted) {
-            return Err(format!("must evaluate to {result}"));
-        }
-        Ok(Program { root })
+    pub fn parse(text: &str) -> Result<Program, String> {
+        Ok(Program { root: parser::parse(text).map_err(|fault| show(text, &fault))? })
     }
 
-    /// The type of the result, if it is known before the evaluation.
-    pub fn result(&self, names: &[(&str, Form<'_>)]) -> Option<&'static str> {
-        check::check(&self.root, names).ok().flatten()
+    /// Parses and checks an expression. `names` are the variables that it may use. Returns the type of the result, too.
+    ///
+    /// # Errors
+    /// As for [`Program::parse`].
+    pub fn typed<'s>(text: &str, names: &[(&str, Form<'s>)]) -> Result<(Program, Type<'s>), String> {
+        let program = Program::parse(text)?;
+        let (result, _) = check::check(&program.root, names).map_err(|fault| show(text, &fault))?;
+        Ok((program, result))
+    }
+
+    /// Like [`Program::typed`], for an expression whose result must have the type `result`, or be `dyn`. If `result`
+    /// is empty, any type is allowed.
+    ///
+    /// # Errors
+    /// As for [`Program::parse`].
+    pub fn compile(text: &str, names: &[(&str, Form<'_>)], result: &str) -> Result<Program, String> {
+        let (program, found) = Program::typed(text, names)?;
+        match result.is_empty() || found.is_unknown() || found.to_string() == result {
+            true => Ok(program),
+            false => Err(format!("must evaluate to {result} but got {found}")),
+        }
     }
 
     /// The maximum cost of the expression for a `self` that matches `schema`.
     pub fn cost_max(&self, names: &[(&str, Form<'_>)], schema: &Value) -> u64 {
-        check::kinds(&self.root, names).map_or(0, |kinds| cost::most(&self.root, &kinds, schema))
+        check::check(&self.root, names).map_or(0, |(_, kinds)| cost::most(&self.root, &kinds, schema))
     }
 
     /// Whether the expression uses a variable.
@@ -133,6 +144,19 @@ impl Program {
         let fits = !text.is_empty() && text.len() <= MESSAGE_MAX && !text.contains('\n');
         fits.then(|| text.to_owned())
     }
+}
+
+/// The type of the result of an expression.
+///
+/// # Errors
+/// As for [`Program::typed`].
+pub fn type_of<'s>(text: &str, names: &[(&str, Form<'s>)]) -> Result<Type<'s>, String> {
+    Program::typed(text, names).map(|(_, result)| result)
+}
+
+/// Whether a text can be the name of a variable.
+pub fn is_identifier(text: &str) -> bool {
+    kube_model::names::Format::CIdentifier.fits(text) && !names::KEYWORDS.contains(&text)
 }
 
 /// Formats an error with the line that it is in, as Kubernetes does.

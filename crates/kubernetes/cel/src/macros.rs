@@ -18,9 +18,9 @@ pub(super) fn each<'v>(
     if let Each::Optional { flat } = kind {
         return optional(run, &of, names, args, flat);
     }
-    if let (Each::Bind, [name], [arg]) = (kind, names, args) {
+    if let (Each::Bind, [name], [body]) = (kind, names, args) {
         run.names.push((name, of));
-        let made = run.eval(arg);
+        let made = run.eval(body);
         run.names.pop();
         return made;
     }
@@ -60,10 +60,14 @@ pub(super) fn each<'v>(
             (Each::ExistsOne, Some(Val::Bool(true))) => count += 1,
             (Each::Filter, Some(Val::Bool(true))) => list.push(if is_map { key } else { value }),
             (Each::All | Each::Exists | Each::ExistsOne | Each::Filter, Some(Val::Bool(_))) => {}
-            (Each::Map | Each::TransformMap, Some(Val::Bool(false)))
+            (Each::Map | Each::TransformMap | Each::TransformEntry, Some(Val::Bool(false)))
                 if args.len() == 2 && results.is_empty() => {}
             (Each::Map, Some(made)) => list.push(made),
             (Each::TransformMap, Some(made)) => map.push((key, made)),
+            (Each::TransformEntry, Some(made @ Val::Map(_))) => {
+                run.pay(made.size())?;
+                map.extend(entries(&made)?);
+            }
             (Each::SortBy, Some(made)) => map.push((made, value)),
             _ => return Err(operators::no_overload("a condition is not a bool")),
         }
@@ -74,6 +78,13 @@ pub(super) fn each<'v>(
         (Each::Exists, _) => Ok(Val::Bool(false)),
         (Each::ExistsOne, _) => Ok(Val::Bool(count == 1)),
         (Each::TransformMap, _) => Ok(Val::map(map)),
+        (Each::TransformEntry, _) => {
+            let mut keys = std::collections::BTreeSet::new();
+            match map.iter().map(|(key, _)| super::calls::shown(key)).find(|key| !keys.insert(key.clone())) {
+                Some(key) => Err(format!("insert failed: key {key} already exists").into()),
+                None => Ok(Val::map(map)),
+            }
+        }
         (Each::SortBy, _) => lists::sorted(map),
         _ => Ok(Val::list(list)),
     }

@@ -93,8 +93,8 @@ impl Parser {
         if self.depth > DEPTH_MAX {
             return Err(self.too_deep(self.at()));
         }
-        let at = self.at();
         let condition = self.or()?;
+        let at = self.at();
         let node = if self.eat("?") {
             let yes = self.or()?;
             self.expect(":")?;
@@ -140,11 +140,11 @@ impl Parser {
     /// Parses binary operators with at least this precedence. Comparisons have the lowest one, then sums,
     /// then products.
     fn binary(&mut self, least: u8) -> Parsed {
-        let at = self.at();
         let mut left = self.unary()?;
         while let Some((operator, strength)) =
             operator(self.peek()).filter(|(_, strength)| *strength >= least)
         {
+            let at = self.at();
             self.take();
             let right = self.binary(strength + 1)?;
             left = self.node(at, Expr::Binary(operator, Box::new(left), Box::new(right)))?;
@@ -350,6 +350,7 @@ impl Parser {
             ("existsOne", 3) => (Each::ExistsOne, 2),
             ("transformList", 3 | 4) => (Each::Map, 2),
             ("transformMap", 3 | 4) => (Each::TransformMap, 2),
+            ("transformMapEntry", 3 | 4) => (Each::TransformEntry, 2),
             ("bind", 3) if matches!(&of.expr, Expr::Name(space) if space == "cel") => {
                 of = args.remove(1);
                 (Each::Bind, 1)

@@ -4,11 +4,81 @@ use regex::{Regex, RegexBuilder};
 
 /// Maximum size of a compiled regular expression, in bytes.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
+/// The highest count of a repetition in Go.
+const REPEATS_MAX: u64 = 1000;
 
 /// # Errors
 /// When the pattern is invalid or too large.
 pub fn compiled(pattern: &str) -> Result<Regex, regex::Error> {
     RegexBuilder::new(&translated(pattern)).size_limit(PATTERN_BYTES_MAX).build()
+}
+
+/// Why a pattern does not compile, in the words of Go where they are known.
+pub fn problem_of_pattern(pattern: &str) -> Option<String> {
+    const IN_GO: [(&str, &str); 7] = [
+        ("unclosed group", "missing closing )"),
+        ("unopened group", "unexpected )"),
+        ("unclosed character class", "missing closing ]"),
+        ("look-around", "invalid or unsupported Perl syntax"),
+        ("repetition operator missing", "missing argument to repetition operator"),
+        ("escape sequence", "invalid escape sequence"),
+        ("character class range", "invalid character class range"),
+    ];
+    if let Some((why, part)) = only_go_refuses(pattern) {
+        return Some(format!("error parsing regexp: {why}: `{part}`"));
+    }
+    let why = compiled(pattern).err()?.to_string();
+    let why = why.rsplit("error: ").next().unwrap_or_default();
+    let why = IN_GO.into_iter().find(|(own, _)| why.contains(own)).map_or(why, |(_, in_go)| in_go);
+    Some(format!("error parsing regexp: {why}: `{pattern}`"))
+}
+
+/// What Go refuses although it compiles here, with the part of the pattern. Stored patterns may have these.
+fn only_go_refuses(pattern: &str) -> Option<(&'static str, &str)> {
+    const CLASSES: &str =
+        "alnum alpha ascii blank cntrl digit graph lower print punct space upper word xdigit";
+    let (mut at, mut in_brackets, mut repetition) = (0, false, None);
+    while let Some(letter) = pattern[at..].chars().next() {
+        let rest = &pattern[at..];
+        let through = |end: &str| rest.find(end).map_or(rest, |found| &rest[..found + end.len()]);
+        let part = match letter {
+            '\\' if rest.starts_with(r"\Q") => through(r"\E"),
+            '\\' if [r"\p{", r"\P{", r"\x{"].iter().any(|start| rest.starts_with(start)) => through("}"),
+            '\\' => &rest[..rest.ceil_char_boundary(2)],
+            '[' if in_brackets && rest.starts_with("[:") && rest.get(..12).unwrap_or(rest).contains(":]") => {
+                through(":]")
+            }
+            '[' if !in_brackets => ["[^]", "[]", "["].into_iter().find(|start| rest.starts_with(start))?,
+            '(' if !in_brackets && rest.starts_with("(?") => &rest[..rest.ceil_char_boundary(3)],
+            '{' if !in_brackets && is_repetition(rest.chars().skip(1)) => through("}"),
+            _ => &rest[..letter.len_utf8()],
+        };
+        let is_counted = letter == '{' && part.len() > 1;
+        let repeats = !in_brackets && (is_counted || "*+?".contains(letter));
+        let class = part.strip_prefix("[:").map(|name| name.trim_matches(['^', ':', ']']));
+        let is_too_high = |count: &str| count.parse().is_ok_and(|count: u64| count > REPEATS_MAX);
+        match repetition {
+            // One question mark after a repetition makes it lazy.
+            Some((start, is_lazy)) if repeats && (is_lazy || letter != '?') => {
+                return Some(("invalid nested repetition operator", &pattern[start..at + part.len()]));
+            }
+            _ if is_counted && part.split(['{', ',', '}']).any(is_too_high) => {
+                return Some(("invalid repeat count", part));
+            }
+            _ if matches!(part, r"\u" | r"\U") => return Some(("invalid escape sequence", part)),
+            _ if matches!(part, "(?x" | "(?u" | "(?R") => {
+                return Some(("invalid or unsupported Perl syntax", part));
+            }
+            _ if class.is_some_and(|name| !CLASSES.split(' ').any(|known| known == name)) => {
+                return Some(("invalid character class range", part));
+            }
+            _ => {}
+        }
+        repetition = repeats.then(|| repetition.map_or((at, false), |(start, _)| (start, true)));
+        in_brackets = if in_brackets { part != "]" } else { letter == '[' };
+        at += part.len();
+    }
+    None
 }
 
 /// Translates a pattern from the syntax of Go. There, `\d`, `\w`, `\s` and `\b` match ASCII only, and an
@@ -27,6 +97,31 @@ fn translated(pattern: &str) -> String {
                 Some('s') => out.push_str(r"[\t\n\f\r ]"),
                 Some('S') => out.push_str(r"[^\t\n\f\r ]"),
                 Some('b') if !in_brackets => out.push_str(r"(?-u:\b)"),
+                Some(sign @ ('<' | '>')) => out.push(sign),
+                Some('Q') => {
+                    let mut text = String::new();
+                    while let Some(letter) =
+                        letters.next().filter(|letter| *letter != '\\' || letters.next_if_eq(&'E').is_none())
+                    {
+                        text.push(letter);
+                    }
+                    out.push_str(&regex::escape(&text));
+                }
+                // A single digit other than zero would be a reference to a group.
+                Some(first @ '0'..='7')
+                    if first == '0' || letters.peek().is_some_and(|next| next.is_digit(8)) =>
+                {
+                    let rest = std::iter::from_fn(|| letters.next_if(|next| next.is_digit(8))).take(2);
+                    let code = [first]
+                        .into_iter()
+                        .chain(rest)
+                        .fold(0, |code, digit| code * 8 + digit.to_digit(8).unwrap_or_default());
+                    out.push_str(&format!(r"\x{{{code:x}}}"));
+                }
+                Some(class @ ('p' | 'P')) if letters.clone().take(2).eq(['{', '^']) => {
+                    letters.nth(1);
+                    out.push_str(if class == 'p' { r"\P{" } else { r"\p{" });
+                }
                 other => {
                     out.push('\\');
                     out.extend(other);
@@ -86,5 +181,18 @@ mod tests {
         assert!(fits(r"é\ba", "éa") && compiled("(").is_err());
         assert!(fits("^{{a}}$", "{{a}}") && fits("^a{,2}$", "a{,2}") && fits("^[{]{1}$", "{"));
         assert!(fits(r"^\p{L}{2,}\x{61}$", "αβa") && !fits("^a{2,3}$", "aaaa"));
+    }
+
+    #[test]
+    fn what_go_refuses_is_a_problem() {
+        for good in
+            [r"a*?b{2}?", r"[*+]+\*+", r"\Q**\E", r"(?i)[[:^alpha:]]", r"\x{1001}\012", r"\p{^L}", "[]**]"]
+        {
+            assert_eq!(problem_of_pattern(good), None, "{good}");
+        }
+        for bad in ["a**", "a*??", "a{2}{3}", "a{1001}", r"\u0041", "(?x)a", "[[:foo:]]", "("] {
+            assert!(problem_of_pattern(bad).is_some(), "{bad}");
+        }
+        assert!(compiled(r"^\Qa.\E\<\101$").unwrap().is_match("a.<A"));
     }
 }

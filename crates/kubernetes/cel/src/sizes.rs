@@ -1,11 +1,13 @@
 //! Estimates the maximum size of values from their schema, with the same results as Kubernetes. No value can be larger than a
 //! request.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use kube_model::{
-    custom::flag,
-    object::{list, text},
+    api::apiextensions_v1::JSONSchemaProps,
+    view::{Int, View},
 };
 
 /// Maximum size of a request, in bytes.
@@ -20,21 +22,25 @@ const SPAN_MIN: u64 = 3;
 /// Maximum size of a character in bytes.
 const LETTER: u64 = 4;
 
-fn limit(schema: &Value, name: &str) -> Option<u64> {
-    schema.get(name).and_then(Value::as_i64).map(|limit| u64::try_from(limit).unwrap_or_default())
+fn words(schema: &Value) -> JSONSchemaProps<'_> {
+    View::of(schema)
+}
+
+fn limit(word: Int<'_>) -> Option<u64> {
+    word.opt().map(|limit| u64::try_from(limit).unwrap_or_default())
 }
 
 fn is_either(schema: &Value) -> bool {
-    flag(schema, "x-kubernetes-int-or-string")
+    words(schema).x_kubernetes_int_or_string().get()
 }
 
 fn values(schema: &Value) -> Option<&Value> {
-    schema.get("additionalProperties").filter(|values| values.is_object())
+    words(schema).value_schema().map(|values| values.json())
 }
 
 /// The type that expressions see; `None` for those of several types.
 pub fn kind(schema: &Value) -> Option<&'static str> {
-    Some(match (text(schema, "type"), text(schema, "format")) {
+    Some(match (words(schema).r#type().get(), words(schema).format().get()) {
         _ if is_either(schema) => return None,
         ("object", _) => "map",
         ("array", _) => "list",
@@ -51,25 +57,30 @@ pub fn kind(schema: &Value) -> Option<&'static str> {
 
 /// The maximum number of characters in a string, or of elements in a list or a map. Zero for other types.
 pub fn most(schema: &Value) -> u64 {
-    let length = limit(schema, "maxLength");
-    match text(schema, "type") {
+    let length = limit(words(schema).max_length());
+    match words(schema).r#type().get() {
         _ if is_either(schema) => length.map_or(REQUEST - 2, |length| length.saturating_mul(LETTER)),
-        "array" => limit(schema, "maxItems").unwrap_or_else(|| {
-            let item = schema.get("items").map_or(0, least);
+        "array" => limit(words(schema).max_items()).unwrap_or_else(|| {
+            let item = words(schema).item_schema().map_or(0, |items| least(items.json()));
             (REQUEST - 2) / (item + 1)
         }),
         "object" => values(schema).map_or(0, |values| {
             // A key has at least its quotation marks, a colon and a comma.
-            limit(schema, "maxProperties").unwrap_or_else(|| (REQUEST - 2) / (least(values) + 6))
+            limit(words(schema).max_properties()).unwrap_or_else(|| (REQUEST - 2) / (least(values) + 6))
         }),
-        "string" => match (text(schema, "format"), length) {
+        "string" => match (words(schema).format().get(), length) {
             ("duration", _) => SPAN,
             ("date", _) => DAY,
             ("date-time", _) => MOMENT,
             ("byte", length) => length.unwrap_or(REQUEST - 2),
             (_, Some(length)) => length.saturating_mul(LETTER),
             (_, None) => {
-                let longest = list(schema, "enum").iter().filter_map(Value::as_str).map(str::len).max();
+                let longest = words(schema)
+                    .r#enum()
+                    .iter()
+                    .filter_map(|value| value.json().as_str())
+                    .map(str::len)
+                    .max();
                 longest.map_or(REQUEST - 2, |longest| longest as u64)
             }
         },
@@ -79,7 +90,7 @@ pub fn most(schema: &Value) -> u64 {
 
 /// The minimum size of a value in JSON, in bytes.
 fn least(schema: &Value) -> u64 {
-    match (text(schema, "type"), text(schema, "format")) {
+    match (words(schema).r#type().get(), words(schema).format().get()) {
         _ if is_either(schema) => 1,
         ("boolean", _) => 4,
         ("integer" | "number", _) => 1,
@@ -87,12 +98,10 @@ fn least(schema: &Value) -> u64 {
         ("string", "date") => DAY,
         ("string", "date-time") => MOMENT_MIN,
         ("object", _) if values(schema).is_none() => {
-            let fields = schema.get("properties").and_then(Value::as_object).into_iter().flatten();
-            let required = list(schema, "required");
-            let fields = fields.filter(|(name, field)| {
-                required.iter().any(|required| required == *name) && field.get("default").is_none()
-            });
-            2 + fields.map(|(name, field)| name.len() as u64 + least(field) + 4).sum::<u64>()
+            let required: BTreeSet<&str> = words(schema).required().texts().collect();
+            let fields = words(schema).properties().iter();
+            let fields = fields.filter(|(name, field)| required.contains(name) && !field.default().is_set());
+            2 + fields.map(|(name, field)| name.len() as u64 + least(field.json()) + 4).sum::<u64>()
         }
         _ => 2,
     }
@@ -105,9 +114,9 @@ pub fn often(schema: &Value) -> u64 {
 
 /// The maximum number of direct parts of a value with this schema; `None` for no limit.
 pub fn children(schema: &Value) -> Option<u64> {
-    match text(schema, "type") {
-        "array" => limit(schema, "maxItems"),
-        "object" if schema.get("additionalProperties").is_some() => limit(schema, "maxProperties"),
+    match words(schema).r#type().get() {
+        "array" => limit(words(schema).max_items()),
+        "object" if words(schema).additional_properties().is_set() => limit(words(schema).max_properties()),
         _ => Some(1),
     }
 }

@@ -99,8 +99,10 @@ pub(super) enum Each {
     Filter,
     Map,
     TransformMap,
+    /// `transformMapEntry`, whose expression makes maps that are joined.
+    TransformEntry,
     SortBy,
-    /// `cel.bind(name, value, expression)`, which gives a value a name.
+    /// `cel.bind`, which names one value.
     Bind,
     /// The macros `optMap` and `optFlatMap`, which work on optional values.
     Optional {

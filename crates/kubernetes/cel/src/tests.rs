@@ -4,7 +4,7 @@ use super::{ANY, Form, Program, Trouble, Val, calls::shown};
 
 /// Evaluates an expression with the variable `self`. Returns the result as text.
 fn run_with(text: &str, object: &Value) -> Result<String, String> {
-    let program = Program::compile(text, &[("self", Form::Any)], "")?;
+    let program = Program::parse(text)?;
     let mut budget = 10_000_000;
     let value = program.run(&[("self", Val::of(object, &ANY))], &mut budget);
     assert!(budget < 10_000_000, "{text} was free");
@@ -37,6 +37,10 @@ fn expressions_have_values() {
         ("self.l.map(x, x > 1, x * 2)", "[6, 4]"),
         ("self.m.all(k, self.m[k] != '')", "true"),
         ("self.l.all(i, v, v > i - 9)", "true"),
+        ("self.m.transformMapEntry(k, v, {v: k})['2']", "y"),
+        ("cel.bind(a, self.a + 1, a * a)", "4"),
+        ("[optional.of(1), optional.none()].unwrapOpt()", "[1]"),
+        ("type(duration('1s')) == google.protobuf.Duration", "true"),
         ("self.m.transformMap(k, v, int(v) + 1)", "{\"x\": 2, \"y\": 3}"),
         ("optional.of(2).optMap(x, x * 2).value()", "4"),
         ("type(1) == int && type('a') == string", "true"),
@@ -129,10 +133,10 @@ fn expressions_are_checked_against_the_schema() {
         "self.l.all(x, x.k.size() > 1)",
         "self.m['a'] == 1",
         "self.m.all(k, k == 'a')",
-        "self.n == 1.0",
+        "self.n < 1.0",
         "has(self.s)",
         "'%d %s'.format([self.n, self.s]) != ''",
-        "dyn('a') in [dyn(1), 'a']",
+        "dyn('a') in [dyn(1), dyn('a')]",
     ] {
         assert_eq!(compile(good), Ok(()), "{good}");
     }
@@ -144,7 +148,7 @@ fn expressions_are_checked_against_the_schema() {
         ("self.s.size(1) == 1", "found no matching overload for 'size'"),
         ("self.n == self.s", "found no matching overload for '_==_' applied to '(int, string)'"),
         ("self.n + 'a' == ''", "found no matching overload for '_+_'"),
-        ("self.n && true", "found no matching overload for '_&&_'"),
+        ("self.n && true", "expected type 'bool' but found 'int'"),
         ("self.n.x == 1", "does not support field selection"),
         ("self.n", "must evaluate to bool"),
         ("self.n >", "Syntax error"),
@@ -159,6 +163,12 @@ fn expressions_are_checked_against_the_schema() {
         compile("self.n > 1 &&\n  self.x").unwrap_err(),
         "compilation failed: ERROR: <input>:2:7: undefined field 'x'\n |   self.x\n | ......^"
     );
+}
+
+#[test]
+fn types_that_double_are_cut_off() {
+    let source = format!("[1]{}", ".map(x, {x: x})".repeat(40));
+    assert!(super::type_of(&source, &[]).unwrap().to_string().len() < 2000);
 }
 
 #[test]

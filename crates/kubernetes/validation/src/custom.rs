@@ -1,19 +1,32 @@
 //! The strategy of custom resources, which comes from their definition.
 
-use std::sync::Arc;
+use std::{
+    collections::{BTreeSet, HashSet},
+    sync::Arc,
+};
 
 use kube_model::{
     api::meta_v1::{PartialObjectMetadata, PartialObjectMetadataMut},
     catalog::{Resource, ScalePaths},
     custom::Schema,
-    object::{at, copy},
+    object::copy,
+    status::quoted,
 };
 use serde_json::Value;
 
-use crate::{prelude::*, strategy::Steps};
+use crate::{metadata, prelude::*, strategy::Steps};
+
+/// If an object has one of these errors, its rules are not evaluated.
+const UNREADABLE: [&str; 5] = [
+    "FieldValueRequired",
+    "FieldValueNotSupported",
+    "FieldValueTooLong",
+    "FieldValueTooMany",
+    "FieldValueTypeInvalid",
+];
 
 pub(crate) fn strategy(resource: &Resource, schema: &Arc<Schema>) -> Entry {
-    let rules = Rules::named(Format::DnsSubdomain).conditional().generation(&[]);
+    let rules = Rules::named(Format::DnsSubdomain).conditional().loose_updates().generation(&[]);
     let rules = if resource.subresource("status").is_some() { rules.resets(&["status"]) } else { rules };
     entry(resource, schema, rules, false)
 }
@@ -42,15 +55,28 @@ struct Custom {
 
 impl Steps for Custom {
     fn validate(&self, new: &Value, old: Option<&Value>, _: &Context<'_>, e: &mut Errors) {
+        let Schema { root, validator, .. } = &*self.schema;
         // A schema has its own way to let old faults stay, and rules that compare with the old value.
         e.firm(|e| {
-            self.schema
-                .validator
-                .validate(&self.schema.root, new, old)
-                .into_iter()
-                .for_each(|cause| e.push(cause));
-            self.scale.iter().for_each(|paths| self.scale(paths, new, e));
+            validator.values(root, new, old, self.is_status).into_iter().for_each(|cause| e.push(cause))
         });
+        self.scale.iter().for_each(|paths| self.scale(paths, new, e));
+        let is_faulty = e.has_any(&UNREADABLE);
+        e.firm(|e| validator.rules(root, new, old, is_faulty).into_iter().for_each(|cause| e.push(cause)));
+    }
+
+    fn warnings(&self, new: &Value, old: Option<&Value>, _: &Context<'_>, w: &mut Warnings) {
+        let finalizers = PartialObjectMetadata::of(new).metadata().finalizers();
+        let known: HashSet<&str> = old
+            .into_iter()
+            .flat_map(|old| PartialObjectMetadata::of(old).metadata().finalizers().texts())
+            .collect();
+        let added =
+            finalizers.iter().filter(|name| !known.contains(name.get()) && !metadata::is_qualified(*name));
+        for name in added.map(Text::get).collect::<BTreeSet<_>>() {
+            let advice = "prefer a domain-qualified finalizer name to avoid accidental conflicts with other finalizer writers";
+            w.at(finalizers, format!("{}: {advice}", quoted(name)));
+        }
     }
 
     fn prepare(&self, new: &mut Value, old: Option<&Value>, _: &Context<'_>) {
@@ -67,29 +93,43 @@ impl Steps for Custom {
 impl Custom {
     /// Validates the fields that the subresource `scale` shows.
     fn scale(&self, paths: &ScalePaths, object: &Value, e: &mut Errors) {
-        let counts = [&paths.wanted, &paths.there].into_iter().skip(self.is_status.into());
-        for (path, value) in
-            counts.filter_map(|path| Some((Path::new(format!(".{path}")), at(object, path)?)))
-        {
-            match value.as_i64() {
-                None => {
-                    e.invalid_value(&path, 0, format!("{path} accessor error: {}", mismatch(value, "int64")))
+        for path in [&paths.wanted, &paths.there].into_iter().skip(self.is_status.into()) {
+            let field = Path::new(format!(".{path}"));
+            match typed_at(object, path, "int64", Value::as_i64) {
+                Err(why) => e.invalid_value(field, 0, why),
+                Ok(Some(count @ ..0)) => e.invalid_value(field, count, "should be a non-negative integer"),
+                Ok(Some(count)) if count > i32::MAX.into() => {
+                    e.invalid_value(field, count, format!("should be less than or equal to {}", i32::MAX));
                 }
-                Some(..0) => e.invalid_value(path, value, "should be a non-negative integer"),
-                Some(count) if count > i32::MAX.into() => {
-                    e.invalid_value(path, value, format!("should be less than or equal to {}", i32::MAX));
-                }
-                Some(_) => {}
+                Ok(_) => {}
             }
         }
-        if let Some(value) = at(object, &paths.selector).filter(|value| !value.is_string()) {
-            let path = Path::new(format!(".{}", paths.selector));
-            e.invalid_value(&path, "", format!("{path} accessor error: {}", mismatch(value, "string")));
+        if let Err(why) = typed_at(object, &paths.selector, "string", Value::as_str) {
+            e.invalid_value(Path::new(format!(".{}", paths.selector)), "", why);
         }
     }
 }
 
-fn mismatch(value: &Value, expected: &str) -> String {
+/// The value at a path, which `read` must understand, as must the objects on the way.
+fn typed_at<'v, T>(
+    object: &'v Value,
+    path: &str,
+    expected: &str,
+    read: fn(&'v Value) -> Option<T>,
+) -> Result<Option<T>, String> {
+    let (mut value, mut way) = (object, String::new());
+    for name in path.split('.') {
+        way = format!("{way}.{name}");
+        let fields = value.as_object().ok_or_else(|| mismatch(&way, value, "map[string]interface{}"))?;
+        match fields.get(name) {
+            None | Some(Value::Null) => return Ok(None),
+            Some(inner) => value = inner,
+        }
+    }
+    read(value).map(Some).ok_or_else(|| mismatch(&way, value, expected))
+}
+
+fn mismatch(path: &str, value: &Value, expected: &str) -> String {
     let (shown, found) = match value {
         Value::String(text) => (text.clone(), "string"),
         Value::Number(number) => (number.to_string(), if number.is_i64() { "int64" } else { "float64" }),
@@ -97,5 +137,5 @@ fn mismatch(value: &Value, expected: &str) -> String {
         Value::Array(_) => (value.to_string(), "[]interface {}"),
         _ => (value.to_string(), "map[string]interface {}"),
     };
-    format!("{shown} is of the type {found}, expected {expected}")
+    format!("{path} accessor error: {shown} is of the type {found}, expected {expected}")
 }

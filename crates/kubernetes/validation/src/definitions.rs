@@ -1,15 +1,21 @@
 //! Converts definitions of custom resources to the resources that are served.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
-use serde_json::{Value, json};
-
-use crate::schema;
 use kube_model::{
-    catalog::{Column, Encoding, Resource, ScalePaths, Schema, Storage, Subresource, by_age},
-    object::{DEPTH_MAX, at, is_deleting, list, name, text, texts},
+    api::apiextensions_v1::{
+        CustomResourceDefinition as Definition, CustomResourceDefinitionNames as Names,
+        CustomResourceDefinitionVersion as Version, CustomResourceSubresourceScale as Scale,
+    },
+    catalog::{Column, Encoding, Resource, ScalePaths, Schema, Storage, Subresource, api_version, by_age},
+    custom,
+    object::DEPTH_MAX,
+    view::{List, Text, View},
     webhook::Converter,
 };
+use serde_json::{Value, json};
+
+use crate::schema::Compiled;
 
 /// The verbs of custom resources.
 pub const VERBS: [&str; 8] =
@@ -22,50 +28,60 @@ const OF_SUBRESOURCES: [&str; 3] = ["get", "patch", "update"];
 /// # Errors
 /// When a schema is invalid.
 pub fn resources(definition: &Value) -> Result<Vec<Resource>, String> {
-    if !is_established(definition) {
+    let definition = Definition::of(definition);
+    let mut conditions = definition.status().conditions().iter();
+    if !conditions.any(|condition| condition.r#type() == "Established" && condition.status() == "True") {
         return Ok(Vec::new());
     }
-    let versions = list(definition, "spec.versions");
-    let served = versions.iter().filter(|version| version["served"] == json!(true));
-    served.map(|version| resource(definition, version)).collect()
-}
-
-/// Whether the resources of a definition are served.
-pub fn is_established(definition: &Value) -> bool {
-    let conditions = list(definition, "status.conditions");
-    conditions.iter().any(|condition| condition["type"] == "Established" && condition["status"] == "True")
+    let (group, versions) = (definition.spec().group().get(), definition.spec().versions());
+    let differ = versions.iter().any(|version| version.schema().json() != versions.first().schema().json());
+    let schemas = versions
+        .iter()
+        .filter(|_| differ)
+        .map(|version| (api_version(group, version.name().get()), root(version)));
+    let schemas = Arc::new(schemas.collect());
+    versions
+        .iter()
+        .filter(|version| version.served().get())
+        .map(|version| resource(definition, version, &schemas))
+        .collect()
 }
 
 /// The version in which objects are stored.
-pub fn stored_version(definition: &Value) -> &str {
-    let versions = list(definition, "spec.versions").iter();
-    versions
-        .filter(|version| version["storage"] == json!(true))
-        .map(|version| text(version, "name"))
-        .next()
-        .unwrap_or_default()
+pub(crate) fn stored_version(definition: Definition<'_>) -> Option<&str> {
+    Some(definition.spec().versions().iter().find(|version| version.storage().get())?.name().get())
 }
 
-fn resource(definition: &Value, version: &Value) -> Result<Resource, String> {
-    let names = |part: &str| {
-        let accepted = text(definition, &format!("status.acceptedNames.{part}"));
-        if accepted.is_empty() { text(definition, &format!("spec.names.{part}")) } else { accepted }
-            .to_owned()
+fn root(version: Version<'_>) -> Value {
+    let given = version.schema().open_api_v3_schema().given();
+    given.map_or_else(|| json!({"x-kubernetes-preserve-unknown-fields": true}), |root| root.json().clone())
+}
+
+fn owned<'a>(texts: List<'a, Text<'a>>) -> Vec<String> {
+    texts.texts().map(str::to_owned).collect()
+}
+
+fn without_dot(path: Text<'_>) -> String {
+    path.get().trim_start_matches('.').to_owned()
+}
+
+fn resource<'a>(
+    definition: Definition<'a>,
+    version: Version<'a>,
+    schemas: &Arc<BTreeMap<String, Value>>,
+) -> Result<Resource, String> {
+    let (metadata, spec) = (definition.metadata(), definition.spec());
+    let name = |part: fn(Names<'a>) -> Text<'a>| {
+        part(definition.status().accepted_names()).opt().unwrap_or(part(spec.names()).get()).to_owned()
     };
-    let group = text(definition, "spec.group").to_owned();
-    let (plural, kind) = (names("plural"), names("kind"));
-    let has_status = at(version, "subresources.status").is_some();
-    let scale = at(version, "subresources.scale").filter(|scale| can_be_scaled(scale)).map(|scale| {
-        let path = |name: &str| text(scale, name).trim_start_matches('.').to_owned();
+    let (group, plural, kind) = (spec.group().to_string(), name(Names::plural), name(Names::kind));
+    let scale = version.subresources().scale().given().filter(|scale| can_be_scaled(*scale)).map(|scale| {
         ScalePaths {
-            wanted: path("specReplicasPath"),
-            there: path("statusReplicasPath"),
-            selector: path("labelSelectorPath"),
+            wanted: without_dot(scale.spec_replicas_path()),
+            there: without_dot(scale.status_replicas_path()),
+            selector: without_dot(scale.label_selector_path()),
         }
     });
-    let root = at(version, "schema.openAPIV3Schema")
-        .cloned()
-        .unwrap_or_else(|| json!({"x-kubernetes-preserve-unknown-fields": true}));
     let subresource = |name: &str, kind: &str, group: &str, version: &str| Subresource {
         name: name.to_owned(),
         kind: kind.to_owned(),
@@ -73,43 +89,40 @@ fn resource(definition: &Value, version: &Value) -> Result<Resource, String> {
         version: version.to_owned(),
         verbs: OF_SUBRESOURCES.to_vec(),
     };
-    let status = has_status.then(|| subresource("status", &kind, "", ""));
+    let status = version.subresources().status().given().map(|_| subresource("status", &kind, "", ""));
     let scaling = scale.as_ref().map(|_| subresource("scale", "Scale", "autoscaling", "v1"));
-    let verbs = if is_deleting(definition) {
-        vec!["delete", "deletecollection", "get", "list", "watch"]
-    } else {
-        VERBS.to_vec()
+    let verbs = match metadata.deletion_timestamp().is_set() {
+        true => vec!["delete", "deletecollection", "get", "list", "watch"],
+        false => VERBS.to_vec(),
     };
+    let root = root(version);
+    let compiled = Compiled::new(View::of(&root)).map_err(|why| format!("{}: {why}", metadata.name()))?;
+    let schema = custom::Schema { root, versions: Arc::clone(schemas), validator: Box::new(compiled) };
     Ok(Resource {
-        version: text(version, "name").to_owned(),
-        singular: names("singular"),
-        list_kind: names("listKind"),
-        namespaced: text(definition, "spec.scope") != "Cluster",
+        version: version.name().to_string(),
+        singular: name(Names::singular),
+        list_kind: name(Names::list_kind),
+        namespaced: spec.scope() != "Cluster",
         verbs,
-        short_names: texts(definition, "spec.names.shortNames"),
-        categories: texts(definition, "spec.names.categories"),
+        short_names: owned(spec.names().short_names()),
+        categories: owned(spec.names().categories()),
         subresources: status.into_iter().chain(scaling).collect(),
         columns: columns(version),
-        selectable: list(version, "selectableFields")
-            .iter()
-            .map(|field| text(field, "jsonPath").trim_start_matches('.').to_owned())
-            .collect(),
-        schema: Schema::Custom(Arc::new(
-            schema::compile(root).map_err(|why| format!("{}: {why}", name(definition)))?,
-        )),
+        selectable: version.selectable_fields().iter().map(|field| without_dot(field.json_path())).collect(),
+        schema: Schema::Custom(Arc::new(schema)),
         storage: Storage {
             path: format!("{group}/{plural}"),
-            version: stored_version(definition).to_owned(),
+            version: stored_version(definition).unwrap_or_default().to_owned(),
             group: group.clone(),
             encoding: Encoding::Json,
             cipher: None,
         },
         deprecation: deprecation(definition, version),
-        converter: Converter::of(definition),
+        converter: Converter::of(definition.json()),
         scale,
         definition: Some((
-            name(definition).to_owned(),
-            text(definition, "metadata.resourceVersion").parse().unwrap_or_default(),
+            metadata.name().to_string(),
+            metadata.resource_version().get().parse().unwrap_or_default(),
         )),
         group,
         plural,
@@ -118,26 +131,28 @@ fn resource(definition: &Value, version: &Value) -> Result<Resource, String> {
 }
 
 /// The warning for clients of a deprecated version; empty for other versions.
-fn deprecation(definition: &Value, version: &Value) -> String {
-    if version["deprecated"] != json!(true) {
+fn deprecation(definition: Definition<'_>, version: Version<'_>) -> String {
+    if !version.deprecated().get() {
         return String::new();
     }
-    if let Some(own) = at(version, "deprecationWarning").and_then(Value::as_str) {
+    if let Some(own) = version.deprecation_warning().opt() {
         return own.to_owned();
     }
-    let (group, kind) = (text(definition, "spec.group"), text(definition, "spec.names.kind"));
-    let own = text(version, "name");
-    let others = list(definition, "spec.versions").iter();
-    let better = others
-        .filter(|other| other["served"] == json!(true) && other["deprecated"] != json!(true))
-        .map(|other| text(other, "name"))
+    let (group, kind, own) =
+        (definition.spec().group(), definition.spec().names().kind(), version.name().get());
+    let better = definition
+        .spec()
+        .versions()
+        .iter()
+        .filter(|other| other.served().get() && !other.deprecated().get())
+        .map(|other| other.name().get())
         .filter(|other| by_age(other, own).is_lt())
         .min_by(|a, b| by_age(a, b));
     let hint = better.map(|better| format!("; use {group}/{better} {kind}")).unwrap_or_default();
     format!("{group}/{own} {kind} is deprecated{hint}")
 }
 
-fn columns(version: &Value) -> Vec<Column> {
+fn columns(version: Version<'_>) -> Vec<Column> {
     let name = Column {
         name: "Name".to_owned(),
         kind: "string".to_owned(),
@@ -146,13 +161,13 @@ fn columns(version: &Value) -> Vec<Column> {
         priority: 0,
         cell: ".metadata.name".to_owned(),
     };
-    let own = list(version, "additionalPrinterColumns").iter().map(|column| Column {
-        name: text(column, "name").to_owned(),
-        kind: text(column, "type").to_owned(),
-        format: text(column, "format").to_owned(),
-        description: text(column, "description").to_owned(),
-        priority: column["priority"].as_i64().unwrap_or_default(),
-        cell: text(column, "jsonPath").to_owned(),
+    let own = version.additional_printer_columns().iter().map(|column| Column {
+        name: column.name().to_string(),
+        kind: column.r#type().to_string(),
+        format: column.format().to_string(),
+        description: column.description().to_string(),
+        priority: column.priority().get(),
+        cell: column.json_path().to_string(),
     });
     let mut columns: Vec<Column> = std::iter::once(name.clone()).chain(own).collect();
     if columns.len() == 1 {
@@ -168,8 +183,8 @@ fn columns(version: &Value) -> Vec<Column> {
 }
 
 /// Whether an object can have the field that a write to the subresource `scale` creates.
-pub fn can_be_scaled(scale: &Value) -> bool {
-    text(scale, "specReplicasPath").matches('.').count() < DEPTH_MAX
+pub(crate) fn can_be_scaled(scale: Scale<'_>) -> bool {
+    scale.spec_replicas_path().get().matches('.').count() < DEPTH_MAX
 }
 
 #[cfg(test)]
@@ -248,7 +263,8 @@ mod tests {
             {"name": "v1alpha1", "served": true, "deprecated": true, "deprecationWarning": "too old"},
         ]}});
         let texts = definition["spec"]["versions"].as_array().unwrap().iter();
-        let texts: Vec<String> = texts.map(|version| deprecation(&definition, version)).collect();
+        let texts: Vec<String> =
+            texts.map(|version| deprecation(View::of(&definition), View::of(version))).collect();
         assert_eq!(texts, ["", "example.com/v1beta1 Tab is deprecated; use example.com/v1 Tab", "too old"]);
     }
 }

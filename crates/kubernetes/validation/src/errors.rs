@@ -18,6 +18,7 @@ use kube_model::{
     status::Cause,
     view::{Located, Path, Shown, View},
 };
+pub(crate) use parts::kind_problem;
 use serde_json::Value;
 
 /// Most errors in a response.
@@ -45,6 +46,11 @@ impl Errors {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.found.is_empty()
+    }
+
+    /// Whether there is an error with one of these reasons.
+    pub(crate) fn has_any(&self, reasons: &[&str]) -> bool {
+        self.found.iter().any(|(cause, _)| reasons.contains(&cause.reason))
     }
 
     /// Adds errors that count even if the stored object has them, too.

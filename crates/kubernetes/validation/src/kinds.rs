@@ -24,9 +24,10 @@ mod scheduling;
 mod storage;
 mod storagemigration;
 
+pub use apiextensions::FINALIZER as DEFINITION_FINALIZER;
 pub use earlier::{
-    APP_ARMOR, DEFINITION_FINALIZER, MIRROR, all_containers, has_own_resources, pod_totals, quality,
-    request_limits, template_path, volume_sources,
+    APP_ARMOR, MIRROR, all_containers, has_own_resources, pod_totals, quality, request_limits, template_path,
+    volume_sources,
 };
 use kube_model::served::Served;
 

@@ -14,6 +14,7 @@ mod schema;
 mod strategy;
 #[cfg(test)]
 mod testing;
+mod url;
 mod write;
 mod x509;
 

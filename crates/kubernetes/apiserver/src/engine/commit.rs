@@ -55,13 +55,8 @@ pub(super) async fn encode(call: &Call<'_>, object: &Value) -> Result<Encoded> {
     let (resource, storage) = (call.resource, &call.resource.storage);
     let mut stored = converters::stored(call.shared, resource, object).await?;
     let is_converted = api_version(&storage.group, &storage.version) != resource.api_version();
-    if is_converted
-        && let Some(of_store) =
-            call.shared.catalog().resource(&storage.group, &storage.version, &resource.plural)
-        && let Schema::Custom(schema) = &of_store.schema
-    {
-        custom::prune(&schema.root, stored.to_mut(), true, "", &mut Vec::new());
-        custom::fill_in(&schema.root, stored.to_mut(), true);
+    if let (true, Schema::Custom(schema)) = (is_converted, &resource.schema) {
+        custom::prune(schema.of_version(&api_version(&storage.group, &storage.version)), stored.to_mut());
     }
     let bytes = codec::store(resource, &stored)?;
     if !is_converted && matches!(resource.schema, Schema::BuiltIn(_)) {

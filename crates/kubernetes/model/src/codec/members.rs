@@ -5,7 +5,7 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 
-use crate::custom::flag;
+use crate::{api::apiextensions_v1::JSONSchemaProps, view::View};
 
 /// Fields that every object has, whatever its schema says.
 const OF_OBJECTS: [&str; 3] = ["apiVersion", "kind", "metadata"];
@@ -84,7 +84,7 @@ impl<'de> Visitor<'de> for Settled<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        require(!flag(self.schema, "x-kubernetes-embedded-resource"))?;
+        require(!JSONSchemaProps::of(self.schema).x_kubernetes_embedded_resource().get())?;
         let is_common = |name: &str| self.is_root && OF_OBJECTS.contains(&name);
         let properties = self.schema.get("properties").and_then(Value::as_object);
         let others = self.schema.get("additionalProperties").filter(|others| others.is_object());
@@ -96,7 +96,10 @@ impl<'de> Visitor<'de> for Settled<'_> {
             match property.map(|(_, own)| own).or(others).filter(|_| !is_common(&name)) {
                 Some(schema) => map.next_value_seed(Settled::of(schema))?,
                 None => {
-                    require(is_common(&name) || flag(self.schema, "x-kubernetes-preserve-unknown-fields"))?;
+                    require(
+                        is_common(&name)
+                            || JSONSchemaProps::of(self.schema).x_kubernetes_preserve_unknown_fields().get(),
+                    )?;
                     map.next_value::<IgnoredAny>()?;
                 }
             }
@@ -108,7 +111,7 @@ impl<'de> Visitor<'de> for Settled<'_> {
         match self.schema.get("items") {
             Some(items) => while list.next_element_seed(Settled::of(items))?.is_some() {},
             None => {
-                require(flag(self.schema, "x-kubernetes-preserve-unknown-fields"))?;
+                require(JSONSchemaProps::of(self.schema).x_kubernetes_preserve_unknown_fields().get())?;
                 while list.next_element::<IgnoredAny>()?.is_some() {}
             }
         }
@@ -116,7 +119,7 @@ impl<'de> Visitor<'de> for Settled<'_> {
     }
 
     fn visit_unit<E: Error>(self) -> Result<(), E> {
-        require(flag(self.schema, "nullable"))
+        require(JSONSchemaProps::of(self.schema).nullable().get())
     }
 
     fn visit_str<E: Error>(self, _: &str) -> Result<(), E> {
@@ -182,7 +185,7 @@ mod tests {
                 json!({"kind": "K", "apiVersion": "g/v1", "metadata": {"name": "a"}, "status": {}});
             object.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
             let mut changed = object.clone();
-            prune(&schema, &mut changed, true, "", &mut Vec::new());
+            prune(&schema, &mut changed);
             fill_in(&schema, &mut changed, true);
             assert_eq!(
                 [is_settled(&schema, object.to_string().as_bytes()), changed == object],

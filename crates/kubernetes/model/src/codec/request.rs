@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     catalog::{Resource, Schema, api_version, split_api_version},
-    custom, go, json,
+    go, json,
     object::{self, api_version_of, kind_of, meta, meta_mut, set_type},
     status::{Result, Status},
     typed::{self, Source, Unknown},
@@ -170,11 +170,7 @@ impl<'a> BodyKind<'a> {
         unknown.extend(of_metadata.into_iter().map(|path| format!("metadata.{path}")));
         json::normalize_numbers(&mut object);
         object::set(&mut object, "metadata", metadata);
-        custom::prune(&schema.root, &mut object, true, "", unknown);
-        if !custom::fill_in(&schema.root, &mut object, true) {
-            let most = custom::DEFAULTS_MAX >> 20;
-            return Err(format!("its defaults take more than {most} MiB: it needs fewer empty objects"));
-        }
+        schema.shape(&mut object, unknown)?;
         Ok(object)
     }
 }

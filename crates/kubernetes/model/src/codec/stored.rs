@@ -157,6 +157,12 @@ pub fn put_whole_json(resource: &Resource, bytes: &[u8], revision: i64, out: &mu
     let mut copied = || {
         str::from_utf8(&plain).ok()?;
         let members = members(&plain).filter(|_| is_settled(&schema.root, &plain))?;
+        // The defaults are those of the version in the store.
+        let (_, version) = members.iter().find(|member| is_named(member, "apiVersion"))?;
+        let version: &str = serde_json::from_slice(version).ok()?;
+        if version != resource.api_version() && !is_settled(schema.of_version(version), &plain) {
+            return None;
+        }
         let (_, metadata) = members.iter().find(|member| is_named(member, "metadata"))?;
         let mut metadata: Map<String, Value> = serde_json::from_slice(metadata).ok()?;
         metadata.insert("resourceVersion".to_owned(), revision.to_string().into());
@@ -239,16 +245,15 @@ fn decode(resource: &Resource, bytes: &[u8], revision: i64) -> Result<Value> {
     let stored = text(&object, "apiVersion").to_owned();
     set(&mut object, "kind", resource.kind.as_str());
     set(&mut object, "metadata.resourceVersion", revision.to_string());
-    if resource.converter.is_some() && stored != version {
+    if let (Some(_), Schema::Custom(schema)) = (&resource.converter, &resource.schema)
+        && stored != version
+    {
+        custom::fill_in(schema.of_version(&stored), &mut object, true);
         return Ok(object);
     }
     convert(&resource.kind, &stored, &version, &mut object);
     if let Schema::Custom(schema) = &resource.schema {
-        // The schema can have lost fields since the object was stored.
-        custom::prune(&schema.root, &mut object, true, "", &mut Vec::new());
-        // The defaults of a newer schema can exceed the size limit. Some of them are then missing, but the
-        // stored object stays readable.
-        custom::fill_in(&schema.root, &mut object, true);
+        schema.shape_stored(&mut object, &stored);
     }
     set(&mut object, "apiVersion", version);
     Ok(object)

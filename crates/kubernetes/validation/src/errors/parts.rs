@@ -166,3 +166,10 @@ fn is_reason(text: &str) -> bool {
         && !text.ends_with([',', ':'])
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_,:".contains(&byte))
 }
+
+/// Why a text is not the name of a kind.
+pub(crate) fn kind_problem(kind: &str) -> Option<String> {
+    let problems = Format::Dns1035Label.problems(&kind.to_lowercase());
+    (!problems.is_empty())
+        .then(|| format!("may have mixed case, but should otherwise match: {}", problems.join(",")))
+}

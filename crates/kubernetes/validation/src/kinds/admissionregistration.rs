@@ -1,47 +1,29 @@
 //! The kinds of the group `admissionregistration.k8s.io`.
 
-use kube_model::served::Admissionregistration;
+mod bindings;
+pub(super) mod client;
+mod expressions;
+mod matching;
+mod mutating_policy;
+mod policy;
+mod validating_policy;
+mod webhooks;
 
-use super::earlier;
+use kube_model::served::Admissionregistration as Served;
+
 use crate::prelude::*;
 
-pub(super) fn strategy(served: Admissionregistration) -> Entry {
+pub(super) fn strategy(served: Served) -> Entry {
     match served {
-        Admissionregistration::MutatingAdmissionPolicy => earlier::object(
-            "admissionregistration.k8s.io",
-            "mutatingadmissionpolicies",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).conditional(),
-        ),
-        Admissionregistration::MutatingAdmissionPolicyBinding => earlier::object(
-            "admissionregistration.k8s.io",
-            "mutatingadmissionpolicybindings",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).conditional(),
-        ),
-        Admissionregistration::MutatingWebhookConfiguration => earlier::object(
-            "admissionregistration.k8s.io",
-            "mutatingwebhookconfigurations",
-            Rules::named(Format::DnsSubdomain).generation(&["webhooks"]).conditional(),
-        ),
-        Admissionregistration::ValidatingAdmissionPolicy => earlier::object(
-            "admissionregistration.k8s.io",
-            "validatingadmissionpolicies",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).resets(&["status"]).conditional(),
-        ),
-        Admissionregistration::ValidatingAdmissionPolicyStatus => earlier::part(
-            "status",
-            "admissionregistration.k8s.io",
-            "validatingadmissionpolicies",
-            &["spec", "metadata"],
-        ),
-        Admissionregistration::ValidatingAdmissionPolicyBinding => earlier::object(
-            "admissionregistration.k8s.io",
-            "validatingadmissionpolicybindings",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).conditional(),
-        ),
-        Admissionregistration::ValidatingWebhookConfiguration => earlier::object(
-            "admissionregistration.k8s.io",
-            "validatingwebhookconfigurations",
-            Rules::named(Format::DnsSubdomain).generation(&["webhooks"]).conditional(),
-        ),
+        Served::MutatingAdmissionPolicy => object::<mutating_policy::Policies>(),
+        Served::MutatingAdmissionPolicyBinding => object::<bindings::Mutating>(),
+        Served::MutatingWebhookConfiguration => object::<webhooks::Mutating>(),
+        Served::ValidatingAdmissionPolicy => object::<validating_policy::Policies>(),
+        Served::ValidatingAdmissionPolicyStatus => subresource::<validating_policy::Status>(),
+        Served::ValidatingAdmissionPolicyBinding => object::<bindings::Validating>(),
+        Served::ValidatingWebhookConfiguration => object::<webhooks::Validating>(),
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,22 +1,24 @@
 //! The kinds of the group `apiextensions.k8s.io`.
 
+mod conversion;
+mod defaults;
+mod definition;
+mod keywords;
+mod rules;
+mod structure;
+mod versions;
+
+pub use definition::FINALIZER;
 use kube_model::served::Apiextensions;
 
-use super::earlier;
 use crate::prelude::*;
 
 pub(super) fn strategy(served: Apiextensions) -> Entry {
     match served {
-        Apiextensions::CustomResourceDefinition => earlier::object(
-            "apiextensions.k8s.io",
-            "customresourcedefinitions",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).resets(&["status"]).conditional(),
-        ),
-        Apiextensions::CustomResourceDefinitionStatus => earlier::part(
-            "status",
-            "apiextensions.k8s.io",
-            "customresourcedefinitions",
-            &["metadata", "spec"],
-        ),
+        Apiextensions::CustomResourceDefinition => object::<definition::Definitions>(),
+        Apiextensions::CustomResourceDefinitionStatus => subresource::<definition::Status>(),
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -3,18 +3,14 @@
 
 mod adapter;
 mod containers;
-mod definitions;
 mod disks;
 mod jobs;
 mod limits;
-mod mutations;
 mod pods;
-mod policies;
 mod resources;
 mod schedule;
 mod small;
 mod strategies;
-mod webhooks;
 mod workloads;
 
 use serde_json::Value;
@@ -22,7 +18,6 @@ use serde_json::Value;
 use kube_model::{catalog::Resource, status::Cause, user::User};
 
 pub(super) use adapter::{object, part, request};
-pub use definitions::FINALIZER as DEFINITION_FINALIZER;
 pub use pods::{APP_ARMOR, MIRROR, all_containers, quality, request_limits, volume_sources};
 pub use resources::{has_own_resources, pod_totals};
 
@@ -60,15 +55,6 @@ fn of(group: &str, plural: &str) -> Kind {
         ("", "replicationcontrollers") => workloads::REPLICATION_CONTROLLERS,
         ("batch", "jobs") => jobs::JOBS,
         ("batch", "cronjobs") => jobs::CRON_JOBS,
-        ("apiextensions.k8s.io", _) => definitions::KIND,
-        (
-            "admissionregistration.k8s.io",
-            "mutatingwebhookconfigurations" | "validatingwebhookconfigurations",
-        ) => webhooks::KIND,
-        ("admissionregistration.k8s.io", "validatingadmissionpolicies") => policies::POLICIES,
-        ("admissionregistration.k8s.io", "validatingadmissionpolicybindings") => policies::BINDINGS,
-        ("admissionregistration.k8s.io", "mutatingadmissionpolicies") => mutations::POLICIES,
-        ("admissionregistration.k8s.io", "mutatingadmissionpolicybindings") => mutations::BINDINGS,
         _ => Kind::PLAIN,
     }
 }

@@ -1,26 +1,18 @@
+use kube_model::{custom::Validator, status::Cause, view::View};
 use serde_json::{Value, json};
 
-use kube_model::{
-    custom::{DEFAULTS_MAX, fill_in, prune},
-    status::Cause,
-};
-
-use super::Compiled;
+use super::{Compiled, formats};
 
 #[derive(Debug)]
 struct Schema(Compiled, Value);
 
 impl Schema {
     fn new(root: Value) -> Result<Schema, String> {
-        Ok(Schema(Compiled::new(&root)?, root))
-    }
-
-    fn judge(&self, object: &Value, old: Option<&Value>) -> Vec<Cause> {
-        kube_model::custom::Validator::validate(&self.0, &self.1, object, old)
+        Ok(Schema(Compiled::new(View::of(&root))?, root))
     }
 
     fn check(&self, object: &Value, old: Option<&Value>) -> Vec<Cause> {
-        self.0.check(&self.1, object, old)
+        self.0.values(&self.1, object, old, false)
     }
 }
 
@@ -39,32 +31,6 @@ fn schema() -> Value {
             "when": {"type": "string", "format": "date-time", "nullable": true},
         }},
     }})
-}
-
-#[test]
-fn objects_take_the_form_of_their_schema() {
-    let mut object = json!({"apiVersion": "g/v1", "kind": "C", "metadata": {"name": "a"}, "other": 1,
-        "spec": {"cron": "*", "x": 1, "any": {"y": 1}, "map": {"z": 1}, "list": [{"n": "a", "q": 1}], "mode": null, "when": null}});
-    let mut dropped = Vec::new();
-    prune(&schema(), &mut object, true, "", &mut dropped);
-    assert_eq!(dropped, ["other", "spec.list[0].q", "spec.x"]);
-    fill_in(&schema(), &mut object, true);
-    assert_eq!(
-        object["spec"],
-        json!({"cron": "*", "replicas": 1, "any": {"y": 1}, "map": {"z": 1}, "list": [{"n": "a", "d": "x"}], "when": null})
-    );
-    assert!(Schema::new(schema()).unwrap().check(&object, None).is_empty());
-}
-
-#[test]
-fn defaults_are_bounded() {
-    let of = |len: usize| json!({"spec": {"cron": "*", "list": vec![json!({}); len]}});
-    let mut few = of(1000);
-    assert!(fill_in(&schema(), &mut few, true));
-    assert_eq!(few["spec"]["list"][999], json!({"d": "x"}));
-    let mut many = of(DEFAULTS_MAX / 500);
-    assert!(!fill_in(&schema(), &mut many, true));
-    assert_eq!(many["spec"]["list"][DEFAULTS_MAX / 500 - 1], json!({}));
 }
 
 #[test]
@@ -95,7 +61,7 @@ fn invalid_values_are_reported_as_in_kubernetes() {
         (json!({"cron": "123456"}), "spec.cron: Too long: may not be more than 5 bytes"),
         (
             json!({"cron": "1", "port": 1.5}),
-            "spec.port: Invalid value: 1.5: spec.port in body must be of type integer,string",
+            "spec.port: Invalid value: \"number\": spec.port in body must be of type integer,string: \"number\"",
         ),
         (
             json!({"cron": "1", "list": [{"n": "a"}, {"n": "a"}]}),
@@ -110,20 +76,14 @@ fn invalid_values_are_reported_as_in_kubernetes() {
     }
 }
 
+/// The file has texts, and for each format those that kube-apiserver has accepted.
 #[test]
-fn formats_are_checked() {
-    for (format, good, bad) in [
-        ("cidr", "10.0.0.0/8", "10.0.0.0/33"),
-        ("cidr", "fd00::/64", "fd00::"),
-        ("uuid", "8D8AC610-566D-4EF0-9C22-186B2A5ED793", "8d8ac610"),
-        ("k8s-short-name", "a-b", "a.b"),
-        ("k8s-long-name", "a.b", "a_b"),
-        ("datetime", "2026-12-21T08:30:00Z", "today"),
-        ("unknown", "", ""),
-    ] {
-        let schema = Schema::new(json!({"properties": {"a": {"type": "string", "format": format}}})).unwrap();
-        assert!(schema.check(&json!({"a": good}), None).is_empty(), "{format}");
-        assert_eq!(schema.check(&json!({"a": bad}), None).len(), usize::from(good != bad), "{format}");
+fn formats_accept_what_kubernetes_accepts() {
+    let verdicts: Value = serde_json::from_str(include_str!("testdata/formats.json")).unwrap();
+    let texts = verdicts["texts"].as_array().unwrap();
+    for (format, expected) in verdicts["accepted"].as_object().unwrap() {
+        let accepted = texts.iter().filter(|text| formats::fits(format, text.as_str().unwrap()));
+        assert_eq!(accepted.cloned().collect::<Value>(), *expected, "{format}");
     }
 }
 
@@ -135,14 +95,14 @@ fn unchanged_values_may_stay_invalid() {
             "spec": {"cron": "too long", "replicas": replicas, "list": [{"n": "a", "d": 5}, {"n": "b", "d": entry}]}})
     };
     let faults = |new: &Value, old: &Value| {
-        let causes = schema.judge(new, Some(old));
+        let causes = schema.check(new, Some(old));
         causes.into_iter().map(|cause| cause.field).collect::<Vec<_>>()
     };
     let old = object(&["x"], 99, 6);
     assert!(faults(&object(&[], 99, 6), &old).is_empty());
     assert_eq!(faults(&object(&[], 98, 6), &old), ["spec.replicas"]);
     assert_eq!(faults(&object(&[], 99, 7), &old), ["spec.list[1].d"]);
-    assert!(schema.judge(&old, None).len() > 3);
+    assert!(schema.check(&old, None).len() > 3);
 }
 
 #[test]

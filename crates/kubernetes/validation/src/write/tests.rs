@@ -43,7 +43,7 @@ fn metadata_is_validated() {
     for (metadata, field) in [
         (json!({"labels": {"a": "a b"}}), "metadata.labels"),
         (json!({"annotations": {"/a": ""}}), "metadata.annotations"),
-        (json!({"generateName": "A-"}), "metadata.generateName"),
+        (json!({"generateName": "a."}), "metadata.generateName"),
         (json!({"finalizers": ["orphan", "foregroundDeletion"]}), "metadata.finalizers"),
         (json!({"finalizers": ["cleanup"]}), "metadata.finalizers[0]"),
         (json!({"ownerReferences": [owner("p"), owner("q")]}), "metadata.ownerReferences"),

@@ -63,12 +63,6 @@ impl Steps for Earlier {
         if self.plural == "namespaces" {
             set(object, "status.phase", "Terminating");
         }
-        let own = super::DEFINITION_FINALIZER;
-        if self.plural == "customresourcedefinitions"
-            && !kube_model::object::meta(object).finalizers().contains(own)
-        {
-            kube_model::object::meta_mut(object).finalizers().push_text(own);
-        }
     }
 
     fn holds_deletion(&self, object: &Value) -> bool {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::LazyLock};
 
-use kube_cel::{CALL_COST_MAX, Form, Program};
+use kube_cel::{CALL_COST_MAX, Form, Program, Type};
 use kube_model::api::resource_v1::{
     DeviceSelector, DeviceTaint, DeviceToleration, OpaqueDeviceConfiguration,
 };
@@ -25,7 +25,7 @@ static DEVICE: LazyLock<Value> = LazyLock::new(|| {
         "driver": {"type": "string", "maxLength": 16},
         "allowMultipleAllocations": {"type": "boolean"},
         "attributes": map(map(json!({"x-kubernetes-int-or-string": true, "maxLength": 16}))),
-        "capacity": map(map(json!({"type": "kubernetes.Quantity"}))),
+        "capacity": map(map(json!({"id": "kubernetes.Quantity"}))),
     }})
 });
 
@@ -57,18 +57,17 @@ pub(super) fn selectors<'a>(list: List<'a, DeviceSelector<'a>>, e: &mut Errors) 
         if !e.check(selector.cel()).required().ok() || !e.check(source).max_bytes(TEXT_BYTES_MAX).ok() {
             continue;
         }
-        let names = [("device", Form::Schema(&DEVICE)), kube_cel::BINDING];
-        match Program::compile(source.get(), &names, "") {
+        let names = [("device", Form::Schema(&DEVICE)), kube_cel::BINDINGS];
+        match Program::typed(source.get(), &names) {
             Err(why) => e.invalid(source, why),
-            Ok(program) => match program.result(&names) {
-                Some(kind) if kind != "bool" => {
-                    e.invalid(source, format!("must evaluate to bool or the unknown type, not {kind}"));
-                }
-                _ if program.cost_max(&names, &DEVICE) > CALL_COST_MAX => {
+            Ok((program, Type::Simple("bool") | Type::Dyn)) => {
+                if program.cost_max(&names, &DEVICE) > CALL_COST_MAX {
                     e.forbidden(source, "too complex, exceeds cost limit");
                 }
-                _ => {}
-            },
+            }
+            Ok((_, other)) => {
+                e.invalid(source, format!("must evaluate to bool or the unknown type, not {other}"))
+            }
         }
     }
 }

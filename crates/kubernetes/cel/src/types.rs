@@ -1,0 +1,236 @@
+//! The types of expressions, and the types that schemas describe.
+
+use std::{fmt, rc::Rc};
+
+use kube_model::{api::apiextensions_v1::JSONSchemaProps, view::View};
+use serde_json::Value;
+
+use super::names::unescaped;
+
+pub(super) const TIMESTAMP: &str = "google.protobuf.Timestamp";
+pub(super) const DURATION: &str = "google.protobuf.Duration";
+/// The type of the object that a mutation changes. The types of its fields are `Object.spec` and so on.
+pub(super) const OBJECT: &str = "Object";
+/// The type of an operation of a JSON patch.
+pub(super) const PATCH: &str = "JSONPatch";
+/// The types without parts, apart from those of libraries.
+pub(super) const SCALARS: [&str; 8] =
+    ["int", "uint", "double", "bool", "string", "bytes", DURATION, TIMESTAMP];
+
+/// Declares the types that only mutating admission policies have.
+pub const MUTATING: [(&str, Form<'static>); 2] = [(OBJECT, Form::Kind("type")), (PATCH, Form::Kind("type"))];
+/// Declares `cel.bind`, which only the selectors of devices have.
+pub const BINDINGS: (&str, Form<'static>) = ("cel.bind", Form::Any);
+
+/// How the type of a variable is declared.
+#[derive(Clone, Copy, Debug)]
+pub enum Form<'s> {
+    Any,
+    /// The name of a type without parts.
+    Kind(&'static str),
+    /// A structural schema. `{}` is any value, and `id` names a type.
+    Schema(&'s Value),
+    /// A value of this schema, or none.
+    Optional(&'s Value),
+    /// An object with these fields.
+    Fields(&'s [(&'s str, Type<'s>)]),
+}
+
+#[derive(Clone, Debug)]
+pub enum Type<'s> {
+    /// Known only when the expression is evaluated.
+    Dyn,
+    /// Not decided yet, as that of the elements of `[]`.
+    Open,
+    Null,
+    /// A type without parts, such as `int` or `net.IP`.
+    Simple(&'s str),
+    List(Rc<Type<'s>>),
+    Map(Rc<Type<'s>>, Rc<Type<'s>>),
+    Optional(Rc<Type<'s>>),
+    /// The type of a type, which is a value, too.
+    Of(Rc<Type<'s>>),
+    /// An object with the properties of a schema. Equal schemas in different places are different types.
+    Object(&'s Value),
+    Fields(&'s [(&'s str, Type<'s>)]),
+    /// `Object` or the type of one of its fields, which have any fields.
+    Message(Rc<str>),
+}
+
+pub(super) const BOOL: Type<'static> = Type::Simple("bool");
+pub(super) const INT: Type<'static> = Type::Simple("int");
+pub(super) const STRING: Type<'static> = Type::Simple("string");
+
+impl<'s> Form<'s> {
+    pub(super) fn resolved(self) -> Type<'s> {
+        match self {
+            Form::Any => Type::Dyn,
+            Form::Kind(name) => Type::Simple(name),
+            Form::Schema(schema) => Type::of_schema(schema).unwrap_or(Type::Dyn),
+            Form::Optional(schema) => Form::Schema(schema).resolved().optional(),
+            Form::Fields(fields) => Type::Fields(fields),
+        }
+    }
+}
+
+impl<'s> Type<'s> {
+    /// The type of the values of a schema. `None` if expressions cannot see them, because it names no type.
+    pub fn of_schema(tree: &'s Value) -> Option<Type<'s>> {
+        let schema = JSONSchemaProps::of(tree);
+        let values = schema.additional_properties().json();
+        Some(match (schema.r#type().get(), schema.format().get()) {
+            _ if schema.is_empty() || schema.x_kubernetes_int_or_string().get() => Type::Dyn,
+            ("object", _) if values.is_object() => Type::Map(STRING.into(), Type::of_schema(values)?.into()),
+            ("object", _) => Type::Object(tree),
+            ("array", _) => Type::of_schema(schema.items().json())?.list(),
+            ("integer", _) => INT,
+            ("number", _) => Type::Simple("double"),
+            ("boolean", _) => BOOL,
+            ("string", "byte") => Type::Simple("bytes"),
+            ("string", "date" | "date-time") => Type::Simple(TIMESTAMP),
+            ("string", "duration") => Type::Simple(DURATION),
+            ("string", _) => STRING,
+            _ => Type::Simple(schema.id().opt()?),
+        })
+    }
+
+    pub(super) fn list(self) -> Type<'s> {
+        Type::List(self.into())
+    }
+
+    pub(super) fn optional(self) -> Type<'s> {
+        Type::Optional(self.into())
+    }
+
+    /// The type as the variable of a policy has it: only scalars, and lists and maps of them, keep theirs.
+    pub fn without_objects(&self) -> Type<'static> {
+        match self {
+            Type::Null => Type::Null,
+            Type::List(element) => element.without_objects().list(),
+            Type::Map(key, value) => Type::Map(key.without_objects().into(), value.without_objects().into()),
+            Type::Simple(_) => self.kind().map_or(Type::Dyn, Type::Simple),
+            _ => Type::Dyn,
+        }
+    }
+
+    /// Whether a value of any type can have this one.
+    pub(super) fn is_unknown(&self) -> bool {
+        matches!(self, Type::Dyn | Type::Open)
+    }
+
+    /// The type of a field of an object. `None` if there is no such field.
+    pub(super) fn field(&self, name: &str) -> Option<Type<'s>> {
+        match self {
+            Type::Fields(fields) => {
+                fields.iter().rev().find(|(own, _)| *own == name).map(|(_, found)| found.clone())
+            }
+            Type::Object(tree) => {
+                let schema = JSONSchemaProps::of(tree);
+                let properties = schema.properties().json();
+                let found = properties.get(name).or_else(|| properties.get(unescaped(name)?));
+                match name {
+                    "apiVersion" | "kind" if schema.x_kubernetes_embedded_resource().get() => Some(STRING),
+                    "metadata" if schema.x_kubernetes_embedded_resource().get() => {
+                        Some(Type::Object(&METADATA))
+                    }
+                    _ => Type::of_schema(found?),
+                }
+            }
+            Type::Simple(PATCH) if name == "value" => Some(Type::Dyn),
+            Type::Simple(PATCH) => ["op", "path", "from"].contains(&name).then_some(STRING),
+            Type::Message(_) => Some(Type::Dyn),
+            _ => None,
+        }
+    }
+
+    /// The type that values of both types have. `None` if there is none.
+    pub(super) fn join(&self, other: &Type<'s>) -> Option<Type<'s>> {
+        self.combine(other, false)
+    }
+
+    /// Like [`Type::join`], but `dyn` and null agree only with themselves. So it is in literals of lists and maps.
+    pub(super) fn equal(&self, other: &Type<'s>) -> Option<Type<'s>> {
+        self.combine(other, true)
+    }
+
+    fn combine(&self, other: &Type<'s>, exactly: bool) -> Option<Type<'s>> {
+        let inner = |a: &Type<'s>, b: &Type<'s>| a.combine(b, exactly).map(Rc::new);
+        match (self, other) {
+            (Type::Open, known) | (known, Type::Open) => Some(known.clone()),
+            (Type::Dyn, Type::Dyn) | (Type::Null, Type::Null) => Some(self.clone()),
+            (Type::Dyn, _) | (_, Type::Dyn) => (!exactly).then_some(Type::Dyn),
+            (Type::Null, known) | (known, Type::Null) => {
+                (!exactly && known.can_be_null()).then(|| self.clone())
+            }
+            (Type::List(a), Type::List(b)) => inner(a, b).map(Type::List),
+            (Type::Optional(a), Type::Optional(b)) => inner(a, b).map(Type::Optional),
+            (Type::Map(a, c), Type::Map(b, d)) => Some(Type::Map(inner(a, b)?, inner(c, d)?)),
+            (Type::Of(a), Type::Of(b)) => inner(a, b).or((!exactly).then(|| a.clone())).map(Type::Of),
+            (Type::Simple(a), Type::Simple(b)) => (a == b).then(|| self.clone()),
+            (Type::Message(a), Type::Message(b)) => (a == b).then(|| self.clone()),
+            (Type::Fields(_), Type::Fields(_)) => Some(self.clone()),
+            (Type::Object(a), Type::Object(b)) => {
+                let [first, second] = [a, b].map(|schema| JSONSchemaProps::of(schema).id().opt());
+                (std::ptr::eq(*a, *b) || (first.is_some() && first == second)).then(|| self.clone())
+            }
+            _ => None,
+        }
+    }
+
+    pub(super) fn can_be_null(&self) -> bool {
+        match self {
+            Type::Simple(name) => name.contains('.') || *name == PATCH,
+            Type::List(_) | Type::Map(..) | Type::Of(_) => false,
+            _ => true,
+        }
+    }
+
+    /// Whether the type has at most so many parts, which are subtracted. Each `{x: x}` doubles them.
+    pub(super) fn fits(&self, parts: &mut usize) -> bool {
+        let Some(left) = parts.checked_sub(1) else { return false };
+        *parts = left;
+        match self {
+            Type::List(inner) | Type::Optional(inner) | Type::Of(inner) => inner.fits(parts),
+            Type::Map(key, value) => key.fits(parts) && value.fits(parts),
+            _ => true,
+        }
+    }
+
+    /// The name that estimates of costs know. An object counts as a map.
+    pub(super) fn kind(&self) -> Option<&'static str> {
+        match self {
+            Type::Simple(name) => SCALARS.into_iter().find(|known| known == name),
+            Type::List(_) => Some("list"),
+            Type::Map(..) | Type::Object(_) => Some("map"),
+            _ => None,
+        }
+    }
+
+    /// The type as errors about operands write it.
+    pub(super) fn operand(&self) -> String {
+        let text = self.to_string().replace(TIMESTAMP, "timestamp").replace(DURATION, "duration");
+        text.replace("null_type", "null")
+    }
+}
+
+/// What rules see of the metadata of an object.
+static METADATA: std::sync::LazyLock<Value> = std::sync::LazyLock::new(
+    || serde_json::json!({"type": "object", "properties": {"name": {"type": "string"}, "generateName": {"type": "string"}}}),
+);
+
+impl fmt::Display for Type<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Type::Dyn | Type::Open => f.write_str("dyn"),
+            Type::Null => f.write_str("null_type"),
+            Type::Simple(name) => f.write_str(name),
+            Type::Message(name) => f.write_str(name),
+            Type::List(element) => write!(f, "list({element})"),
+            Type::Map(key, value) => write!(f, "map({key}, {value})"),
+            Type::Optional(value) => write!(f, "optional_type({value})"),
+            Type::Of(inner) => write!(f, "type({inner})"),
+            Type::Object(schema) => f.write_str(JSONSchemaProps::of(schema).id().opt().unwrap_or("selfType")),
+            Type::Fields(_) => f.write_str("kubernetes.variables"),
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! Checks that the defaults in a schema are values that it allows.
+
+use kube_model::custom::prune_sent;
+use serde_json::{Value, json};
+
+use crate::{
+    prelude::*,
+    schema::{Compiled, Schema},
+};
+
+pub(super) fn validate(root: Schema<'_>, e: &mut Errors) {
+    if super::keywords::has_defaults(root)
+        && let Ok(compiled) = Compiled::new(root)
+    {
+        walk(&compiled, root, Place::Root, e);
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Place<'a> {
+    Root,
+    /// In the `apiVersion`, `kind` or `metadata` of an object, with the names that lead there. `None` is an element.
+    Metadata(&'a [Option<&'a str>]),
+    Other,
+}
+
+fn walk(compiled: &Compiled, schema: Schema<'_>, place: Place<'_>, e: &mut Errors) {
+    let path = schema.field_path();
+    let schema = schema.at(&path);
+    if schema.default().is_set() {
+        default(compiled, schema, place, e);
+    }
+    let is_object = matches!(place, Place::Root) || schema.x_kubernetes_embedded_resource().get();
+    let fields = schema.properties().iter().map(|(name, field)| (Some(name), field));
+    for (name, child) in schema.item_schema().map(|items| (None, items)).into_iter().chain(fields) {
+        match (place, name) {
+            (_, Some("apiVersion" | "kind" | "metadata")) if is_object => {
+                walk(compiled, child, Place::Metadata(&[name]), e)
+            }
+            (Place::Metadata(way), _) => walk(compiled, child, Place::Metadata(&[way, &[name]].concat()), e),
+            _ => walk(compiled, child, Place::Other, e),
+        }
+    }
+}
+
+fn default(compiled: &Compiled, schema: Schema<'_>, place: Place<'_>, e: &mut Errors) {
+    let (default, is_root) = (schema.default(), matches!(place, Place::Root));
+    if let Place::Metadata(way) = place {
+        if let Some(why) = metadata_problem(compiled, default.json(), way) {
+            return e.invalid(default, format!("must result in valid metadata: {why}"));
+        }
+    } else {
+        let mut unknown = Vec::new();
+        if let Err(why) = prune_sent(schema.json(), &mut default.json().clone(), is_root, &mut unknown) {
+            let (field, message) = why.split_once(": ").unwrap_or(("", &why));
+            let field = default.field_path().child(field).into();
+            return e.push(Cause { reason: "FieldValueInvalid", field, message: message.to_owned() });
+        }
+        // Metadata is pruned when the default is used.
+        let is_known = |path: &String| format!(".{path}").contains(".metadata.");
+        e.check(default).that(unknown.iter().all(is_known), "must not have unknown fields");
+    }
+    for cause in compiled.of_default(schema, default.json(), is_root) {
+        let field = if cause.field == "<nil>" {
+            default.field_path()
+        } else {
+            default.field_path().child(&cause.field)
+        };
+        e.push(Cause { field: field.into(), ..cause });
+    }
+}
+
+/// Why an object that has only this value is invalid.
+fn metadata_problem(compiled: &Compiled, value: &Value, way: &[Option<&str>]) -> Option<String> {
+    let wrap = |inner, step: &Option<&str>| match step {
+        Some(name) => Value::Object([((*name).to_owned(), inner)].into_iter().collect()),
+        None => Value::Array(vec![inner]),
+    };
+    let mut object = way.iter().rev().fold(value.clone(), wrap);
+    for (name, any) in [("apiVersion", "validation/v1"), ("kind", "Validation")] {
+        object.as_object_mut()?.entry(name).or_insert(any.into());
+    }
+    let schema = json!({"x-kubernetes-embedded-resource": true});
+    prune_sent(&schema, &mut object, false, &mut Vec::new()).err().or_else(|| {
+        let causes = compiled.of_default(View::of(&schema), &object, false);
+        let texts: Vec<String> =
+            causes.iter().map(|cause| format!("{}: {}", cause.field, cause.message)).collect();
+        match &texts[..] {
+            [] => None,
+            [one] => Some(one.clone()),
+            several => Some(format!("[{}]", several.join(", "))),
+        }
+    })
+}

@@ -1,0 +1,229 @@
+//! Definitions of custom resources: their names and their status.
+//!
+//! Kubernetes establishes a definition a moment after it is stored. Here the server refuses names that are in use, so
+//! a definition is established by the write itself.
+
+use kube_model::api::apiextensions_v1::{
+    CustomResourceDefinition as Definition, CustomResourceDefinitionMut as DefinitionMut,
+    CustomResourceDefinitionNames as Names, CustomResourceDefinitionStatusMut,
+};
+
+use super::{conversion, keywords, versions};
+use crate::{definitions::stored_version, errors::kind_problem, prelude::*, url::Url};
+
+/// Keeps a definition until its objects are gone. It gets this finalizer when it is deleted.
+pub const FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";
+
+const APPROVAL: &str = "api-approved.kubernetes.io";
+const APPROVAL_HELP: &str = "see https://github.com/kubernetes/enhancements/pull/1111";
+
+pub(super) struct Definitions;
+
+impl Strategy for Definitions {
+    type Object<'a> = Definition<'a>;
+    type Mut<'a> = DefinitionMut<'a>;
+    const RULES: Rules = Rules::named(Format::DnsSubdomain)
+        .generation(&["spec"])
+        .resets(&["status"])
+        .conditional()
+        .loose_updates()
+        .returned();
+
+    fn defaults(mut definition: DefinitionMut<'_>) {
+        if !definition.status().stored_versions().is_set() {
+            note_stored_version(definition.reborrow());
+        }
+        let mut spec = definition.spec();
+        let mut names = spec.names();
+        if let Some(kind) = names.read().kind().opt().map(str::to_owned) {
+            names.singular().set_default(&kind.to_lowercase());
+            names.list_kind().set_default(&format!("{kind}List"));
+        }
+    }
+
+    fn prepare_create(mut new: DefinitionMut<'_>, cx: &Context<'_>) {
+        accept(new.reborrow());
+        establish(new.status(), cx.now);
+    }
+
+    fn prepare_update(mut new: DefinitionMut<'_>, _: Definition<'_>, cx: &Context<'_>) {
+        accept(new.reborrow());
+        establish(new.status(), cx.now);
+    }
+
+    fn validate_create(new: Definition<'_>, _: &Context<'_>, e: &mut Errors) {
+        let name = format!("{}.{}", new.spec().names().plural(), new.spec().group());
+        for given in [new.metadata().generate_name(), new.metadata().name()] {
+            e.check(given).optional().that(given.get() == name, "must be spec.names.plural+\".\"+spec.group");
+        }
+        validate(new, None, e);
+    }
+
+    fn validate_update(new: Definition<'_>, old: Definition<'_>, _: &Context<'_>, e: &mut Errors) {
+        validate(new, Some(old), e);
+        let (spec, old) = (new.spec(), old.spec());
+        e.check(spec.scope()).immutable(old.scope());
+        e.check(spec.names().kind()).immutable(old.names().kind());
+        e.check(spec.group()).immutable(old.group());
+        e.check(spec.names().plural()).immutable(old.names().plural());
+    }
+
+    fn warnings(new: Definition<'_>, old: Option<Definition<'_>>, _: &Context<'_>, w: &mut Warnings) {
+        let of = |definition: Definition<'_>| {
+            let mut found = Vec::new();
+            for version in definition.spec().versions() {
+                keywords::warn(version.schema().open_api_v3_schema(), &mut found);
+            }
+            found
+        };
+        let mut seen: std::collections::HashSet<String> = old.map(of).into_iter().flatten().collect();
+        of(new).into_iter().filter(|text| seen.insert(text.clone())).for_each(|text| w.add(text));
+    }
+
+    fn prepare_delete(mut definition: DefinitionMut<'_>, cx: &Context<'_>) {
+        if !definition.read().metadata().finalizers().contains(FINALIZER) {
+            definition.metadata().finalizers().push_text(FINALIZER);
+        }
+        let message = "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon";
+        add_condition(definition.status(), ["Terminating", "InstanceDeletionPending", message], cx.now);
+    }
+}
+
+fn accept(mut definition: DefinitionMut<'_>) {
+    let names = definition.read().spec().names().json().clone();
+    definition.status().accepted_names().set_json(names);
+    note_stored_version(definition);
+}
+
+fn note_stored_version(mut definition: DefinitionMut<'_>) {
+    let known = definition.read().status().stored_versions();
+    if let Some(new) =
+        stored_version(definition.read()).filter(|name| !known.contains(name)).map(str::to_owned)
+    {
+        definition.status().stored_versions().push_text(&new);
+    }
+}
+
+fn establish(mut status: CustomResourceDefinitionStatusMut<'_>, now: Moment) {
+    add_condition(status.reborrow(), ["NamesAccepted", "NoConflicts", "no conflicts found"], now);
+    add_condition(
+        status,
+        ["Established", "InitialNamesAccepted", "the initial names have been accepted"],
+        now,
+    );
+}
+
+/// Adds a true condition, unless there is one of its type.
+fn add_condition(
+    mut status: CustomResourceDefinitionStatusMut<'_>,
+    [kind, reason, message]: [&str; 3],
+    now: Moment,
+) {
+    if status.read().conditions().iter().all(|condition| condition.r#type() != kind) {
+        let mut condition = status.conditions().push();
+        condition.r#type().set(kind);
+        condition.status().set("True");
+        condition.reason().set(reason);
+        condition.message().set(message);
+        condition.last_transition_time().set(now);
+    }
+}
+
+fn validate(new: Definition<'_>, old: Option<Definition<'_>>, e: &mut Errors) {
+    let spec = new.spec();
+    let group = spec.group();
+    if e.check(group).required().ok() {
+        match Format::DnsSubdomain.problems(group.get()).join(",").as_str() {
+            "" => e.check(group).that(group.get().contains('.'), "should be a domain with at least one dot"),
+            problems => e.check(group).that(false, problems),
+        };
+    }
+    e.check(spec.scope()).required().one_of(&["Cluster", "Namespaced"]);
+    versions::validate_each(spec, e);
+    let names = spec.names();
+    for name in [names.plural(), names.singular(), names.kind(), names.list_kind()] {
+        e.check(name).required();
+    }
+    validate_names(names, e);
+    versions::validate_shared(spec, e);
+    conversion::validate(spec, old.map(Definition::spec), e);
+    stored_versions(new, e);
+    if old.is_none_or(|old| !approval(old).same(approval(new))) {
+        validate_approval(new, e);
+    }
+    let advice = "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead";
+    e.check(spec.preserve_unknown_fields()).optional().that(false, advice);
+}
+
+fn validate_names(names: Names<'_>, e: &mut Errors) {
+    let lists = [names.short_names(), names.categories()].into_iter().flatten();
+    for name in [names.plural(), names.singular()].into_iter().filter_map(Text::given).chain(lists) {
+        versions::label(name, e);
+    }
+    for kind in [names.kind(), names.list_kind()] {
+        kind.opt().and_then(kind_problem).iter().for_each(|problem| e.invalid(kind, problem));
+    }
+    e.check(names.list_kind())
+        .optional()
+        .that(names.list_kind() != names.kind(), "kind and listKind may not be the same");
+}
+
+fn stored_versions(definition: Definition<'_>, e: &mut Errors) {
+    let (stored, versions) = (definition.status().stored_versions(), definition.spec().versions());
+    if !e.check(stored).that(stored.is_set(), "must have at least one stored version").ok() {
+        return;
+    }
+    let names: std::collections::HashSet<&str> =
+        versions.iter().map(|version| version.name().get()).collect();
+    for name in versions.iter().filter(|version| version.storage().get()).map(|version| version.name()) {
+        e.check(stored).that(stored.contains(name.get()), format!("must have the storage version {name}"));
+    }
+    // There can still be objects in such a version. Without it, they could not be converted.
+    for name in stored.iter().filter(|name| !names.contains(name.get())) {
+        let why = format!(
+            "missing from spec.versions; {name} was previously a storage version, and must remain in spec.versions until a storage migration ensures no data remains persisted in {name} and removes {name} from status.storedVersions"
+        );
+        e.invalid(name, why);
+    }
+}
+
+fn approval(definition: Definition<'_>) -> Text<'_> {
+    definition.metadata().annotations().get(APPROVAL)
+}
+
+/// The groups of the Kubernetes project need its approval, or the admission that there is none.
+fn validate_approval(definition: Definition<'_>, e: &mut Errors) {
+    let group = format!(".{}", definition.spec().group());
+    if !group.ends_with(".k8s.io") && !group.ends_with(".kubernetes.io") {
+        return;
+    }
+    let (given, rule) =
+        (approval(definition), format!("protected groups must have approval annotation \"{APPROVAL}\""));
+    let is_link = Url::parse(given.get()).is_ok_and(|url| !url.scheme.is_empty() && !url.host.is_empty());
+    if given.is_empty() {
+        e.required(given, format!("{rule}, {APPROVAL_HELP}"));
+    } else if !is_link && !given.get().starts_with("unapproved") {
+        e.invalid(
+            given,
+            format!("{rule} with either a URL or a reason starting with \"unapproved\", {APPROVAL_HELP}"),
+        );
+    }
+}
+
+pub(super) struct Status;
+
+impl Subresource for Status {
+    type Object<'a> = Definition<'a>;
+    type Mut<'a> = DefinitionMut<'a>;
+    const RESETS: &'static [&'static str] = &["spec"];
+    const UNOWNED: &'static [&'static str] = &["metadata", "spec"];
+
+    /// The controllers of Kubernetes would restore the conditions at once.
+    fn prepare(mut new: DefinitionMut<'_>, _: Definition<'_>, cx: &Context<'_>) {
+        establish(new.status(), cx.now);
+    }
+
+    fn validate(new: Definition<'_>, _: Definition<'_>, _: &Context<'_>, e: &mut Errors) {
+        validate_names(new.status().accepted_names(), e);
+    }
+}

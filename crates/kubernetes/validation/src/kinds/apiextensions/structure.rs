@@ -1,0 +1,199 @@
+//! Checks that a schema is structural: it names the type of every field, outside of `allOf`, `anyOf`, `oneOf` and
+//! `not`. Otherwise, unknown fields could not be removed from objects.
+
+use std::collections::HashSet;
+
+use serde_json::json;
+
+use super::{defaults, keywords, rules};
+use crate::{
+    prelude::*,
+    schema::{PATTERNS_MAX, Schema, children},
+};
+
+/// What the root may have if there is a subresource `status`, whose schema must stand alone.
+const BESIDE_STATUS: &str = "Description Type Format Title Maximum ExclusiveMaximum Minimum ExclusiveMinimum MaxLength MinLength Pattern MaxItems MinItems UniqueItems MultipleOf Required Items Properties ExternalDocs Example XPreserveUnknownFields XValidations";
+
+/// Validates the schema of a version. Defaults and rules are only looked at in a structural one.
+pub(super) fn validate(root: Schema<'_>, has_status: bool, e: &mut Errors) {
+    if !root.is_set() {
+        return;
+    }
+    if has_status {
+        beside_status(root, e);
+    }
+    e.check(root.nullable()).forbidden("nullable cannot be true at the root");
+    let before = e.len();
+    let is_supported = keywords::are_supported(root);
+    if is_supported {
+        let mut walk = Walk { found: Errors::default(), patterns: HashSet::new() };
+        walk.schema(root, "at the root");
+        combined(root).for_each(|part| is_covered(part, root, &mut walk.found));
+        let mut found = walk.found.into_causes();
+        found.sort_by_cached_key(|cause| format!("{}: {}", cause.field, cause.message));
+        found.into_iter().for_each(|cause| e.push(cause));
+    }
+    if is_supported && e.len() == before {
+        defaults::validate(root, e);
+    }
+    let is_sound = is_supported && e.len() == before;
+    let faulty = keywords::validate(root, e);
+    if is_sound {
+        rules::validate(root, &faulty, e);
+    } else if e.len() == before {
+        e.invalid_value(root, "", "OpenAPIV3Schema 'schema' is not supported");
+    }
+}
+
+fn beside_status(root: Schema<'_>, e: &mut Errors) {
+    let is_allowed = |member: Node<'_>| {
+        let name = member.field_name().replace("-kubernetes", "").replace('-', "");
+        BESIDE_STATUS.split(' ').any(|allowed| allowed.eq_ignore_ascii_case(&name))
+    };
+    if !root.r#type().is_any(&["", "object"]) {
+        e.invalid(root.r#type(), "only \"object\" is allowed as the type at the root of the schema if the status subresource is enabled");
+    } else if !root.members().all(is_allowed) {
+        e.invalid(root, format!("only [{BESIDE_STATUS}] fields are allowed at the root of the schema if the status subresource is enabled"));
+    }
+}
+
+/// The schemas that only restrict the value of another.
+fn combined(schema: Schema<'_>) -> impl Iterator<Item = Schema<'_>> {
+    [schema.any_of(), schema.all_of(), schema.one_of()].into_iter().flatten().chain(schema.not().given())
+}
+
+struct Walk {
+    found: Errors,
+    /// Those that compile.
+    patterns: HashSet<String>,
+}
+
+impl Walk {
+    /// `place` completes the error for a missing type.
+    fn schema(&mut self, schema: Schema<'_>, place: &str) {
+        let path = schema.field_path();
+        let (schema, e) = (schema.at(&path), &mut self.found);
+        let (kind, is_root) = (schema.r#type(), place == "at the root");
+        let (embedded, preserves) =
+            (schema.x_kubernetes_embedded_resource(), schema.x_kubernetes_preserve_unknown_fields());
+        if kind == "array" && schema.item_schema().is_none() {
+            e.required(schema.items(), "must be specified");
+        }
+        if schema.x_kubernetes_int_or_string().get() {
+            for switch in [embedded, preserves] {
+                e.check(switch).that(!switch.get(), "must be false if x-kubernetes-int-or-string is true");
+            }
+        }
+        if embedded.get() {
+            let why = "must be object if x-kubernetes-embedded-resource is true";
+            e.check(kind).required_because(why).that(kind == "object", why);
+            e.check(schema.additional_properties())
+                .forbidden("must not be used if x-kubernetes-embedded-resource is set");
+            if !preserves.get() {
+                let why = "must not be empty if x-kubernetes-embedded-resource is true without x-kubernetes-preserve-unknown-fields";
+                e.check(schema.properties()).required_because(why);
+            }
+        } else if !preserves.get() && !schema.x_kubernetes_int_or_string().get() {
+            e.check(kind).required_because(format!("must not be empty {place}"));
+        }
+        if is_root {
+            e.check(kind).optional().that(kind == "object", "must be object at the root");
+            e.check(schema.additional_properties()).forbidden("must not be used at the root");
+            root_metadata(schema.properties().get("metadata"), e);
+        }
+        for (name, wanted) in [("apiVersion", "string"), ("kind", "string"), ("metadata", "object")] {
+            if let Some(field) = schema.properties().get(name).given().filter(|_| is_root || embedded.get()) {
+                e.check(field.r#type()).that(field.r#type() == wanted, format!("must be {wanted}"));
+            }
+        }
+        self.pattern(schema.pattern());
+        // This is how OpenAPI says "a number or a string".
+        let either = json!([{"type": "integer"}, {"type": "string"}]);
+        let unions = [schema.any_of(), schema.all_of().first().any_of()]
+            .into_iter()
+            .filter(|union| *union.json() == either);
+        let exempt: Vec<_> = unions.flatten().collect();
+        combined(schema).for_each(|part| self.restriction(part, &exempt));
+        schema.item_schema().into_iter().for_each(|items| self.schema(items, "for specified array items"));
+        for field in schema.properties().iter().map(|(_, field)| field).chain(schema.value_schema()) {
+            self.schema(field, "for specified object fields");
+        }
+    }
+
+    /// A schema in `allOf` and the like, which must not describe a value.
+    fn restriction(&mut self, schema: Schema<'_>, exempt: &[Schema<'_>]) {
+        if exempt.iter().any(|other| std::ptr::eq(other.json(), schema.json())) {
+            return;
+        }
+        let path = schema.field_path();
+        let schema = schema.at(&path);
+        let empty = [schema.r#type(), schema.title(), schema.description()].map(View::node);
+        let lists = [schema.x_kubernetes_list_map_keys().node(), schema.x_kubernetes_validations().node()];
+        let switches = [
+            schema.nullable(),
+            schema.x_kubernetes_preserve_unknown_fields(),
+            schema.x_kubernetes_embedded_resource(),
+            schema.x_kubernetes_int_or_string(),
+        ];
+        let others = Some(schema.additional_properties()).filter(|others| *others.json() != false);
+        let undefined =
+            [schema.default(), schema.x_kubernetes_list_type().node(), schema.x_kubernetes_map_type().node()];
+        let words = empty.into_iter().chain(lists).map(|word| (word, "empty"));
+        let words = words.chain(switches.map(|word| (word.node(), "false")));
+        for (word, wanted) in words.chain(undefined.into_iter().chain(others).map(|word| (word, "undefined")))
+        {
+            if word.is_set() {
+                self.found.forbidden(word, format!("must be {wanted} to be structural"));
+            }
+        }
+        self.found
+            .check(schema.properties().get("metadata"))
+            .forbidden("must not be specified in a nested context");
+        self.pattern(schema.pattern());
+        let inner = children(schema).into_iter().skip(schema.value_schema().iter().count());
+        inner.for_each(|child| self.restriction(child, exempt));
+    }
+
+    fn pattern(&mut self, pattern: Text<'_>) {
+        if !pattern.is_set() || self.patterns.contains(pattern.get()) || self.patterns.len() > PATTERNS_MAX {
+            return;
+        }
+        match kube_cel::problem_of_pattern(pattern.get()) {
+            Some(why) => {
+                self.found.invalid(pattern, format!("must be a valid regular expression, but isn't: {why}"))
+            }
+            None if self.patterns.insert(pattern.get().to_owned()) && self.patterns.len() > PATTERNS_MAX => {
+                self.found.forbidden(
+                    pattern,
+                    format!("a schema has no more than {PATTERNS_MAX} regular expressions"),
+                );
+            }
+            None => {}
+        }
+    }
+}
+
+/// Only the names in the metadata of an object can be restricted.
+fn root_metadata(metadata: Schema<'_>, e: &mut Errors) {
+    let known =
+        [metadata.r#type().field_name(), metadata.default().field_name(), metadata.properties().field_name()];
+    if !metadata.members().all(|member| known.contains(&member.field_name()))
+        || !metadata.properties().keys().all(|name| matches!(name, "name" | "generateName"))
+    {
+        e.forbidden(metadata, "must not specify anything other than name and generateName, but metadata is implicitly specified");
+    }
+}
+
+/// Checks that a restriction of the root is only about fields that `schema` has.
+fn is_covered(restriction: Schema<'_>, schema: Schema<'_>, e: &mut Errors) {
+    let paths = [restriction, schema].map(|schema| schema.field_path());
+    let (restriction, schema) = (restriction.at(&paths[0]), schema.at(&paths[1]));
+    if !schema.json().is_object() {
+        return e.required(schema, format!("because it is defined in {}", paths[0]));
+    }
+    combined(restriction).for_each(|part| is_covered(part, schema, e));
+    restriction.item_schema().into_iter().for_each(|items| is_covered(items, schema.items().cast(), e));
+    for (name, field) in restriction.properties() {
+        is_covered(field, schema.field_schema(name).unwrap_or(schema.properties().get(name)), e);
+    }
+}
