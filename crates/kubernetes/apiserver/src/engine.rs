@@ -7,6 +7,7 @@ mod apply;
 mod binding;
 mod commit;
 mod create;
+mod definitions;
 mod delete;
 mod eviction;
 mod hooks;
@@ -48,6 +49,7 @@ use crate::{
 
 pub(crate) use addresses::Addresses;
 pub(crate) use create::{create, prepared};
+pub(crate) use definitions::establish;
 pub(crate) use delete::{FOREGROUND, ORPHAN, delete, delete_collection};
 pub(crate) use kube_model::{fields::with_node, user::user_info};
 pub(crate) use list::{Listed, get, list};

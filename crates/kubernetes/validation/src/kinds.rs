@@ -24,7 +24,7 @@ mod scheduling;
 mod storage;
 mod storagemigration;
 
-pub use apiextensions::FINALIZER as DEFINITION_FINALIZER;
+pub use apiextensions::{FINALIZER as DEFINITION_FINALIZER, established};
 pub use earlier::{
     APP_ARMOR, MIRROR, all_containers, has_own_resources, pod_totals, quality, request_limits, template_path,
     volume_sources,

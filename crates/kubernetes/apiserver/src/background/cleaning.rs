@@ -42,12 +42,13 @@ pub(super) fn exactly(object: &Value) -> Value {
     json!({"uid": text(object, "metadata.uid"), "resourceVersion": text(object, "metadata.resourceVersion")})
 }
 
-/// Deletes the objects of a deleted definition, and then removes its finalizer.
+/// Establishes a definition. Deletes the objects of a deleted one, and then removes its finalizer.
 pub(super) async fn definition(shared: &Shared, wanted: &str) -> Result<Next> {
     let catalog = shared.catalog();
     let resource = catalog
         .resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
         .ok_or_else(Status::unknown_path)?;
+    engine::establish(shared, resource, wanted).await?;
     let definition = find(shared, resource, wanted).filter(is_deleting);
     let Some(definition) = definition else { return Ok(Next::Done) };
     let finalizers = list(&definition, "metadata.finalizers");

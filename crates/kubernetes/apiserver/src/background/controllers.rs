@@ -271,6 +271,12 @@ impl Controllers {
                 self.ending.insert(Work::Definition(place.name.clone()));
                 self.queue.add(Work::Definition(place.name.clone()), priority, now);
             }
+            _ if is_definition
+                && kube_validation::kinds::established(&object, kube_model::clock::Moment::now())
+                    .is_some() =>
+            {
+                self.queue.add(Work::Definition(place.name.clone()), priority, now);
+            }
             ("", "namespaces") => {
                 if ends {
                     self.ending.insert(Work::Namespace(place.name.clone()));

@@ -89,6 +89,16 @@ pub(super) fn validate(call: &Call<'_>, object: &Value, old: Option<&Value>) -> 
     if is_definitions(call.resource) && old.is_none() { call.shared.names_are_free(object) } else { Ok(()) }
 }
 
+/// Completes a write that has been stored. If this fails, a controller tries again.
+pub(super) async fn after_write(call: &Call<'_>, object: &Value) {
+    if is_definitions(call.resource)
+        && let Err(status) =
+            Box::pin(super::establish(call.shared, call.resource, meta(object).name().get())).await
+    {
+        telemetry::log!(Warn, "a definition is not established yet", "error" => status.message);
+    }
+}
+
 /// The lease that an object is stored with, at each write. Only events have one.
 pub(super) async fn lease(call: &Call<'_>) -> Result<Option<LeaseId>> {
     let is_event = call.resource.storage.path == "events";

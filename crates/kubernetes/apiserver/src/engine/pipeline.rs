@@ -123,7 +123,12 @@ pub(super) async fn store(
     let encoded = commit::encode(call, &object).await?;
     let charge = admission::validate(call, &object, old).await?;
     let extras = Extras { containers, allocation: allocation.as_ref(), charge: charge.as_ref() };
-    commit::put(call, object, encoded, old, extras, call.dry_run).await
+    let stored = commit::put(call, object, encoded, old, extras, call.dry_run).await?;
+    drop((allocation, charge));
+    if let (Stored::Written(object), false) = (&stored, call.dry_run) {
+        hooks::after_write(call, object).await;
+    }
+    Ok(stored)
 }
 
 /// Sets the metadata of the server, and applies the strategy.

@@ -8,7 +8,7 @@ mod rules;
 mod structure;
 mod versions;
 
-pub use definition::FINALIZER;
+pub use definition::{FINALIZER, established};
 use kube_model::served::Apiextensions;
 
 use crate::prelude::*;

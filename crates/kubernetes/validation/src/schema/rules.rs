@@ -21,7 +21,6 @@ const NO_BUDGET: &str =
 /// The rules of a schema and of those within it.
 #[derive(Debug)]
 pub(super) struct Expressions {
-    /// In the order of the schema's list.
     own: Vec<Rule>,
     properties: BTreeMap<String, Expressions>,
     items: Option<Box<Expressions>>,
@@ -51,7 +50,12 @@ impl Expressions {
         let inner = |schema: Schema<'_>| Some(Expressions::read(schema)).filter(|rules| !rules.is_empty());
         let properties = schema.properties().iter();
         Expressions {
-            own: schema.x_kubernetes_validations().iter().map(rule).collect(),
+            own: schema
+                .x_kubernetes_validations()
+                .iter()
+                .filter(|own| !own.rule().get().trim().is_empty())
+                .map(rule)
+                .collect(),
             properties: properties
                 .filter_map(|(name, child)| Some((name.to_owned(), inner(child)?)))
                 .collect(),

@@ -273,7 +273,11 @@ impl<'a> Check<'a> {
                     self.named(path),
                     shown(step, is_exact)
                 );
-                self.causes.push(Cause::invalid(field(path), &(step as i64).into(), &detail));
+                self.causes.push(Cause::invalid(
+                    field(path),
+                    &if is_exact { (step as i64).into() } else { step.into() },
+                    &detail,
+                ));
             } else if (times - times.round()).abs() > if is_exact { 0.0 } else { 1e-9 * times.abs() } {
                 self.refuse(
                     path,

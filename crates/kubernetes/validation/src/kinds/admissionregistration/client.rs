@@ -42,8 +42,10 @@ fn url(text: Text<'_>, e: &mut Errors) {
 }
 
 fn service(service: ServiceReference<'_>, e: &mut Errors) {
-    e.check(service.name()).required();
-    e.check(service.namespace()).required();
+    // Kubernetes reports each of the two under the name of the other.
+    for (part, other) in [(service.namespace(), service.name()), (service.name(), service.namespace())] {
+        e.check(part.at(&other.field_path())).required();
+    }
     port(service.port(), e);
     let path = service.path();
     if path.is_any(&["", "/"]) {

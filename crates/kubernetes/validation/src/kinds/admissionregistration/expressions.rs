@@ -35,7 +35,11 @@ impl<'s> Scope<'s> {
         let mut names = vec![("object", Form::Any), ("oldObject", Form::Any)];
         names.extend(["request", "namespaceObject"].map(|name| (name, Form::Schema(&SCHEMAS[name]))));
         names.extend(self.has_params.then_some(("params", Form::Any)));
-        names.extend(self.variables.map(|variables| ("variables", Form::Fields(variables))));
+        names.extend(
+            self.variables
+                .filter(|known| !known.is_empty())
+                .map(|variables| ("variables", Form::Fields(variables))),
+        );
         names.extend(AUTHORIZER.into_iter().filter(|_| !self.lacks_authorizer));
         names.extend(kube_cel::MUTATING.into_iter().filter(|_| self.mutates));
         names

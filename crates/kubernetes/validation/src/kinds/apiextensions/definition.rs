@@ -1,12 +1,10 @@
 //! Definitions of custom resources: their names and their status.
-//!
-//! Kubernetes establishes a definition a moment after it is stored. Here the server refuses names that are in use, so
-//! a definition is established by the write itself.
 
 use kube_model::api::apiextensions_v1::{
     CustomResourceDefinition as Definition, CustomResourceDefinitionMut as DefinitionMut,
     CustomResourceDefinitionNames as Names, CustomResourceDefinitionStatusMut,
 };
+use serde_json::Value;
 
 use super::{conversion, keywords, versions};
 use crate::{definitions::stored_version, errors::kind_problem, prelude::*, url::Url};
@@ -41,14 +39,12 @@ impl Strategy for Definitions {
         }
     }
 
-    fn prepare_create(mut new: DefinitionMut<'_>, cx: &Context<'_>) {
-        accept(new.reborrow());
-        establish(new.status(), cx.now);
+    fn prepare_create(new: DefinitionMut<'_>, _: &Context<'_>) {
+        note_stored_version(new);
     }
 
-    fn prepare_update(mut new: DefinitionMut<'_>, _: Definition<'_>, cx: &Context<'_>) {
-        accept(new.reborrow());
-        establish(new.status(), cx.now);
+    fn prepare_update(new: DefinitionMut<'_>, _: Definition<'_>, _: &Context<'_>) {
+        note_stored_version(new);
     }
 
     fn validate_create(new: Definition<'_>, _: &Context<'_>, e: &mut Errors) {
@@ -89,12 +85,6 @@ impl Strategy for Definitions {
     }
 }
 
-fn accept(mut definition: DefinitionMut<'_>) {
-    let names = definition.read().spec().names().json().clone();
-    definition.status().accepted_names().set_json(names);
-    note_stored_version(definition);
-}
-
 fn note_stored_version(mut definition: DefinitionMut<'_>) {
     let known = definition.read().status().stored_versions();
     if let Some(new) =
@@ -104,13 +94,24 @@ fn note_stored_version(mut definition: DefinitionMut<'_>) {
     }
 }
 
-fn establish(mut status: CustomResourceDefinitionStatusMut<'_>, now: Moment) {
-    add_condition(status.reborrow(), ["NamesAccepted", "NoConflicts", "no conflicts found"], now);
-    add_condition(
-        status,
-        ["Established", "InitialNamesAccepted", "the initial names have been accepted"],
-        now,
-    );
+/// A stored definition with its names accepted and the conditions that say so. `None` if it has them, or if another
+/// server has refused its names.
+pub fn established(stored: &Value, now: Moment) -> Option<Value> {
+    let old = Definition::of(stored);
+    if old.status().conditions().iter().any(|own| own.r#type() == "NamesAccepted" && own.status() == "False")
+    {
+        return None;
+    }
+    let mut status = old.status().json().clone();
+    let mut new = CustomResourceDefinitionStatusMut::of(&mut status);
+    new.accepted_names().copy_from(old.spec().names());
+    add_condition(new.reborrow(), ["NamesAccepted", "NoConflicts", "no conflicts found"], now);
+    add_condition(new, ["Established", "InitialNamesAccepted", "the initial names have been accepted"], now);
+    (status != *old.status().json()).then(|| {
+        let mut definition = stored.clone();
+        DefinitionMut::of(&mut definition).status().set_json(status);
+        definition
+    })
 }
 
 /// Adds a true condition, unless there is one of its type.
@@ -217,11 +218,6 @@ impl Subresource for Status {
     type Mut<'a> = DefinitionMut<'a>;
     const RESETS: &'static [&'static str] = &["spec"];
     const UNOWNED: &'static [&'static str] = &["metadata", "spec"];
-
-    /// The controllers of Kubernetes would restore the conditions at once.
-    fn prepare(mut new: DefinitionMut<'_>, _: Definition<'_>, cx: &Context<'_>) {
-        establish(new.status(), cx.now);
-    }
 
     fn validate(new: Definition<'_>, _: Definition<'_>, _: &Context<'_>, e: &mut Errors) {
         validate_names(new.status().accepted_names(), e);

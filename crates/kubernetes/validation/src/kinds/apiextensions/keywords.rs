@@ -28,13 +28,26 @@ fn unsupported(schema: Schema<'_>) -> [Node<'_>; 6] {
     ]
 }
 
+/// The schemas within words that are not supported. Their errors are reported, too.
+fn unsupported_children(schema: Schema<'_>) -> Vec<Schema<'_>> {
+    let maps = [schema.pattern_properties(), schema.definitions(), schema.dependencies().cast()];
+    let tuple = schema.items().cast::<List<'_, Schema<'_>>>();
+    let all = maps
+        .into_iter()
+        .flatten()
+        .map(|(_, child)| child)
+        .chain(tuple)
+        .chain([schema.additional_items().cast()]);
+    all.filter(|child| child.json().is_object()).map(View::cast).collect()
+}
+
 fn has_tuple(schema: Schema<'_>) -> bool {
     schema.items().json().is_array() && !schema.items().is_empty()
 }
 
 /// Whether a schema has only words whose structure can be checked.
 pub(super) fn are_supported(schema: Schema<'_>) -> bool {
-    !unsupported(schema).iter().any(|word| word.is_set() && !word.is_empty())
+    !unsupported(schema).iter().any(|word| word.is_set() && *word.json() != "")
         && !schema.schema().is_set()
         && !has_tuple(schema)
         && schema.x_kubernetes_preserve_unknown_fields().opt() != Some(false)
@@ -81,7 +94,7 @@ fn walk(schema: Schema<'_>, within: Within<'_>, faulty: &mut Faulty, e: &mut Err
     let schema = schema.at(&path);
     words(schema, within, e);
     let is_object = within.is_root || schema.x_kubernetes_embedded_resource().get();
-    for child in children(schema) {
+    for child in children(schema).into_iter().chain(unsupported_children(schema)) {
         let is = |other: Schema<'_>| std::ptr::eq(child.json(), other.json());
         let own = ["apiVersion", "kind", "metadata"]
             .into_iter()

@@ -45,7 +45,7 @@ pub(super) fn validate_words(rule: ValidationRule<'_>, schema: Schema<'_>, e: &m
 /// Compiles the rules of a structural schema, apart from those of schemas with other errors.
 pub(super) fn validate(root: Schema<'_>, faulty: &Faulty, e: &mut Errors) {
     let mut walk = Walk { faulty, total: 0, expensive: Vec::new(), e };
-    walk.schema(root, Place { is_root: true, often: Some(1), unpaired: None });
+    walk.schema(root, Place { is_root: true, is_stray: false, often: Some(1), unpaired: None });
     if walk.total > ALL_MAX {
         walk.expensive.sort_by_key(|(cost, _)| std::cmp::Reverse(*cost));
         for (_, path) in walk.expensive.iter().take(TOLD_MAX) {
@@ -62,6 +62,8 @@ pub(super) fn validate(root: Schema<'_>, faulty: &Faulty, e: &mut Errors) {
 #[derive(Clone, Copy)]
 struct Place<'a> {
     is_root: bool,
+    /// Whether it is the `items` of something that is not a list.
+    is_stray: bool,
     /// The most values with this schema in an object; `None` for no limit.
     often: Option<u64>,
     /// The outermost list on the way whose elements have no keys, so that they have no old value.
@@ -84,19 +86,23 @@ impl Walk<'_> {
             .often
             .zip(sizes::children(schema.json()))
             .map(|(often, children)| often.saturating_mul(children));
-        let below = Place { is_root: false, often, ..place };
+        let below = Place { is_root: false, is_stray: false, often, ..place };
         for field in
             schema.value_schema().into_iter().chain(schema.properties().iter().map(|(_, field)| field))
         {
             self.schema(field, below);
         }
         if let Some(items) = schema.item_schema() {
+            let is_stray = schema.r#type() != "array";
             let unpaired = place.unpaired.or((schema.x_kubernetes_list_type() != "map").then_some(&path));
-            self.schema(items, Place { unpaired, ..below });
+            self.schema(items, Place { unpaired, is_stray, ..below });
         }
         let rules = schema.x_kubernetes_validations();
         if rules.is_empty() || self.faulty.contains(&std::ptr::from_ref(schema.json())) {
             return;
+        }
+        if place.is_stray {
+            return self.e.internal(rules, "failed to convert to declType for CEL validation rules");
         }
         let form = of_self(schema, place.is_root);
         if Type::of_schema(&form).is_none() {

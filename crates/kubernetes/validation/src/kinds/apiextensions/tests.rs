@@ -1,7 +1,8 @@
 use serde_json::{Value, json};
 
 use crate::{
-    definitions::resources,
+    definitions,
+    prelude::Moment,
     testing::{create, update, write},
 };
 
@@ -18,12 +19,19 @@ fn definition(versions: &[Value]) -> Value {
         "spec": {"group": "g.io", "scope": "Cluster", "names": {"plural": "tabs", "kind": "Tab"}, "versions": versions}})
 }
 
+fn resources(stored: &Value) -> Result<Vec<kube_model::catalog::Resource>, String> {
+    assert!(definitions::resources(stored)?.is_empty());
+    let established = super::established(stored, Moment::now()).unwrap();
+    assert_eq!(super::established(&established, Moment::now()), None);
+    definitions::resources(&established)
+}
+
 fn with_field(field: Value) -> Value {
     definition(&[version("v1", true, json!({"a": field}))])
 }
 
 #[test]
-fn definitions_are_served_at_once_and_keep_their_stored_versions() {
+fn definitions_are_served_once_established_and_keep_their_stored_versions() {
     let created = create(VERSION, PLURAL, with_field(json!({"type": "string"})));
     assert_eq!(created.errors, [""; 0]);
     assert_eq!(resources(&created.object).unwrap()[0].singular, "tab");
