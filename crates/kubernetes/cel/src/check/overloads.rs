@@ -67,7 +67,13 @@ pub(super) fn result<'s>(function: &str, args: &[Type<'s>]) -> Option<Type<'s>> 
         }
     }
     let first = results.first()?;
-    Some(if results.iter().all(|other| other.equal(first).is_some()) { first.clone() } else { Type::Dyn })
+    let is_decided = match args {
+        // The first overload decides what the elements of an empty list are.
+        [Type::List(element)] if matches!(**element, Type::Open) => true,
+        [Type::Dyn, _] if function == "_[?_]" => false,
+        _ => results.iter().all(|other| other.equal(first).is_some()),
+    };
+    Some(if is_decided { first.clone() } else { Type::Dyn })
 }
 
 /// What the letters of a signature stand for in one call.
