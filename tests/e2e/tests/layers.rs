@@ -19,7 +19,7 @@ const FLOORS: [(&str, &[&str]); 10] = [
     ),
     ("crates/server", &["serve", "node", "peer", "rpc", "ui", "traces"]),
     ("crates/programs", &["discovery", "keysource", "etcdutl", "backup", "etcdctl", "cli", "proxy"]),
-    ("crates/kubernetes", &["kube-model", "kube-cel", "kube-validation", "kube-storage", "apiserver"]),
+    ("crates/kubernetes", &["kube-model", "kube-cel", "kube-validation", "kube-storage", "kube-access", "apiserver"]),
     ("crates", &["mainstay"]),
     ("tests", &["sim", "e2e", "compat"]),
     ("", &["xtask"]),

@@ -14,14 +14,15 @@ mod system;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use kube_access::authorization::RbacKind;
 use kube_storage::{Error, Event, Follower, Revision};
 use serde_json::Value;
 use telemetry::log;
 
 use crate::{
-    auth::Rights,
     catalog::{Catalog, Resource},
     codec, definitions,
+    roles::index_roles,
     shared::Shared,
 };
 
@@ -126,8 +127,6 @@ async fn follow(shared: &Shared, mut changes: Follower, position: Revision) {
     }
 }
 
-const ROLES: [&str; 4] = ["clusterroles", "roles", "clusterrolebindings", "rolebindings"];
-
 /// Whether a change affects definitions, and whether it affects rights.
 fn concerns(shared: &Shared, events: &[Arc<Event>]) -> (bool, bool) {
     let catalog = shared.catalog();
@@ -139,7 +138,7 @@ fn concerns(shared: &Shared, events: &[Arc<Event>]) -> (bool, bool) {
         prefix.is_some_and(|prefix| events.iter().any(|event| event.key.starts_with(prefix.as_bytes())))
     };
     let definitions = touches(prefix("apiextensions.k8s.io", "customresourcedefinitions"));
-    let rights = ROLES.iter().any(|plural| touches(prefix("rbac.authorization.k8s.io", plural)));
+    let rights = RbacKind::ALL.iter().any(|kind| touches(prefix(RbacKind::GROUP, kind.plural())));
     (definitions, rights)
 }
 
@@ -207,12 +206,7 @@ fn refresh(shared: &Shared, definitions: bool, rights: bool) {
         shared.serve(custom(shared, &catalog, resource));
     }
     if rights {
-        let objects = ROLES.map(|plural| {
-            let resource = catalog.resource("rbac.authorization.k8s.io", "v1", plural);
-            resource.map(|resource| all(shared, resource, "")).unwrap_or_default()
-        });
-        let [cluster_roles, roles, cluster_bindings, bindings] = objects;
-        shared.grant(Rights::new(cluster_roles, &roles, &cluster_bindings, &bindings));
+        index_roles(shared);
     }
 }
 

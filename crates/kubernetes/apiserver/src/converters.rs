@@ -5,7 +5,7 @@
 
 use std::{borrow::Cow, time::Duration};
 
-use kube_model::webhook::Converter;
+use kube_model::{random::new_uid, webhook::Converter};
 use kube_storage::Object;
 use serde_json::{Value, json};
 
@@ -13,9 +13,7 @@ use crate::{
     catalog::{Catalog, Resource, Schema, api_version},
     codec,
     conversion::convert,
-    engine::new_uid,
     object::{at, copy, remove, set, text},
-    outbound,
     shared::Shared,
     status::{Result, Status},
 };
@@ -38,7 +36,7 @@ async fn ask(converter: &Converter, shared: &Shared, objects: &[&Value], wanted:
         "kind": "ConversionReview", "apiVersion": format!("apiextensions.k8s.io/{}", converter.review),
         "request": {"uid": uid, "desiredAPIVersion": wanted, "objects": objects},
     });
-    let answer = outbound::ask(shared, &converter.address, &question, TIME).await;
+    let answer = shared.access.outbound.ask(shared, &converter.address, &question, TIME).await;
     let converted = answer.and_then(|answer| read(converter, answer, &uid, objects, wanted));
     converted.map_err(|why| {
         let first = objects.first().copied().unwrap_or(&Value::Null);

@@ -16,7 +16,6 @@ mod options;
 mod owners;
 mod patch;
 mod pipeline;
-mod random;
 mod reviews;
 mod scale;
 mod subresources;
@@ -29,7 +28,13 @@ use std::{
     time::Duration,
 };
 
-use kube_model::{clock::Moment, object::meta};
+use kube_access::audit::Record;
+use kube_model::{
+    clock::Moment,
+    object::meta,
+    random::{generated, new_uid},
+    user::User,
+};
 use kube_storage::{Entry, Revision};
 use kube_validation::{Context, Options, Write};
 use serde_json::Value;
@@ -37,7 +42,6 @@ use tokio::time::timeout;
 
 use self::options::WriteOptions;
 use crate::{
-    auth::User,
     catalog::{Encoding, Resource},
     codec::{self, Validation},
     converters,
@@ -51,11 +55,9 @@ pub(crate) use addresses::Addresses;
 pub(crate) use create::{create, prepared};
 pub(crate) use definitions::establish;
 pub(crate) use delete::{FOREGROUND, ORPHAN, delete, delete_collection};
-pub(crate) use kube_model::{fields::with_node, user::user_info};
 pub(crate) use list::{Listed, get, list};
 pub(crate) use options::Deletion;
 pub(crate) use patch::{PatchKind, patch};
-pub(crate) use random::{generated, new_uid};
 pub(crate) use scale::scale_of;
 pub(crate) use subresources::{ask_node, get_below, is_of_node};
 pub(crate) use update::update;
@@ -76,6 +78,8 @@ pub(crate) struct Call<'a> {
     pub(crate) validation: Validation,
     /// The field manager that the write is attributed to.
     pub(crate) manager: String,
+    /// Takes the annotations of admission for the audit log.
+    pub(crate) record: Option<&'a Record>,
     /// Warnings for the client.
     warnings: Mutex<Vec<String>>,
 }
@@ -114,7 +118,18 @@ impl<'a> Call<'a> {
     ) -> Result<Call<'a>> {
         let WriteOptions { dry_run, validation, manager } = WriteOptions::read(query, agent);
         let warnings = Mutex::default();
-        Ok(Call { shared, resource, target, query, user, dry_run, validation, manager, warnings })
+        Ok(Call {
+            shared,
+            resource,
+            target,
+            query,
+            user,
+            dry_run,
+            validation,
+            manager,
+            record: None,
+            warnings,
+        })
     }
 
     /// Adds a warning to the response.

@@ -11,22 +11,22 @@ use std::{
     time::{Duration, Instant},
 };
 
-use http::{HeaderValue, Method, Request, header, request::Parts};
+use http::{HeaderMap, HeaderValue, Method, Request, header, request::Parts};
 use hyper::body::Body;
-use serve::{Answer, Peer, RequestBody};
+use kube_access::{audit::Record, authentication::ClientCertificate};
+use kube_model::user::User;
+use serve::{Answer, Credential, Peer, RequestBody};
 use tokio::time::timeout;
 
 use self::{reply::Reply, resources::Incoming, weight::Weighed};
 use crate::{
-    audit::{Audit, Trail},
-    auth::{authenticate, authorize, impersonate},
     catalog::{Catalog, Encoding, Resource, Schema},
     cel::span,
     health,
     media::{self, Offer, View},
     metrics::{Labels, Measured},
     query::Query,
-    request::Target,
+    request::{Target, Verb},
     shared::Shared,
     status::{Result, Status},
 };
@@ -39,25 +39,23 @@ const AUDIT_ID: header::HeaderName = header::HeaderName::from_static("audit-id")
 pub(crate) async fn answer(shared: Arc<Shared>, peer: Rc<Peer>, request: Request<RequestBody>) -> Answer {
     let (parts, body) = request.into_parts();
     let query = Query::parse(parts.uri.query().unwrap_or_default());
-    let mut record = match shared.audit.as_ref().map(|audit| audit.begin(&parts, &peer, &query)).transpose() {
+    let target = Target::read(&parts.method, parts.uri.path(), &query);
+    let begin = |audit| Record::begin(audit, &parts, &peer.remote, &target.narrowed(&query));
+    let record = match shared.access.audit.as_ref().map(begin).transpose() {
         Ok(record) => record,
         Err(status) => return Reply::refusal(&status).into(),
     };
-    let audit = shared.audit.as_ref().zip(record.as_ref().map(|record| &record.trail));
     let mut measured = None;
-    let served = serve(&shared, &peer, parts, query, body, audit, &mut measured).await;
-    let mut answer = served.unwrap_or_else(|status| Reply::refusal(&status).into());
+    let served = serve(&shared, &peer, (parts, query, target), body, record.as_ref(), &mut measured).await;
+    let mut answer = served.unwrap_or_else(|status| Reply::recorded_refusal(&status, record.as_ref()).into());
     let code = answer.response.status().as_u16();
     if let Some(measured) = &mut measured {
         (measured.code, measured.bytes) =
             (code, usize::try_from(answer.response.size_hint().lower()).unwrap_or_default());
     }
-    if let Some(record) = &mut record {
-        record.code = code;
-        answer
-            .response
-            .headers_mut()
-            .extend(HeaderValue::from_str(&record.trail.id).map(|id| (AUDIT_ID, id)));
+    if let Some(record) = record {
+        record.responds(code);
+        answer.response.headers_mut().extend(HeaderValue::from_str(record.id()).map(|id| (AUDIT_ID, id)));
     }
     answer
 }
@@ -66,28 +64,13 @@ pub(crate) async fn answer(shared: Arc<Shared>, peer: Rc<Peer>, request: Request
 async fn serve(
     shared: &Arc<Shared>,
     peer: &Peer,
-    parts: Parts,
-    query: Query,
+    (parts, query, target): (Parts, Query, Target),
     body: RequestBody,
-    audit: Option<(&Audit, &Arc<Trail>)>,
+    record: Option<&Record>,
     measured: &mut Option<Measured>,
 ) -> Result<Answer> {
-    let begun = Instant::now();
-    let user = authenticate(shared, peer, &parts.headers).await?;
-    let asking = audit.map(|_| user.clone());
-    let acting = impersonate(shared, user, &parts.headers);
-    if let (Some((audit, trail)), Some(asking)) = (audit, &asking) {
-        // A refused impersonation is recorded with the authenticated user.
-        trail.identify(audit, asking, acting.as_ref().unwrap_or(asking))?;
-    }
-    let user = acting?;
-    let target = Target::read(&parts.method, parts.uri.path(), &query);
-    let narrowed = target.narrowed(&query);
-    authorize(shared, &user, &narrowed)?;
-    let trail = audit.map(|(_, trail)| Arc::clone(trail));
-    if let Some(trail) = &trail {
-        trail.allow();
-    }
+    let (begun, narrowed) = (Instant::now(), target.narrowed(&query));
+    let user = authorized_user(shared, peer, &parts.headers, &narrowed, record).await?;
     if !target.is_resource {
         let labels = |name: &str| Labels {
             resource: None,
@@ -102,7 +85,7 @@ async fn serve(
     let resource = route(&shared.served(), &target)?;
     let measure = measured.insert(shared.metrics.begin(labels(&resource, &narrowed, &parts, &query), begun));
     let mut offer = Offer::objects(matches!(resource.schema, Schema::BuiltIn(_)));
-    if resource.storage.encoding == Encoding::Nowhere && target.verb == "create" {
+    if resource.storage.encoding == Encoding::Nowhere && target.verb == Verb::Create {
         offer.views = &[View::Whole, View::Metadata];
     }
     let form = media::negotiate(&parts.headers, &query, offer)?;
@@ -114,9 +97,9 @@ async fn serve(
         user,
         headers: parts.headers,
         form,
-        trail,
+        record: record.cloned(),
     };
-    if request.target.verb != "watch" {
+    if request.target.verb != Verb::Watch {
         return limited(request, body, measure).await.map(Answer::from);
     }
     let (head, watching) = match is_light(&request, &[]) {
@@ -124,7 +107,31 @@ async fn serve(
         false => shared.workers.run(0, async move || request.watch().await).await?,
     };
     let measured = measured.take().expect("it was set above");
-    Ok(head.stream(watching, measured.into_watch()))
+    Ok(head.stream(watching, measured.into_watch(), record.cloned()))
+}
+
+/// The user whose rights apply to a request, if they allow it.
+async fn authorized_user(
+    shared: &Shared,
+    peer: &Peer,
+    headers: &HeaderMap,
+    target: &Target,
+    record: Option<&Record>,
+) -> Result<User> {
+    let certificate = match peer.credential.as_ref().map(Credential::verify) {
+        None => ClientCertificate::Absent,
+        Some(None) => ClientCertificate::Invalid,
+        Some(Some(names)) => ClientCertificate::Valid(names),
+    };
+    let mut user = shared.access.authenticators.authenticate(shared, certificate, headers).await?;
+    record.map(|record| record.authenticated(&user)).transpose()?;
+    if let Some(other) = shared.access.authorizers.impersonate(&user, target, headers)? {
+        record.inspect(|record| record.impersonates(&other));
+        user = other;
+    }
+    let decision = shared.access.authorizers.decide(&user, target);
+    record.inspect(|record| record.decided(&decision));
+    decision.enforce(&user, target).map(|()| user)
 }
 
 async fn page(shared: &Arc<Shared>, parts: Parts, query: Query, path: String) -> Result<Answer> {
@@ -151,7 +158,7 @@ async fn page(shared: &Arc<Shared>, parts: Parts, query: Query, path: String) ->
 async fn limited(request: Incoming, body: RequestBody, measured: &mut Measured) -> Result<Reply> {
     let shared = Arc::clone(&request.shared);
     let time = time_of(&request.query, shared.settings.request_timeout)?;
-    let is_read = matches!(request.target.verb.as_ref(), "get" | "list");
+    let is_read = matches!(request.target.verb, Verb::Get | Verb::List);
     let slot = shared.in_flight.enter(&request.user, is_read, time).await;
     let _slot = (slot.inspect_err(|_| measured.is_terminated = true)?, shared.metrics.in_flight(is_read));
     let served = timeout(time, async {
@@ -179,15 +186,15 @@ fn labels(resource: &Arc<Resource>, target: &Target, parts: &Parts, query: &Quer
             .get(header::CONTENT_TYPE)
             .is_some_and(|kind| kind.as_bytes().starts_with(b"application/apply-patch"))
     };
-    let verb = match target.verb.as_ref() {
-        "get" => "GET",
-        "list" => "LIST",
-        "watch" => "WATCH",
-        "create" => "POST",
-        "update" => "PUT",
-        "patch" if is_apply() => "APPLY",
-        "patch" => "PATCH",
-        "delete" | "deletecollection" => "DELETE",
+    let verb = match target.verb {
+        Verb::Get => "GET",
+        Verb::List => "LIST",
+        Verb::Watch => "WATCH",
+        Verb::Create => "POST",
+        Verb::Update => "PUT",
+        Verb::Patch if is_apply() => "APPLY",
+        Verb::Patch => "PATCH",
+        Verb::Delete | Verb::DeleteCollection => "DELETE",
         _ => "other",
     };
     let scope = match (target.name.is_empty() && verb != "POST", target.namespace.is_empty()) {
@@ -233,7 +240,7 @@ fn is_place(resource: &Resource, target: &Target) -> bool {
     let is_namespace = resource.group.is_empty() && resource.plural == "namespaces";
     match resource.namespaced {
         true => {
-            let is_list = matches!(target.verb.as_ref(), "list" | "watch");
+            let is_list = matches!(target.verb, Verb::List | Verb::Watch);
             !target.namespace.is_empty() || (target.name.is_empty() && is_list)
         }
         false => target.namespace.is_empty() || (is_namespace && target.namespace == target.name),
@@ -243,7 +250,7 @@ fn is_place(resource: &Resource, target: &Target) -> bool {
 /// Whether the resource, or its subresource, has the verb.
 fn check_verb(resource: &Resource, target: &Target) -> Result<()> {
     // The name of a new object comes from the body, but the rights were checked for the name in the path.
-    if target.verb == "create" && target.subresource.is_empty() && !target.name.is_empty() {
+    if target.verb == Verb::Create && target.subresource.is_empty() && !target.name.is_empty() {
         return Err(Status::method_not_allowed());
     }
     let verbs: &[&str] = match target.subresource.as_str() {
@@ -253,7 +260,7 @@ fn check_verb(resource: &Resource, target: &Target) -> Result<()> {
         "" => &resource.verbs,
         name => &resource.subresource(name).ok_or_else(Status::unknown_path)?.verbs,
     };
-    if verbs.contains(&target.verb.as_ref()) { Ok(()) } else { Err(Status::method_not_allowed()) }
+    if verbs.contains(&target.verb.as_str()) { Ok(()) } else { Err(Status::method_not_allowed()) }
 }
 
 /// The time that a request may take. Clients can specify less than `most`, which is zero for no limit.

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use kube_access::MASTERS;
+use kube_model::user::User;
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
     time::timeout,
 };
 
 use crate::{
-    auth::{MASTERS, User},
     settings::Settings,
     status::{Result, Status},
 };

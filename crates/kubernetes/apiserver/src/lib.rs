@@ -4,11 +4,9 @@
 //! of kube-apiserver. [`start`] serves the API with the [`Settings`] of a command line.
 
 mod admission;
-mod audit;
-mod auth;
 mod background;
 mod cells;
-mod certificates;
+mod cluster;
 mod converters;
 mod discovery;
 mod encryption;
@@ -20,8 +18,9 @@ mod list_options;
 mod list_writer;
 mod media;
 mod metrics;
-mod outbound;
+mod quota;
 mod ranges;
+mod roles;
 mod runtime_config;
 mod server;
 mod settings;
@@ -33,8 +32,8 @@ mod workers;
 
 use kube_cel as cel;
 use kube_model::{
-    catalog, clock, codec, conversion, defaults, fields, jsonpath, names, object, openapi, patches, protobuf,
-    quantity, query, request, selector, status, tables, types, version, yaml,
+    catalog, clock, codec, conversion, jsonpath, object, openapi, protobuf, query, request, selector, status,
+    tables, types, version, yaml,
 };
 use kube_validation::{definitions, kinds};
 

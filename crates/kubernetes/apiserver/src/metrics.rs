@@ -2,6 +2,7 @@
 //!
 //! Label values come from served resources and fixed lists, never from the path of a request.
 
+mod admission;
 mod family;
 
 use std::{
@@ -37,6 +38,7 @@ const OF_VERSION: &[&str] = &["group", "resource", "version"];
 pub(crate) struct Metrics {
     /// Group and name of built-in resources, by their path in the store.
     paths: BTreeMap<String, (String, String)>,
+    pub(crate) admission: admission::Admission,
     requests: Family,
     request_times: Family,
     terminations: Family,
@@ -171,6 +173,7 @@ impl Metrics {
         let new = Family::new;
         let metrics = Metrics {
             paths,
+            admission: admission::Admission::new(),
             requests: new("apiserver_request_total", Counter, by_code, "Requests that have ended."),
             request_times: new(
                 "apiserver_request_duration_seconds",
@@ -271,6 +274,7 @@ impl Metrics {
         ] {
             family.write(&mut page);
         }
+        self.admission.write(&mut page);
         self.write_caches(catalog, store, &mut page);
         // The other metrics of that page are those of a member.
         let is_of_process = |line: &&str| line.split(' ').take(3).any(|word| word.starts_with("process_"));

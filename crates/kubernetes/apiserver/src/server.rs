@@ -3,12 +3,21 @@
 use std::{
     io,
     net::IpAddr,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{Arc, mpsc},
     thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
 
+use kube_access::{
+    Access,
+    admission::Admission,
+    audit::Audit,
+    authentication::{Authenticators, ServiceAccounts, TokenFile},
+    authorization::Authorizers,
+    certificates::{self, Authority, CertificateError},
+    files,
+};
 use kube_storage::{Options, Store};
 use mainstay_client::{Client, Error};
 use serve::{Address, Listen, Listener, Routes, Traffic};
@@ -16,11 +25,8 @@ use telemetry::log;
 use tokio::sync::oneshot;
 
 use crate::{
-    audit::Audit,
-    auth::{Accounts, Tokens},
     background,
     catalog::Catalog,
-    certificates::{self, Authority, CertificateError},
     encryption::Encryption,
     handler,
     metrics::Metrics,
@@ -142,13 +148,11 @@ pub fn start(
     if settings.write_kubeconfig.is_some() && settings.client_ca.is_some() {
         return Err(StartError::ForeignAuthority);
     }
-    let tokens = settings.token_file.as_deref().map(Tokens::read).transpose();
-    let tokens = tokens.map_err(StartError::Tokens)?.unwrap_or_default();
     let encryption = settings.encryption.as_deref().map(Encryption::read).transpose();
-    let encryption = encryption.map_err(StartError::Encryption)?.unwrap_or_default();
-    let audit = Audit::open(&settings.audit).map_err(StartError::Audit)?;
+    let encryption =
+        encryption.map_err(|error| StartError::Encryption(error.to_string()))?.unwrap_or_default();
     let (tls, authority) = identity(&settings)?;
-    let accounts = Accounts::open(&directory(&settings), &settings).map_err(StartError::Certificates)?;
+    let access = access(&settings, &directory(&settings))?;
     let address =
         serve::Address::Tcp(std::net::SocketAddr::new(settings.bind_address, settings.port).to_string());
     let sockets =
@@ -158,7 +162,7 @@ pub fn start(
         false => std::net::SocketAddr::new(settings.bind_address, port_of(&sockets)).to_string(),
     };
     let kubeconfig = settings.write_kubeconfig.clone();
-    let secrets = Secrets { tokens, accounts, encryption, audit };
+    let secrets = Secrets { access, encryption };
     let (shared, stop, background) = begin(settings, endpoints, secrets, address.clone(), is_interrupted)?;
     let mut server = ApiServer { address, network: None, stop: Some(stop), background: Some(background) };
     let config = serve::Config { threads: threads(), stack_bytes: STACK_BYTES, ..serve::Config::default() };
@@ -168,9 +172,25 @@ pub fn start(
     if let (Some(path), Some(authority)) = (kubeconfig, authority) {
         let admin = authority.for_user("admin", "system:masters")?;
         let text = certificates::kubeconfig(&server.url(), &authority.certificate, &admin);
-        certificates::write(&path, &text, 0o600)?;
+        files::write(&path, &text, 0o600).map_err(CertificateError::from)?;
     }
     Ok(server)
+}
+
+/// Reads the files about access. A key for tokens is created in `dir` if the settings name none.
+pub(crate) fn access(settings: &Settings, dir: &Path) -> Result<Access, StartError> {
+    let tokens = settings.token_file.as_deref().map(TokenFile::read).transpose();
+    let tokens = tokens.map_err(|error| StartError::Tokens(error.to_string()))?.unwrap_or_default();
+    let audit = Audit::open(&settings.audit).map_err(|error| StartError::Audit(error.to_string()))?;
+    let accounts = ServiceAccounts::open(dir, &settings.accounts).map_err(CertificateError::from)?;
+    let outbound = Arc::default();
+    Ok(Access {
+        authenticators: Authenticators::new(tokens, accounts, settings.anonymous),
+        authorizers: Authorizers::new(settings.authorization),
+        admission: Admission::new(&settings.plugins_off, settings.controllers, Arc::clone(&outbound)),
+        outbound,
+        audit: audit.map(Arc::new),
+    })
 }
 
 fn threads() -> usize {

@@ -3,9 +3,10 @@
 
 use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, time::Duration};
 
+pub use kube_access::authorization::Mode as Authorization;
+use kube_access::{admission, audit::AuditSettings, authentication::AccountSettings};
+
 use crate::{
-    admission,
-    audit::AuditSettings,
     cel::span,
     ranges::{PortRange, ServiceRanges},
     runtime_config::RuntimeConfig,
@@ -24,15 +25,6 @@ pub enum Program {
     Mainstay,
     /// `kube-apiserver`.
     Kubernetes,
-}
-
-/// The authorization mode.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Authorization {
-    /// Roles and bindings decide.
-    Rbac,
-    /// Every authenticated user may do everything.
-    AlwaysAllow,
 }
 
 /// The settings of the command line.
@@ -70,16 +62,8 @@ pub struct Settings {
     pub authorization: Authorization,
     /// `--write-kubeconfig`.
     pub write_kubeconfig: Option<PathBuf>,
-    /// `--service-account-issuer`: the first one issues tokens; tokens of all of them are accepted.
-    pub issuers: Vec<String>,
-    /// `--service-account-signing-key-file`; without it the server creates a key.
-    pub signing_key: Option<PathBuf>,
-    /// `--service-account-key-file`: additional keys whose tokens are accepted.
-    pub account_keys: Vec<PathBuf>,
-    /// `--service-account-max-token-expiration`; zero for no limit.
-    pub token_time_max: Duration,
-    /// `--api-audiences`: a token must be valid for one of them.
-    pub audiences: Vec<String>,
+    /// The tokens of service accounts.
+    pub accounts: AccountSettings,
     /// `--service-cluster-ip-range`.
     pub addresses: ServiceRanges,
     /// `--service-node-port-range`.
@@ -247,14 +231,16 @@ impl Given {
             anonymous: self.parsed("anonymous-auth", "true", "true or false")?,
             authorization: self.authorization(program, &mut ignored)?,
             write_kubeconfig: self.path("write-kubeconfig"),
-            signing_key: self.path("service-account-signing-key-file"),
-            account_keys: self.list("service-account-key-file").into_iter().map(PathBuf::from).collect(),
-            token_time_max: self.token_time_max()?,
-            audiences: match self.list("api-audiences") {
-                none if none.is_empty() => issuers.clone(),
-                audiences => audiences,
+            accounts: AccountSettings {
+                signing_key: self.path("service-account-signing-key-file"),
+                public_keys: self.list("service-account-key-file").into_iter().map(PathBuf::from).collect(),
+                lifetime_max: self.token_time_max()?,
+                audiences: match self.list("api-audiences") {
+                    none if none.is_empty() => issuers.clone(),
+                    audiences => audiences,
+                },
+                issuers,
             },
-            issuers,
             addresses: self.parsed(
                 "service-cluster-ip-range",
                 "10.0.0.0/24",
@@ -441,9 +427,12 @@ mod tests {
         assert!(settings.anonymous);
         assert_eq!(settings.etcd_servers, ["http://127.0.0.1:2379"]);
         assert!(settings.allow_privileged && settings.ignored.is_empty());
-        assert_eq!((&settings.issuers, settings.issuers.len()), (&settings.audiences, 1));
         assert_eq!(
-            (settings.signing_key, settings.account_keys),
+            (&settings.accounts.issuers, settings.accounts.issuers.len()),
+            (&settings.accounts.audiences, 1)
+        );
+        assert_eq!(
+            (settings.accounts.signing_key, settings.accounts.public_keys),
             (Some("/c/sa.key".into()), vec!["/c/sa.crt".into()])
         );
         let help = help(Program::Kubernetes);

@@ -8,22 +8,21 @@ use std::{
     time::Duration,
 };
 
+use kube_access::Access;
 use kube_storage::{Revision, Store};
 use serde_json::{Value, json};
 use telemetry::log;
 use tokio::{sync::watch, time::timeout};
 
 use crate::{
-    admission::{Hooks, Policies, Turns},
-    audit::Audit,
-    auth::{Accounts, Rights, Tokens},
     catalog::{Catalog, Resource},
     encryption::Encryption,
     engine::Addresses,
     in_flight::InFlight,
     metrics::Metrics,
     object::{list, name, text},
-    outbound::Outbound,
+    quota::Turns,
+    roles::Indexed,
     settings::Settings,
     status::{Cause, Result, Status},
     workers::Workers,
@@ -46,33 +45,26 @@ const LIMITING: [&str; 5] =
 
 /// Credentials, encryption and audit settings, read from files.
 pub(crate) struct Secrets {
-    pub(crate) tokens: Tokens,
-    pub(crate) accounts: Accounts,
+    pub(crate) access: Access,
     pub(crate) encryption: Encryption,
-    pub(crate) audit: Option<Audit>,
 }
 
 pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) store: Store,
-    pub(crate) tokens: Tokens,
-    pub(crate) accounts: Accounts,
-    pub(crate) audit: Option<Audit>,
+    pub(crate) access: Access,
+    pub(crate) indexed: Indexed,
     /// `host:port`, as shown in discovery.
     pub(crate) address: String,
     pub(crate) addresses: Addresses,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) workers: Workers,
     encryption: Encryption,
-    pub(crate) outbound: Outbound,
-    pub(crate) hooks: Hooks,
-    pub(crate) policies: Policies,
     pub(crate) quotas: Turns,
     pub(crate) in_flight: InFlight,
     built_in: Catalog,
     catalog: RwLock<Arc<Catalog>>,
     served: RwLock<Arc<Catalog>>,
-    rights: RwLock<Arc<Rights>>,
     begun: AtomicBool,
     start_failure: Mutex<Option<String>>,
     /// Definitions and roles up to this revision are in effect.
@@ -85,7 +77,7 @@ impl Shared {
         store: Store,
         mut built_in: Catalog,
         metrics: Arc<Metrics>,
-        Secrets { tokens, accounts, encryption, audit }: Secrets,
+        Secrets { access, encryption }: Secrets,
         address: String,
     ) -> Shared {
         for name in encryption.unmatched(&built_in) {
@@ -97,21 +89,16 @@ impl Shared {
             served: RwLock::new(Arc::new(settings.runtime_config.filter(&built_in))),
             settings,
             store,
-            tokens,
-            accounts,
-            audit,
+            access,
+            indexed: Indexed::default(),
             address,
             addresses: Addresses::default(),
             metrics,
             workers: Workers::new(tokio::runtime::Handle::current()),
             encryption,
-            outbound: Outbound::default(),
-            hooks: Hooks::default(),
-            policies: Policies::default(),
             quotas: Turns::default(),
             catalog: RwLock::new(Arc::new(built_in.clone())),
             built_in,
-            rights: RwLock::default(),
             begun: AtomicBool::new(false),
             start_failure: Mutex::default(),
             in_force: watch::channel(Revision(0)).0,
@@ -143,14 +130,6 @@ impl Shared {
     /// Sets the encryption of custom resources.
     pub(crate) fn encrypt(&self, custom: &mut [Resource]) {
         custom.iter_mut().for_each(|resource| self.encryption.apply(resource));
-    }
-
-    pub(crate) fn rights(&self) -> Arc<Rights> {
-        Arc::clone(&self.rights.read().unwrap_or_else(PoisonError::into_inner))
-    }
-
-    pub(crate) fn grant(&self, rights: Rights) {
-        *self.rights.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(rights);
     }
 
     /// Whether the system objects have been created.

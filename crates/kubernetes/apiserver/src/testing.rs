@@ -5,7 +5,6 @@ use std::sync::Arc;
 use kube_storage::{Options, Store};
 
 use crate::{
-    auth::Accounts,
     background,
     catalog::Catalog,
     metrics::Metrics,
@@ -21,9 +20,8 @@ impl Shared {
         let Ok(Command::Serve(settings)) = Settings::parse(Program::Kubernetes, &words) else {
             panic!("{flags:?}")
         };
-        let accounts = Accounts::open(tempfile::tempdir().unwrap().path(), &settings).unwrap();
-        let secrets =
-            Secrets { tokens: Default::default(), accounts, encryption: Default::default(), audit: None };
+        let access = crate::server::access(&settings, tempfile::tempdir().unwrap().path()).unwrap();
+        let secrets = Secrets { access, encryption: Default::default() };
         let (store, built_in) = (Store::in_memory(Options::default()).await, Catalog::built_in());
         let metrics = Arc::new(Metrics::new(&built_in));
         let shared =

@@ -58,7 +58,7 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
     let mut next = (**authority).clone();
     match (name, rest) {
         ("check", [Val::Text(verb)]) => {
-            let target = Target { verb: verb.to_string().into(), ..next.target };
+            let target = Target { verb: (&**verb).into(), ..next.target };
             let account = next.account.as_ref().map(|(namespace, name)| (namespace.as_str(), name.as_str()));
             return Some(Ok(Val::Decision((next.judge)(&target, account).err().map(Rc::from))));
         }

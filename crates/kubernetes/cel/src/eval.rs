@@ -254,6 +254,8 @@ pub(super) fn select<'v>(of: &Val<'v>, key: &Val<'v>, way: Way) -> Outcome<'v> {
             }
             item
         }
+        // A null of an unknown type, such as the object of a deletion, has no fields.
+        Val::Null => None,
         Val::Authority(authority) => key.as_text().and_then(|name| authority.field(name)),
         other => return Err(format!("no such overload: {} has no field {}", other.kind(), shown()).into()),
     };

@@ -25,6 +25,7 @@ pub mod patches;
 pub mod protobuf;
 pub mod quantity;
 pub mod query;
+pub mod random;
 pub mod request;
 pub mod selector;
 pub mod served;

@@ -1,6 +1,6 @@
 //! Parses the method and path of a request into a verb and a resource.
 
-use std::borrow::Cow;
+use std::fmt;
 
 use http::Method;
 
@@ -13,8 +13,7 @@ use crate::{
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Target {
     pub path: String,
-    /// `get`, `list`, `watch`, `create` and so on. For other paths, the HTTP method in lower case.
-    pub verb: Cow<'static, str>,
+    pub verb: Verb,
     pub is_resource: bool,
     pub group: String,
     pub version: String,
@@ -24,6 +23,85 @@ pub struct Target {
     pub name: String,
 }
 
+/// What a request does, or what a right allows.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Verb {
+    #[default]
+    Get,
+    List,
+    Watch,
+    Create,
+    Update,
+    Patch,
+    Delete,
+    DeleteCollection,
+    Impersonate,
+    Bind,
+    Escalate,
+    Approve,
+    Sign,
+    Attest,
+    /// Any other word: reviews can ask about any verb, and that of a path is its HTTP method in lower case.
+    Other(String),
+}
+
+impl Verb {
+    const KNOWN: [Verb; 14] = {
+        use Verb::*;
+        [
+            Get,
+            List,
+            Watch,
+            Create,
+            Update,
+            Patch,
+            Delete,
+            DeleteCollection,
+            Impersonate,
+            Bind,
+            Escalate,
+            Approve,
+            Sign,
+            Attest,
+        ]
+    };
+
+    pub fn as_str(&self) -> &str {
+        match self {
+            Verb::Get => "get",
+            Verb::List => "list",
+            Verb::Watch => "watch",
+            Verb::Create => "create",
+            Verb::Update => "update",
+            Verb::Patch => "patch",
+            Verb::Delete => "delete",
+            Verb::DeleteCollection => "deletecollection",
+            Verb::Impersonate => "impersonate",
+            Verb::Bind => "bind",
+            Verb::Escalate => "escalate",
+            Verb::Approve => "approve",
+            Verb::Sign => "sign",
+            Verb::Attest => "attest",
+            Verb::Other(word) => word,
+        }
+    }
+}
+
+impl From<&str> for Verb {
+    fn from(word: &str) -> Verb {
+        Verb::KNOWN
+            .into_iter()
+            .find(|known| known.as_str() == word)
+            .unwrap_or_else(|| Verb::Other(word.to_owned()))
+    }
+}
+
+impl fmt::Display for Verb {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
 /// Subresources of namespaces. Other names in this position are resources in the namespace.
 const OF_NAMESPACES: [&str; 2] = ["status", "finalize"];
 
@@ -31,7 +109,7 @@ impl Target {
     pub fn read(method: &Method, path: &str, query: &Query) -> Target {
         let words: Vec<String> =
             path.split('/').filter(|word| !word.is_empty()).map(|word| decode(word, false)).collect();
-        let mut target = Target { path: path.to_owned(), verb: verb_of(method).into(), ..Target::default() };
+        let mut target = Target { path: path.to_owned(), ..Target::default() };
         let mut rest = match words.first().map(String::as_str) {
             Some("api") if words.len() > 2 => {
                 target.version = words[1].clone();
@@ -41,7 +119,7 @@ impl Target {
                 (target.group, target.version) = (words[1].clone(), words[2].clone());
                 &words[3..]
             }
-            _ => return target,
+            _ => return Target { verb: method.as_str().to_ascii_lowercase().as_str().into(), ..target },
         };
         target.is_resource = true;
         // The deprecated path of watches: `/watch/…`.
@@ -61,35 +139,41 @@ impl Target {
         // The rest of a proxied path belongs to the subresource.
         target.subresource = rest.get(2).cloned().unwrap_or_default();
         target.verb = match (verb_of(method), target.name.is_empty()) {
-            _ if watches => "watch",
-            ("get", true) if query.flag("watch") => "watch",
-            ("get", true) => "list",
-            ("delete", true) => "deletecollection",
+            _ if watches => Verb::Watch,
+            (Verb::Get, true) if query.flag("watch") => Verb::Watch,
+            (Verb::Get, true) => Verb::List,
+            (Verb::Delete, true) => Verb::DeleteCollection,
             (verb, _) => verb,
-        }
-        .into();
+        };
         target
+    }
+
+    /// The resource with its subresource, as in rules: `pods/status`.
+    pub fn full_resource(&self) -> String {
+        match self.subresource.as_str() {
+            "" => self.resource.clone(),
+            subresource => format!("{}/{subresource}", self.resource),
+        }
     }
 
     /// The target that is authorized and audited. A list or a watch that selects a single name is about that object.
     pub fn narrowed(&self, query: &Query) -> Target {
         let mut narrowed = self.clone();
-        if self.name.is_empty() && matches!(self.verb.as_ref(), "list" | "watch") {
+        if self.name.is_empty() && matches!(self.verb, Verb::List | Verb::Watch) {
             narrowed.name = query.get("fieldSelector").and_then(selector::only_name).unwrap_or_default();
         }
         narrowed
     }
 }
 
-fn verb_of(method: &Method) -> &'static str {
+fn verb_of(method: &Method) -> Verb {
     match *method {
-        Method::POST => "create",
-        Method::GET | Method::HEAD => "get",
-        Method::PUT => "update",
-        Method::PATCH => "patch",
-        Method::DELETE => "delete",
-        Method::OPTIONS => "options",
-        _ => "",
+        Method::POST => Verb::Create,
+        Method::GET | Method::HEAD => Verb::Get,
+        Method::PUT => Verb::Update,
+        Method::PATCH => Verb::Patch,
+        Method::DELETE => Verb::Delete,
+        _ => Verb::Other(String::new()),
     }
 }
 
@@ -100,7 +184,7 @@ mod tests {
     fn read(method: Method, uri: &str) -> [String; 6] {
         let (path, query) = uri.split_once('?').unwrap_or((uri, ""));
         let t = Target::read(&method, path, &Query::parse(query));
-        [t.verb.into_owned(), t.group, t.namespace, t.resource, t.name, t.subresource]
+        [t.verb.to_string(), t.group, t.namespace, t.resource, t.name, t.subresource]
     }
 
     #[test]
@@ -124,6 +208,7 @@ mod tests {
             (Method::DELETE, "/api/v1/namespaces/a/pods", ["deletecollection", "", "a", "pods", "", ""]),
             (Method::GET, "/api/v1/namespaces", ["list", "", "", "namespaces", "", ""]),
             (Method::GET, "/apis/g/v1/cs/a%3Ab", ["get", "g", "", "cs", "a:b", ""]),
+            (Method::POST, "/version", ["post", "", "", "", "", ""]),
             (Method::GET, "/version", ["get", "", "", "", "", ""]),
             (Method::GET, "/apis/apps/v1", ["get", "", "", "", "", ""]),
         ] {

@@ -49,7 +49,7 @@ fn the_log_has_each_request_and_no_secret() {
     assert_eq!(decision(), "allow");
     assert_eq!(api.ask(false, "GET", SECRETS, "Authorization: Bearer jane-token\r\n", "").0, 403);
     assert_eq!(decision(), "forbid");
-    assert!(!log().contains("RequestReceived"));
+    assert_eq!(log().matches("RequestReceived\"").count(), log().matches("ResponseComplete").count());
     api.stop();
 }
 

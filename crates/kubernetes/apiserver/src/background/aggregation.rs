@@ -1,34 +1,47 @@
-//! Writes the rules of aggregated cluster roles into the stored roles, so that users can see them.
+//! Writes the rules of the cluster roles that an aggregated role selects into that role.
 
-use serde_json::json;
+use kube_access::{
+    Cluster,
+    authorization::{Aggregation, RbacKind},
+};
+use kube_model::{api::rbac_v1::ClusterRole, request::Verb, view::View};
+use serde_json::{Value, json};
 
-use super::{all, cleaning, system::itself};
+use super::{cleaning, system::itself};
 use crate::{
-    auth::aggregate,
     engine::Call,
-    object::{list, name},
     query::Query,
+    roles::index_roles,
     shared::Shared,
     status::{Result, Status},
 };
 
-/// Updates the aggregated roles whose rules are out of date.
+/// Updates the aggregated roles that are out of date. One that cannot be written does not hold up the others.
 pub(super) async fn run(shared: &Shared) -> Result<()> {
-    let catalog = shared.catalog();
-    let resource = catalog.resource("rbac.authorization.k8s.io", "v1", "clusterroles");
-    let resource = resource.ok_or_else(Status::unknown_path)?;
-    let stored = all(shared, resource, "");
-    let mut roles = stored.clone();
-    aggregate(&mut roles);
-    for (role, old) in roles.iter().zip(&stored) {
-        let rules = list(role, "rules");
-        if rules == list(old, "rules") {
-            continue;
+    index_roles(shared);
+    let (rbac, mut result) = (&shared.access.authorizers.rbac, Ok(()));
+    let outdated = rbac.aggregation().outdated();
+    for role in outdated {
+        match update(shared, &role.name, &role.members).await {
+            Ok(()) => rbac.aggregation().settle(&role),
+            Err(status) => result = Err(status),
         }
-        let target = cleaning::target("patch", resource, name(role));
-        let (user, query) = (itself(), Query::default());
-        let call = Call::new(shared, resource, &target, &query, &user, "clusterrole-aggregation-controller")?;
-        cleaning::patch(&call, &json!({ "rules": rules })).await?;
     }
-    Ok(())
+    result
+}
+
+async fn update(shared: &Shared, name: &str, members: &[String]) -> Result<()> {
+    let catalog = shared.catalog();
+    let resource = catalog.resource(RbacKind::GROUP, "v1", RbacKind::ClusterRole.plural());
+    let resource = resource.ok_or_else(Status::unknown_path)?;
+    let Some(stored) = shared.cached(resource, "", name) else { return Ok(()) };
+    let members: Vec<Value> =
+        members.iter().filter_map(|member| shared.cached(resource, "", member)).collect();
+    let (role, rules) = (ClusterRole::of(&stored), Aggregation::rules_of(members.iter()));
+    if !role.aggregation_rule().is_set() || role.rules().iter().map(|rule| rule.json()).eq(&rules) {
+        return Ok(());
+    }
+    let (target, user, query) = (cleaning::target(Verb::Patch, resource, name), itself(), Query::default());
+    let call = Call::new(shared, resource, &target, &query, &user, "clusterrole-aggregation-controller")?;
+    cleaning::patch(&call, &json!({"metadata": cleaning::exactly(&stored), "rules": rules})).await.map(drop)
 }

@@ -18,7 +18,7 @@ use crate::{
     kinds::{DEFINITION_FINALIZER, NAMESPACE_FINALIZER},
     object::{is_deleting, list, name, text},
     query::Query,
-    request::Target,
+    request::{Target, Verb},
     shared::Shared,
     status::{Result, Status},
 };
@@ -72,7 +72,7 @@ pub(super) async fn definition(shared: &Shared, wanted: &str) -> Result<Next> {
     }
     let kept: Vec<&Value> =
         finalizers.iter().filter(|finalizer| *finalizer != DEFINITION_FINALIZER).collect();
-    let target = target("patch", resource, wanted);
+    let target = target(Verb::Patch, resource, wanted);
     let mut metadata = exactly(&definition);
     metadata["finalizers"] = json!(kept);
     change(shared, resource, &target, &json!({ "metadata": metadata })).await?;
@@ -110,7 +110,7 @@ pub(super) async fn namespace(shared: &Shared, wanted: &str) -> Result<Next> {
     }
     let finalizers = list(&namespace, "spec.finalizers").iter();
     let kept: Vec<&Value> = finalizers.filter(|finalizer| *finalizer != NAMESPACE_FINALIZER).collect();
-    let target = Target { subresource: "finalize".to_owned(), ..target("patch", resource, wanted) };
+    let target = Target { subresource: "finalize".to_owned(), ..target(Verb::Patch, resource, wanted) };
     change(
         shared,
         resource,
@@ -151,7 +151,7 @@ pub(super) async fn delete(
     name: &str,
     deletion: &Deletion,
 ) -> Result<()> {
-    let target = Target { namespace: namespace.to_owned(), ..target("delete", resource, name) };
+    let target = Target { namespace: namespace.to_owned(), ..target(Verb::Delete, resource, name) };
     let (user, query) = (itself(), Query::default());
     let call = Call::new(shared, resource, &target, &query, &user, "kube-apiserver")?;
     match engine::delete(&call, deletion).await {
@@ -160,9 +160,9 @@ pub(super) async fn delete(
     }
 }
 
-pub(super) fn target(verb: &'static str, resource: &Resource, name: &str) -> Target {
+pub(super) fn target(verb: Verb, resource: &Resource, name: &str) -> Target {
     Target {
-        verb: verb.into(),
+        verb,
         is_resource: true,
         group: resource.group.clone(),
         version: resource.version.clone(),

@@ -13,7 +13,7 @@ use crate::{
     codec,
     media::Media,
     object::{at, name},
-    request::Target,
+    request::{Target, Verb},
     shared::Shared,
     status::{Result, Status},
 };
@@ -109,7 +109,7 @@ async fn show(shared: &Arc<Shared>, group: &str, plural: &str, object: Value) ->
         return Ok(());
     }
     let target =
-        Target { namespace: "default".to_owned(), ..cleaning::target("patch", resource, name(&object)) };
+        Target { namespace: "default".to_owned(), ..cleaning::target(Verb::Patch, resource, name(&object)) };
     cleaning::change(shared, resource, &target, &object).await
 }
 

@@ -15,7 +15,7 @@ use crate::{
     engine::{Call, Deletion, FOREGROUND, ORPHAN},
     object::{is_deleting, list, text},
     query::Query,
-    request::Target,
+    request::{Target, Verb},
     shared::Shared,
     status::{Result, Status},
 };
@@ -156,7 +156,7 @@ async fn change(shared: &Shared, place: &Place, object: &Value, mut metadata: Va
     }
     let target = Target {
         namespace: place.namespace.clone(),
-        ..super::cleaning::target("patch", &place.resource, &place.name)
+        ..super::cleaning::target(Verb::Patch, &place.resource, &place.name)
     };
     let (user, query) = (itself(), Query::default());
     let call = Call::new(shared, &place.resource, &target, &query, &user, "kube-controller-manager")?;

@@ -1,10 +1,10 @@
 //! Removes deleted volumes, volume claims and their classes when they are no longer in use.
 
+use kube_access::admission::protection_of;
 use serde_json::Value;
 
 use super::{all_counted, controllers::Next, garbage, places::Place};
 use crate::{
-    admission::FINALIZERS,
     object::{is_deleting, list, name, text},
     shared::Shared,
     status::Result,
@@ -12,9 +12,7 @@ use crate::{
 
 /// The finalizer that protects an object of this resource while it is in use.
 pub(super) fn finalizer_of(place: &Place) -> Option<&'static str> {
-    let (own_group, own_plural) = (&place.resource.group, &place.resource.plural);
-    let own = FINALIZERS.into_iter().find(|(group, plural, _)| group == own_group && plural == own_plural);
-    own.map(|(_, _, finalizer)| finalizer)
+    protection_of(&place.resource)
 }
 
 pub(super) async fn examine(shared: &Shared, place: &Place) -> Result<Next> {

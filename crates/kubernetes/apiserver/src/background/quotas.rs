@@ -1,14 +1,15 @@
 //! Updates the usage in the status of quotas. The limits are enforced by an admission plugin.
 
+use kube_access::quota::hard;
 use serde_json::{Map, Value, json};
 
 use super::{all, cleaning, system::itself};
 use crate::{
-    admission::{hard, used},
     engine::Call,
     object::{at, name},
     query::Query,
-    request::Target,
+    quota::used,
+    request::{Target, Verb},
     shared::Shared,
     status::{Result, Status},
 };
@@ -29,7 +30,7 @@ pub(super) async fn run(shared: &Shared, namespace: &str) -> Result<()> {
         let target = Target {
             namespace: namespace.to_owned(),
             subresource: "status".to_owned(),
-            ..cleaning::target("patch", resource, name(&quota))
+            ..cleaning::target(Verb::Patch, resource, name(&quota))
         };
         let (user, query) = (itself(), Query::default());
         let call = Call::new(shared, resource, &target, &query, &user, "kube-controller-manager")?;

@@ -3,20 +3,21 @@
 
 use std::sync::Arc;
 
+use kube_access::{MASTERS, authorization::Aggregation, outbound::concurrently};
+use kube_model::user::User;
 use kube_storage::{Outcome, Revision, Write};
 use serde_json::{Value, json};
 use tokio::task::{JoinSet, yield_now};
 
 use super::cleaning;
 use crate::{
-    auth::{MASTERS, User, aggregate},
     catalog::Resource,
     clock::Moment,
     codec::Body,
     engine::{self, Call},
     object::text,
     query::Query,
-    request::Target,
+    request::{Target, Verb},
     shared::Shared,
     status::{Result, Status},
     tables,
@@ -60,9 +61,8 @@ pub(super) async fn make(shared: &Arc<Shared>) -> Result<()> {
         roles.push(role(&mut object));
     }
     if shared.settings.controllers {
-        // The controllers would also add these rules, but one role at a time. All rights would be loaded
-        // again after each of them.
-        aggregate(&mut roles);
+        // The controller would also add these rules, but only after the first requests.
+        Aggregation::fill_in(&mut roles);
     }
     objects.extend(plurals.into_iter().zip(roles).map(|(plural, role)| (RBAC, plural, role)));
     if shared.store.cache.any().is_empty() {
@@ -87,7 +87,7 @@ async fn range(shared: &Shared) -> Result<()> {
     create(shared, NETWORKING, "servicecidrs", object).await?;
     let catalog = shared.catalog();
     let resource = catalog.resource(NETWORKING, "v1", "servicecidrs").ok_or_else(Status::unknown_path)?;
-    let target = Target { subresource: "status".to_owned(), ..cleaning::target("patch", resource, name) };
+    let target = Target { subresource: "status".to_owned(), ..cleaning::target(Verb::Patch, resource, name) };
     let condition = json!({
         "type": "Ready", "status": "True", "reason": "", "message": "Kubernetes default Service CIDR is ready",
         "lastTransitionTime": Moment::now().text(),
@@ -177,17 +177,9 @@ fn kubernetes(shared: &Shared) -> Value {
 }
 
 async fn all(shared: &Arc<Shared>, objects: &[Wanted]) -> Result<()> {
-    let mut creations = JoinSet::new();
-    for (group, plural, object) in objects {
-        if !is_there(shared, group, plural, object) {
-            let (shared, group, plural, object) = (Arc::clone(shared), *group, *plural, object.clone());
-            creations.spawn(async move { create(&shared, group, plural, object).await });
-        }
-    }
-    while let Some(created) = creations.join_next().await {
-        created.map_err(Status::internal)??;
-    }
-    Ok(())
+    let missing = objects.iter().filter(|(group, plural, object)| !is_there(shared, group, plural, object));
+    let creations = missing.map(|(group, plural, object)| create(shared, group, plural, object.clone()));
+    concurrently(creations).await.into_iter().collect()
 }
 
 fn is_there(shared: &Shared, group: &str, plural: &str, object: &Value) -> bool {
@@ -213,7 +205,7 @@ pub(super) async fn create(shared: &Shared, group: &str, plural: &str, object: V
 /// The target and body of a request by which this server creates an object.
 fn creation(resource: &Resource, mut object: Value) -> (Target, Body) {
     let target = Target {
-        verb: "create".into(),
+        verb: Verb::Create,
         is_resource: true,
         group: resource.group.clone(),
         version: resource.version.clone(),

@@ -1,6 +1,7 @@
 //! What the server adds to writes of a few kinds, because it takes the store or the server's settings. All other rules
 //! of kinds are in their strategies. The allocators of services are in `addresses`.
 
+use kube_access::admission::protection_of;
 use kube_model::{
     api::core_v1::Namespace,
     catalog::Resource,
@@ -13,7 +14,6 @@ use kube_storage::{LeaseId, Revision, Seen};
 use serde_json::Value;
 
 use super::{Call, commit::Reads};
-use crate::admission;
 
 /// Namespaces that cannot be deleted.
 const IMMORTAL: [&str; 3] = ["default", "kube-system", "kube-public"];
@@ -129,7 +129,5 @@ pub(super) fn protection(call: &Call<'_>) -> Option<&'static str> {
     // Without the controllers of this server, the controller manager restores the finalizer.
     let is_off =
         !settings.controllers || settings.plugins_off.iter().any(|off| off == "StorageObjectInUseProtection");
-    let own = (call.resource.group.as_str(), call.resource.plural.as_str());
-    let known = admission::FINALIZERS.into_iter().find(|(group, plural, _)| own == (*group, *plural));
-    known.filter(|_| !is_off).map(|(_, _, finalizer)| finalizer)
+    protection_of(call.resource).filter(|_| !is_off)
 }

@@ -24,7 +24,7 @@ use super::{
     commit::{self, Extras, Reads, Stored},
     hooks, new_uid,
 };
-use crate::{admission, auth::may_grant};
+use crate::admission;
 
 /// Converts a body to the kind that the request is about, with its defaults and its namespace.
 pub(super) fn decode(call: &Call<'_>, body: Body) -> Result<Value> {
@@ -109,7 +109,7 @@ pub(super) async fn store(
 ) -> Result<Stored> {
     let containers =
         if old.is_none() { hooks::check_container(call, &object, reads).await? } else { Vec::new() };
-    may_grant(call.shared, call.user, call.target, &object, old)?;
+    call.shared.access.authorizers.may_grant(call.user, call.target, &object, old)?;
     let allocation = call.shared.addresses.give(call, &mut object, old).await?;
     complete(call, strategy, &mut object, old)?;
     hooks::validate(call, &object, old)?;

@@ -2,7 +2,6 @@
 
 use kube_model::{
     api::{authentication_v1::TokenRequest, core_v1::Pod},
-    codec::Body,
     object::{kind_of, meta, meta_mut},
     status::{Cause, Named, Result, Status},
     view::View,
@@ -61,7 +60,7 @@ pub(super) async fn answer(call: &Call<'_>, mut request: Value) -> Result<Value>
         "TokenRequest" => return token(call, request).await,
         _ => {
             refuse(Named { group: &call.resource.group, kind: "" }, "", validate(call, &request)?)?;
-            return review(call, Body::from(request)).await;
+            return review(call, request).await;
         }
     }
     Ok(json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}))
@@ -102,7 +101,8 @@ async fn token(call: &Call<'_>, mut request: Value) -> Result<Value> {
     meta_mut(&mut request).name().set(name);
     admission::part(call, &mut request).await?;
     refuse(TOKEN_REQUEST, "", validate(call, &request)?)?;
-    let mut answer = call.shared.accounts.issue(call.shared, &account, &request).await?;
+    let mut answer =
+        call.shared.access.authenticators.accounts.issue(call.shared, &account, &request).await?;
     let [asked, given] =
         [&request, &answer].map(|request| TokenRequest::of(request).spec().expiration_seconds().get());
     if asked > given {

@@ -3,7 +3,7 @@
 use kube_model::{
     codec::Body,
     object::{meta, meta_mut},
-    request::Target,
+    request::{Target, Verb},
     status::{Cause, Result, Status},
 };
 use serde_json::Value;
@@ -17,7 +17,6 @@ use super::{
     patch::{self, Patch},
     pipeline, revision_of, scale,
 };
-use crate::auth::authorize;
 
 /// Attempts at a change, if other writes conflict with it.
 const TRIES: usize = 50;
@@ -127,7 +126,10 @@ impl Change {
         pipeline::clear_system_fields(&mut object);
         meta_mut(&mut object).resource_version().clear();
         // The right to update does not include the right to create.
-        authorize(call.shared, call.user, &Target { verb: "create".into(), ..call.target.clone() })?;
+        call.shared
+            .access
+            .authorizers
+            .authorize(call.user, &Target { verb: Verb::Create, ..call.target.clone() })?;
         match insert(call, object).await {
             Err(status) if status.reason == "AlreadyExists" => Ok(None),
             created => created.map(Some),

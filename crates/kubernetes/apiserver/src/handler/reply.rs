@@ -10,6 +10,7 @@ use std::{
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use hyper::body::{Body, Frame, SizeHint};
+use kube_access::audit::Record;
 use serve::{Answer, Streamed};
 
 use crate::{
@@ -54,6 +55,12 @@ impl Reply {
         reply
     }
 
+    /// The same for a request that may be audited.
+    pub(super) fn recorded_refusal(status: &Status, record: Option<&Record>) -> Reply {
+        record.inspect(|record| record.refused(status));
+        Reply::refusal(status)
+    }
+
     pub(super) fn with(mut self, name: HeaderName, value: &'static str) -> Reply {
         self.0.headers_mut().insert(name, HeaderValue::from_static(value));
         self
@@ -85,8 +92,13 @@ impl Reply {
     }
 
     /// Sends the events of a watch as the body.
-    pub(super) fn stream(self, watching: Watching, measured: MeasuredWatch) -> Answer {
-        let events = Events(Some(Box::pin(step(Box::new((watching, measured))))));
+    pub(super) fn stream(
+        self,
+        watching: Watching,
+        measured: MeasuredWatch,
+        record: Option<Record>,
+    ) -> Answer {
+        let events = Events(Some(Box::pin(step(Box::new((watching, measured, record))))));
         self.0.map(|_| Box::pin(events) as Streamed).into()
     }
 }
@@ -135,7 +147,8 @@ impl Body for Pieces {
     }
 }
 
-type Watch = Box<(Watching, MeasuredWatch)>;
+/// The metrics and the audit log learn of its end when it is dropped.
+type Watch = Box<(Watching, MeasuredWatch, Option<Record>)>;
 type Step = Pin<Box<dyn Future<Output = Option<(Watch, Bytes)>>>>;
 
 async fn step(mut watch: Watch) -> Option<(Watch, Bytes)> {

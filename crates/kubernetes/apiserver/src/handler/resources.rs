@@ -3,19 +3,20 @@
 use std::sync::Arc;
 
 use http::HeaderMap;
+use kube_access::audit::Record;
+use kube_model::user::User;
 use serde_json::Value;
 
 use super::reply::Reply;
 use crate::{
-    audit::Trail,
-    auth::User,
+    admission,
     catalog::Resource,
     codec::{self, BodyKind, read_body},
     engine::{self, Call, Deletion, Listed, PatchKind, Watching, Written},
     list_writer::ListWriter,
     media::{self, Form},
     query::Query,
-    request::Target,
+    request::{Target, Verb},
     shared::Shared,
     status::Result,
     view,
@@ -30,13 +31,14 @@ pub(super) struct Incoming {
     pub(super) user: User,
     pub(super) headers: HeaderMap,
     pub(super) form: Form,
-    pub(super) trail: Option<Arc<Trail>>,
+    pub(super) record: Option<Record>,
 }
 
 impl Incoming {
     fn call(&self) -> Result<Call<'_>> {
         let agent = media::agent(&self.headers);
-        let call = Call::new(&self.shared, &self.resource, &self.target, &self.query, &self.user, agent)?;
+        let mut call = Call::new(&self.shared, &self.resource, &self.target, &self.query, &self.user, agent)?;
+        call.record = self.record.as_ref();
         let deprecations =
             [kube_validation::Rules::of(&self.resource).deprecated, &self.resource.deprecation];
         deprecations.into_iter().filter(|warning| !warning.is_empty()).for_each(|warning| call.warn(warning));
@@ -54,57 +56,63 @@ impl Incoming {
     /// Serves any other request. A refusal by the engine is a reply, since it can have warnings.
     pub(super) async fn run(&self, body: &[u8]) -> Result<Reply> {
         let call = self.call()?;
-        let reply = self.dispatch(&call, body).await.unwrap_or_else(|status| Reply::refusal(&status));
+        let reply = self
+            .dispatch(&call, body)
+            .await
+            .unwrap_or_else(|status| Reply::recorded_refusal(&status, call.record));
         Ok(reply.warn(&call.take_warnings()))
     }
 
     async fn dispatch(&self, call: &Call<'_>, body: &[u8]) -> Result<Reply> {
         if engine::is_of_node(call) {
+            admission::connect(call).await?;
             engine::ask_node(call).await?;
             return Ok(Reply::new(204, self.form.media.name(), ""));
         }
-        match self.target.verb.as_ref() {
-            "get" if !self.target.subresource.is_empty() => self.object(200, engine::get_below(call).await?),
-            "get" => self.object(200, engine::get(call).await?),
-            "list" => self.list(call).await,
-            "delete" | "deletecollection" => self.delete(call, body).await,
+        match self.target.verb {
+            Verb::Get if !self.target.subresource.is_empty() => {
+                self.object(200, engine::get_below(call).await?)
+            }
+            Verb::Get => self.object(200, engine::get(call).await?),
+            Verb::List => self.list(call).await,
+            Verb::Delete | Verb::DeleteCollection => self.delete(call, body).await,
             _ => self.write(call, body).await,
         }
     }
 
     async fn list(&self, call: &Call<'_>) -> Result<Reply> {
-        let trail = self.trail.as_ref().filter(|trail| trail.wants_answer());
-        let mut writer = ListWriter::new(&self.resource, self.form, trail.is_some());
+        let record = self.record.as_ref().filter(|record| record.wants_answer());
+        let mut writer = ListWriter::new(&self.resource, self.form, record.is_some());
         let metadata =
             match engine::list(call, &mut |object, converted| writer.add(object, converted)).await? {
                 Listed::Page(metadata) => metadata,
                 Listed::Expired(status) => return Ok(Reply::new(410, media::JSON, format!("{status}\n"))),
             };
         let (pieces, whole) = writer.finish(metadata)?;
-        if let (Some(trail), Some(whole)) = (trail, whole) {
-            trail.answered(&whole);
+        if let (Some(record), Some(whole)) = (record, whole) {
+            record.answered(&whole);
         }
         Ok(Reply::of_pieces(200, self.form.media.name(), pieces))
     }
 
     async fn write(&self, call: &Call<'_>, bytes: &[u8]) -> Result<Reply> {
         let target = &self.target;
-        if target.verb == "patch" {
+        if target.verb == Verb::Patch {
             let kind = PatchKind::of_body(&self.headers)?;
-            if let Some(trail) = &self.trail {
-                trail.sent(|| crate::yaml::read_body(bytes).unwrap_or_default().value);
+            if let Some(record) = &self.record {
+                record.sent(|| crate::yaml::read_body(bytes).unwrap_or_default().value);
             }
             return self.finish(engine::patch(call, kind, bytes).await?);
         }
         let media = media::of_body(&self.headers)?;
         let expected = BodyKind::of(&self.resource, &target.subresource);
         let body = read_body(media, bytes, expected.kind, &expected.api_version)?;
-        if let Some(trail) = &self.trail {
-            trail.name(crate::object::name(&body.object));
-            trail.sent(|| body.object.clone());
+        if let Some(record) = &self.record {
+            record.name(crate::object::name(&body.object));
+            record.sent(|| body.object.clone());
         }
-        match target.verb.as_ref() {
-            "create" => self.finish(engine::create(call, body).await?),
+        match target.verb {
+            Verb::Create => self.finish(engine::create(call, body).await?),
             _ => self.finish(engine::update(call, body).await?),
         }
     }
@@ -114,8 +122,11 @@ impl Incoming {
             true => None,
             false => Some(read_body(media::of_body(&self.headers)?, bytes, "DeleteOptions", "v1")?.object),
         };
+        if let (Some(record), Some(body)) = (&self.record, &body) {
+            record.sent(|| body.clone());
+        }
         let deletion = Deletion::read(call, body.as_ref())?;
-        if self.target.verb == "delete" {
+        if self.target.verb == Verb::Delete {
             return self.finish(engine::delete(call, &deletion).await?);
         }
         self.written(200, &engine::delete_collection(call, &deletion).await?)
@@ -132,8 +143,8 @@ impl Incoming {
     }
 
     fn written(&self, code: u16, object: &Value) -> Result<Reply> {
-        if let Some(trail) = &self.trail {
-            trail.answered(object);
+        if let Some(record) = &self.record {
+            record.answered(object);
         }
         Ok(Reply::new(code, self.form.media.name(), codec::write(self.form.media, object, self.form.pretty)?))
     }

@@ -7,7 +7,7 @@ use kube_storage::{Snapshot, Store};
 use crate::{
     catalog::{Catalog, Resource},
     query::Query,
-    request::Target,
+    request::{Target, Verb},
 };
 
 /// Limits of a light request, in bytes: its body, and each set of stored objects that it reads.
@@ -57,17 +57,17 @@ impl Weighed<'_> {
         if resource.converter.is_some() || body.len() > BODY_MAX || size_of(&target.name) > STORED_MAX {
             return false;
         }
-        match target.verb.as_ref() {
-            "get" => true,
-            "watch" => store.is_cached(&prefix),
+        match target.verb {
+            Verb::Get => true,
+            Verb::Watch => store.is_cached(&prefix),
             // An earlier state can be larger than the current one.
-            "list"
+            Verb::List
                 if query.has("continue") || query.get("resourceVersion").is_some_and(|text| text != "0") =>
             {
                 false
             }
-            "list" => store.is_cached(&prefix) && is_small(&state, &prefix),
-            "deletecollection" => false,
+            Verb::List => store.is_cached(&prefix) && is_small(&state, &prefix),
+            Verb::DeleteCollection => false,
             _ => !can_grow(body) && self.has_light_rules(&state, body.len() + size_of(&target.name)),
         }
     }

@@ -9,7 +9,7 @@ use kube_model::{
     names::Format,
     net::parse_ip,
     query::Query,
-    request::Target,
+    request::{Target, Verb},
     status::{Result, Status},
     view::{View, ViewMut},
 };
@@ -42,7 +42,7 @@ pub(super) fn record(call: &Call<'_>, address: IpAddr, service: &str) -> Result<
     record.spec().parent_ref().namespace().set(call.namespace());
     // Validation will refuse a service with a wrong name, and say so about the service.
     record.spec().parent_ref().name().set(if Format::DnsLabel.fits(service) { service } else { "invalid" });
-    let (target, query) = (Target { verb: "create".into(), ..Target::default() }, Query::default());
+    let (target, query) = (Target { verb: Verb::Create, ..Target::default() }, Query::default());
     let call = Call::new(call.shared, records, &target, &query, call.user, "kube-apiserver")?;
     let (key, value) = prepared(&call, Body::from(object))?;
     Ok((key, value.into()))

@@ -1,0 +1,194 @@
+//! The admission chain: plugins, policies and webhooks can change or refuse a write that the user is authorized to
+//! make.
+
+mod attributes;
+mod compiled;
+mod expressions;
+mod matching;
+mod plugins;
+mod policies;
+mod review;
+mod rounds;
+mod versioned;
+mod webhooks;
+
+use std::{future::Future, sync::Arc, time::Instant};
+
+use kube_model::status::Result;
+use serde_json::Value;
+
+use attributes::Attributes;
+pub use attributes::{Notes, Operation, Request};
+use compiled::GROUP;
+pub use plugins::protection_of;
+use plugins::{PLUGINS, Plugin};
+use policies::{Mutating, Policies, Validating};
+use rounds::Rounds;
+use webhooks::Webhooks;
+
+use crate::{
+    cluster::{Cluster, StepKind},
+    outbound::Outbound,
+    quota,
+};
+
+const MUTATING_POLICIES: &str = "MutatingAdmissionPolicy";
+const MUTATING_WEBHOOKS: &str = "MutatingAdmissionWebhook";
+const VALIDATING_POLICIES: &str = "ValidatingAdmissionPolicy";
+const VALIDATING_WEBHOOKS: &str = "ValidatingAdmissionWebhook";
+
+/// Whether a plugin is supported. The server itself has `NamespaceLifecycle`, and charges quotas.
+pub fn is_known(name: &str) -> bool {
+    let others = [
+        "NamespaceLifecycle",
+        quota::PLUGIN,
+        MUTATING_POLICIES,
+        MUTATING_WEBHOOKS,
+        VALIDATING_POLICIES,
+        VALIDATING_WEBHOOKS,
+    ];
+    others.contains(&name) || PLUGINS.iter().any(|plugin| plugin.name == name)
+}
+
+/// The admission chain of a server.
+pub struct Admission {
+    disabled: Vec<String>,
+    has_controllers: bool,
+    mutating_policies: Policies<Mutating>,
+    validating_policies: Policies<Validating>,
+    webhooks: Webhooks,
+}
+
+impl Admission {
+    /// `has_controllers` says whether this server creates the service account `default` of a namespace.
+    pub fn new(disabled: &[String], has_controllers: bool, outbound: Arc<Outbound>) -> Admission {
+        Admission {
+            disabled: disabled.to_vec(),
+            has_controllers,
+            mutating_policies: Policies::default(),
+            validating_policies: Policies::default(),
+            webhooks: Webhooks::new(outbound),
+        }
+    }
+
+    /// Whether a plugin is enabled.
+    pub fn is_on(&self, name: &str) -> bool {
+        !self.disabled.iter().any(|off| off == name)
+    }
+
+    /// Whether validation can call webhooks. Locks that other requests need should not be held during such calls.
+    pub fn may_take_long(&self, cluster: &dyn Cluster) -> bool {
+        self.is_on(VALIDATING_WEBHOOKS) && self.webhooks.validates_anything(cluster)
+    }
+
+    /// Runs the mutating plugins, policies and webhooks, in this order. `object` is null for a deletion, which they can
+    /// only refuse. `old` is the stored object.
+    ///
+    /// # Errors
+    /// When one of them refuses the write, or a required webhook fails.
+    pub async fn mutate(&self, request: &Request<'_>, object: &mut Value, old: Option<&Value>) -> Result<()> {
+        let attributes = &Attributes::new(request, Some(&*object), self.has_controllers);
+        timed(attributes, StepKind::Phase, true, async {
+            // After a policy or a webhook has changed the object, there is a second round for the plugins, and for
+            // those with `reinvocationPolicy: IfNeeded`.
+            let (mut policies, mut hooks) = (Rounds::default(), Rounds::default());
+            for _ in 0..2 {
+                for (name, mutate) in
+                    self.plugins(attributes).filter_map(|plugin| Some((plugin.name, plugin.mutate?)))
+                {
+                    timed(attributes, StepKind::Plugin(name), true, async {
+                        mutate(attributes, object, old)
+                    })
+                    .await?;
+                }
+                let mut is_changed = false;
+                if self.has_policies(MUTATING_POLICIES, attributes) {
+                    let step = self.mutating_policies.mutate(attributes, object, old, &mut policies);
+                    is_changed |= timed(attributes, StepKind::Plugin(MUTATING_POLICIES), true, step).await?;
+                }
+                if self.has_webhooks(MUTATING_WEBHOOKS, attributes) {
+                    let step = self.webhooks.mutate(attributes, object, old, &mut hooks);
+                    is_changed |= timed(attributes, StepKind::Plugin(MUTATING_WEBHOOKS), true, step).await?;
+                }
+                if !is_changed {
+                    break;
+                }
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Runs the validating plugins, policies and webhooks on the final object, in this order. A deletion has none.
+    ///
+    /// # Errors
+    /// When one of them refuses the write, or a required webhook fails.
+    pub async fn validate(
+        &self,
+        request: &Request<'_>,
+        object: Option<&Value>,
+        old: Option<&Value>,
+    ) -> Result<()> {
+        let attributes = &Attributes::new(request, object, self.has_controllers);
+        timed(attributes, StepKind::Phase, false, async {
+            if let Some(object) = object {
+                plugins::check_admin_access(attributes, object, old).await?;
+                for plugin in self.plugins(attributes) {
+                    let Some(validate) = plugin.validate else { continue };
+                    if plugin.reads_namespace {
+                        attributes.load_namespace().await;
+                    }
+                    timed(attributes, StepKind::Plugin(plugin.name), false, async {
+                        validate(attributes, object, old)
+                    })
+                    .await?;
+                }
+            }
+            if self.has_policies(VALIDATING_POLICIES, attributes) {
+                let step = self.validating_policies.validate(attributes, object, old);
+                timed(attributes, StepKind::Plugin(VALIDATING_POLICIES), false, step).await?;
+            }
+            if self.has_webhooks(VALIDATING_WEBHOOKS, attributes) {
+                let step = self.webhooks.validate(attributes, object, old);
+                timed(attributes, StepKind::Plugin(VALIDATING_WEBHOOKS), false, step).await?;
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// The enabled plugins for a write.
+    fn plugins<'a>(&'a self, attributes: &'a Attributes<'_>) -> impl Iterator<Item = &'static Plugin> + 'a {
+        let has_object = matches!(attributes.operation, Operation::Create | Operation::Update);
+        let handles =
+            |plugin: &Plugin| plugin.resources.iter().any(|resource| resource.is(attributes.resource));
+        PLUGINS.iter().filter(move |plugin| has_object && handles(plugin) && self.is_on(plugin.name))
+    }
+
+    /// Webhooks do not apply to webhooks and policies. Otherwise, one that refuses everything could not be deleted.
+    fn has_webhooks(&self, name: &str, attributes: &Attributes<'_>) -> bool {
+        self.is_on(name) && attributes.resource.group != GROUP
+    }
+
+    /// For the same reason, policies do not apply to policies and their bindings. They can protect webhooks.
+    fn has_policies(&self, name: &str, attributes: &Attributes<'_>) -> bool {
+        self.is_on(name)
+            && (attributes.resource.group != GROUP
+                || attributes.resource.plural.ends_with("webhookconfigurations"))
+    }
+}
+
+async fn timed<T>(
+    attributes: &Attributes<'_>,
+    kind: StepKind<'_>,
+    mutating: bool,
+    step: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    let begun = Instant::now();
+    let result = step.await;
+    attributes.observe(kind, mutating, result.is_err(), begun);
+    result
+}
+
+#[cfg(test)]
+mod tests;

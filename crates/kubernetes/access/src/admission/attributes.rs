@@ -1,0 +1,154 @@
+//! A write as admission sees it.
+
+use std::{ops::Deref, time::Instant};
+
+use kube_model::{
+    catalog::Resource,
+    defaults,
+    object::meta,
+    request::Target,
+    status::{Named, Result, Status},
+    user::User,
+};
+use serde_json::Value;
+use tokio::sync::OnceCell;
+
+use crate::{
+    authorization::Authorizers,
+    cluster::{BuiltIn, Cluster, Step, StepKind},
+};
+
+/// The operation that a rule can match.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "they are named as in rules")]
+pub enum Operation {
+    Create,
+    Update,
+    Delete,
+    Connect,
+}
+
+impl Operation {
+    /// The name of the operation in rules.
+    pub(super) fn word(self) -> &'static str {
+        match self {
+            Operation::Create => "CREATE",
+            Operation::Update => "UPDATE",
+            Operation::Delete => "DELETE",
+            Operation::Connect => "CONNECT",
+        }
+    }
+}
+
+/// Takes what admission says besides its verdict.
+pub trait Notes {
+    /// Adds a warning to the response.
+    fn warn(&self, warning: &str);
+
+    /// Adds an annotation to the audit log.
+    fn annotate(&self, key: &str, value: &str);
+}
+
+/// A request that admission checks.
+pub struct Request<'a> {
+    /// The objects that the verdict depends on.
+    pub cluster: &'a dyn Cluster,
+    /// For plugins and expressions that check further rights.
+    pub authorizers: &'a Authorizers,
+    /// Where warnings and annotations go.
+    pub notes: &'a dyn Notes,
+    /// The user whose rights apply.
+    pub user: &'a User,
+    /// The path of the request.
+    pub target: &'a Target,
+    /// The resource in the version of the request.
+    pub resource: &'a Resource,
+    /// What happens to the object.
+    pub operation: Operation,
+    /// The name of the object. Empty for the deletion of a collection, and before a name is generated.
+    pub name: &'a str,
+    /// Whether nothing is stored.
+    pub dry_run: bool,
+    /// Makes the `CreateOptions`, `UpdateOptions` or `DeleteOptions`.
+    pub options: &'a dyn Fn() -> Value,
+}
+
+/// A request during one phase of admission.
+pub(super) struct Attributes<'a> {
+    request: &'a Request<'a>,
+    /// Whether the service account `default` is about to exist in each namespace.
+    pub(super) has_controllers: bool,
+    /// The namespace of the object. For a namespace, this is its own name.
+    pub(super) namespace: &'a str,
+    /// `generateName`, which errors show until there is a name.
+    name_prefix: String,
+    namespace_object: OnceCell<Result<Value>>,
+}
+
+impl<'a> Deref for Attributes<'a> {
+    type Target = Request<'a>;
+
+    fn deref(&self) -> &Request<'a> {
+        self.request
+    }
+}
+
+impl<'a> Attributes<'a> {
+    pub(super) fn new(
+        request: &'a Request<'a>,
+        object: Option<&Value>,
+        has_controllers: bool,
+    ) -> Attributes<'a> {
+        let name_prefix = object.map(|object| meta(object).generate_name().to_string()).unwrap_or_default();
+        let namespace = match request.resource.namespaced {
+            true => &request.target.namespace,
+            false if BuiltIn::NAMESPACES.is(request.resource) => request.name,
+            false => "",
+        };
+        Attributes { request, has_controllers, namespace, name_prefix, namespace_object: OnceCell::new() }
+    }
+
+    pub(super) fn subresource(&self) -> &'a str {
+        &self.request.target.subresource
+    }
+
+    /// Whether the write creates an object of the resource, rather than one of a subresource.
+    pub(super) fn creates(&self) -> bool {
+        self.operation == Operation::Create && self.subresource().is_empty()
+    }
+
+    /// Reads the namespace, once for each phase.
+    pub(super) async fn load_namespace(&self) -> &Attributes<'a> {
+        let read = || async {
+            let found = BuiltIn::NAMESPACES.find(self.cluster, ("", self.namespace), &|_| true).await?;
+            let mut found = found
+                .ok_or_else(|| Status::not_found(Named { group: "", kind: "namespaces" }, self.namespace))?;
+            // An earlier release could store another name in the label.
+            defaults::label_namespace(&mut found);
+            Ok(found)
+        };
+        self.namespace_object.get_or_init(read).await;
+        self
+    }
+
+    /// The namespace that was loaded.
+    ///
+    /// # Errors
+    /// `NotFound` when it does not exist.
+    pub(super) fn namespace_object(&self) -> Result<&Value> {
+        let loaded =
+            self.namespace_object.get().ok_or_else(|| Status::internal("the namespace has not been read"))?;
+        loaded.as_ref().map_err(Clone::clone)
+    }
+
+    /// Refuses the request.
+    pub(super) fn forbidden(&self, why: &str) -> Status {
+        let name = [self.name, &self.name_prefix].into_iter().find(|name| !name.is_empty());
+        Status::forbidden(self.resource.named(), name.unwrap_or("Unknown"), why)
+    }
+
+    pub(super) fn observe(&self, kind: StepKind<'_>, mutating: bool, rejected: bool, begun: Instant) {
+        self.cluster
+            .observe(Step { kind, operation: self.operation.word(), mutating, rejected }, begun.elapsed());
+    }
+}

@@ -1,0 +1,85 @@
+//! The policies, bindings or webhook configurations of the cluster. Each is compiled once after each of its changes.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use serde_json::Value;
+
+use crate::cluster::Cluster;
+
+/// The API group of policies and webhooks.
+pub(super) const GROUP: &str = "admissionregistration.k8s.io";
+
+pub(super) struct Compiled<T> {
+    plural: &'static str,
+    compile: fn(&Value) -> T,
+    state: Mutex<State<T>>,
+}
+
+struct State<T> {
+    /// The last change of the resource that `all` includes.
+    change: Option<i64>,
+    /// Sorted by name.
+    all: Arc<[Arc<T>]>,
+    /// The same by the name and the version of their object.
+    known: HashMap<(String, i64), Arc<T>>,
+}
+
+impl<T> Compiled<T> {
+    pub(super) fn new(plural: &'static str, compile: fn(&Value) -> T) -> Compiled<T> {
+        Compiled {
+            plural,
+            compile,
+            state: Mutex::new(State { change: None, all: Arc::new([]), known: HashMap::new() }),
+        }
+    }
+
+    /// All of them, sorted by name.
+    pub(super) fn get(&self, cluster: &dyn Cluster) -> Arc<[Arc<T>]> {
+        let catalog = cluster.catalog();
+        let Some(resource) = catalog.resource(GROUP, "v1", self.plural) else { return Arc::new([]) };
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        // Read before the objects. If they change meanwhile, the next call looks at them again.
+        let change = Some(cluster.last_change(resource));
+        if state.change != change {
+            let (mut all, mut known) = (Vec::new(), HashMap::new());
+            for version in cluster.versions(resource, "") {
+                let compile = || Some(Arc::new((self.compile)(&cluster.cached(resource, "", &version.0)?)));
+                if let Some(compiled) = state.known.get(&version).cloned().or_else(compile) {
+                    all.push(Arc::clone(&compiled));
+                    known.insert(version, compiled);
+                }
+            }
+            *state = State { change, all: all.into(), known };
+        }
+        Arc::clone(&state.all)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::Objects;
+
+    #[test]
+    fn only_a_changed_object_is_compiled_again() {
+        const PLURAL: &str = "validatingadmissionpolicies";
+        let (objects, compiled) =
+            (Objects::default(), Compiled::new(PLURAL, |object| object["spec"].to_string()));
+        let put =
+            |name: &str, spec: i64| objects.put(PLURAL, json!({"metadata": {"name": name}, "spec": spec}));
+        put("b", 2);
+        put("a", 1);
+        let first = compiled.get(&objects);
+        assert!(Arc::ptr_eq(&first, &compiled.get(&objects)));
+        put("b", 3);
+        let second = compiled.get(&objects);
+        assert!(Arc::ptr_eq(&first[0], &second[0]) && *second[0] == "1" && *second[1] == "3");
+        objects.remove(PLURAL, "a");
+        assert_eq!(*compiled.get(&objects), second[1..]);
+    }
+}

@@ -1,0 +1,137 @@
+//! CEL expressions about a write, and the `matchConditions` of webhooks and policies.
+
+use std::borrow::Cow;
+
+use kube_cel::{ANY, Authority, COST_MAX, Form, Judge, Program, Val};
+use kube_model::{
+    api::admissionregistration_v1::MatchCondition,
+    request::Target,
+    status::Result,
+    view::{List, Text},
+};
+use kube_validation::expressions::compile;
+use serde_json::Value;
+
+use super::{review, versioned::Versioned};
+use crate::{authorization::Decision, subjects::account_user, words::listed};
+
+/// The variables of an evaluation.
+pub(super) type Names<'v> = [(&'v str, Val<'v>)];
+
+/// An expression of a stored object, which an earlier release may not have validated.
+#[derive(Clone, Debug)]
+pub(super) struct Expression {
+    pub(super) source: String,
+    program: std::result::Result<Program, String>,
+}
+
+impl Expression {
+    /// `others` are its variables besides those of all writes. `kind` is the type of its result, or empty for any.
+    pub(super) fn new(source: Text<'_>, others: &[(&str, Form<'_>)], kind: &str) -> Expression {
+        let source = source.get().trim();
+        Expression { source: source.to_owned(), program: compile(source, others, kind) }
+    }
+
+    /// Evaluates it, and subtracts the cost from `budget`.
+    pub(super) fn run<'v>(
+        &'v self,
+        names: &Names<'v>,
+        budget: &mut u64,
+    ) -> std::result::Result<Val<'v>, String> {
+        self.program.as_ref().map_err(Clone::clone)?.run(names, budget).map_err(|trouble| trouble.to_string())
+    }
+
+    /// Evaluates a `messageExpression`. `None` if it fails, or gives no valid message.
+    pub(super) fn message<'v>(&'v self, names: &Names<'v>, budget: &mut u64) -> Option<String> {
+        self.program.as_ref().ok()?.message(names, budget)
+    }
+
+    /// The message for an evaluation that has failed.
+    pub(super) fn failure(&self, why: &str) -> String {
+        format!("expression '{}' resulted in error: {why}", self.source)
+    }
+}
+
+/// `matchConditions`: the write matches only if all of them are true.
+#[derive(Clone, Debug)]
+pub(super) struct Conditions(Vec<Expression>);
+
+impl Conditions {
+    pub(super) fn read<'a>(
+        conditions: List<'a, MatchCondition<'a>>,
+        others: &[(&str, Form<'_>)],
+    ) -> Conditions {
+        Conditions(
+            conditions
+                .iter()
+                .map(|condition| Expression::new(condition.expression(), others, "bool"))
+                .collect(),
+        )
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether all conditions are true. If one is false, errors in the others do not matter.
+    pub(super) fn hold(&self, facts: &Facts<'_>, params: &Value) -> std::result::Result<bool, String> {
+        facts.with(params, |names| {
+            let (mut failures, mut budget) = (Vec::new(), COST_MAX / 4);
+            for condition in &self.0 {
+                match condition.run(&names, &mut budget) {
+                    Ok(Val::Bool(true)) => {}
+                    Ok(_) => return Ok(false),
+                    Err(why) => failures.push(condition.failure(&why)),
+                }
+            }
+            if failures.is_empty() { Ok(true) } else { Err(listed(&failures)) }
+        })
+    }
+}
+
+/// The data of a write that expressions can use.
+pub(super) struct Facts<'a> {
+    versioned: &'a Versioned<'a>,
+    /// Mutations replace it by the changed object.
+    pub(super) object: Cow<'a, Value>,
+    request: Value,
+    namespace: &'a Value,
+}
+
+impl<'a> Facts<'a> {
+    pub(super) async fn gather(versioned: &'a Versioned<'a>) -> Result<Facts<'a>> {
+        let attributes = versioned.attributes();
+        let namespace = match attributes.resource.namespaced {
+            true => attributes.load_namespace().await.namespace_object()?,
+            false => &ANY,
+        };
+        let object = Cow::Borrowed(versioned.object().unwrap_or(&ANY));
+        Ok(Facts { versioned, object, request: review::request(versioned), namespace })
+    }
+
+    /// Calls `work` with the values of the variables.
+    pub(super) fn with<T>(&self, params: &Value, work: impl FnOnce(Vec<(&str, Val<'_>)>) -> T) -> T {
+        let attributes = self.versioned.attributes();
+        let judge: &Judge<'_> = &|target: &Target, account: Option<(&str, &str)>| {
+            let account = account.map(|(namespace, name)| account_user(namespace, name));
+            match attributes.authorizers.decide(account.as_ref().unwrap_or(attributes.user), target) {
+                Decision::Allow(_) => Ok(()),
+                Decision::NoOpinion(reason) => Err(reason),
+            }
+        };
+        // The name of a new object is not in the path.
+        let own = Target {
+            name: attributes.name.to_owned(),
+            namespace: attributes.namespace.to_owned(),
+            ..attributes.target.clone()
+        };
+        work(vec![
+            ("object", Val::of(&self.object, &ANY)),
+            ("oldObject", Val::of(self.versioned.old().unwrap_or(&ANY), &ANY)),
+            ("request", Val::of(&self.request, &ANY)),
+            ("namespaceObject", Val::of(self.namespace, &ANY)),
+            ("params", Val::of(params, &ANY)),
+            ("authorizer", Val::Authority(Authority::new(judge, &own).into())),
+        ])
+    }
+}

@@ -1,0 +1,82 @@
+//! The admission plugins that Kubernetes enables by default, in the same order.
+
+mod certificates;
+mod classes;
+mod devices;
+mod limits;
+mod nodes;
+mod runtime;
+mod scheduling;
+mod security;
+mod service_accounts;
+mod volumes;
+
+use kube_model::status::Result;
+use serde_json::Value;
+
+pub(super) use devices::check_admin_access;
+pub use volumes::protection_of;
+
+use super::attributes::Attributes;
+use crate::cluster::BuiltIn;
+
+/// The second object is the stored one, in an update.
+type Mutate = fn(&Attributes<'_>, &mut Value, Option<&Value>) -> Result<()>;
+type Validate = fn(&Attributes<'_>, &Value, Option<&Value>) -> Result<()>;
+
+/// An admission plugin. It is called for creations and updates of its resources, and of their subresources.
+pub(super) struct Plugin {
+    pub(super) name: &'static str,
+    pub(super) resources: &'static [BuiltIn],
+    pub(super) mutate: Option<Mutate>,
+    pub(super) validate: Option<Validate>,
+    /// Whether the namespace is loaded before it validates.
+    pub(super) reads_namespace: bool,
+}
+
+const fn plugin(name: &'static str, resources: &'static [BuiltIn]) -> Plugin {
+    Plugin { name, resources, mutate: None, validate: None, reads_namespace: false }
+}
+
+impl Plugin {
+    const fn mutates(self, mutate: Mutate) -> Plugin {
+        Plugin { mutate: Some(mutate), ..self }
+    }
+
+    const fn validates(self, validate: Validate) -> Plugin {
+        Plugin { validate: Some(validate), ..self }
+    }
+}
+
+const PODS: &[BuiltIn] = &[BuiltIn::PODS];
+const CLAIMS: &[BuiltIn] = &[BuiltIn::VOLUME_CLAIMS];
+const REQUESTS: &[BuiltIn] = &[certificates::REQUESTS];
+
+pub(super) static PLUGINS: [Plugin; 19] = [
+    plugin("LimitRanger", &[BuiltIn::PODS, BuiltIn::VOLUME_CLAIMS])
+        .mutates(limits::mutate)
+        .validates(limits::validate),
+    plugin("ServiceAccount", PODS).mutates(service_accounts::mutate).validates(service_accounts::validate),
+    plugin("TaintNodesByCondition", &[BuiltIn::NODES]).mutates(nodes::taint),
+    plugin("PodSecurity", &[BuiltIn::NAMESPACES]).validates(security::check_namespace),
+    Plugin {
+        reads_namespace: true,
+        ..plugin("PodSecurity", &security::WITH_PODS).validates(security::check_pod)
+    },
+    plugin("Priority", &[BuiltIn::PODS, scheduling::CLASSES])
+        .mutates(scheduling::prioritize)
+        .validates(scheduling::check_class),
+    plugin("DefaultTolerationSeconds", PODS).mutates(scheduling::tolerate),
+    plugin("DefaultStorageClass", CLAIMS).mutates(classes::of_storage),
+    plugin("StorageObjectInUseProtection", &volumes::PROTECTED).mutates(volumes::protect),
+    plugin("PersistentVolumeClaimResize", CLAIMS).validates(volumes::check_size),
+    plugin("RuntimeClass", PODS).mutates(runtime::mutate).validates(runtime::validate),
+    plugin("CertificateApproval", REQUESTS).validates(certificates::approve),
+    plugin("CertificateSigning", REQUESTS).validates(certificates::sign),
+    plugin("ClusterTrustBundleAttest", &[certificates::BUNDLES]).validates(certificates::attest),
+    plugin("CertificateSubjectRestriction", REQUESTS).validates(certificates::restrict),
+    plugin("DefaultIngressClass", &[BuiltIn("networking.k8s.io", "ingresses")]).mutates(classes::of_ingress),
+    plugin("PodTopologyLabels", &[BuiltIn::PODS, BuiltIn("", "bindings")]).mutates(nodes::copy_topology),
+    plugin("NodeDeclaredFeatureValidator", PODS).validates(nodes::check_features),
+    plugin("PodResizeValidator", PODS).validates(nodes::check_resize),
+];

@@ -1,0 +1,147 @@
+//! `CertificateApproval`, `CertificateSigning`, `ClusterTrustBundleAttest` and `CertificateSubjectRestriction`: to approve or
+//! sign a request, or to publish a trust bundle, a user needs the right to do so for its signer.
+
+use kube_model::{
+    api::certificates_v1::{CertificateSigningRequest, ClusterTrustBundle},
+    request::{Target, Verb},
+    status::Result,
+    view::View,
+};
+use rustls_pki_types::{CertificateSigningRequestDer, pem::PemObject};
+use serde_json::Value;
+use tls::der::element;
+
+use crate::{
+    admission::attributes::Attributes, authorization::is_cleanup, cluster::BuiltIn, subjects::MASTERS,
+};
+
+const GROUP: &str = "certificates.k8s.io";
+pub(super) const REQUESTS: BuiltIn = BuiltIn(GROUP, "certificatesigningrequests");
+pub(super) const BUNDLES: BuiltIn = BuiltIn(GROUP, "clustertrustbundles");
+const CLIENTS: &str = "kubernetes.io/kube-apiserver-client";
+/// The object identifier 2.5.4.10.
+const ORGANIZATION: &[u8] = &[0x55, 0x04, 0x0a];
+
+pub(super) fn approve(attributes: &Attributes<'_>, _: &Value, old: Option<&Value>) -> Result<()> {
+    match old.filter(|_| attributes.subresource() == "approval").map(CertificateSigningRequest::of) {
+        Some(old) => may(attributes, Verb::Approve, old.spec().signer_name().get()),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn sign(attributes: &Attributes<'_>, request: &Value, old: Option<&Value>) -> Result<()> {
+    let old = old.filter(|_| attributes.subresource() == "status").map(CertificateSigningRequest::of);
+    match old.filter(|old| !old.status().same(CertificateSigningRequest::of(request).status())) {
+        Some(old) => may(attributes, Verb::Sign, old.spec().signer_name().get()),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn attest(attributes: &Attributes<'_>, bundle: &Value, old: Option<&Value>) -> Result<()> {
+    match ClusterTrustBundle::of(bundle).spec().signer_name().opt() {
+        Some(signer) if !old.is_some_and(|old| is_cleanup(bundle, old)) => {
+            may(attributes, Verb::Attest, signer)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// A right for `example.com/*` is one for all signers of that domain.
+fn may(attributes: &Attributes<'_>, verb: Verb, signer: &str) -> Result<()> {
+    let domain = signer.split('/').next().unwrap_or_default();
+    let is_allowed = [signer.to_owned(), format!("{domain}/*")].into_iter().any(|name| {
+        let [group, version, resource] = [GROUP, "*", "signers"].map(str::to_owned);
+        let right = Target {
+            verb: verb.clone(),
+            is_resource: true,
+            group,
+            version,
+            resource,
+            name,
+            ..Target::default()
+        };
+        attributes.authorizers.allows(attributes.user, &right)
+    });
+    let what = if verb == Verb::Attest { "for" } else { "requests with" };
+    match is_allowed {
+        true => Ok(()),
+        false => {
+            Err(attributes.forbidden(&format!("user not permitted to {verb} {what} signerName {signer:?}")))
+        }
+    }
+}
+
+/// Refuses requests for client certificates with the group of administrators.
+pub(super) fn restrict(attributes: &Attributes<'_>, request: &Value, _: Option<&Value>) -> Result<()> {
+    let spec = CertificateSigningRequest::of(request).spec();
+    if !attributes.creates() || spec.signer_name() != CLIENTS {
+        return Ok(());
+    }
+    match names_masters(&spec.request().get()) {
+        Some(false) => Ok(()),
+        Some(true) => {
+            Err(attributes.forbidden(&format!("use of {CLIENTS} signer with {MASTERS} group is not allowed")))
+        }
+        None => Err(attributes.forbidden("failed to parse CSR: PEM block type must be CERTIFICATE REQUEST")),
+    }
+}
+
+/// Whether the subject of a request has the organization of administrators. `None` if it cannot be read.
+fn names_masters(pem: &[u8]) -> Option<bool> {
+    // With several blocks, a signer could read another one than is checked here.
+    if String::from_utf8_lossy(pem).matches("-----BEGIN").count() != 1 {
+        return None;
+    }
+    // RFC 2986, 4: the signed part begins with the version and the subject, which is a list of sets of attributes.
+    let request = CertificateSigningRequestDer::from_pem_slice(pem).ok()?;
+    let signed = contents(contents(&request)?.first()?)?.first().copied()?;
+    let mut is_named = false;
+    for set in contents(contents(signed)?.get(1)?)? {
+        for attribute in contents(set)? {
+            let [kind, value, ..] = contents(attribute)?[..] else { return None };
+            // The text can have two bytes for each character, and end with a zero.
+            is_named |=
+                kind == ORGANIZATION && value.iter().copied().filter(|byte| *byte != 0).eq(MASTERS.bytes());
+        }
+    }
+    Some(is_named)
+}
+
+/// The contents of consecutive elements of DER.
+fn contents(mut der: &[u8]) -> Option<Vec<&[u8]>> {
+    let mut all = Vec::new();
+    while !der.is_empty() {
+        let (_, content, rest) = element(der)?;
+        all.push(content);
+        der = rest;
+    }
+    Some(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use rcgen::{CertificateParams, DnType, DnValue, KeyPair};
+
+    use super::*;
+
+    #[test]
+    fn subjects_are_read() {
+        let request = |part: DnType, value: DnValue| {
+            let mut params = CertificateParams::default();
+            params.distinguished_name.push(part, value);
+            params.serialize_request(&KeyPair::generate().unwrap()).unwrap().pem().unwrap()
+        };
+        let masters = request(DnType::OrganizationName, MASTERS.into());
+        let others = request(DnType::OrganizationName, "system:masters-of-art".into());
+        for (pem, expected) in [
+            (format!("a text before\n{masters}"), Some(true)),
+            (request(DnType::OrganizationName, DnValue::BmpString(MASTERS.try_into().unwrap())), Some(true)),
+            (request(DnType::CommonName, MASTERS.into()), Some(false)),
+            (format!("{others}{masters}"), None),
+            (others, Some(false)),
+            ("%".to_owned(), None),
+        ] {
+            assert_eq!(names_masters(pem.as_bytes()), expected, "{pem}");
+        }
+    }
+}

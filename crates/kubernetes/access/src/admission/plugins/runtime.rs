@@ -1,0 +1,92 @@
+//! `RuntimeClass`: gives a new pod the overhead and the scheduling constraints of its class.
+
+use kube_model::{
+    api::{
+        core_v1::{Pod, PodMut, Toleration},
+        node_v1::RuntimeClass,
+    },
+    status::Result,
+    view::{View, ViewMut},
+};
+use serde_json::Value;
+
+use crate::{admission::attributes::Attributes, cluster::BuiltIn};
+
+const MISMATCH: &str = "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead";
+/// Longer lists of tolerations keep their redundant entries, since each is compared with all others.
+const COMPARED_MAX: usize = 500;
+
+/// The class of a pod. Null if it has none.
+fn class_of(attributes: &Attributes<'_>, pod: Pod<'_>) -> Result<Value> {
+    let Some(name) = pod.spec().runtime_class_name().opt() else { return Ok(Value::Null) };
+    let class = BuiltIn("node.k8s.io", "runtimeclasses").one(attributes.cluster, "", name);
+    class.ok_or_else(|| attributes.forbidden(&format!("pod rejected: RuntimeClass {name:?} not found")))
+}
+
+pub(super) fn mutate(attributes: &Attributes<'_>, pod: &mut Value, _: Option<&Value>) -> Result<()> {
+    if !attributes.creates() {
+        return Ok(());
+    }
+    let class = class_of(attributes, Pod::of(pod))?;
+    let (class, mut pod) = (RuntimeClass::of(&class), PodMut::of(pod));
+    let mut spec = pod.spec();
+    if let Some(overhead) = class.overhead().given() {
+        if spec.overhead().is_set() && !spec.read().overhead().same(overhead.pod_fixed()) {
+            return Err(attributes.forbidden(MISMATCH));
+        }
+        spec.overhead().copy_from(overhead.pod_fixed());
+    }
+    let Some(scheduling) = class.scheduling().given() else { return Ok(()) };
+    for (key, value) in scheduling.node_selector() {
+        if let Some(own) = spec.read().node_selector().get(key).opt().filter(|own| value != *own) {
+            let why = format!(
+                "conflict: runtimeClass.scheduling.nodeSelector[{key}] = {value}; pod.spec.nodeSelector[{key}] = {own}"
+            );
+            return Err(attributes.forbidden(&why));
+        }
+        spec.node_selector().insert(key, value.get());
+    }
+    let all: Vec<Toleration<'_>> = spec.read().tolerations().iter().chain(scheduling.tolerations()).collect();
+    let needed = without_redundant(&all);
+    spec.tolerations().set_json(needed.into());
+    Ok(())
+}
+
+/// Checks the overhead after all mutations. Quotas count it, so a pod must not choose it.
+pub(super) fn validate(attributes: &Attributes<'_>, pod: &Value, _: Option<&Value>) -> Result<()> {
+    if !attributes.creates() {
+        return Ok(());
+    }
+    let (class, own) = (class_of(attributes, Pod::of(pod))?, Pod::of(pod).spec().overhead());
+    match RuntimeClass::of(&class).overhead().given() {
+        Some(overhead) if !own.same(overhead.pod_fixed()) => Err(attributes.forbidden(MISMATCH)),
+        None if own.is_set() => Err(attributes
+            .forbidden("pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead")),
+        _ => Ok(()),
+    }
+}
+
+/// Leaves out each toleration that another one includes. Of equal ones, the first stays.
+fn without_redundant(all: &[Toleration<'_>]) -> Vec<Value> {
+    let is_redundant = |index: usize, own: Toleration<'_>| {
+        let replaces = |(at, other): (usize, &Toleration<'_>)| {
+            includes(*other, own) && (at < index || !includes(own, *other))
+        };
+        all.len() <= COMPARED_MAX && all.iter().enumerate().any(replaces)
+    };
+    all.iter()
+        .enumerate()
+        .filter(|(index, own)| !is_redundant(*index, **own))
+        .map(|(_, own)| own.json().clone())
+        .collect()
+}
+
+/// Whether a toleration tolerates all taints that another one does, for at least as long.
+fn includes(wide: Toleration<'_>, narrow: Toleration<'_>) -> bool {
+    let any_value = wide.operator() == "Exists";
+    let seconds = |own: Toleration<'_>| own.toleration_seconds().opt().unwrap_or(i64::MAX);
+    (wide.key() == narrow.key() || (wide.key().is_empty() && any_value))
+        && (wide.effect().is_empty() || wide.effect() == narrow.effect())
+        && (any_value || (wide.operator() == narrow.operator() && wide.value() == narrow.value()))
+        && seconds(wide) >= seconds(narrow)
+}

@@ -1,0 +1,191 @@
+//! `PodSecurity`: restricts the pods of a namespace to the security levels in its labels.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kube_model::{
+    api::{
+        apps_v1::Deployment,
+        batch_v1::CronJob,
+        core_v1::{Namespace, Pod, PodTemplate, PodTemplateSpec},
+    },
+    status::{Cause, Result, Status},
+    view::View,
+};
+use serde_json::Value;
+
+use crate::{
+    admission::attributes::Attributes,
+    cluster::BuiltIn,
+    pod_security::{Level, Standard, Version},
+    pods::containers,
+};
+
+const TEMPLATES: BuiltIn = BuiltIn("", "podtemplates");
+const CRON_JOBS: BuiltIn = BuiltIn("batch", "cronjobs");
+/// Pods, and the resources with a template of pods.
+pub(super) const WITH_PODS: [BuiltIn; 9] = [
+    BuiltIn::PODS,
+    TEMPLATES,
+    CRON_JOBS,
+    BuiltIn("", "replicationcontrollers"),
+    BuiltIn("batch", "jobs"),
+    BuiltIn("apps", "deployments"),
+    BuiltIn("apps", "replicasets"),
+    BuiltIn("apps", "daemonsets"),
+    BuiltIn("apps", "statefulsets"),
+];
+
+/// The beginning of the plugin's labels and audit annotations.
+const PREFIX: &str = "pod-security.kubernetes.io/";
+/// Maximum number of existing pods that are checked when a namespace gets another standard, as in Kubernetes.
+const PODS_MAX: usize = 3000;
+
+/// The standards in the labels of a namespace.
+struct Labels {
+    enforce: Standard,
+    audit: Standard,
+    warn: Standard,
+    invalid: Vec<Cause>,
+}
+
+impl Labels {
+    fn of(namespace: &Value) -> Labels {
+        let all = Namespace::of(namespace).metadata().labels();
+        let own: BTreeMap<&str, &str> =
+            all.iter().filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?, value.get()))).collect();
+        let label = |name: &str| own.get(name).copied();
+        let mut invalid = Vec::new();
+        let [enforce, audit, mut warn] = ["enforce", "audit", "warn"].map(|mode| {
+            let mut refuse = |name: &str, why: &str| {
+                invalid.push(Cause::invalid(
+                    format!("metadata.labels[{PREFIX}{name}]"),
+                    &label(name).into(),
+                    why,
+                ));
+            };
+            let level = label(mode).map_or(Some(Level::Privileged), Level::parse).unwrap_or_else(|| {
+                refuse(mode, "must be one of privileged, baseline, restricted");
+                // Such a label can be stored through a subresource. It must not lift the restrictions.
+                if mode == "enforce" { Level::Restricted } else { Level::Privileged }
+            });
+            let name = format!("{mode}-version");
+            let version = label(&name).map_or(Some(Version::Latest), Version::parse).unwrap_or_else(|| {
+                refuse(&name, "must be \"latest\" or \"v1.x\"");
+                Version::Latest
+            });
+            Standard { level, version }
+        });
+        // The author of a deployment would otherwise not learn that its pods will be refused.
+        if label("warn").is_none() && label("enforce").and_then(Level::parse).is_some() {
+            warn.level = enforce.level;
+            if label("warn-version").is_none() {
+                warn.version = enforce.version;
+            }
+        }
+        Labels { enforce, audit, warn, invalid }
+    }
+}
+
+/// Checks the labels of a namespace.
+pub(super) fn check_namespace(
+    attributes: &Attributes<'_>,
+    namespace: &Value,
+    old: Option<&Value>,
+) -> Result<()> {
+    if !attributes.subresource().is_empty() {
+        return Ok(());
+    }
+    let (now, before) = (Labels::of(namespace), old.map(Labels::of));
+    if !now.invalid.is_empty() && before.as_ref().is_none_or(|before| before.invalid != now.invalid) {
+        return Err(Status::invalid(attributes.resource.named_kind(), attributes.name, now.invalid));
+    }
+    let may_be_stricter = |before: Labels| {
+        before.enforce.level < now.enforce.level || before.enforce.version != now.enforce.version
+    };
+    if now.enforce.level != Level::Privileged && before.is_some_and(may_be_stricter) {
+        warn_of_existing_pods(attributes, now.enforce)?;
+    }
+    Ok(())
+}
+
+fn warn_of_existing_pods(attributes: &Attributes<'_>, standard: Standard) -> Result<()> {
+    let (cluster, notes, catalog) = (attributes.cluster, attributes.notes, attributes.cluster.catalog());
+    let resource = catalog.resource("", "v1", "pods").ok_or_else(Status::unknown_path)?;
+    let total = cluster.versions(resource, attributes.name).len();
+    if total > PODS_MAX {
+        notes.warn(&format!(
+            "new PodSecurity enforce level only checked against the first {PODS_MAX} of {total} existing pods"
+        ));
+    }
+    // For each combination of violations: the first pod, and the number of others.
+    let mut groups: BTreeMap<String, (String, usize)> = BTreeMap::new();
+    for pod in cluster.cached_list(resource, attributes.name, PODS_MAX) {
+        let pod = PodTemplateSpec::of(&pod);
+        let titles: Vec<&str> = standard.violations(pod).iter().map(|violation| violation.title).collect();
+        if !titles.is_empty() {
+            groups
+                .entry(titles.join(", "))
+                .and_modify(|(_, others)| *others += 1)
+                .or_insert((pod.metadata().name().to_string(), 0));
+        }
+    }
+    if !groups.is_empty() {
+        notes.warn(&format!(
+            "existing pods in namespace {:?} violate the new PodSecurity enforce level \"{standard}\"",
+            attributes.name
+        ));
+    }
+    let lines = groups.into_iter().map(|(titles, (pod, others))| match others {
+        0 => format!("{pod}: {titles}"),
+        1 => format!("{pod} (and 1 other pod): {titles}"),
+        _ => format!("{pod} (and {others} other pods): {titles}"),
+    });
+    lines.collect::<BTreeSet<String>>().iter().for_each(|line| notes.warn(line));
+    Ok(())
+}
+
+/// Checks a pod or a template against the standards of its namespace.
+pub(super) fn check_pod(attributes: &Attributes<'_>, object: &Value, old: Option<&Value>) -> Result<()> {
+    let is_pod = BuiltIn::PODS.is(attributes.resource);
+    let pod = match attributes.subresource() {
+        // A pod that is older than the labels can be changed, as long as it runs nothing new.
+        "" | "ephemeralcontainers" if is_pod && old.is_none_or(|old| images(old) != images(object)) => {
+            PodTemplateSpec::of(object)
+        }
+        "" if TEMPLATES.is(attributes.resource) => PodTemplate::of(object).template(),
+        "" if CRON_JOBS.is(attributes.resource) => {
+            CronJob::of(object).spec().job_template().spec().template()
+        }
+        // The other kinds have their template at the same place.
+        "" if !is_pod => Deployment::of(object).spec().template(),
+        _ => return Ok(()),
+    };
+    // Without the labels of its namespace, a pod would have no restrictions. It is therefore refused if the
+    // namespace cannot be read.
+    let labels = match attributes.namespace_object() {
+        Err(status) if is_pod => return Err(status),
+        namespace => Labels::of(namespace.unwrap_or(&Value::Null)),
+    };
+    let annotate = |key: &str, value: &str| attributes.notes.annotate(&format!("{PREFIX}{key}"), value);
+    if let Some(why) = labels.audit.objection(pod) {
+        annotate("audit-violations", &format!("would violate {why}"));
+    }
+    // Templates only cause warnings. Their pods are checked when they are created.
+    if is_pod {
+        annotate("enforce-policy", &labels.enforce.to_string());
+        if let Some(why) = labels.enforce.objection(pod) {
+            return Err(attributes.forbidden(&format!("violates {why}")));
+        }
+    }
+    if let Some(why) = labels.warn.objection(pod) {
+        attributes.notes.warn(&format!("would violate {why}"));
+    }
+    Ok(())
+}
+
+/// The names and images of a pod's containers.
+fn images(pod: &Value) -> BTreeSet<(&str, &str)> {
+    containers(Pod::of(pod).spec())
+        .map(|container| (container.name().get(), container.image().get()))
+        .collect()
+}

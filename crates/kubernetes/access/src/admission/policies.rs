@@ -1,0 +1,241 @@
+//! Admission policies. This is what validating and mutating ones have in common: conditions, variables, bindings and
+//! parameters. A policy takes effect through its bindings.
+
+mod binding;
+mod mutating;
+mod validating;
+
+use std::sync::Arc;
+
+use kube_cel::{COST_MAX, Form, Val};
+use kube_model::{
+    api::admissionregistration_v1::ValidatingAdmissionPolicy,
+    status::{Cause, Result, Status},
+    view::{Text, View},
+};
+use serde_json::Value;
+
+use binding::Binding;
+pub(super) use mutating::Mutating;
+pub(super) use validating::Validating;
+
+use super::{
+    attributes::Attributes,
+    compiled::Compiled,
+    expressions::{Conditions, Expression, Facts, Names},
+    matching::{Matcher, Version},
+};
+
+/// What only validating policies have, or only mutating ones.
+pub(super) trait Kind: Sized {
+    const POLICIES: &str;
+    const BINDINGS: &str;
+
+    fn read(policy: &Value, compiler: Compiler) -> Self;
+
+    /// The error for a write that a policy refuses because it or its binding cannot be applied.
+    fn misconfigured(attributes: &Attributes<'_>, subject: &str, why: &str) -> Status;
+}
+
+/// All policies of one kind, with their bindings.
+pub(super) struct Policies<K> {
+    policies: Compiled<Policy<K>>,
+    bindings: Compiled<Binding>,
+}
+
+struct Policy<K> {
+    common: Common,
+    own: K,
+}
+
+struct Common {
+    name: String,
+    fails_open: bool,
+    matcher: Matcher,
+    conditions: Conditions,
+    variables: Vec<(String, Expression)>,
+    /// `apiVersion` and `kind` of the parameters.
+    params: Option<(String, String)>,
+}
+
+/// A policy that applies to a write, with one binding and one parameter object.
+struct Invocation<K> {
+    policy: Arc<Policy<K>>,
+    binding: Arc<Binding>,
+    version: Version,
+    /// Null if the policy has none.
+    params: Value,
+}
+
+/// Compiles the expressions of one policy.
+#[derive(Clone, Copy)]
+pub(super) struct Compiler {
+    has_params: bool,
+}
+
+impl Compiler {
+    fn names(self) -> Vec<(&'static str, Form<'static>)> {
+        std::iter::once(("variables", Form::Any))
+            .chain(self.has_params.then_some(("params", Form::Any)))
+            .collect()
+    }
+
+    /// `others` are additional variables that the expression may use.
+    fn compile(self, source: Text<'_>, others: &[(&'static str, Form<'static>)], kind: &str) -> Expression {
+        Expression::new(source, &[&self.names(), others].concat(), kind)
+    }
+}
+
+impl<K: Kind> Default for Policies<K> {
+    fn default() -> Policies<K> {
+        let read = |policy: &Value| {
+            let common = Common::read(ValidatingAdmissionPolicy::of(policy));
+            Policy { own: K::read(policy, Compiler { has_params: common.params.is_some() }), common }
+        };
+        Policies {
+            policies: Compiled::new(K::POLICIES, read),
+            bindings: Compiled::new(K::BINDINGS, Binding::read),
+        }
+    }
+}
+
+impl<K: Kind> Policies<K> {
+    /// The invocations for a write, and the errors of policies and bindings that cannot be applied, by their names.
+    async fn invocations(
+        &self,
+        attributes: &Attributes<'_>,
+        object: Option<&Value>,
+        old: Option<&Value>,
+    ) -> Result<Vec<Result<Invocation<K>>>> {
+        let (bindings, mut found) = (self.bindings.get(attributes.cluster), Vec::new());
+        if bindings.is_empty() {
+            return Ok(found);
+        }
+        for policy in self.policies.get(attributes.cluster).iter() {
+            let common = &policy.common;
+            let Some(version) = common.matcher.find(attributes, object, old).await? else { continue };
+            let failure = |subject: &str, why: String| {
+                (!common.fails_open).then(|| Err(K::misconfigured(attributes, subject, &why)))
+            };
+            let resource = binding::resource_of_params(attributes, common.params.as_ref());
+            for binding in bindings.iter().filter(|binding| binding.policy == common.name) {
+                let resource = match &resource {
+                    Ok(resource) => resource.as_deref(),
+                    Err(why) => {
+                        found.extend(failure(
+                            &format!("'{}'", common.name),
+                            format!("failed to configure policy: {why}"),
+                        ));
+                        break;
+                    }
+                };
+                if binding.matcher.find(attributes, object, old).await?.is_none() {
+                    continue;
+                }
+                match binding.params(attributes, resource) {
+                    Ok(all) => found.extend(all.into_iter().map(|params| {
+                        Ok(Invocation {
+                            policy: Arc::clone(policy),
+                            binding: Arc::clone(binding),
+                            version: version.clone(),
+                            params,
+                        })
+                    })),
+                    Err(why) => found.extend(failure(
+                        &subject(common, binding),
+                        format!("failed to configure binding: {why}"),
+                    )),
+                }
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// Names a policy with its binding in a message.
+fn subject(policy: &Common, binding: &Binding) -> String {
+    format!("'{}' with binding '{}'", policy.name, binding.name)
+}
+
+/// The error for a write that a policy refuses.
+fn refusal(attributes: &Attributes<'_>, message: &str) -> Status {
+    let mut status = attributes.forbidden(message);
+    if let Some(details) = &mut status.details {
+        details.causes.push(Cause { reason: "", field: String::new(), message: message.to_owned() });
+    }
+    status
+}
+
+impl Common {
+    /// Mutating policies have the same fields.
+    fn read(policy: ValidatingAdmissionPolicy<'_>) -> Common {
+        let (spec, kind) = (policy.spec(), policy.spec().param_kind().given());
+        let compiler = Compiler { has_params: kind.is_some() };
+        let variables = spec
+            .variables()
+            .iter()
+            .map(|own| (own.name().to_string(), compiler.compile(own.expression(), &[], "")));
+        Common {
+            name: policy.metadata().name().to_string(),
+            fails_open: spec.failure_policy() == "Ignore",
+            matcher: Matcher::of_policy(spec.match_constraints()),
+            conditions: Conditions::read(spec.match_conditions(), &compiler.names()),
+            variables: variables.collect(),
+            params: kind.map(|kind| (kind.api_version().to_string(), kind.kind().to_string())),
+        }
+    }
+
+    /// Evaluates `variables`, and calls `work` with everything that expressions may use.
+    fn with<T>(
+        &self,
+        facts: &Facts<'_>,
+        params: &Value,
+        work: impl FnOnce(&mut Evaluation<'_, '_>) -> T,
+    ) -> T {
+        facts.with(params, |given| {
+            let (mut names, mut budget) = (given, COST_MAX);
+            let (mut values, mut failed) = (Vec::new(), Vec::new());
+            for (name, expression) in &self.variables {
+                names.push(("variables", Val::map(values.clone())));
+                match expression.run(&names, &mut budget) {
+                    Ok(value) => values.push((Val::text(name.as_str()), value)),
+                    // It is left out, so only expressions that use it fail.
+                    Err(why) => failed.push((name.as_str(), explained(&failed, expression, why))),
+                }
+                names.pop();
+            }
+            names.push(("variables", Val::map(values)));
+            work(&mut Evaluation { names: &names, budget, failed })
+        })
+    }
+}
+
+/// The evaluation of a policy's expressions for one write.
+struct Evaluation<'n, 'v> {
+    names: &'n Names<'v>,
+    /// The cost that is left.
+    budget: u64,
+    /// The variables that have no value, with the reason.
+    failed: Vec<(&'v str, String)>,
+}
+
+impl<'v> Evaluation<'_, 'v> {
+    fn run<'e>(&mut self, expression: &'e Expression) -> std::result::Result<Val<'e>, String>
+    where
+        'v: 'e,
+    {
+        expression.run(self.names, &mut self.budget).map_err(|why| explained(&self.failed, expression, why))
+    }
+}
+
+/// Replaces the error about a missing variable by the reason why it has no value.
+fn explained(failed: &[(&str, String)], expression: &Expression, why: String) -> String {
+    let is_it = |name: &str| {
+        why.strip_prefix("no such key: ") == Some(name)
+            && expression.source.contains(&format!("variables.{name}"))
+    };
+    match failed.iter().find(|(name, _)| is_it(name)) {
+        Some((name, cause)) => format!("composited variable {name:?} fails to evaluate: {cause}"),
+        None => why,
+    }
+}

@@ -1,0 +1,91 @@
+use std::cell::RefCell;
+
+use kube_model::{request::Target, user::User};
+use serde_json::json;
+
+use super::*;
+use crate::{
+    authorization::{Authorizers, Mode},
+    testing::{Objects, resource, run},
+};
+
+#[derive(Default)]
+struct Noted(RefCell<Vec<String>>);
+
+impl Notes for Noted {
+    fn warn(&self, warning: &str) {
+        self.0.borrow_mut().push(warning.to_owned());
+    }
+
+    fn annotate(&self, key: &str, value: &str) {
+        self.0.borrow_mut().push(format!("{key}: {value}"));
+    }
+}
+
+/// Admits a new pod. Returns it with the notes, or the message of the refusal.
+fn admit(
+    objects: &Objects,
+    disabled: &[&str],
+    spec: Value,
+) -> std::result::Result<(Value, Vec<String>), String> {
+    let disabled: Vec<String> = disabled.iter().map(|name| (*name).to_owned()).collect();
+    let (admission, notes) = (Admission::new(&disabled, true, Arc::default()), Noted::default());
+    let request = Request {
+        cluster: objects,
+        authorizers: &Authorizers::new(Mode::Rbac),
+        notes: &notes,
+        user: &User::anonymous(),
+        target: &Target { namespace: "n".into(), ..Target::default() },
+        resource: resource("", "pods"),
+        operation: Operation::Create,
+        name: "p",
+        dry_run: false,
+        options: &|| Value::Null,
+    };
+    let mut pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": spec});
+    let admitted = run(async {
+        admission.mutate(&request, &mut pod, None).await?;
+        admission.validate(&request, Some(&pod), None).await
+    });
+    admitted.map(|()| (pod, notes.0.take())).map_err(|status| status.message)
+}
+
+#[test]
+fn a_pod_needs_the_labels_of_its_namespace() {
+    let (objects, spec) = (Objects::default(), json!({"hostPID": true}));
+    assert!(admit(&objects, &[], spec.clone()).unwrap_err().contains("not found"));
+    objects.put(
+        "namespaces",
+        json!({"metadata": {"name": "n", "labels": {"pod-security.kubernetes.io/enforce": "baseline"}}}),
+    );
+    assert!(admit(&objects, &[], spec.clone()).unwrap_err().contains("host namespaces"));
+    assert!(
+        objects
+            .steps
+            .lock()
+            .unwrap()
+            .ends_with(&["Plugin(\"PodSecurity\") refused".to_owned(), "Phase refused".to_owned()])
+    );
+    assert_eq!(admit(&objects, &["PodSecurity"], spec).unwrap().0["spec"]["serviceAccountName"], "default");
+}
+
+/// Earlier releases could store such policies.
+#[test]
+fn a_policy_that_cannot_be_read_refuses() {
+    let objects = Objects::default();
+    objects.put("namespaces", json!({"metadata": {"name": "n"}}));
+    let rule = json!({"apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*"], "operations": ["*"]});
+    let constraints = json!({"resourceRules": [rule], "objectSelector": {"matchExpressions": [{"key": "a", "operator": "Near"}]}});
+    let policy = json!({"matchConstraints": constraints, "validations": [{"expression": "1 +"}]});
+    objects.put("validatingadmissionpolicies", json!({"metadata": {"name": "p"}, "spec": policy}));
+    assert!(admit(&objects, &[], json!({})).is_ok());
+    let binding =
+        json!({"metadata": {"name": "b"}, "spec": {"policyName": "p", "validationActions": ["Deny"]}});
+    objects.put("validatingadmissionpolicybindings", binding);
+    assert!(
+        admit(&objects, &[], json!({}))
+            .unwrap_err()
+            .contains("ValidatingAdmissionPolicy 'p' with binding 'b' denied")
+    );
+    assert!(admit(&objects, &[VALIDATING_POLICIES], json!({})).is_ok());
+}

@@ -1,0 +1,220 @@
+//! Calls the webhooks of `MutatingWebhookConfiguration` and `ValidatingWebhookConfiguration`.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use kube_model::{
+    api::admissionregistration_v1::{MutatingWebhook, MutatingWebhookConfiguration, ValidatingWebhook},
+    patches::json_patch,
+    random::new_uid,
+    status::{Result, Status},
+    view::View,
+    webhook::{self, Address},
+};
+use serde_json::Value;
+use telemetry::log;
+
+use super::{
+    attributes::Attributes,
+    compiled::Compiled,
+    expressions::{Conditions, Facts},
+    matching::Matcher,
+    review::{Verdict, denial, question, verdict},
+    rounds::Rounds,
+    versioned::Versioned,
+};
+use crate::{
+    cluster::{Cluster, StepKind},
+    outbound::{self, Outbound},
+};
+
+/// Default timeout of a webhook, in seconds.
+const TIME: i64 = 10;
+
+/// The webhooks of all configurations.
+pub(super) struct Webhooks {
+    outbound: Arc<Outbound>,
+    mutating: Compiled<Vec<Webhook>>,
+    validating: Compiled<Vec<Webhook>>,
+}
+
+/// Identifies a webhook during a write: the name of its configuration, and its position there.
+pub(super) type Key = (String, usize);
+
+#[derive(Debug)]
+struct Webhook {
+    key: Key,
+    name: String,
+    address: Address,
+    matcher: Matcher,
+    conditions: Conditions,
+    /// Whether the write continues if the webhook cannot be called.
+    fails_open: bool,
+    time: Duration,
+    review: Option<&'static str>,
+    has_side_effects: bool,
+    /// Whether the webhook is called again if the object has been changed after its first call.
+    again: bool,
+}
+
+impl Webhooks {
+    pub(super) fn new(outbound: Arc<Outbound>) -> Webhooks {
+        Webhooks {
+            outbound,
+            mutating: Compiled::new("mutatingwebhookconfigurations", Webhook::read_all),
+            validating: Compiled::new("validatingwebhookconfigurations", Webhook::read_all),
+        }
+    }
+
+    pub(super) fn validates_anything(&self, cluster: &dyn Cluster) -> bool {
+        !self.validating.get(cluster).is_empty()
+    }
+
+    /// Calls the mutating webhooks, one after another. `object` is null for a deletion. Returns whether it has changed.
+    pub(super) async fn mutate(
+        &self,
+        attributes: &Attributes<'_>,
+        object: &mut Value,
+        old: Option<&Value>,
+        rounds: &mut Rounds<Key>,
+    ) -> Result<bool> {
+        let mut is_changed = false;
+        rounds.begin(object);
+        for hook in self.mutating.get(attributes.cluster).iter().flat_map(|hooks| hooks.iter()) {
+            if !rounds.has(&hook.key) {
+                continue;
+            }
+            let current = Some(&*object).filter(|object| !object.is_null());
+            let Some(versioned) = hook.wants(attributes, current, old).await? else { continue };
+            if let Some(patch) = self.call(hook, &versioned, true).await?
+                && let Some(other) = versioned.changed(hook.patched(&versioned, &patch)?).await?
+            {
+                (*object, is_changed) = (other, true);
+                rounds.changed();
+            }
+            if hook.again {
+                rounds.again(hook.key.clone());
+            }
+        }
+        rounds.end(object);
+        Ok(is_changed)
+    }
+
+    /// Calls all validating webhooks concurrently.
+    pub(super) async fn validate(
+        &self,
+        attributes: &Attributes<'_>,
+        object: Option<&Value>,
+        old: Option<&Value>,
+    ) -> Result<()> {
+        let (all, mut wanting) = (self.validating.get(attributes.cluster), Vec::new());
+        for hook in all.iter().flat_map(|hooks| hooks.iter()) {
+            wanting.extend(hook.wants(attributes, object, old).await?.map(|versioned| (hook, versioned)));
+        }
+        let verdicts =
+            outbound::concurrently(wanting.iter().map(|(hook, versioned)| self.call(hook, versioned, false)))
+                .await;
+        verdicts.into_iter().try_for_each(|verdict| verdict.map(drop))
+    }
+
+    /// Returns the patch of a webhook that allows the write.
+    async fn call(&self, hook: &Webhook, versioned: &Versioned<'_>, mutating: bool) -> Result<Option<Value>> {
+        let (attributes, begun, name) = (versioned.attributes(), Instant::now(), hook.name.as_str());
+        if attributes.dry_run && hook.has_side_effects {
+            return Err(Status::bad_request(format!("admission webhook {name:?} does not support dry run")));
+        }
+        let answer = self.ask(hook, versioned, &new_uid()?, mutating).await;
+        let has_failed = answer.is_err();
+        let result = match answer {
+            Ok(verdict) => {
+                verdict.warnings.iter().for_each(|warning| attributes.notes.warn(warning));
+                verdict
+                    .annotations
+                    .iter()
+                    .for_each(|(key, value)| attributes.notes.annotate(&format!("{name}/{key}"), value));
+                if verdict.allowed { Ok(verdict.patch) } else { Err(denial(name, &verdict.status)) }
+            }
+            Err(why) if hook.fails_open => {
+                log!(Warn, "ignoring the failure of a webhook", "webhook" => name, "error" => why);
+                Ok(None)
+            }
+            Err(why) => Err(Status::internal(format!("failed calling webhook {name:?}: {why}"))),
+        };
+        let code = result.as_ref().map_or_else(|status| status.code, |_| if has_failed { 500 } else { 200 });
+        attributes.observe(StepKind::Webhook(name, code), mutating, result.is_err(), begun);
+        result
+    }
+
+    async fn ask(
+        &self,
+        hook: &Webhook,
+        versioned: &Versioned<'_>,
+        uid: &str,
+        mutating: bool,
+    ) -> std::result::Result<Verdict, String> {
+        let failed = |why: &str| format!("failed to call webhook: {why}");
+        let review = hook.review.ok_or_else(|| failed("it supports no known version of AdmissionReview"))?;
+        let question = question(versioned, uid, review);
+        let answer =
+            self.outbound.ask(versioned.attributes().cluster, &hook.address, &question, hook.time).await;
+        verdict(&answer.map_err(|why| failed(&why))?, uid, review, mutating)
+            .map_err(|why| format!("received invalid webhook response: {why}"))
+    }
+}
+
+impl Webhook {
+    /// A mutating webhook has all fields of a validating one.
+    fn read_all(configuration: &Value) -> Vec<Webhook> {
+        let configuration = MutatingWebhookConfiguration::of(configuration);
+        let read = |(index, hook): (usize, MutatingWebhook<'_>)| Webhook {
+            key: (configuration.metadata().name().to_string(), index),
+            name: hook.name().to_string(),
+            address: Address::read(hook.client_config().json()),
+            matcher: Matcher::of_webhook(hook.cast::<ValidatingWebhook<'_>>()),
+            conditions: Conditions::read(hook.match_conditions(), &[]),
+            fails_open: hook.failure_policy() == "Ignore",
+            time: Duration::from_secs(
+                hook.timeout_seconds().opt().unwrap_or(TIME).clamp(1, 30).unsigned_abs(),
+            ),
+            review: hook
+                .admission_review_versions()
+                .json()
+                .as_array()
+                .and_then(|versions| webhook::review(versions)),
+            has_side_effects: !hook.side_effects().is_any(&["None", "NoneOnDryRun"]),
+            again: hook.reinvocation_policy() == "IfNeeded",
+        };
+        configuration.webhooks().iter().enumerate().map(read).collect()
+    }
+
+    /// The objects to send to the webhook. `None` if it does not apply to this write.
+    async fn wants<'a>(
+        &self,
+        attributes: &'a Attributes<'a>,
+        object: Option<&'a Value>,
+        old: Option<&'a Value>,
+    ) -> Result<Option<Versioned<'a>>> {
+        let Some(version) = self.matcher.find(attributes, object, old).await? else { return Ok(None) };
+        let versioned = Versioned::new(attributes, version, object, old).await?;
+        if self.conditions.is_empty() {
+            return Ok(Some(versioned));
+        }
+        let hold = self.conditions.hold(&Facts::gather(&versioned).await?, &Value::Null);
+        match hold {
+            Ok(hold) => Ok(hold.then_some(versioned)),
+            Err(_) if self.fails_open => Ok(None),
+            Err(why) => Err(Status::forbidden(attributes.resource.named(), attributes.name, &why)),
+        }
+    }
+
+    /// The object after a patch of this webhook. The failure policy does not excuse a patch that does not fit.
+    fn patched(&self, versioned: &Versioned<'_>, patch: &Value) -> Result<Value> {
+        let mut patched = versioned.object().cloned().ok_or_else(|| {
+            Status::internal(format!("admission webhook {:?} attempted to modify the object, which is not supported for this operation", self.name))
+        })?;
+        json_patch(&mut patched, patch).map_err(Status::internal)?;
+        versioned.completed(patched, &mut Vec::new()).map_err(Status::internal)
+    }
+}

@@ -1,0 +1,293 @@
+//! What is known about a running request, and its lines in the log.
+
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use http::{header, request::Parts};
+use kube_model::{
+    api::meta_v1::PartialObjectMetadataMut,
+    clock::Moment,
+    random::new_uid,
+    request::{Target, Verb},
+    status::{Result, Status},
+    user::{User, user_info},
+    view::ViewMut,
+};
+use serde_json::{Map, Value, json};
+
+use super::{
+    Audit,
+    policy::{Level, Stage, Treatment},
+};
+use crate::authorization::Decision;
+
+/// The status code that is logged for a request without a response. As after a timeout, its write may have
+/// been stored.
+const ABANDONED: u16 = 504;
+/// Longest name from a request body that is logged, in characters. The name has not been validated yet.
+const NAME_MAX: usize = 1024;
+/// Subresources whose responses are streams.
+const STREAMS: [&str; 5] = ["attach", "exec", "log", "portforward", "proxy"];
+
+/// The record of a request. Its last line is written when its last clone is dropped. So requests are also logged
+/// if their client disconnects, perhaps after its write.
+#[derive(Clone, Debug)]
+pub struct Record(Arc<Request>);
+
+#[derive(Debug)]
+struct Request {
+    audit: Arc<Audit>,
+    id: String,
+    target: Target,
+    /// The fields that all its events have.
+    common: Value,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    treatment: Treatment,
+    /// `None` until the request is authenticated.
+    user: Option<Value>,
+    impersonated: Option<Value>,
+    /// The name in the body of a creation.
+    name: Option<String>,
+    annotations: BTreeMap<String, String>,
+    sent: Option<Value>,
+    answered: Option<Value>,
+    status: Value,
+}
+
+impl Record {
+    /// Starts the record of a request from the address `remote`.
+    ///
+    /// # Errors
+    /// When the system has no random numbers.
+    pub fn begin(audit: &Arc<Audit>, parts: &Parts, remote: &str, target: &Target) -> Result<Record> {
+        let (id, agent) = (new_uid()?, parts.headers.get(header::USER_AGENT));
+        let common = json!({
+            "kind": "Event", "apiVersion": "audit.k8s.io/v1", "auditID": id, "verb": target.verb.as_str(), "requestURI": parts.uri.to_string(),
+            "sourceIPs": sources(parts, remote), "userAgent": agent.and_then(|agent| agent.to_str().ok()).unwrap_or_default(),
+            "requestReceivedTimestamp": Moment::now().micro_text(),
+        });
+        let state = Mutex::new(State {
+            // If authentication fails, the policy applies to a user without a name.
+            treatment: audit.policy.treatment(&User::default(), target),
+            user: None,
+            impersonated: None,
+            name: None,
+            annotations: BTreeMap::new(),
+            sent: None,
+            answered: None,
+            status: json!({"metadata": {}, "code": ABANDONED}),
+        });
+        Ok(Record(Arc::new(Request { audit: Arc::clone(audit), id, target: target.clone(), common, state })))
+    }
+
+    /// The value of the header `Audit-Id`.
+    pub fn id(&self) -> &str {
+        &self.0.id
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Logs the receipt of the request. This user decides the level: otherwise users could hide by impersonating one
+    /// who is not logged.
+    ///
+    /// # Errors
+    /// `InternalError` in strict mode, if the line cannot be written.
+    pub fn authenticated(&self, user: &User) -> Result<()> {
+        let mut state = self.state();
+        (state.treatment, state.user) =
+            (self.0.audit.policy.treatment(user, &self.0.target), Some(user_info(user)));
+        match self.0.log(&state, Stage::RequestReceived) || !self.0.audit.strict {
+            true => Ok(()),
+            false => Err(Status::internal("failed to store audit event")),
+        }
+    }
+
+    /// Records the user whose rights apply instead.
+    pub fn impersonates(&self, user: &User) {
+        self.state().impersonated = Some(user_info(user));
+    }
+
+    /// Records the decision of authorization.
+    pub fn decided(&self, decision: &Decision) {
+        let word = if matches!(decision, Decision::Allow(_)) { "allow" } else { "forbid" };
+        self.annotate("authorization.k8s.io/decision", word);
+        self.annotate("authorization.k8s.io/reason", decision.reason());
+    }
+
+    /// Adds an annotation. The first value of a key stays.
+    pub fn annotate(&self, key: &str, value: &str) {
+        let mut state = self.state();
+        if state.treatment.level > Level::None {
+            state.annotations.entry(key.to_owned()).or_insert_with(|| value.to_owned());
+        }
+    }
+
+    /// Records the name of a new object, which is not in the path.
+    pub fn name(&self, name: &str) {
+        if self.0.target.name.is_empty() && !name.is_empty() {
+            self.state().name = Some(name.chars().take(NAME_MAX).collect());
+        }
+    }
+
+    /// Records the request body, if the policy selects it.
+    pub fn sent(&self, body: impl FnOnce() -> Value) {
+        let treatment = self.state().treatment;
+        if treatment.level >= Level::Request {
+            self.state().sent = Some(shown(body(), treatment));
+        }
+    }
+
+    /// Whether the policy selects the response body.
+    pub fn wants_answer(&self) -> bool {
+        self.state().treatment.level >= Level::RequestResponse
+    }
+
+    /// Records the response body, if the policy selects it.
+    pub fn answered(&self, body: &Value) {
+        let treatment = self.state().treatment;
+        if treatment.level >= Level::RequestResponse {
+            self.state().answered = Some(shown(body.clone(), treatment));
+        }
+    }
+
+    /// Records why the request has failed.
+    pub fn refused(&self, status: &Status) {
+        self.answered(&status.to_json());
+        let mut state = self.state();
+        state.status = json!({"metadata": {}, "status": "Failure", "reason": status.reason});
+        // Other messages can quote the body.
+        if state.treatment.level >= Level::Request || state.user.is_none() {
+            state.status["message"] = status.message.as_str().into();
+        }
+    }
+
+    /// Records that the head of the response is sent.
+    pub fn responds(&self, code: u16) {
+        let (mut state, target) = (self.state(), &self.0.target);
+        state.status["code"] = code.into();
+        if state.user.is_none()
+            || target.verb == Verb::Watch
+            || STREAMS.contains(&target.subresource.as_str())
+        {
+            self.0.log(&state, Stage::ResponseStarted);
+        }
+    }
+}
+
+impl Drop for Request {
+    fn drop(&mut self) {
+        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        // As in Kubernetes, a request that is not authenticated has only the stage `ResponseStarted`.
+        if state.user.is_some() {
+            self.log(&state, Stage::ResponseComplete);
+        }
+    }
+}
+
+impl Request {
+    /// Writes the line of a stage, if the policy selects it. Returns false if that has failed.
+    fn log(&self, state: &State, stage: Stage) -> bool {
+        if !state.treatment.logs(stage) {
+            return true;
+        }
+        let mut event = self.common.clone();
+        event["level"] = state.treatment.level.name().into();
+        event["stage"] = stage.name().into();
+        event["stageTimestamp"] = Moment::now().micro_text().into();
+        event["user"] = state.user.clone().unwrap_or_else(|| json!({}));
+        let annotations = (!state.annotations.is_empty()).then(|| json!(state.annotations));
+        for (name, value) in [
+            ("objectRef", self.target.is_resource.then(|| reference(&self.target, state.name.as_ref()))),
+            ("impersonatedUser", state.impersonated.clone()),
+            ("responseStatus", (stage != Stage::RequestReceived).then(|| state.status.clone())),
+            ("requestObject", state.sent.clone()),
+            ("responseObject", state.answered.clone()),
+            ("annotations", annotations),
+        ] {
+            if let Some(value) = value {
+                event[name] = value;
+            }
+        }
+        self.audit.log.write(&format!("{event}\n"))
+    }
+}
+
+/// A body as the policy wants it. It can be an object, a list or a table.
+fn shown(mut body: Value, treatment: Treatment) -> Value {
+    fn omit(object: &mut Value) {
+        if object.is_object() {
+            PartialObjectMetadataMut::of(object).metadata().managed_fields().clear();
+        }
+    }
+    if treatment.omits_managed_fields {
+        omit(&mut body);
+        body.get_mut("items").and_then(Value::as_array_mut).into_iter().flatten().for_each(omit);
+        let rows = body.get_mut("rows").and_then(Value::as_array_mut).into_iter().flatten();
+        rows.filter_map(|row| row.get_mut("object")).for_each(omit);
+    }
+    body
+}
+
+/// The addresses that proxies have reported, followed by that of the connection. Only the last one is certain.
+fn sources(parts: &Parts, remote: &str) -> Vec<IpAddr> {
+    let header =
+        |name: &str| parts.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let address = |text: &str| text.trim().parse::<IpAddr>().ok();
+    let mut sources: Vec<IpAddr> = header("x-forwarded-for").split(',').map_while(address).collect();
+    sources.extend(address(header("x-real-ip")).filter(|real| !sources.contains(real)));
+    let own = address(remote.rsplit_once(':').map_or("", |(host, _)| host).trim_matches(['[', ']']));
+    sources.extend(own.filter(|own| sources.last() != Some(own)));
+    sources
+}
+
+fn reference(target: &Target, name: Option<&String>) -> Value {
+    let parts = [
+        ("resource", &target.resource),
+        ("namespace", &target.namespace),
+        ("name", name.unwrap_or(&target.name)),
+        ("apiGroup", &target.group),
+        ("apiVersion", &target.version),
+        ("subresource", &target.subresource),
+    ];
+    let given = parts.into_iter().filter(|(_, text)| !text.is_empty());
+    Value::Object(given.map(|(name, text)| (name.to_owned(), text.as_str().into())).collect::<Map<_, _>>())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use kube_model::query::Query;
+
+    use super::*;
+    use crate::audit::AuditSettings;
+
+    #[test]
+    fn an_abandoned_request_is_recorded() {
+        let dir = tempfile::tempdir().unwrap();
+        let (policy, log) = (dir.path().join("policy"), dir.path().join("log"));
+        let rules = "[{level: Metadata, omitStages: [RequestReceived]}]";
+        fs::write(&policy, format!("{{kind: Policy, apiVersion: audit.k8s.io/v1, rules: {rules}}}")).unwrap();
+        let settings = AuditSettings { policy: Some(policy), log: Some(log.clone()), ..Default::default() };
+        let audit = Arc::new(Audit::open(&settings).unwrap().unwrap());
+        let (parts, ()) =
+            http::Request::delete("/api/v1/namespaces/a/secrets/s").body(()).unwrap().into_parts();
+        let target = Target::read(&parts.method, parts.uri.path(), &Query::default());
+        Record::begin(&audit, &parts, "127.0.0.1:5", &target)
+            .unwrap()
+            .authenticated(&User::anonymous())
+            .unwrap();
+        let line: Value = serde_json::from_str(&fs::read_to_string(log).unwrap()).unwrap();
+        assert_eq!((&line["verb"], &line["responseStatus"]["code"]), (&json!("delete"), &json!(ABANDONED)));
+        assert_eq!((&line["objectRef"]["name"], &line["sourceIPs"]), (&json!("s"), &json!(["127.0.0.1"])));
+    }
+}

@@ -1,0 +1,199 @@
+//! Authentication: the user of a request, by client certificate or by a chain of authenticators of tokens.
+
+mod claims;
+mod keys;
+mod service_accounts;
+mod token_file;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use http::{HeaderMap, header};
+use kube_model::{
+    api::authentication_v1::TokenReview,
+    status::{Result, Status},
+    user::{User, user_info},
+    view::View,
+};
+use serde_json::{Value, json};
+use tls::der::Names;
+
+pub use service_accounts::{AccountSettings, ServiceAccounts};
+pub use token_file::TokenFile;
+
+use crate::{
+    cluster::{Cluster, Pending},
+    subjects::authenticated,
+    words::owned,
+};
+
+/// Tells audits which credential a user has shown.
+const CREDENTIAL: &str = "authentication.kubernetes.io/credential-id";
+
+/// What a connection has shown in its handshake.
+#[derive(Clone, Copy, Debug)]
+pub enum ClientCertificate<'a> {
+    /// No certificate.
+    Absent,
+    /// One that has expired, or is of another authority.
+    Invalid,
+    /// One that is valid now, with its names.
+    Valid(&'a Names),
+}
+
+/// The user of a token, and those of the requested audiences that the token is valid for.
+struct Identity {
+    user: User,
+    audiences: Vec<String>,
+}
+
+/// Knows one kind of bearer tokens.
+trait TokenAuthenticator: Send + Sync {
+    /// `None` for a token that it does not know, or that is valid for none of the audiences.
+    fn identify<'a>(
+        &'a self,
+        cluster: &'a dyn Cluster,
+        token: &'a str,
+        audiences: &'a [String],
+    ) -> Pending<'a, Option<Identity>>;
+}
+
+/// The authenticators of a server.
+pub struct Authenticators {
+    /// In the order in which they are asked.
+    of_tokens: Vec<Arc<dyn TokenAuthenticator>>,
+    allows_anonymous: bool,
+    /// Issues tokens of service accounts.
+    pub accounts: Arc<ServiceAccounts>,
+}
+
+impl Authenticators {
+    /// `allows_anonymous` says whether requests without credentials have a user.
+    pub fn new(mut file: TokenFile, accounts: ServiceAccounts, allows_anonymous: bool) -> Authenticators {
+        file.audiences = accounts.audiences().to_vec();
+        let accounts = Arc::new(accounts);
+        let of_tokens: Vec<Arc<dyn TokenAuthenticator>> =
+            vec![Arc::new(file), Arc::<ServiceAccounts>::clone(&accounts)];
+        Authenticators { of_tokens, allows_anonymous, accounts }
+    }
+
+    /// The user of a request. A valid certificate takes precedence over a token.
+    ///
+    /// # Errors
+    /// `Unauthorized` if all credentials are invalid, and without credentials if anonymous requests are disabled.
+    pub async fn authenticate(
+        &self,
+        cluster: &dyn Cluster,
+        certificate: ClientCertificate<'_>,
+        headers: &HeaderMap,
+    ) -> Result<User> {
+        if let ClientCertificate::Valid(names) = certificate
+            && let Some(user) = user_of(names)
+        {
+            return Ok(user);
+        }
+        let user = match (bearer(headers), certificate) {
+            (Some(token), _) => {
+                self.identify(cluster, token, self.accounts.audiences()).await?.map(|known| known.user)
+            }
+            (None, ClientCertificate::Invalid) => None,
+            (None, _) => self.allows_anonymous.then(User::anonymous),
+        };
+        user.ok_or_else(Status::unauthorized)
+    }
+
+    /// The status of a `TokenReview`.
+    ///
+    /// # Errors
+    /// When the objects that a token is bound to cannot be read.
+    pub async fn review(&self, cluster: &dyn Cluster, review: &Value) -> Result<Value> {
+        let spec = TokenReview::of(review).spec();
+        let wanted = owned(spec.audiences());
+        let wanted = if wanted.is_empty() { self.accounts.audiences() } else { &wanted };
+        Ok(match self.identify(cluster, spec.token().get(), wanted).await? {
+            Some(known) => {
+                json!({"authenticated": true, "user": user_info(&known.user), "audiences": known.audiences})
+            }
+            None => {
+                json!({"user": {}, "error": "the token is unknown, has expired, or is for other audiences"})
+            }
+        })
+    }
+
+    async fn identify(
+        &self,
+        cluster: &dyn Cluster,
+        token: &str,
+        audiences: &[String],
+    ) -> Result<Option<Identity>> {
+        for authenticator in &self.of_tokens {
+            if let Some(Identity { user, audiences }) =
+                authenticator.identify(cluster, token, audiences).await?
+            {
+                return Ok(Some(Identity { user: authenticated(user), audiences }));
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn user_of(names: &Names) -> Option<User> {
+    let name = names.common_name.clone().filter(|name| !name.is_empty())?;
+    let hash: String = names.hash.iter().map(|byte| format!("{byte:02x}")).collect();
+    let extra = BTreeMap::from([(CREDENTIAL.to_owned(), vec![format!("X509SHA256={hash}")])]);
+    Some(authenticated(User { name, groups: names.organizations.clone(), extra, ..User::default() }))
+}
+
+fn bearer(headers: &HeaderMap) -> Option<&str> {
+    let (scheme, token) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then_some(token.trim()).filter(|token| !token.is_empty())
+}
+
+/// Secrets are compared by their hashes, so that the response time does not show how much of one was correct.
+fn hash(secret: &[u8]) -> Vec<u8> {
+    ring::digest::digest(&ring::digest::SHA256, secret).as_ref().to_vec()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        subjects::MASTERS,
+        testing::{Objects, run},
+    };
+
+    pub(super) fn account_settings() -> AccountSettings {
+        let issuers = vec!["https://issuer".to_owned()];
+        AccountSettings { audiences: issuers.clone(), issuers, ..AccountSettings::default() }
+    }
+
+    #[test]
+    fn certificates_come_before_tokens() {
+        let dir = tempfile::tempdir().unwrap();
+        let user = |allows_anonymous: bool, certificate: ClientCertificate<'_>, token: &str| {
+            let file = TokenFile::parse("s3cret,jane,7,\"dev,ops\"").unwrap();
+            let accounts = ServiceAccounts::open(dir.path(), &account_settings()).unwrap();
+            let headers =
+                HeaderMap::from_iter([(header::AUTHORIZATION, format!("Bearer {token}").parse().unwrap())]);
+            let all = Authenticators::new(file, accounts, allows_anonymous);
+            let user = run(all.authenticate(&Objects::default(), certificate, &headers));
+            user.map(|user| format!("{} {}", user.name, user.groups.join(" "))).map_err(|status| status.code)
+        };
+        let names = Names {
+            common_name: Some("admin".into()),
+            organizations: vec![MASTERS.into()],
+            ..Default::default()
+        };
+        let (absent, invalid) = (ClientCertificate::Absent, ClientCertificate::Invalid);
+        assert_eq!(user(true, absent, "s3cret").unwrap(), "jane dev ops system:authenticated");
+        assert_eq!(user(true, invalid, "s3cret").unwrap(), "jane dev ops system:authenticated");
+        assert_eq!(
+            user(true, ClientCertificate::Valid(&names), "wrong").unwrap(),
+            "admin system:masters system:authenticated"
+        );
+        assert_eq!(user(true, absent, "").unwrap(), "system:anonymous system:unauthenticated");
+        assert_eq!(
+            [user(true, absent, "wrong"), user(false, absent, ""), user(true, invalid, "")],
+            [Err(401), Err(401), Err(401)]
+        );
+    }
+}

@@ -1,0 +1,123 @@
+//! The claims in a token of a service account.
+
+use kube_model::{api::meta_v1::PartialObjectMetadata, view::View};
+use serde_json::{Value, json};
+
+use crate::{cluster::BuiltIn, subjects::account_name};
+
+/// How long a token is valid before and after its times, and after the deletion time of its account or bound object, in
+/// seconds. Clocks differ. The value is that of Kubernetes.
+pub(super) const LEEWAY: i64 = 60;
+/// The issuer of tokens that a controller manager writes into secrets, and the prefix of their claims.
+pub(super) const LEGACY: &str = "kubernetes/serviceaccount";
+pub(super) const LEGACY_CLAIMS: &str = "kubernetes.io/serviceaccount/";
+
+/// The kinds that a token can be bound to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Bound {
+    Pod,
+    Secret,
+    Node,
+}
+
+impl Bound {
+    pub(super) const ALL: [Bound; 3] = [Bound::Pod, Bound::Secret, Bound::Node];
+
+    pub(super) fn resource(self) -> BuiltIn {
+        match self {
+            Bound::Pod => BuiltIn::PODS,
+            Bound::Secret => BuiltIn::SECRETS,
+            Bound::Node => BuiltIn::NODES,
+        }
+    }
+
+    pub(super) fn kind(self) -> &'static str {
+        match self {
+            Bound::Pod => "Pod",
+            Bound::Secret => "Secret",
+            Bound::Node => "Node",
+        }
+    }
+
+    /// The name of its claim.
+    pub(super) fn claim(self) -> String {
+        self.kind().to_ascii_lowercase()
+    }
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Reference {
+    pub(super) name: String,
+    pub(super) uid: String,
+}
+
+impl Reference {
+    pub(super) fn of(object: &Value) -> Reference {
+        let metadata = PartialObjectMetadata::of(object).metadata();
+        Reference { name: metadata.name().get().to_owned(), uid: metadata.uid().get().to_owned() }
+    }
+
+    fn read(claim: &Value) -> Reference {
+        Reference { name: text(&claim["name"]), uid: text(&claim["uid"]) }
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        json!({"name": self.name, "uid": self.uid})
+    }
+}
+
+fn text(claim: &Value) -> String {
+    claim.as_str().unwrap_or_default().to_owned()
+}
+
+/// What a token with a valid signature says.
+#[derive(Debug, PartialEq)]
+pub(super) struct Claims {
+    pub(super) namespace: String,
+    pub(super) account: Reference,
+    pub(super) bound: Vec<(Bound, Reference)>,
+    pub(super) id: String,
+    /// For a token without an expiry: the secret that must still contain it.
+    pub(super) secret: Option<String>,
+    /// Those of the requested audiences that the token is valid for.
+    pub(super) audiences: Vec<String>,
+}
+
+impl Claims {
+    /// `None` if the token is not valid at this time, or for none of the audiences.
+    pub(super) fn read(claims: &Value, audiences: &[String], now: i64) -> Option<Claims> {
+        let is_for = |audience: &&String| match &claims["aud"] {
+            Value::Array(list) => list.iter().any(|meant| *meant == ***audience),
+            one => *one == ***audience,
+        };
+        let audiences: Vec<String> = audiences.iter().filter(is_for).cloned().collect();
+        let is_current = claims["nbf"].as_i64()? <= now + LEEWAY && now - LEEWAY <= claims["exp"].as_i64()?;
+        let about = &claims["kubernetes.io"];
+        let bound =
+            Bound::ALL.into_iter().filter_map(|kind| Some((kind, Reference::read(about.get(kind.claim())?))));
+        (is_current && !audiences.is_empty()).then(|| Claims {
+            namespace: text(&about["namespace"]),
+            account: Reference::read(&about["serviceaccount"]),
+            bound: bound.collect(),
+            id: text(&claims["jti"]),
+            secret: None,
+            audiences,
+        })
+    }
+
+    /// Reads a token from a secret. It names no audiences, and is valid for these.
+    pub(super) fn legacy(claims: &Value, audiences: Vec<String>) -> Option<Claims> {
+        let claim = |name: &str| claims[format!("{LEGACY_CLAIMS}{name}")].as_str().map(str::to_owned);
+        let (namespace, secret) = (claim("namespace")?, claim("secret.name")?);
+        let account = Reference { name: claim("service-account.name")?, uid: claim("service-account.uid")? };
+        let fits = claims["sub"] == account_name(&namespace, &account.name) && !audiences.is_empty();
+        fits.then_some(Claims {
+            namespace,
+            account,
+            bound: Vec::new(),
+            id: String::new(),
+            secret: Some(secret),
+            audiences,
+        })
+    }
+}

@@ -1,0 +1,277 @@
+//! Tokens of service accounts. They are valid only while the account and the object that they are bound to exist.
+
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use kube_model::{
+    api::{
+        authentication_v1::{BoundObjectReference, TokenRequest},
+        core_v1::{Pod, Secret, ServiceAccount},
+        meta_v1::PartialObjectMetadata,
+    },
+    clock::Moment,
+    random::new_uid,
+    status::{Cause, Named, Result, Status},
+    view::View,
+};
+use serde_json::{Value, json};
+
+use super::{
+    CREDENTIAL, Identity, TokenAuthenticator,
+    claims::{Bound, Claims, LEEWAY, LEGACY, Reference},
+    hash,
+    keys::{PublicKey, Signer, public_keys},
+};
+use crate::{
+    cluster::{BuiltIn, Cluster, Pending},
+    files::FileError,
+    subjects::{account_name, account_user},
+    words::owned,
+};
+
+/// Lifetime of a token in seconds: the default, and the limits for requests.
+const TIME: i64 = 3600;
+const TIME_MIN: i64 = 600;
+const TIME_MAX: i64 = 1 << 32;
+
+/// The flags for tokens of service accounts.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AccountSettings {
+    /// `--service-account-issuer`: the first one issues tokens; tokens of all of them are accepted.
+    pub issuers: Vec<String>,
+    /// `--api-audiences`: a token must be valid for one of them.
+    pub audiences: Vec<String>,
+    /// `--service-account-signing-key-file`; without it the server creates a key.
+    pub signing_key: Option<PathBuf>,
+    /// `--service-account-key-file`: additional keys whose tokens are accepted.
+    pub public_keys: Vec<PathBuf>,
+    /// `--service-account-max-token-expiration`; zero for no limit.
+    pub lifetime_max: Duration,
+}
+
+/// Signs and verifies tokens.
+pub struct ServiceAccounts {
+    signer: Signer,
+    /// Keys whose signatures are accepted.
+    known: Vec<PublicKey>,
+    settings: AccountSettings,
+}
+
+impl ServiceAccounts {
+    /// Without a signing key in the settings, uses the one in `dir`, which is created if necessary.
+    ///
+    /// # Errors
+    /// When a file has no key that can be used.
+    pub fn open(dir: &Path, settings: &AccountSettings) -> std::result::Result<ServiceAccounts, FileError> {
+        let signer = match &settings.signing_key {
+            Some(path) => Signer::read(path)?,
+            None => Signer::own(&dir.join("service-accounts.key"))?,
+        };
+        let mut known = vec![signer.public()];
+        for path in &settings.public_keys {
+            known.extend(public_keys(path)?);
+        }
+        Ok(ServiceAccounts { signer, known, settings: settings.clone() })
+    }
+
+    /// The audiences of this server.
+    pub(super) fn audiences(&self) -> &[String] {
+        &self.settings.audiences
+    }
+
+    /// Answers a `TokenRequest` for an account.
+    ///
+    /// # Errors
+    /// When the lifetime is out of range, or the token cannot be bound to the requested object.
+    pub async fn issue(&self, cluster: &dyn Cluster, account: &Value, request: &Value) -> Result<Value> {
+        let bound = match TokenRequest::of(request).spec().bound_object_ref().given() {
+            Some(wanted) => bind(cluster, ServiceAccount::of(account), wanted).await?,
+            None => Vec::new(),
+        };
+        self.answer(account, request, &bound)
+    }
+
+    fn answer(&self, account: &Value, request: &Value, bound: &[(Bound, Reference)]) -> Result<Value> {
+        let (spec, now) = (TokenRequest::of(request).spec(), Moment::now().seconds);
+        let seconds = self.lifetime(spec.expiration_seconds().get())?;
+        let audiences =
+            if spec.audiences().is_empty() { self.audiences().to_vec() } else { owned(spec.audiences()) };
+        let (namespace, own) =
+            (ServiceAccount::of(account).metadata().namespace().get(), Reference::of(account));
+        let mut about = json!({"namespace": namespace, "serviceaccount": own.to_json()});
+        for (kind, reference) in bound {
+            about[kind.claim()] = reference.to_json();
+        }
+        let claims = json!({
+            "iss": self.settings.issuers.first(), "aud": audiences, "iat": now, "nbf": now, "exp": now + seconds,
+            "jti": new_uid()?, "sub": account_name(namespace, &own.name), "kubernetes.io": about,
+        });
+        let ends = Moment { seconds: now + seconds, nanos: 0 }.text();
+        let mut answer = request.clone();
+        (answer["kind"], answer["apiVersion"]) = ("TokenRequest".into(), "authentication.k8s.io/v1".into());
+        (answer["metadata"]["name"], answer["metadata"]["namespace"]) = (own.name.into(), namespace.into());
+        answer["spec"] = json!({"audiences": audiences, "expirationSeconds": seconds, "boundObjectRef": spec.bound_object_ref().json()});
+        answer["status"] = json!({"token": self.sign(&claims)?, "expirationTimestamp": ends});
+        Ok(answer)
+    }
+
+    /// The lifetime of a new token, in seconds. Zero asks for the default.
+    fn lifetime(&self, asked: i64) -> Result<i64> {
+        let why = match if asked == 0 { TIME } else { asked } {
+            ..TIME_MIN => "may not specify a duration less than 10 minutes",
+            seconds @ TIME_MIN..=TIME_MAX => {
+                let most = i64::try_from(self.settings.lifetime_max.as_secs()).ok().filter(|most| *most > 0);
+                return Ok(seconds.min(most.unwrap_or(TIME_MAX)));
+            }
+            _ => "may not specify a duration larger than 2^32 seconds",
+        };
+        let cause = Cause::invalid("spec.expirationSeconds", &asked.into(), why);
+        Err(Status::invalid(Named { group: "authentication.k8s.io", kind: "TokenRequest" }, "", vec![cause]))
+    }
+
+    fn sign(&self, claims: &Value) -> Result<String> {
+        let header = json!({"alg": self.signer.algorithm().name(), "typ": "JWT"});
+        let text = [&header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+        let signature = self.signer.sign(text.as_bytes());
+        let signature = signature.ok_or_else(|| Status::internal("the token cannot be signed"))?;
+        Ok(format!("{text}.{}", URL_SAFE_NO_PAD.encode(signature)))
+    }
+
+    /// Verifies a token. Returns `None` if it is invalid, expired, or for other audiences.
+    fn read(&self, token: &str, audiences: &[String], now: i64) -> Option<Claims> {
+        let (signed, signature) = token.rsplit_once('.')?;
+        let (header, claims) = signed.split_once('.')?;
+        let part = |text: &str| serde_json::from_slice::<Value>(&URL_SAFE_NO_PAD.decode(text).ok()?).ok();
+        let (header, signature) = (part(header)?, URL_SAFE_NO_PAD.decode(signature).ok()?);
+        let algorithm = header["alg"].as_str()?;
+        if !self.known.iter().any(|key| key.has_signed(algorithm, signed.as_bytes(), &signature)) {
+            return None;
+        }
+        let claims = part(claims)?;
+        match claims["iss"].as_str()? {
+            LEGACY => Claims::legacy(
+                &claims,
+                audiences.iter().filter(|own| self.audiences().contains(own)).cloned().collect(),
+            ),
+            issuer if self.settings.issuers.iter().any(|known| known == issuer) => {
+                Claims::read(&claims, audiences, now)
+            }
+            _ => None,
+        }
+    }
+}
+
+impl TokenAuthenticator for ServiceAccounts {
+    fn identify<'a>(
+        &'a self,
+        cluster: &'a dyn Cluster,
+        token: &'a str,
+        audiences: &'a [String],
+    ) -> Pending<'a, Option<Identity>> {
+        Box::pin(async move {
+            match self.read(token, audiences, Moment::now().seconds) {
+                Some(claims) if is_backed(cluster, &claims, token).await? => Ok(Some(identity(claims))),
+                _ => Ok(None),
+            }
+        })
+    }
+}
+
+/// Whether the objects that a token depends on still exist.
+async fn is_backed(cluster: &dyn Cluster, claims: &Claims, token: &str) -> Result<bool> {
+    let (namespace, now) = (claims.namespace.as_str(), Moment::now().seconds);
+    if let Some(name) = &claims.secret
+        && BuiltIn::SECRETS.find(cluster, (namespace, name), &|secret| holds(secret, token)).await?.is_none()
+    {
+        return Ok(false);
+    }
+    // The node of a bound pod is only informative, and can be deleted before the pod.
+    let has_pod = claims.bound.iter().any(|(kind, _)| *kind == Bound::Pod);
+    let bound = claims.bound.iter().filter(|(kind, _)| *kind != Bound::Node || !has_pod);
+    for (resource, wanted) in bound
+        .map(|(kind, wanted)| (kind.resource(), wanted))
+        .chain([(BuiltIn::SERVICE_ACCOUNTS, &claims.account)])
+    {
+        let is_it = |object: &Value| Reference::of(object) == *wanted && !is_over(object, now);
+        if resource.find(cluster, (namespace, &wanted.name), &is_it).await?.is_none() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+fn identity(claims: Claims) -> Identity {
+    let mut user = account_user(&claims.namespace, &claims.account.name);
+    user.uid = claims.account.uid;
+    if !claims.id.is_empty() {
+        user.extra.insert(CREDENTIAL.to_owned(), vec![format!("JTI={}", claims.id)]);
+    }
+    for (kind, Reference { name, uid }) in claims.bound.into_iter().filter(|(kind, _)| *kind != Bound::Secret)
+    {
+        for (part, value) in [("name", name), ("uid", uid)] {
+            user.extra.insert(format!("authentication.kubernetes.io/{}-{part}", kind.claim()), vec![value]);
+        }
+    }
+    Identity { user, audiences: claims.audiences }
+}
+
+/// Whether a secret keeps a token valid.
+fn holds(secret: &Value, token: &str) -> bool {
+    let secret = Secret::of(secret);
+    secret.metadata().labels().get("kubernetes.io/legacy-token-invalid-since").is_empty()
+        && !secret.metadata().deletion_timestamp().is_set()
+        && hash(&secret.data().get("token").get()) == hash(token.as_bytes())
+}
+
+/// Whether the deletion time of an object has passed by more than the leeway. Until then, a terminating pod
+/// still needs its token.
+fn is_over(object: &Value, now: i64) -> bool {
+    let due = PartialObjectMetadata::of(object).metadata().deletion_timestamp().opt();
+    due.is_some_and(|due| due.seconds + LEEWAY < now)
+}
+
+/// The objects that a new token is bound to: the requested one, and the node of a pod.
+async fn bind(
+    cluster: &dyn Cluster,
+    account: ServiceAccount<'_>,
+    wanted: BoundObjectReference<'_>,
+) -> Result<Vec<(Bound, Reference)>> {
+    let (name, version) = (wanted.name().get(), wanted.api_version().get());
+    let Some(kind) = Bound::ALL.into_iter().find(|kind| wanted.kind() == kind.kind() && version == "v1")
+    else {
+        return Err(Status::bad_request(format!(
+            "cannot bind token to object of type {version:?}, {:?}: take a Pod, Secret or Node of \"v1\"",
+            wanted.kind().get()
+        )));
+    };
+    let found =
+        kind.resource().find(cluster, (account.metadata().namespace().get(), name), &|_| true).await?;
+    let found = found.ok_or_else(|| Status::not_found(Named { group: "", kind: kind.resource().1 }, name))?;
+    let reference = Reference::of(&found);
+    if let Some(uid) = wanted.uid().opt().filter(|uid| *uid != reference.uid) {
+        let why = format!(
+            "the UID in the bound object reference ({uid}) does not match the UID in record. The object might have been deleted and then recreated"
+        );
+        return Err(Status::conflict(Named { group: "", kind: kind.kind() }, name, &why));
+    }
+    let mut bound = vec![(kind, reference)];
+    if kind == Bound::Pod {
+        let (spec, own) = (Pod::of(&found).spec(), account.metadata().name().get());
+        if spec.service_account_name() != own {
+            return Err(Status::bad_request(format!(
+                "cannot bind token for serviceaccount {own:?} to pod running with different serviceaccount name."
+            )));
+        }
+        if let Some(node) = spec.node_name().opt() {
+            let node = BuiltIn::NODES.find(cluster, ("", node), &|_| true).await?;
+            bound.extend(node.map(|node| (Bound::Node, Reference::of(&node))));
+        }
+    }
+    Ok(bound)
+}
+
+#[cfg(test)]
+mod tests;

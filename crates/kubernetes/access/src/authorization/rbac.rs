@@ -1,0 +1,318 @@
+//! RBAC: an index of roles and bindings, which is updated for each change.
+//!
+//! A change takes time for its own object only. A decision looks only at the bindings of the user and of the user's
+//! groups.
+
+mod aggregation;
+mod rule;
+
+use std::{
+    collections::{BTreeMap, HashMap, HashSet},
+    fmt,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard},
+};
+
+use kube_model::{
+    api::rbac_v1::{ClusterRole, Role, RoleBinding},
+    request::Target,
+    user::User,
+    view::View,
+};
+use serde_json::Value;
+
+pub use aggregation::{Aggregation, Outdated};
+pub(super) use rule::{Right, Rule};
+
+use super::{Authorizer, Decision, Held};
+use crate::{
+    subjects::{account_name, account_of},
+    words::listed,
+};
+
+/// The kinds that grant rights.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "they are named as the kinds")]
+pub enum RbacKind {
+    ClusterRole,
+    Role,
+    ClusterRoleBinding,
+    RoleBinding,
+}
+
+impl RbacKind {
+    /// The API group of these kinds.
+    pub const GROUP: &str = "rbac.authorization.k8s.io";
+    /// All of them.
+    pub const ALL: [RbacKind; 4] =
+        [RbacKind::ClusterRole, RbacKind::Role, RbacKind::ClusterRoleBinding, RbacKind::RoleBinding];
+
+    /// The kind of a resource, if it is one of these.
+    pub fn of(group: &str, plural: &str) -> Option<RbacKind> {
+        RbacKind::ALL.into_iter().find(|kind| group == RbacKind::GROUP && kind.plural() == plural)
+    }
+
+    /// The name of the resource.
+    pub fn plural(self) -> &'static str {
+        match self {
+            RbacKind::ClusterRole => "clusterroles",
+            RbacKind::Role => "roles",
+            RbacKind::ClusterRoleBinding => "clusterrolebindings",
+            RbacKind::RoleBinding => "rolebindings",
+        }
+    }
+}
+
+/// All roles and bindings.
+#[derive(Debug, Default)]
+pub struct Rbac {
+    scopes: RwLock<Scopes>,
+    aggregation: Mutex<Aggregation>,
+}
+
+/// By namespace. The empty one has the cluster roles and their bindings.
+type Scopes = HashMap<String, Scope>;
+
+#[derive(Debug, Default)]
+struct Scope {
+    roles: HashMap<String, Arc<[Rule]>>,
+    bindings: HashMap<String, Arc<Binding>>,
+    /// The same bindings for each of their subjects, by name. No inner map is empty.
+    of_users: HashMap<String, BTreeMap<String, Arc<Binding>>>,
+    of_groups: HashMap<String, BTreeMap<String, Arc<Binding>>>,
+}
+
+#[derive(Debug)]
+struct Binding {
+    namespace: String,
+    name: String,
+    role: RoleName,
+    /// Service accounts are among them, by their names as users.
+    users: Vec<String>,
+    groups: Vec<String>,
+}
+
+/// The role that a binding refers to.
+#[derive(Clone, Debug)]
+pub(super) struct RoleName {
+    pub(super) kind: RbacKind,
+    pub(super) name: String,
+}
+
+/// A binding that applies to a user.
+struct Found<'a> {
+    binding: &'a Binding,
+    /// The group through which it applies, if it does not name the user.
+    group: Option<&'a str>,
+    /// `None` if the role does not exist.
+    rules: Option<&'a Arc<[Rule]>>,
+}
+
+impl Rbac {
+    /// Records that an object was written, or deleted if it is `None`.
+    pub fn update(&self, kind: RbacKind, namespace: &str, name: &str, object: Option<&Value>) {
+        if kind == RbacKind::ClusterRole {
+            self.aggregation().update(name, object.map(ClusterRole::of));
+        }
+        let change = Change::read(kind, namespace, object);
+        let mut scopes = self.scopes.write().unwrap_or_else(PoisonError::into_inner);
+        change.apply(&mut scopes, namespace, name);
+    }
+
+    /// Which cluster roles the aggregated ones select. Decisions use only the rules that are stored in a role.
+    pub fn aggregation(&self) -> MutexGuard<'_, Aggregation> {
+        self.aggregation.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn read(&self) -> RwLockReadGuard<'_, Scopes> {
+        self.scopes.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The rules of the role that a binding in a namespace refers to, if it exists.
+    pub(super) fn role(&self, namespace: &str, role: &RoleName) -> Option<Arc<[Rule]>> {
+        role.find(&self.read(), namespace).cloned()
+    }
+}
+
+impl Authorizer for Rbac {
+    fn decide(&self, user: &User, target: &Target) -> Decision {
+        let resource = target.full_resource();
+        let wanted = Right::of(target, &resource);
+        let (scopes, mut missing) = (self.read(), Vec::new());
+        for found in bindings_of(&scopes, user, &target.namespace) {
+            match found.rules {
+                Some(rules) if rules.iter().any(|rule| rule.allows(wanted)) => {
+                    return Decision::Allow(found.reason(user));
+                }
+                Some(_) => {}
+                None => missing.push(found.binding.role.not_found()),
+            }
+        }
+        Decision::NoOpinion(match missing.is_empty() {
+            true => String::new(),
+            false => format!("rbac: RBAC: {}", listed(&missing)),
+        })
+    }
+
+    fn add_rules(&self, user: &User, namespace: &str, held: &mut Held) {
+        for found in bindings_of(&self.read(), user, namespace) {
+            match found.rules {
+                Some(rules) => held.roles.push(Arc::clone(rules)),
+                None => held.missing.push(found.binding.role.clone()),
+            }
+        }
+    }
+}
+
+/// The bindings that apply to a user in a namespace, each once. Those of the cluster come first.
+fn bindings_of<'a>(
+    scopes: &'a Scopes,
+    user: &'a User,
+    namespace: &'a str,
+) -> impl Iterator<Item = Found<'a>> {
+    let names = std::iter::once("").chain(Some(namespace).filter(|name| !name.is_empty()));
+    let all = names.filter_map(|name| scopes.get(name)).flat_map(move |scope| {
+        let own = scope.of_users.get(&user.name).map(|bindings| (None, bindings));
+        let of_groups =
+            user.groups.iter().filter_map(|name| Some((Some(name.as_str()), scope.of_groups.get(name)?)));
+        own.into_iter().chain(of_groups)
+    });
+    let mut seen = HashSet::new();
+    all.flat_map(|(group, bindings)| bindings.values().map(move |binding| (group, binding)))
+        .filter(move |(_, binding)| seen.insert(Arc::as_ptr(binding)))
+        .map(move |(group, binding)| Found {
+            binding,
+            group,
+            rules: binding.role.find(scopes, &binding.namespace),
+        })
+}
+
+impl Found<'_> {
+    fn reason(&self, user: &User) -> String {
+        let Binding { namespace, name, role, .. } = self.binding;
+        let binding = match namespace.as_str() {
+            "" => format!("ClusterRoleBinding {name:?}"),
+            _ => format!("RoleBinding \"{name}/{namespace}\""),
+        };
+        let subject = match (self.group, account_of(&user.name)) {
+            (Some(group), _) => format!("Group {group:?}"),
+            (None, Some((namespace, name))) => format!("ServiceAccount \"{name}/{namespace}\""),
+            (None, None) => format!("User {:?}", user.name),
+        };
+        format!("RBAC: allowed by {binding} of {role} to {subject}")
+    }
+}
+
+impl RoleName {
+    pub(super) fn of(binding: RoleBinding<'_>) -> RoleName {
+        let role = binding.role_ref();
+        let kind = if role.kind() == "ClusterRole" { RbacKind::ClusterRole } else { RbacKind::Role };
+        RoleName { kind, name: role.name().get().to_owned() }
+    }
+
+    fn find<'a>(&self, scopes: &'a Scopes, namespace: &str) -> Option<&'a Arc<[Rule]>> {
+        match (self.kind, namespace) {
+            (RbacKind::ClusterRole, _) => scopes.get("")?.roles.get(&self.name),
+            // A cluster role binding cannot refer to a role.
+            (_, "") => None,
+            _ => scopes.get(namespace)?.roles.get(&self.name),
+        }
+    }
+
+    pub(super) fn not_found(&self) -> String {
+        format!("{}.{} {:?} not found", self.kind.plural().trim_end_matches('s'), RbacKind::GROUP, self.name)
+    }
+}
+
+impl fmt::Display for RoleName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?} {:?}", self.kind, self.name)
+    }
+}
+
+/// A change in the form of the index, which is made before the index is locked.
+enum Change {
+    Role(Option<Arc<[Rule]>>),
+    Binding(Option<Arc<Binding>>),
+}
+
+impl Change {
+    /// The cluster-scoped kinds have all fields of the namespaced ones.
+    fn read(kind: RbacKind, namespace: &str, object: Option<&Value>) -> Change {
+        match kind {
+            RbacKind::ClusterRole | RbacKind::Role => {
+                Change::Role(object.map(|role| Role::of(role).rules().iter().map(Rule::read).collect()))
+            }
+            RbacKind::ClusterRoleBinding | RbacKind::RoleBinding => Change::Binding(
+                object.map(|binding| Arc::new(Binding::read(namespace, RoleBinding::of(binding)))),
+            ),
+        }
+    }
+
+    fn apply(self, scopes: &mut Scopes, namespace: &str, name: &str) {
+        let scope = scopes.entry(namespace.to_owned()).or_default();
+        match self {
+            Change::Role(Some(rules)) => drop(scope.roles.insert(name.to_owned(), rules)),
+            Change::Role(None) => drop(scope.roles.remove(name)),
+            Change::Binding(binding) => {
+                scope.unbind(name);
+                if let Some(binding) = binding {
+                    scope.bind(name, &binding);
+                }
+            }
+        }
+        if scope.roles.is_empty() && scope.bindings.is_empty() {
+            scopes.remove(namespace);
+        }
+    }
+}
+
+impl Scope {
+    fn bind(&mut self, name: &str, binding: &Arc<Binding>) {
+        self.bindings.insert(name.to_owned(), Arc::clone(binding));
+        for (index, subjects) in
+            [(&mut self.of_users, &binding.users), (&mut self.of_groups, &binding.groups)]
+        {
+            for subject in subjects {
+                index.entry(subject.clone()).or_default().insert(name.to_owned(), Arc::clone(binding));
+            }
+        }
+    }
+
+    fn unbind(&mut self, name: &str) {
+        let Some(binding) = self.bindings.remove(name) else { return };
+        for (index, subjects) in
+            [(&mut self.of_users, &binding.users), (&mut self.of_groups, &binding.groups)]
+        {
+            for subject in subjects {
+                let Some(bindings) = index.get_mut(subject) else { continue };
+                bindings.remove(name);
+                if bindings.is_empty() {
+                    index.remove(subject);
+                }
+            }
+        }
+    }
+}
+
+impl Binding {
+    fn read(namespace: &str, binding: RoleBinding<'_>) -> Binding {
+        let (mut users, mut groups) = (Vec::new(), Vec::new());
+        for subject in binding.subjects() {
+            let name = subject.name().get();
+            match (subject.kind().get(), subject.namespace().opt().unwrap_or(namespace)) {
+                ("User", _) => users.push(name.to_owned()),
+                ("Group", _) => groups.push(name.to_owned()),
+                ("ServiceAccount", namespace) if !namespace.is_empty() => {
+                    users.push(account_name(namespace, name))
+                }
+                // Earlier releases could store other subjects. They are nobody.
+                _ => {}
+            }
+        }
+        let name = binding.metadata().name().get().to_owned();
+        Binding { namespace: namespace.to_owned(), name, role: RoleName::of(binding), users, groups }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,61 @@
+//! Answers the reviews that ask about rights, such as those of `kubectl auth can-i`.
+
+use kube_model::{api::authorization_v1::SubjectAccessReview, request::Target, user::User, view::View};
+use serde_json::{Value, json};
+
+use super::{
+    Authorizers, Decision,
+    rbac::{RoleName, Rule},
+};
+use crate::words::{listed, owned};
+
+impl Authorizers {
+    /// The status of an access review. It is about `user`, or else about the user in its spec.
+    pub fn access_review(&self, user: Option<&User>, review: &Value) -> Value {
+        let spec = SubjectAccessReview::of(review).spec();
+        let extra = spec.extra().iter().map(|(key, values)| (key.to_owned(), owned(values))).collect();
+        let named = User {
+            name: spec.user().to_string(),
+            uid: spec.uid().to_string(),
+            groups: owned(spec.groups()),
+            extra,
+        };
+        let target = match (spec.resource_attributes().given(), spec.non_resource_attributes()) {
+            (Some(wanted), _) => Target {
+                path: String::new(),
+                verb: wanted.verb().get().into(),
+                is_resource: true,
+                group: wanted.group().to_string(),
+                version: wanted.version().to_string(),
+                namespace: wanted.namespace().to_string(),
+                resource: wanted.resource().to_string(),
+                subresource: wanted.subresource().to_string(),
+                name: wanted.name().to_string(),
+            },
+            (None, wanted) => Target {
+                path: wanted.path().to_string(),
+                verb: wanted.verb().get().into(),
+                ..Target::default()
+            },
+        };
+        let decision = self.decide(user.unwrap_or(&named), &target);
+        let mut status = json!({"allowed": matches!(decision, Decision::Allow(_))});
+        if !decision.reason().is_empty() {
+            status["reason"] = decision.reason().into();
+        }
+        status
+    }
+
+    /// The status of a `SelfSubjectRulesReview`, which `kubectl auth can-i --list` shows.
+    pub fn rules_review(&self, user: &User, namespace: &str) -> Value {
+        let held = self.held(user, namespace);
+        let resources: Vec<Value> = held.rules().filter_map(Rule::as_resource_rule).collect();
+        let paths: Vec<Value> = held.rules().filter_map(Rule::as_non_resource_rule).collect();
+        let errors: Vec<String> = held.missing.iter().map(RoleName::not_found).collect();
+        let mut status = json!({"resourceRules": resources, "nonResourceRules": paths, "incomplete": false});
+        if !errors.is_empty() {
+            status["evaluationError"] = listed(&errors).into();
+        }
+        status
+    }
+}

@@ -1,0 +1,115 @@
+//! What this crate needs from the server: the objects of the cluster, and a place to report measured times.
+
+use std::{future::Future, pin::Pin, sync::Arc, time::Duration};
+
+use kube_model::{
+    catalog::{Catalog, Resource},
+    status::{Result, Status},
+};
+use serde_json::Value;
+
+/// The result of an asynchronous method of a trait.
+pub type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + 'a>>;
+
+/// The objects of the cluster. A namespace is empty for cluster-scoped objects, and for all namespaces.
+///
+/// The cache can be a little behind. Its objects lack `managedFields`, and unreadable ones are left out.
+pub trait Cluster: Sync {
+    /// All resources, also those that are not served.
+    fn catalog(&self) -> Arc<Catalog>;
+
+    /// An object from the cache.
+    fn cached(&self, resource: &Resource, namespace: &str, name: &str) -> Option<Value>;
+
+    /// At most `limit` objects from the cache, sorted by namespace and name.
+    fn cached_list(&self, resource: &Resource, namespace: &str, limit: usize) -> Vec<Value>;
+
+    /// The sorted names of the objects in the cache, each with a number that differs after each change of the object.
+    fn versions(&self, resource: &Resource, namespace: &str) -> Vec<(String, i64)>;
+
+    /// A number that differs after each change of an object of the resource. It takes constant time.
+    fn last_change(&self, resource: &Resource) -> i64;
+
+    /// The current state of an object.
+    fn current<'a>(
+        &'a self,
+        resource: &'a Resource,
+        namespace: &'a str,
+        name: &'a str,
+    ) -> Pending<'a, Option<Value>>;
+
+    /// Converts an object to the version of `resource`.
+    fn convert<'a>(&'a self, resource: &'a Resource, object: &'a mut Value) -> Pending<'a, ()>;
+
+    /// Reports a finished step of admission.
+    fn observe(&self, step: Step<'_>, time: Duration);
+}
+
+/// A step of admission.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Step<'a> {
+    /// What has run.
+    pub kind: StepKind<'a>,
+    /// `CREATE`, `UPDATE`, `DELETE` or `CONNECT`.
+    pub operation: &'static str,
+    /// Whether the step could change the object.
+    pub mutating: bool,
+    /// Whether it has refused the request.
+    pub rejected: bool,
+}
+
+/// What a step of admission consists of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StepKind<'a> {
+    /// All mutating or all validating plugins.
+    Phase,
+    /// The plugin with this name. All webhooks of a phase are one plugin, and so are its policies.
+    Plugin(&'static str),
+    /// One call of the webhook with this name, with the code of its verdict.
+    Webhook(&'a str, u16),
+}
+
+/// A built-in resource that decisions depend on: its group and its name, in the version `v1`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct BuiltIn(pub(crate) &'static str, pub(crate) &'static str);
+
+impl BuiltIn {
+    pub(crate) const NAMESPACES: BuiltIn = BuiltIn("", "namespaces");
+    pub(crate) const NODES: BuiltIn = BuiltIn("", "nodes");
+    pub(crate) const PODS: BuiltIn = BuiltIn("", "pods");
+    pub(crate) const SECRETS: BuiltIn = BuiltIn("", "secrets");
+    pub(crate) const SERVICES: BuiltIn = BuiltIn("", "services");
+    pub(crate) const SERVICE_ACCOUNTS: BuiltIn = BuiltIn("", "serviceaccounts");
+    pub(crate) const VOLUME_CLAIMS: BuiltIn = BuiltIn("", "persistentvolumeclaims");
+    pub(crate) const RESOURCE_CLAIMS: BuiltIn = BuiltIn("resource.k8s.io", "resourceclaims");
+
+    pub(crate) fn is(self, resource: &Resource) -> bool {
+        resource.plural == self.1 && resource.group == self.0
+    }
+
+    pub(crate) fn one(self, cluster: &dyn Cluster, namespace: &str, name: &str) -> Option<Value> {
+        cluster.cached(cluster.catalog().resource(self.0, "v1", self.1)?, namespace, name)
+    }
+
+    pub(crate) fn all(self, cluster: &dyn Cluster, namespace: &str) -> Vec<Value> {
+        let catalog = cluster.catalog();
+        let resource = catalog.resource(self.0, "v1", self.1);
+        resource.map(|resource| cluster.cached_list(resource, namespace, usize::MAX)).unwrap_or_default()
+    }
+
+    /// An object that `fits`. If the cache has none, it may be behind, so the current state decides.
+    pub(crate) async fn find(
+        self,
+        cluster: &dyn Cluster,
+        (namespace, name): (&str, &str),
+        fits: &dyn Fn(&Value) -> bool,
+    ) -> Result<Option<Value>> {
+        let catalog = cluster.catalog();
+        let resource = catalog.resource(self.0, "v1", self.1).ok_or_else(Status::unknown_path)?;
+        let namespace = if resource.namespaced { namespace } else { "" };
+        match cluster.cached(resource, namespace, name).filter(fits) {
+            Some(object) => Ok(Some(object)),
+            None => Ok(cluster.current(resource, namespace, name).await?.filter(fits)),
+        }
+    }
+}

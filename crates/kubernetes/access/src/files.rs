@@ -1,0 +1,96 @@
+//! The files that configure access, as people save them.
+
+use std::{
+    fmt,
+    fs::{self, OpenOptions},
+    io::{self, Write},
+    os::unix::fs::{DirBuilderExt, OpenOptionsExt},
+    path::{Path, PathBuf},
+};
+
+/// A file that cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error("{}: {why}", path.display())]
+pub struct FileError {
+    path: PathBuf,
+    why: String,
+}
+
+impl FileError {
+    /// `why` says what is wrong, and what to do.
+    pub fn new(path: &Path, why: impl fmt::Display) -> FileError {
+        FileError { path: path.to_owned(), why: why.to_string() }
+    }
+}
+
+/// Reads a text in UTF-8, or in UTF-16 with a byte order mark, which is what Windows PowerShell writes.
+///
+/// # Errors
+/// When the file cannot be read, or has another encoding.
+pub fn text(path: &Path) -> Result<String, FileError> {
+    let bytes = fs::read(path).map_err(|error| FileError::new(path, error))?;
+    let wide = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
+        let units: Vec<u16> = rest.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
+        String::from_utf16(&units).ok().filter(|_| rest.len().is_multiple_of(2))
+    };
+    let text = match &bytes[..] {
+        [0xff, 0xfe, rest @ ..] => wide(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => wide(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8(rest.to_vec()).ok(),
+    };
+    let text = text.filter(|text| !text.contains('\0'));
+    let text =
+        text.ok_or_else(|| FileError::new(path, "it is not text in UTF-8: save it in that encoding"))?;
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+/// Reads a file that this server writes at its first start.
+pub(crate) fn own(path: &Path) -> Result<Option<String>, FileError> {
+    match fs::read_to_string(path) {
+        Ok(text) => Ok(Some(text)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(FileError::new(path, error)),
+    }
+}
+
+/// Replaces a file atomically.
+///
+/// # Errors
+/// When the file or its directory cannot be written.
+pub fn write(path: &Path, text: &str, mode: u32) -> Result<(), FileError> {
+    let written = || {
+        if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
+            fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+        }
+        let mut part = path.as_os_str().to_owned();
+        part.push(".part");
+        // A file that was left by a crash can have other permissions.
+        let _ = fs::remove_file(&part);
+        let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&part)?;
+        file.write_all(text.as_bytes())?;
+        file.sync_all()?;
+        fs::rename(&part, path)
+    };
+    written().map_err(|error| FileError::new(path, error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn encodings_and_line_ends_do_not_matter() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
+        let read = |bytes: &[u8]| {
+            fs::write(&path, bytes).unwrap();
+            text(&path).map_err(|error| error.why)
+        };
+        for bytes in
+            [&b"a\nb"[..], b"\xef\xbb\xbfa\r\nb", b"a\rb", b"\xff\xfea\0\n\0b\0", b"\xfe\xff\0a\0\n\0b"]
+        {
+            assert_eq!(read(bytes).unwrap(), "a\nb");
+        }
+        assert!([&b"\xe4"[..], b"a\0b\0"].iter().all(|bytes| read(bytes).unwrap_err().contains("UTF-8")));
+    }
+}

@@ -1,0 +1,39 @@
+//! Who may do what in the Kubernetes API.
+//!
+//! A request passes [`authentication`], [`authorization`] and, if it writes, [`admission`] and [`quota`]. The [`audit`]
+//! log records it. This crate does not know how objects are stored: it reads them through the trait [`Cluster`].
+
+pub mod admission;
+pub mod audit;
+pub mod authentication;
+pub mod authorization;
+pub mod certificates;
+mod cluster;
+pub mod files;
+pub mod outbound;
+mod pod_security;
+mod pods;
+pub mod quota;
+mod subjects;
+#[cfg(test)]
+mod testing;
+mod words;
+
+use std::sync::Arc;
+
+pub use cluster::{Cluster, Pending, Step, StepKind};
+pub use subjects::MASTERS;
+
+/// Everything that a server needs to decide about requests.
+pub struct Access {
+    /// Who makes a request.
+    pub authenticators: authentication::Authenticators,
+    /// Whether that user may make it.
+    pub authorizers: authorization::Authorizers,
+    /// Whether a write may have its content.
+    pub admission: admission::Admission,
+    /// Calls webhooks, also those that convert custom resources.
+    pub outbound: Arc<outbound::Outbound>,
+    /// `None` if the audit log is disabled.
+    pub audit: Option<Arc<audit::Audit>>,
+}

@@ -1,0 +1,82 @@
+//! Finds an endpoint of a service in the cluster. This server may have no route to cluster IPs, so it
+//! connects to an endpoint directly.
+
+use kube_model::{
+    api::{
+        core_v1::{Endpoints, Service},
+        discovery_v1::EndpointSlice,
+    },
+    view::View,
+    webhook::Wanted,
+};
+
+use crate::cluster::{BuiltIn, Cluster};
+
+const SERVICE_NAME: &str = "kubernetes.io/service-name";
+
+/// The host and port of an endpoint.
+///
+/// # Errors
+/// When the service does not exist, or has no endpoints.
+pub(super) fn find(cluster: &dyn Cluster, wanted: &Wanted) -> Result<(String, u16), String> {
+    let Wanted { namespace, name, port, .. } = wanted;
+    let service = BuiltIn::SERVICES
+        .one(cluster, namespace, name)
+        .ok_or_else(|| format!("service {name:?} not found"))?;
+    let spec = Service::of(&service).spec();
+    if spec.r#type() == "ExternalName" {
+        return Ok((spec.external_name().get().to_owned(), *port));
+    }
+    let own = spec.ports().iter().find(|own| own.port().get() == i64::from(*port));
+    let port_name =
+        own.ok_or_else(|| format!("no service port {port} found for service {name:?}"))?.name().get();
+    let slices = BuiltIn("discovery.k8s.io", "endpointslices").all(cluster, namespace);
+    let mut slices = slices
+        .iter()
+        .map(EndpointSlice::of)
+        .filter(|slice| slice.metadata().labels().get(SERVICE_NAME) == name.as_str());
+    let of_slices = slices.find_map(|slice| {
+        let ready =
+            slice.endpoints().iter().find(|endpoint| endpoint.conditions().ready().opt() != Some(false))?;
+        let port = slice.ports().iter().find(|port| port.name() == port_name)?;
+        Some((ready.addresses().texts().next()?.to_owned(), u16::try_from(port.port().opt()?).ok()?))
+    });
+    let of_endpoints = || {
+        let endpoints = BuiltIn("", "endpoints").one(cluster, namespace, name)?;
+        Endpoints::of(&endpoints).subsets().iter().find_map(|subset| {
+            let port = subset.ports().iter().find(|port| port.name() == port_name)?;
+            Some((subset.addresses().first().ip().opt()?.to_owned(), u16::try_from(port.port().get()).ok()?))
+        })
+    };
+    of_slices.or_else(of_endpoints).ok_or_else(|| format!("no endpoints available for service {name:?}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use kube_model::webhook::Address;
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::Objects;
+
+    #[test]
+    fn endpoints_of_a_service() {
+        let config = json!({"service": {"name": "s", "namespace": "n"}});
+        let Address::Service(wanted, _) = Address::read(&config) else { panic!("{config}") };
+        let (objects, metadata) =
+            (Objects::default(), json!({"name": "s", "namespace": "n", "labels": {SERVICE_NAME: "s"}}));
+        objects.put("services", json!({ "metadata": metadata }));
+        assert!(find(&objects, &wanted).unwrap_err().contains("no service port 443"));
+        objects.put("services", json!({"metadata": metadata, "spec": {"ports": [{"name": "web", "port": 443, "targetPort": 8443}]}}));
+        assert!(find(&objects, &wanted).unwrap_err().contains("no endpoints available"));
+        let subset = json!({"addresses": [{"ip": "127.0.0.4"}], "ports": [{"name": "web", "port": 5}]});
+        objects.put("endpoints", json!({"metadata": metadata, "subsets": [subset]}));
+        assert_eq!(find(&objects, &wanted), Ok(("127.0.0.4".to_owned(), 5)));
+        let endpoints = json!([{"addresses": ["127.0.0.2"], "conditions": {"ready": false}}, {"addresses": ["127.0.0.3"]}]);
+        objects.put(
+            "endpointslices",
+            json!({"metadata": metadata, "ports": [{"name": "web", "port": 8443}], "endpoints": endpoints}),
+        );
+        assert_eq!(find(&objects, &wanted), Ok(("127.0.0.3".to_owned(), 8443)));
+    }
+}

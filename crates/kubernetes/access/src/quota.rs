@@ -1,0 +1,126 @@
+//! `ResourceQuota`: what objects use, and whether a quota has room for a write.
+//!
+//! The server keeps the totals, and stores a charged quota in the transaction of the write.
+
+mod scopes;
+mod usage;
+
+use kube_model::{
+    api::core_v1::{Pod, ResourceQuota},
+    catalog::Resource,
+    view::View,
+};
+use serde_json::Value;
+
+pub use scopes::covers;
+pub use usage::{Usage, counts, usage};
+
+use crate::{
+    cluster::BuiltIn,
+    pods::{self, Part},
+};
+
+/// The name of the admission plugin.
+pub const PLUGIN: &str = "ResourceQuota";
+
+/// The names that a quota limits, each with its limit.
+pub fn hard(quota: &Value) -> impl Iterator<Item = (&str, &str)> {
+    ResourceQuota::of(quota).spec().hard().iter().map(|(name, most)| (name, most.text()))
+}
+
+/// Formats the usage of a name.
+pub fn shown(name: &str, amount: i128) -> String {
+    pods::shown(name, amount)
+}
+
+/// Whether writes to a subresource can change the usage. The empty name is the object itself.
+pub fn is_charged(resource: &Resource, subresource: &str) -> bool {
+    resource.namespaced && (subresource.is_empty() || (BuiltIn::PODS.is(resource) && subresource == "resize"))
+}
+
+/// What a write adds to the names that a quota limits. `old` is the object that it replaces.
+///
+/// # Errors
+/// Why the quota refuses the object, whatever is used.
+pub fn requested(
+    quota: &Value,
+    resource: &Resource,
+    object: &Value,
+    old: Option<&Value>,
+) -> Result<Usage, String> {
+    if !covers(quota, resource, object) {
+        return Ok(Usage::new());
+    }
+    // An update can move an object into the scope of a quota. All of its usage is then new there.
+    let old = old.filter(|old| covers(quota, resource, old));
+    let (mut added, before) =
+        (usage(resource, object), old.map(|old| usage(resource, old)).unwrap_or_default());
+    if BuiltIn::PODS.is(resource) && (old.is_none() || added != before) {
+        check_specified(ResourceQuota::of(quota), Pod::of(object))?;
+    }
+    let hard = ResourceQuota::of(quota).spec().hard();
+    added.retain(|name, amount| {
+        *amount -= before.get(name).copied().unwrap_or_default();
+        *amount > 0 && hard.contains(name)
+    });
+    Ok(added)
+}
+
+/// Checks that a quota has room for what is requested.
+///
+/// # Errors
+/// Which limits would be exceeded.
+pub fn check(quota: &Value, used: &Usage, requested: &Usage) -> Result<(), String> {
+    let quota = ResourceQuota::of(quota);
+    let of = |usage: &Usage, name: &str| usage.get(name).copied().unwrap_or_default();
+    let is_exceeded =
+        |name: &str, most: i128| of(requested, name) > 0 && of(used, name) + of(requested, name) > most;
+    let exceeded: Vec<_> =
+        quota.spec().hard().iter().filter(|(name, most)| is_exceeded(name, most.get())).collect();
+    if exceeded.is_empty() {
+        return Ok(());
+    }
+    let [requested, used, limited] = [Some(requested), Some(used), None].map(|usage| {
+        let all = exceeded.iter().map(|(name, most)| match usage {
+            Some(usage) => format!("{name}={}", shown(name, of(usage, name))),
+            None => format!("{name}={}", most.text()),
+        });
+        all.collect::<Vec<_>>().join(",")
+    });
+    Err(format!(
+        "exceeded quota: {}, requested: {requested}, used: {used}, limited: {limited}",
+        quota.metadata().name()
+    ))
+}
+
+/// If a quota limits CPU or memory, each container must specify it, unless the pod has resources as a whole.
+fn check_specified(quota: ResourceQuota<'_>, pod: Pod<'_>) -> Result<(), String> {
+    let spec = pod.spec();
+    if !spec.resources().requests().is_empty() || !spec.resources().limits().is_empty() {
+        return Ok(());
+    }
+    let mut faults = Vec::new();
+    for limited in quota.spec().hard().keys() {
+        let (part, resource) = match limited.split_once('.').unwrap_or(("requests", limited)) {
+            ("requests", resource @ ("cpu" | "memory")) => (Part::Requests, resource),
+            ("limits", resource @ ("cpu" | "memory")) => (Part::Limits, resource),
+            _ => continue,
+        };
+        let lacking = spec
+            .containers()
+            .iter()
+            .chain(spec.init_containers())
+            .filter(|own| !part.of(own.resources()).contains(resource));
+        let mut names: Vec<&str> = lacking.map(|container| container.name().get()).collect();
+        names.sort_unstable();
+        if !names.is_empty() {
+            faults.push(format!("{limited} for: {}", names.join(",")));
+        }
+    }
+    match faults.is_empty() {
+        true => Ok(()),
+        false => {
+            Err(format!("failed quota: {}: must specify {}", quota.metadata().name(), faults.join("; ")))
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! The users and groups that Kubernetes defines.
+
+use kube_model::{names::Format, user::User};
+
+/// The group of administrators. Its members have all rights.
+pub const MASTERS: &str = "system:masters";
+pub(crate) const AUTHENTICATED: &str = "system:authenticated";
+pub(crate) const UNAUTHENTICATED: &str = "system:unauthenticated";
+pub(crate) const ANONYMOUS: &str = "system:anonymous";
+
+/// The name of a service account as a user.
+pub(crate) fn account_name(namespace: &str, name: &str) -> String {
+    format!("system:serviceaccount:{namespace}:{name}")
+}
+
+/// A service account as a user, with its groups.
+pub(crate) fn account_user(namespace: &str, name: &str) -> User {
+    let groups = vec!["system:serviceaccounts".to_owned(), format!("system:serviceaccounts:{namespace}")];
+    authenticated(User { name: account_name(namespace, name), groups, ..User::default() })
+}
+
+/// The namespace and the name of the service account that a user is. A name that no account can have is that of
+/// an ordinary user.
+pub(crate) fn account_of(user: &str) -> Option<(&str, &str)> {
+    let account = user.strip_prefix("system:serviceaccount:")?.split_once(':');
+    account.filter(|(namespace, name)| Format::DnsLabel.fits(namespace) && Format::DnsSubdomain.fits(name))
+}
+
+/// Adds the group of all authenticated users, unless the user is said to be none of them.
+pub(crate) fn authenticated(mut user: User) -> User {
+    if user.name != ANONYMOUS && !user.is_in(AUTHENTICATED) && !user.is_in(UNAUTHENTICATED) {
+        user.groups.push(AUTHENTICATED.to_owned());
+    }
+    user
+}

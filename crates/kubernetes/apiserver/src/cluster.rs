@@ -1,0 +1,76 @@
+//! The objects of this server, as authentication and admission read them.
+
+use std::{sync::Arc, time::Duration};
+
+use kube_access::{Cluster, Pending, Step};
+use kube_model::{
+    catalog::{Catalog, Resource},
+    codec,
+};
+use kube_storage::Entry;
+use serde_json::Value;
+use telemetry::log;
+
+use crate::{converters, shared::Shared};
+
+/// Decodes an object without its `managedFields`. One that cannot be read is logged and counts as absent.
+pub(crate) fn readable(resource: &Resource, entry: &Entry) -> Option<Value> {
+    let object = codec::glance(resource, &entry.value, entry.mod_revision.0, &[]).inspect_err(|status| {
+        log!(Warn, "skipping an object that cannot be read", "key" => entry.key.to_string(), "error" => status.message.as_str());
+    });
+    object.ok()
+}
+
+impl Shared {
+    /// The key of an object. Names in references are not validated, and a slash would lead to another object.
+    fn key_of(&self, resource: &Resource, namespace: &str, name: &str) -> Option<String> {
+        let is_valid = !name.is_empty() && !name.contains('/') && !namespace.contains('/');
+        is_valid.then(|| self.store.key(&resource.storage, namespace, name))
+    }
+}
+
+impl Cluster for Shared {
+    fn catalog(&self) -> Arc<Catalog> {
+        Shared::catalog(self)
+    }
+
+    fn cached(&self, resource: &Resource, namespace: &str, name: &str) -> Option<Value> {
+        readable(resource, self.store.cache.any().get(self.key_of(resource, namespace, name)?)?)
+    }
+
+    fn cached_list(&self, resource: &Resource, namespace: &str, limit: usize) -> Vec<Value> {
+        let (state, prefix) = (self.store.cache.any(), self.store.prefix_of(&resource.storage, namespace));
+        state.prefix(&prefix).filter_map(|entry| readable(resource, entry)).take(limit).collect()
+    }
+
+    fn versions(&self, resource: &Resource, namespace: &str) -> Vec<(String, i64)> {
+        let (state, prefix) = (self.store.cache.any(), self.store.prefix_of(&resource.storage, namespace));
+        let name = |entry: &Entry| String::from_utf8_lossy(&entry.key[prefix.len()..]).into_owned();
+        state.prefix(&prefix).map(|entry| (name(entry), entry.mod_revision.0)).collect()
+    }
+
+    fn last_change(&self, resource: &Resource) -> i64 {
+        self.store.cache.any().objects(self.store.prefix_of(&resource.storage, "")).last_change().0
+    }
+
+    fn current<'a>(
+        &'a self,
+        resource: &'a Resource,
+        namespace: &'a str,
+        name: &'a str,
+    ) -> Pending<'a, Option<Value>> {
+        Box::pin(async move {
+            let Some(key) = self.key_of(resource, namespace, name) else { return Ok(None) };
+            let entry = self.store.get(key).await?;
+            entry.map(|entry| codec::glance(resource, &entry.value, entry.mod_revision.0, &[])).transpose()
+        })
+    }
+
+    fn convert<'a>(&'a self, resource: &'a Resource, object: &'a mut Value) -> Pending<'a, ()> {
+        Box::pin(converters::bring(self, resource, std::slice::from_mut(object)))
+    }
+
+    fn observe(&self, step: Step<'_>, time: Duration) {
+        self.metrics.admission.observe(step, time);
+    }
+}
