@@ -97,6 +97,12 @@ func (m mask) verdict(reply servers.Reply) Verdict {
 			}
 		}
 	}
+	if tree.String(object, "kind") == "SelfSubjectRulesReview" {
+		// Rules come in the order of a map of bindings.
+		for _, key := range []string{"resourceRules", "nonResourceRules"} {
+			slices.SortFunc(tree.List(object, "status", key), func(a, b any) int { return strings.Compare(tree.Text(a), tree.Text(b)) })
+		}
+	}
 	v.Object = object
 	return v
 }
