@@ -3,6 +3,7 @@ package verdicts
 import (
 	"fmt"
 	"io"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -39,7 +40,7 @@ func LoadReasons(file string) (reasons Reasons, err error) {
 
 // Of names the reason for a difference.
 func (reasons Reasons) Of(d Difference) string {
-	text := fmt.Sprint(d.Case.Kind, " ", d.Case.Phase, " real: ", d.Real, " ours: ", d.Ours)
+	text := fmt.Sprint(path.Base(d.Case.Kind), " ", d.Case.Phase, " real: ", d.Real, " ours: ", d.Ours)
 	for _, reason := range reasons {
 		if slices.Contains(reason.aspects, d.Aspect) && reason.pattern.MatchString(text) {
 			return reason.Name
