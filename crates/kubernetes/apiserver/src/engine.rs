@@ -170,17 +170,6 @@ impl<'a> Call<'a> {
         Ok(Some(object))
     }
 
-    /// Whether the object is stored in another version, or encrypted with another key, than new objects. Such an
-    /// object is rewritten even if an update changes nothing: users migrate versions and rotate keys this way.
-    fn has_old_form(&self) -> Result<bool> {
-        let state = self.shared.store.cache.any();
-        // An object that the cache does not have yet is new.
-        let Some(entry) = state.get(self.key(&self.target.name)) else { return Ok(false) };
-        let cipher = self.resource.storage.cipher.as_ref();
-        let has_old_cipher = cipher.is_some_and(|cipher| !cipher.is_current(&entry.value));
-        Ok(has_old_cipher || codec::has_old_version(self.resource, &entry.value)?)
-    }
-
     pub(crate) fn load(&self, entry: &Entry) -> Result<Value> {
         codec::load(self.resource, &entry.value, entry.mod_revision.0)
     }

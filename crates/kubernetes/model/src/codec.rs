@@ -13,7 +13,7 @@ pub use self::{
     envelope::{ENVELOPE_TAIL, envelope_head},
     media::{JSON, Media, PROTOBUF, YAML},
     request::{Body, BodyKind, Validation, problems, read_body, shaped},
-    stored::{glance, has_old_version, is_sealed, load, message, put_json, put_whole_json, seal, store},
+    stored::{glance, has_same_content, is_sealed, load, message, put_json, put_whole_json, seal, store},
 };
 use crate::{
     catalog::{Resource, split_api_version},

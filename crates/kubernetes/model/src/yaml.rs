@@ -7,6 +7,9 @@ use serde_json::Value;
 
 use crate::{json::Read, object::check_paths_at};
 
+/// A longer key has to be marked as one, with a question mark.
+const IMPLICIT_KEY_MAX: usize = 1024;
+
 /// Parses the first document of a file of settings, in which no key may occur twice.
 ///
 /// # Errors
@@ -48,7 +51,10 @@ fn put(value: &Value, indent: usize, out: &mut String) {
                 if at > 0 {
                     out.extend(std::iter::repeat_n(' ', indent));
                 }
-                out.push_str(&scalar(key));
+                match scalar(key) {
+                    key if key.len() < IMPLICIT_KEY_MAX => out.push_str(&key),
+                    key => out.push_str(&format!("? {key}\n{:indent$}", "")),
+                }
                 out.push(':');
                 // Lists have the same indentation as their key.
                 let inner = if value.is_array() { indent } else { indent + 2 };
@@ -97,7 +103,16 @@ fn scalar(text: &str) -> String {
     let words = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"];
     match first && text.bytes().all(plain) && !words.contains(&text.to_ascii_lowercase().as_str()) {
         true => text.to_owned(),
-        false => Value::from(text).to_string(),
+        false => Value::from(text).to_string().chars().fold(String::new(), |mut out, sign| {
+            // YAML does not allow these characters, or reads them as line breaks.
+            match sign {
+                '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}' => {
+                    out += &format!("\\u{:04x}", u32::from(sign));
+                }
+                _ => out.push(sign),
+            }
+            out
+        }),
     }
 }
 
@@ -111,6 +126,7 @@ mod tests {
     fn round_trip() {
         let value = json!({
             "a": {"b": [1, {"c": "yes", "d": []}, ["x", "y: z"]], "e": {}}, "f": "line\nline", "n": null, "g/h": "0x1", "i": 1.5,
+            "j": {"k".repeat(2000): {"l": ["\u{7f}\u{85}\u{2028}"]}},
         });
         let text = write(&value);
         assert_eq!(read(text.as_bytes()).unwrap(), value, "{text}");
@@ -147,6 +163,10 @@ mod tests {
             text.push_str(&format!("a{at}: &a{at} [{}]\n", vec![before; 10].join(", ")));
         }
         assert!(read(text.as_bytes()).is_err());
+        let entries: Vec<String> = (0..3000).map(|key| format!("{key}: 0")).collect();
+        let merges =
+            |times: usize| format!("{}{{{}}}{}", "{<<: ".repeat(times), entries.join(","), "}".repeat(times));
+        assert!(read(merges(2).as_bytes()).is_ok() && read(merges(100).as_bytes()).is_err());
         assert!(read(b"").is_err() && read(b"a: [").is_err() && read(b"\xff").is_err());
     }
 

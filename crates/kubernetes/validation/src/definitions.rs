@@ -192,7 +192,7 @@ mod tests {
     use super::*;
     use kube_model::{
         catalog::Catalog,
-        codec::{has_old_version, load, store},
+        codec::{has_same_content, load, store},
     };
 
     #[test]
@@ -248,11 +248,12 @@ mod tests {
         for tabs in resources(&definition).unwrap() {
             let tab = json!({"apiVersion": tabs.api_version(), "metadata": {"name": "a"}});
             let stored = store(&tabs, &tab).unwrap();
-            assert!(!has_old_version(&tabs, &stored).unwrap(), "{}", tabs.version);
-            assert!(has_old_version(&tabs, br#"{"apiVersion": "example.com/v1"}"#).unwrap());
+            let is_in = |version: &str| {
+                let bytes = json!({"apiVersion": version}).to_string();
+                has_same_content(&tabs, &stored, bytes.as_bytes()).unwrap()
+            };
+            assert!(is_in("example.com/v2") && !is_in("example.com/v1"), "{}", tabs.version);
         }
-        let pods = Catalog::built_in().resource("", "v1", "pods").unwrap().clone();
-        assert!(!has_old_version(&pods, b"k8s\0").unwrap());
     }
 
     #[test]

@@ -19,7 +19,9 @@ pub(super) fn read(call: &Call<'_>, bytes: &[u8]) -> Result<Value> {
     // Most clients send JSON, which is valid YAML, and has a faster parser.
     let as_json = json::read(bytes).ok().filter(|read| read.duplicates.is_empty());
     let read = as_json.map_or_else(|| yaml::read_body(bytes), Ok);
-    let mut read = read.map_err(|why| Status::bad_request(format!("error encoding patch: {why}")))?;
+    let mut read = read.map_err(|why| {
+        Status::bad_request(format!("error decoding patch: error converting YAML to JSON: {why}"))
+    })?;
     kube_model::object::check_depth(&read.value).map_err(Status::bad_request)?;
     match call.validation {
         Validation::Strict if !read.duplicates.is_empty() => {

@@ -80,7 +80,7 @@ pub(super) async fn put(
     let mut object = encoded.reread.unwrap_or(object);
     let name = meta(&object).name().get().to_owned();
     match old {
-        Some(old) if is_same(&mut object, old) && !call.has_old_form()? => {
+        Some(old) if is_same(&mut object, old) && !has_old_form(call, &name, &encoded.bytes).await? => {
             return Ok(Stored::Written(old.clone()));
         }
         None if dry_run && call.read(&name).await?.is_some() => return Ok(Stored::Changed),
@@ -142,6 +142,18 @@ pub(super) async fn remove(call: &Call<'_>, old: &Value, dry_run: bool) -> Resul
     call.shared.wait_for_force(call.resource, revision).await;
     release(call, old, None, revision).await;
     Ok(Some(revision))
+}
+
+/// Whether an object is stored with another key than it would be now, or a custom resource in another version or without
+/// new defaults. It is then rewritten even if an update changes nothing: users rotate keys and migrate versions this way.
+async fn has_old_form(call: &Call<'_>, name: &str, new: &[u8]) -> Result<bool> {
+    let (cipher, is_custom) = (call.resource.storage.cipher.as_ref(), call.resource.definition.is_some());
+    if cipher.is_none() && !is_custom {
+        return Ok(false);
+    }
+    let Some(entry) = call.shared.store.get(call.key(name)).await? else { return Ok(false) };
+    let has_old_key = cipher.is_some_and(|cipher| !cipher.is_current(&entry.value));
+    Ok(has_old_key || (is_custom && !codec::has_same_content(call.resource, &entry.value, new)?))
 }
 
 /// Whether an update changes nothing but the times of its field managers.

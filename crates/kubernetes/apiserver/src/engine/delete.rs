@@ -28,10 +28,10 @@ const GRACE_MAX: i64 = 1 << 32;
 /// Deletes the object of the request, and returns the response.
 pub(crate) async fn delete(call: &Call<'_>, deletion: &Deletion) -> Result<Written> {
     let rules = Rules::of(call.resource);
-    let (object, is_gone) = in_time(remove(call, &call.target.name, deletion)).await?;
     if deletion.propagation().is_none() && !rules.deletion_warning.is_empty() {
         call.warn(rules.deletion_warning);
     }
+    let (object, is_gone) = in_time(remove(call, &call.target.name, deletion)).await?;
     if !is_gone && deletion.view().orphan_dependents().opt() == Some(false) {
         return Ok(Written::accepted(object));
     }
@@ -64,8 +64,9 @@ pub(crate) async fn delete_collection(call: &Call<'_>, deletion: &Deletion) -> R
     }
     let mut list = json!({"metadata": {"resourceVersion": revision.to_string()}});
     set_type(&mut list, &call.resource.api_version(), &call.resource.list_kind);
-    if matches!(call.resource.schema, Schema::BuiltIn(_)) {
-        items.iter_mut().for_each(|item| set_type(item, "", ""));
+    match call.resource.schema {
+        Schema::BuiltIn(_) => items.iter_mut().for_each(|item| set_type(item, "", "")),
+        Schema::Custom(_) => list["metadata"]["continue"] = "".into(),
     }
     list["items"] = items.into();
     Ok(list)

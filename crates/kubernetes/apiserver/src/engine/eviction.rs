@@ -29,8 +29,16 @@ const ALLOWED: &str = "DisruptionAllowed";
 
 /// Deletes the pod of the request.
 pub(super) async fn evict(call: &Call<'_>, eviction: &Value) -> Result<()> {
-    let mut options =
-        Deletion::read(call, Eviction::of(eviction).delete_options().given().map(|options| options.json()))?;
+    let sent = Eviction::of(eviction).delete_options();
+    let (of_query, of_body) =
+        (call.query.all("dryRun").collect::<Vec<_>>(), sent.dry_run().texts().collect::<Vec<_>>());
+    if !of_query.is_empty() && !of_body.is_empty() && of_query != of_body {
+        let (query, body) = (of_query.join(" "), of_body.join(" "));
+        return Err(Status::unclassified(format!(
+            "Non-matching dry-run options in request and content: [{query}] and [{body}]"
+        )));
+    }
+    let mut options = Deletion::of_tree(call, sent.given().map(|options| options.json()))?;
     let (name, dry_run, mut is_charged) = (call.target.name.as_str(), options.is_dry_run(), false);
     for _ in 0..TRIES {
         let old = call.read(name).await?.ok_or_else(|| call.not_found())?;

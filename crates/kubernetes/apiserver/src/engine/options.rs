@@ -117,6 +117,11 @@ impl Deletion {
                 "the body of a deletion is DeleteOptions, and not {kind}"
             )));
         }
+        Deletion::of_tree(call, body)
+    }
+
+    /// Like [`Deletion::read`], for options within another object, whose kind does not matter.
+    pub(super) fn of_tree(call: &Call<'_>, body: Option<&Value>) -> Result<Deletion> {
         let mut deletion = match body.zip(TYPES.named(DeleteOptions::TYPE)) {
             Some((body, id)) => {
                 Deletion::of(typed::read(id, body.clone(), &mut Vec::new()).map_err(Status::bad_request)?)

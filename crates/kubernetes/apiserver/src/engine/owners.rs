@@ -42,11 +42,11 @@ impl<'a> Owners<'a> {
         }
     }
 
-    /// The resource in another version. Both versions of events are in different groups.
+    /// The resource in another version. As in Kubernetes, events in the other of their two groups do not count.
     fn resource(&self, api_version: &str) -> Option<&Resource> {
         let (own, (group, version)) = (self.call.resource, split_api_version(api_version));
         let other = self.catalog.resource(group, version, &own.plural)?;
-        (other.storage.path == own.storage.path && self.sent.kind == own.kind).then_some(other)
+        (group == own.group && self.sent.kind == own.kind).then_some(other)
     }
 }
 

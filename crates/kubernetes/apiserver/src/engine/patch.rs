@@ -12,7 +12,7 @@ use kube_model::{
 };
 use serde_json::Value;
 
-use super::{Call, Written, apply, options, update::Change};
+use super::{Call, Written, apply, options, pipeline, update::Change};
 
 /// The format of a patch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -144,10 +144,14 @@ pub(super) fn patched(call: &Call<'_>, old: &Value, patch: &Patch) -> Result<Val
     if !object.is_object() {
         return Err(unusable(format!("the result is a JSON {}, and not an object", go::json_type(&object))));
     }
-    if matches!(kind.schema, Schema::BuiltIn(_))
-        && (kind_of(&object).is_empty() || api_version_of(&object).is_empty())
-    {
-        set_type(&mut object, &kind.api_version, kind.kind);
+    if matches!(kind.schema, Schema::BuiltIn(_)) {
+        if api_version_of(&object).is_empty() {
+            // Without a version, Kubernetes recognizes no field of the object, not even its name.
+            pipeline::check_name(call, &Value::Null)?;
+        }
+        if kind_of(&object).is_empty() {
+            set_type(&mut object, &kind.api_version, kind.kind);
+        }
     }
     kind.check_kind(&object).map_err(unusable)?;
     if api_version_of(&object) != kind.api_version {

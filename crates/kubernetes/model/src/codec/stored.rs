@@ -212,16 +212,18 @@ pub fn glance(resource: &Resource, bytes: &[u8], revision: i64, names: &[&str]) 
     decode(resource, &part, revision)
 }
 
-/// Whether a custom resource is stored in another version than new ones.
+/// Whether two stored forms of a custom resource have the same content, apart from their metadata.
 ///
 /// # Errors
-/// `InternalError` when the bytes cannot be decoded.
-pub fn has_old_version(resource: &Resource, bytes: &[u8]) -> Result<bool> {
-    if matches!(resource.schema, Schema::BuiltIn(_)) {
-        return Ok(false);
-    }
-    let object: Value = serde_json::from_slice(&opened(resource, bytes)?).map_err(Status::internal)?;
-    Ok(text(&object, "apiVersion") != api_version(&resource.storage.group, &resource.storage.version))
+/// `InternalError` when one cannot be decoded.
+pub fn has_same_content(resource: &Resource, one: &[u8], other: &[u8]) -> Result<bool> {
+    let content = |bytes: &[u8]| {
+        let mut object: Value =
+            serde_json::from_slice(&opened(resource, bytes)?).map_err(Status::internal)?;
+        object::remove(&mut object, "metadata");
+        Ok::<_, Status>(object)
+    };
+    Ok(content(one)? == content(other)?)
 }
 
 /// Decodes a stored object, in the version of the resource. An object that needs a conversion webhook keeps its stored version;

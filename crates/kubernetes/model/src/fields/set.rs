@@ -117,11 +117,12 @@ impl Set {
 
     /// The members of one level come before those of deeper levels.
     fn collect(&self, path: &str, most: usize, paths: &mut Vec<String>) {
+        let below = |name: &str| go::shortened(&format!("{path}{}", shown(name))).into_owned();
         let members = self.below.iter().filter(|(_, set)| set.member).take(most - paths.len());
-        paths.extend(members.map(|(name, _)| format!("{path}{}", shown(name))));
+        paths.extend(members.map(|(name, _)| below(name)));
         for (name, set) in self.below.iter().filter(|(_, set)| !set.below.is_empty()) {
             if paths.len() < most {
-                set.collect(&format!("{path}{}", shown(name)), most, paths);
+                set.collect(&below(name), most, paths);
             }
         }
     }

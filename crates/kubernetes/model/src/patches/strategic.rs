@@ -27,7 +27,7 @@ const ORDER: &str = "$setElementOrder";
 const DELETE: &str = "$deleteFromPrimitiveList";
 /// Maximum number of elements in all lists that a patch merges. A list counts again each time: a patch can name one
 /// element many times, with a change of the same long list in it.
-const MERGED_MAX: usize = 1_000_000;
+const MERGED_MAX: usize = 500_000;
 /// So many bytes in the keys of elements count as another element.
 const NAME_BYTES: usize = 256;
 

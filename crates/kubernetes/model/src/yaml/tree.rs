@@ -15,7 +15,7 @@ use crate::{
 /// Limits of a document with its anchors and aliases expanded: the bytes of all scalars, and the number of values.
 const SCALAR_BYTES_MAX: usize = 8 << 20;
 const NODES_MAX: usize = 1_000_000;
-/// Maximum number of values that anchors and aliases copy. Without it, a few bytes could take hundreds of megabytes.
+/// Maximum number of values that anchors, aliases and `<<` copy. Without it, a few bytes could take hundreds of megabytes.
 const COPIED_MAX: usize = 200_000;
 /// Maximum number of duplicate keys that are reported.
 const DUPLICATES_MAX: usize = 100;
@@ -153,6 +153,10 @@ impl<'a> Builder<'a> {
                 Some(key) => vec![(key, value)],
                 None => merged(value)?,
             };
+            // Nested merges move the same entries again and again.
+            if is_merged {
+                self.copy(Size { nodes: entries.len(), bytes: 0 })?;
+            }
             for (key, value) in entries {
                 let earlier = map.insert(name_of(&key)?, (value, is_merged));
                 let is_duplicate =

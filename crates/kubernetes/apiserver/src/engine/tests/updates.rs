@@ -102,6 +102,7 @@ async fn concurrent_patches_are_all_applied() {
         .await;
     api.refused("MERGE", &format!("{path}?force=true"), &json!({}), 422, "force: Forbidden").await;
     api.refused("MERGE", &path, &json!({"kind": "Pod"}), 422, "unknown conversion").await;
+    api.refused("MERGE", &path, &json!({"apiVersion": null}), 400, "undeterminable").await;
     api.refused("STRATEGIC", &path, &json!({"data": []}), 422, "cannot restore map from slice").await;
     api.refused("JSON", &path, &json!([{"op": "replace", "path": "", "value": 1}]), 422, "not an object")
         .await;
