@@ -7,6 +7,8 @@
 //!
 //! Patches take the place of the first step, and server-side apply that of the first two. What a kind does in a step is
 //! in its strategy (`kube_validation`), or in `hooks` if it needs the store.
+//!
+//! The futures of admission are boxed. They are large, and would be copied into the stack frame of each caller.
 
 use kube_model::{
     clock::Moment,
@@ -85,7 +87,7 @@ pub(super) async fn mutate(
     }
     Write::drop_repeated_owners(object).inspect(|warning| call.warn(warning));
     let owners = meta(object).managed_fields().json().clone();
-    admission::mutate(call, object, old).await?;
+    Box::pin(admission::mutate(call, object, old)).await?;
     if *meta(object).managed_fields().json() != owners
         && let Some(why) = unreadable_owners(object)
     {
@@ -114,14 +116,14 @@ pub(super) async fn store(
     complete(call, strategy, &mut object, old)?;
     hooks::validate(call, &object, old)?;
     if let Some(old) = old.filter(|old| is_released(strategy, &object, old)) {
-        admission::validate(call, &object, Some(old)).await?;
+        Box::pin(admission::validate(call, &object, Some(old))).await?;
         return Ok(commit::remove(call, old, call.dry_run)
             .await?
             .map_or(Stored::Changed, |_| Stored::Written(object)));
     }
     // Encoding can call a conversion webhook. It comes before validating admission, which takes the lock of a quota.
     let encoded = commit::encode(call, &object).await?;
-    let charge = admission::validate(call, &object, old).await?;
+    let charge = Box::pin(admission::validate(call, &object, old)).await?;
     let extras = Extras { containers, allocation: allocation.as_ref(), charge: charge.as_ref() };
     let stored = commit::put(call, object, encoded, old, extras, call.dry_run).await?;
     drop((allocation, charge));

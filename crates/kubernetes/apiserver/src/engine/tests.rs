@@ -48,7 +48,7 @@ impl Api {
         let bytes = body.as_str().map_or_else(|| body.to_string(), str::to_owned).into_bytes();
         let sent = BodyKind::of(resource, &target.subresource);
         let decoded = || read_body(Media::Json, &bytes, sent.kind, &sent.api_version);
-        let written = async {
+        let written = Box::pin(async {
             let deletion = || Deletion::read(&call, Some(body).filter(|body| !body.is_null()));
             match (kind, method) {
                 (Some(kind), _) => patch(&call, kind, &bytes).await,
@@ -60,7 +60,7 @@ impl Api {
                 }
                 _ => delete(&call, &deletion()?).await,
             }
-        };
+        });
         let (code, body) = match written.await {
             Ok(written) => (written.code, written.object),
             Err(status) => (status.code, status.to_json()),

@@ -43,8 +43,8 @@ impl Change {
         in_time(async {
             for _ in 0..TRIES {
                 let written = match call.read(&call.target.name).await? {
-                    Some(old) => self.attempt(call, old).await?.map(Written::changed),
-                    None => self.upsert(call).await?.map(Written::created),
+                    Some(old) => Box::pin(self.attempt(call, old)).await?.map(Written::changed),
+                    None => Box::pin(self.upsert(call)).await?.map(Written::created),
                 };
                 if let Some(written) = written {
                     return Ok(written);
