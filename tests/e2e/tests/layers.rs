@@ -19,7 +19,10 @@ const FLOORS: [(&str, &[&str]); 10] = [
     ),
     ("crates/server", &["serve", "node", "peer", "rpc", "ui", "traces"]),
     ("crates/programs", &["discovery", "keysource", "etcdutl", "backup", "etcdctl", "cli", "proxy"]),
-    ("crates/kubernetes", &["kube-model", "kube-cel", "kube-validation", "kube-storage", "kube-access", "apiserver"]),
+    (
+        "crates/kubernetes",
+        &["kube-model", "kube-cel", "kube-validation", "kube-storage", "kube-access", "apiserver"],
+    ),
     ("crates", &["mainstay"]),
     ("tests", &["sim", "e2e", "compat"]),
     ("", &["xtask"]),
@@ -166,6 +169,68 @@ fn code(text: &str) -> impl Iterator<Item = (usize, &str)> {
 /// Whether a file contains only tests.
 fn is_test(file: &Path) -> bool {
     file.file_name().is_some_and(|n| n == "tests.rs") || file.iter().any(|part| part == "tests")
+}
+
+/// The first words of the paths that follow `crate::` in a text.
+fn named_modules(text: &str) -> BTreeSet<&str> {
+    let word = |path: &'_ str| path.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(path.len());
+    let mut named = BTreeSet::new();
+    for rest in text.match_indices("crate::").map(|(at, prefix)| &text[at + prefix.len()..]) {
+        named.insert(&rest[..word(rest)]);
+        let mut depth = 0;
+        for (at, letter) in rest.char_indices() {
+            depth += i32::from(letter == '{') - i32::from(letter == '}');
+            if depth == 0 {
+                break;
+            }
+            if depth == 1 && matches!(letter, '{' | ',') {
+                let path = rest[at + 1..].trim_start();
+                named.insert(&path[..word(path)]);
+            }
+        }
+    }
+    named
+}
+
+#[test]
+fn modules_of_the_api_server_form_no_cycle() {
+    assert!(
+        named_modules("use crate::{a::{b, c}, d};\ncrate::e::f(g, h)").into_iter().eq(["", "a", "d", "e"])
+    );
+    for name in ["kube-storage", "apiserver"] {
+        let (source, mut files) = (folder(name).join("src"), Vec::new());
+        rust_files(&source, &mut files);
+        let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for file in files.iter().filter(|file| !is_test(file.strip_prefix(&source).unwrap())) {
+            let module = file
+                .strip_prefix(&source)
+                .unwrap()
+                .iter()
+                .next()
+                .unwrap()
+                .to_str()
+                .unwrap()
+                .trim_end_matches(".rs");
+            let text: String =
+                code(&fs::read_to_string(file).unwrap()).map(|(_, line)| format!("{line}\n")).collect();
+            let others = named_modules(&text).into_iter().filter(|other| *other != module);
+            uses.entry(module.to_owned()).or_default().extend(others.map(str::to_owned));
+        }
+        assert!(
+            uses.values().flatten().filter(|other| uses.contains_key(*other)).count() > 10,
+            "the scan has failed"
+        );
+        while let Some(leaf) =
+            uses.keys().find(|module| uses[*module].iter().all(|other| !uses.contains_key(other))).cloned()
+        {
+            uses.remove(&leaf);
+        }
+        assert!(
+            uses.is_empty(),
+            "in {name}, these modules are in a cycle or depend on one: {:?}",
+            uses.keys()
+        );
+    }
 }
 
 /// Messages that can contain a transaction. Only `proto::decode` limits their nesting.

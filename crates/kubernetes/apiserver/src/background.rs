@@ -22,33 +22,32 @@ use telemetry::log;
 use crate::{
     catalog::{Catalog, Resource},
     codec, definitions,
-    roles::index_roles,
-    shared::Shared,
+    engine::Engine,
 };
 
 /// The pause between attempts to create the system objects.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs all background tasks on other threads, until the store is lost.
-pub(crate) async fn run(shared: &Arc<Shared>) {
-    let own = Arc::clone(shared);
+pub(crate) async fn run(engine: &Arc<Engine>) {
+    let own = Arc::clone(engine);
     let job = async move || {
         maintain(own).await;
         Ok(())
     };
     // A panic was already reported by its thread.
-    let _ = shared.workers.run_beside(job).await;
+    let _ = engine.workers.run_beside(job).await;
 }
 
 /// Creates the system objects. Then follows the store until it is lost.
-async fn maintain(shared: Arc<Shared>) {
-    let (state, changes) = shared.store.cache.follow();
+async fn maintain(engine: Arc<Engine>) {
+    let (state, changes) = engine.store.cache.follow();
     let mut position = state.revision();
     drop(state);
-    refresh(&shared, true, true);
-    let is_ready = begin(&shared, &mut position).await;
+    refresh(&engine, true, true);
+    let is_ready = begin(&engine, &mut position).await;
     // The controllers have another thread, so that their work does not delay roles and definitions.
-    let own = Arc::clone(&shared);
+    let own = Arc::clone(&engine);
     let controllers = async move || {
         controllers::run(&own).await;
         Ok(())
@@ -58,50 +57,50 @@ async fn maintain(shared: Arc<Shared>) {
         let (mut is_ready, mut position) = (is_ready, position);
         while !is_ready {
             tokio::time::sleep(PAUSE).await;
-            is_ready = begin(&shared, &mut position).await;
+            is_ready = begin(&engine, &mut position).await;
         }
         std::future::pending::<()>().await;
     };
     tokio::select! {
         () = retry => {}
-        () = follow(&shared, changes, position) => {}
-        _ = shared.workers.run(0, controllers) => {}
-        () = compaction::run(&shared) => {}
-        () = endpoints::run(&shared) => {}
+        () = follow(&engine, changes, position) => {}
+        _ = engine.workers.run(0, controllers) => {}
+        () = compaction::run(&engine) => {}
+        () = endpoints::run(&engine) => {}
     }
 }
 
 /// Tries to create the system objects, and returns whether they exist. Definitions and roles up to `position` are in effect.
-async fn begin(shared: &Arc<Shared>, position: &mut Revision) -> bool {
-    if let Err(status) = system::make(shared).await {
-        if shared.start_failure().as_ref() != Some(&status.message) {
+async fn begin(engine: &Arc<Engine>, position: &mut Revision) -> bool {
+    if let Err(status) = system::make(engine).await {
+        if engine.readiness.start_failure().as_ref() != Some(&status.message) {
             log!(Error, "cannot create the system objects", "error" => status.message.as_str());
         }
-        shared.fail_start(status.message);
+        engine.readiness.fail_start(status.message);
         return false;
     }
     // The roles that were just written must apply to the first request.
-    if let Ok(state) = shared.store.cache.latest().await
+    if let Ok(state) = engine.store.cache.latest().await
         && state.revision() > *position
     {
         *position = state.revision();
-        refresh(shared, true, true);
+        refresh(engine, true, true);
     }
-    shared.begin();
+    engine.readiness.begin();
     true
 }
 
 /// Applies changes of definitions and roles until the connection to the store is lost.
-async fn follow(shared: &Shared, mut changes: Follower, position: Revision) {
+async fn follow(engine: &Engine, mut changes: Follower, position: Revision) {
     // Changes of definitions and of rights up to these revisions are applied.
     let mut applied = (position, position);
     loop {
         match changes.next().await {
             Ok(events) => {
                 let revision = events.last().map_or(position, |event| event.revision);
-                let (definitions, rights) = concerns(shared, &events);
+                let (definitions, rights) = concerns(engine, &events);
                 // A refresh reads the newest state, which can include many of the changes that follow.
-                let now = shared.store.cache.any().revision();
+                let now = engine.store.cache.any().revision();
                 let is_new = |concerned: bool, applied: &mut Revision| {
                     let is_new = concerned && revision > *applied;
                     if is_new {
@@ -109,16 +108,19 @@ async fn follow(shared: &Shared, mut changes: Follower, position: Revision) {
                     }
                     is_new
                 };
-                refresh(shared, is_new(definitions, &mut applied.0), is_new(rights, &mut applied.1));
-                shared.enforce(revision);
+                refresh(engine, is_new(definitions, &mut applied.0), is_new(rights, &mut applied.1));
+                engine.readiness.enforce(revision);
+                if events.iter().any(|event| event.object.is_none()) {
+                    tidy_quotas(engine);
+                }
             }
             Err(Error::Compacted { .. }) => {
                 let state;
-                (state, changes) = shared.store.cache.follow();
+                (state, changes) = engine.store.cache.follow();
                 let now = state.revision();
-                refresh(shared, true, true);
+                refresh(engine, true, true);
                 applied = (now, now);
-                shared.enforce(now);
+                engine.readiness.enforce(now);
             }
             Err(error) => {
                 return log!(Error, "the connection to the store is lost", "error" => error.to_string());
@@ -127,12 +129,18 @@ async fn follow(shared: &Shared, mut changes: Follower, position: Revision) {
     }
 }
 
+fn tidy_quotas(engine: &Engine) {
+    if let Some(quotas) = engine.registry.catalog().resource("", "v1", "resourcequotas") {
+        engine.quotas.tidy(&engine.store.prefix_of(&quotas.storage, ""));
+    }
+}
+
 /// Whether a change affects definitions, and whether it affects rights.
-fn concerns(shared: &Shared, events: &[Arc<Event>]) -> (bool, bool) {
-    let catalog = shared.catalog();
+fn concerns(engine: &Engine, events: &[Arc<Event>]) -> (bool, bool) {
+    let catalog = engine.registry.catalog();
     let prefix = |group: &str, plural: &str| {
         let resource = catalog.resource(group, "v1", plural)?;
-        Some(shared.store.prefix_of(&resource.storage, ""))
+        Some(engine.store.prefix_of(&resource.storage, ""))
     };
     let touches = |prefix: Option<String>| {
         prefix.is_some_and(|prefix| events.iter().any(|event| event.key.starts_with(prefix.as_bytes())))
@@ -144,14 +152,14 @@ fn concerns(shared: &Shared, events: &[Arc<Event>]) -> (bool, bool) {
 
 /// All objects of a built-in resource, from the cache, without `managedFields`. Objects that cannot be decoded are logged and
 /// skipped.
-pub(crate) fn all(shared: &Shared, resource: &Resource, namespace: &str) -> Vec<Value> {
-    all_counted(shared, resource, namespace).0
+pub(crate) fn all(engine: &Engine, resource: &Resource, namespace: &str) -> Vec<Value> {
+    all_counted(engine, resource, namespace).0
 }
 
 /// Like [`all`], with the number of objects that cannot be decoded.
-fn all_counted(shared: &Shared, resource: &Resource, namespace: &str) -> (Vec<Value>, usize) {
-    let prefix = shared.store.prefix_of(&resource.storage, namespace);
-    let state = shared.store.cache.any();
+fn all_counted(engine: &Engine, resource: &Resource, namespace: &str) -> (Vec<Value>, usize) {
+    let prefix = engine.store.prefix_of(&resource.storage, namespace);
+    let state = engine.store.cache.any();
     let (mut objects, mut unreadable) = (Vec::new(), 0);
     for entry in state.prefix(&prefix) {
         match codec::glance(resource, &entry.value, entry.mod_revision.0, &[]) {
@@ -166,11 +174,11 @@ fn all_counted(shared: &Shared, resource: &Resource, namespace: &str) -> (Vec<Va
 }
 
 /// The custom resources of all definitions. `resource` is that of the definitions.
-fn custom(shared: &Shared, catalog: &Catalog, resource: &Resource) -> Vec<Resource> {
+fn custom(engine: &Engine, catalog: &Catalog, resource: &Resource) -> Vec<Resource> {
     let mut known = by_definition(catalog);
-    let prefix = shared.store.prefix_of(&resource.storage, "");
+    let prefix = engine.store.prefix_of(&resource.storage, "");
     let mut custom = Vec::new();
-    for entry in shared.store.cache.any().prefix(&prefix) {
+    for entry in engine.store.cache.any().prefix(&prefix) {
         let name = String::from_utf8_lossy(&entry.key[prefix.len()..]).into_owned();
         if let Some(same) = known.remove(&(name, entry.mod_revision.0)) {
             custom.extend(same);
@@ -198,15 +206,15 @@ fn by_definition(catalog: &Catalog) -> BTreeMap<&(String, i64), Vec<Resource>> {
     known
 }
 
-fn refresh(shared: &Shared, definitions: bool, rights: bool) {
-    let catalog = shared.catalog();
+fn refresh(engine: &Engine, definitions: bool, rights: bool) {
+    let catalog = engine.registry.catalog();
     if definitions
         && let Some(resource) = catalog.resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
     {
-        shared.serve(custom(shared, &catalog, resource));
+        engine.registry.serve(custom(engine, &catalog, resource));
     }
     if rights {
-        index_roles(shared);
+        engine.index_roles();
     }
 }
 

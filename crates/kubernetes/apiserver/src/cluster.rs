@@ -1,17 +1,29 @@
 //! The objects of this server, as authentication and admission read them.
 
+pub(crate) mod converters;
+
 use std::{sync::Arc, time::Duration};
 
-use kube_access::{Cluster, Pending, Step};
+use kube_access::{Cluster, Pending, Step, outbound::Outbound};
 use kube_model::{
     catalog::{Catalog, Resource},
     codec,
 };
-use kube_storage::Entry;
+use kube_storage::{Entry, Store};
 use serde_json::Value;
 use telemetry::log;
 
-use crate::{converters, shared::Shared};
+use crate::{metrics::Metrics, registry::Registry};
+
+/// Reads objects, and converts them between versions. It cannot write. Clones share everything.
+#[derive(Clone)]
+pub(crate) struct ClusterView {
+    pub(crate) store: Store,
+    pub(crate) registry: Arc<Registry>,
+    /// Calls conversion webhooks.
+    pub(crate) outbound: Arc<Outbound>,
+    pub(crate) metrics: Arc<Metrics>,
+}
 
 /// Decodes an object without its `managedFields`. One that cannot be read is logged and counts as absent.
 pub(crate) fn readable(resource: &Resource, entry: &Entry) -> Option<Value> {
@@ -21,7 +33,7 @@ pub(crate) fn readable(resource: &Resource, entry: &Entry) -> Option<Value> {
     object.ok()
 }
 
-impl Shared {
+impl ClusterView {
     /// The key of an object. Names in references are not validated, and a slash would lead to another object.
     fn key_of(&self, resource: &Resource, namespace: &str, name: &str) -> Option<String> {
         let is_valid = !name.is_empty() && !name.contains('/') && !namespace.contains('/');
@@ -29,9 +41,9 @@ impl Shared {
     }
 }
 
-impl Cluster for Shared {
+impl Cluster for ClusterView {
     fn catalog(&self) -> Arc<Catalog> {
-        Shared::catalog(self)
+        self.registry.catalog()
     }
 
     fn cached(&self, resource: &Resource, namespace: &str, name: &str) -> Option<Value> {

@@ -3,6 +3,7 @@
 //! `pipeline` has the steps that all creations and updates share, and `commit` is the only place that stores them.
 
 mod addresses;
+pub(crate) mod admission;
 mod apply;
 mod binding;
 mod commit;
@@ -18,6 +19,7 @@ mod patch;
 mod pipeline;
 mod reviews;
 mod scale;
+mod state;
 mod subresources;
 mod update;
 mod watch;
@@ -43,15 +45,13 @@ use tokio::time::timeout;
 use self::options::WriteOptions;
 use crate::{
     catalog::{Encoding, Resource},
+    cluster::converters,
     codec::{self, Validation},
-    converters,
     query::Query,
     request::Target,
-    shared::Shared,
     status::{Named, Result, Status},
 };
 
-pub(crate) use addresses::Addresses;
 pub(crate) use create::{create, prepared};
 pub(crate) use definitions::establish;
 pub(crate) use delete::{FOREGROUND, ORPHAN, delete, delete_collection};
@@ -59,6 +59,7 @@ pub(crate) use list::{Listed, get, list};
 pub(crate) use options::Deletion;
 pub(crate) use patch::{PatchKind, patch};
 pub(crate) use scale::scale_of;
+pub(crate) use state::Engine;
 pub(crate) use subresources::{ask_node, get_below, is_of_node};
 pub(crate) use update::update;
 pub(crate) use watch::{Watching, watch};
@@ -68,7 +69,7 @@ const WRITE_TIME: Duration = Duration::from_secs(60);
 
 /// A request for a resource.
 pub(crate) struct Call<'a> {
-    pub(crate) shared: &'a Shared,
+    pub(crate) engine: &'a Engine,
     pub(crate) resource: &'a Resource,
     pub(crate) target: &'a Target,
     pub(crate) query: &'a Query,
@@ -109,7 +110,7 @@ impl Written {
 
 impl<'a> Call<'a> {
     pub(crate) fn new(
-        shared: &'a Shared,
+        engine: &'a Engine,
         resource: &'a Resource,
         target: &'a Target,
         query: &'a Query,
@@ -119,7 +120,7 @@ impl<'a> Call<'a> {
         let WriteOptions { dry_run, validation, manager } = WriteOptions::read(query, agent);
         let warnings = Mutex::default();
         Ok(Call {
-            shared,
+            engine,
             resource,
             target,
             query,
@@ -155,7 +156,7 @@ impl<'a> Call<'a> {
     }
 
     fn key(&self, name: &str) -> String {
-        self.shared.store.key(&self.resource.storage, self.namespace(), name)
+        self.engine.store.key(&self.resource.storage, self.namespace(), name)
     }
 
     /// The current state of an object.
@@ -164,9 +165,9 @@ impl<'a> Call<'a> {
         if name.is_empty() || name.contains('/') || self.namespace().contains('/') {
             return Ok(None);
         }
-        let Some(entry) = self.shared.store.get(self.key(name)).await? else { return Ok(None) };
+        let Some(entry) = self.engine.store.get(self.key(name)).await? else { return Ok(None) };
         let mut object = self.load(&entry)?;
-        converters::bring(self.shared, self.resource, std::slice::from_mut(&mut object)).await?;
+        converters::bring(&self.engine.cluster, self.resource, std::slice::from_mut(&mut object)).await?;
         Ok(Some(object))
     }
 
@@ -185,7 +186,7 @@ impl<'a> Call<'a> {
 
     /// The settings that strategies depend on.
     fn rule_options(&self) -> Options {
-        Options { allow_privileged: self.shared.settings.allow_privileged }
+        Options { allow_privileged: self.engine.settings.allow_privileged }
     }
 
     fn context<'c>(&'c self, options: &'c Options) -> Context<'c> {

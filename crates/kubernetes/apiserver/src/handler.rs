@@ -22,12 +22,13 @@ use self::{reply::Reply, resources::Incoming, weight::Weighed};
 use crate::{
     catalog::{Catalog, Encoding, Resource, Schema},
     cel::span,
+    engine::Engine,
     health,
+    in_flight::InFlight,
     media::{self, Offer, View},
-    metrics::{Labels, Measured},
+    metrics::{Labels, Measured, Metrics},
     query::Query,
     request::{Target, Verb},
-    shared::Shared,
     status::{Result, Status},
 };
 
@@ -35,18 +36,35 @@ use crate::{
 const BODY_MAX: usize = 3 << 20;
 const AUDIT_ID: header::HeaderName = header::HeaderName::from_static("audit-id");
 
+/// What serves the requests of clients.
+pub(crate) struct Api {
+    engine: Arc<Engine>,
+    metrics: Arc<Metrics>,
+    in_flight: InFlight,
+}
+
+impl Api {
+    pub(crate) fn new(engine: Arc<Engine>) -> Api {
+        Api {
+            metrics: Arc::clone(&engine.cluster.metrics),
+            in_flight: InFlight::new(&engine.settings),
+            engine,
+        }
+    }
+}
+
 /// Answers any request.
-pub(crate) async fn answer(shared: Arc<Shared>, peer: Rc<Peer>, request: Request<RequestBody>) -> Answer {
+pub(crate) async fn answer(api: Arc<Api>, peer: Rc<Peer>, request: Request<RequestBody>) -> Answer {
     let (parts, body) = request.into_parts();
     let query = Query::parse(parts.uri.query().unwrap_or_default());
     let target = Target::read(&parts.method, parts.uri.path(), &query);
     let begin = |audit| Record::begin(audit, &parts, &peer.remote, &target.narrowed(&query));
-    let record = match shared.access.audit.as_ref().map(begin).transpose() {
+    let record = match api.engine.access.audit.as_ref().map(begin).transpose() {
         Ok(record) => record,
         Err(status) => return Reply::refusal(&status).into(),
     };
     let mut measured = None;
-    let served = serve(&shared, &peer, (parts, query, target), body, record.as_ref(), &mut measured).await;
+    let served = serve(&api, &peer, (parts, query, target), body, record.as_ref(), &mut measured).await;
     let mut answer = served.unwrap_or_else(|status| Reply::recorded_refusal(&status, record.as_ref()).into());
     let code = answer.response.status().as_u16();
     if let Some(measured) = &mut measured {
@@ -62,15 +80,15 @@ pub(crate) async fn answer(shared: Arc<Shared>, peer: Rc<Peer>, request: Request
 
 /// `measured` is set once the request is authorized and its labels are known.
 async fn serve(
-    shared: &Arc<Shared>,
+    api: &Api,
     peer: &Peer,
     (parts, query, target): (Parts, Query, Target),
     body: RequestBody,
     record: Option<&Record>,
     measured: &mut Option<Measured>,
 ) -> Result<Answer> {
-    let (begun, narrowed) = (Instant::now(), target.narrowed(&query));
-    let user = authorized_user(shared, peer, &parts.headers, &narrowed, record).await?;
+    let (engine, begun, narrowed) = (&api.engine, Instant::now(), target.narrowed(&query));
+    let user = authorized_user(engine, peer, &parts.headers, &narrowed, record).await?;
     if !target.is_resource {
         let labels = |name: &str| Labels {
             resource: None,
@@ -79,18 +97,18 @@ async fn serve(
             verb: "GET",
             is_dry_run: false,
         };
-        *measured = pages::label(&target.path).map(|name| shared.metrics.begin(labels(name), begun));
-        return page(shared, parts, query, target.path).await;
+        *measured = pages::label(&target.path).map(|name| api.metrics.begin(labels(name), begun));
+        return page(engine, parts, query, target.path).await;
     }
-    let resource = route(&shared.served(), &target)?;
-    let measure = measured.insert(shared.metrics.begin(labels(&resource, &narrowed, &parts, &query), begun));
+    let resource = route(&engine.registry.served(), &target)?;
+    let measure = measured.insert(api.metrics.begin(labels(&resource, &narrowed, &parts, &query), begun));
     let mut offer = Offer::objects(matches!(resource.schema, Schema::BuiltIn(_)));
     if resource.storage.encoding == Encoding::Nowhere && target.verb == Verb::Create {
         offer.views = &[View::Whole, View::Metadata];
     }
     let form = media::negotiate(&parts.headers, &query, offer)?;
     let request = Incoming {
-        shared: Arc::clone(shared),
+        engine: Arc::clone(engine),
         resource,
         target,
         query,
@@ -100,11 +118,11 @@ async fn serve(
         record: record.cloned(),
     };
     if request.target.verb != Verb::Watch {
-        return limited(request, body, measure).await.map(Answer::from);
+        return limited(api, request, body, measure).await.map(Answer::from);
     }
     let (head, watching) = match is_light(&request, &[]) {
         true => request.watch().await?,
-        false => shared.workers.run(0, async move || request.watch().await).await?,
+        false => engine.workers.run(0, async move || request.watch().await).await?,
     };
     let measured = measured.take().expect("it was set above");
     Ok(head.stream(watching, measured.into_watch(), record.cloned()))
@@ -112,7 +130,7 @@ async fn serve(
 
 /// The user whose rights apply to a request, if they allow it.
 async fn authorized_user(
-    shared: &Shared,
+    engine: &Engine,
     peer: &Peer,
     headers: &HeaderMap,
     target: &Target,
@@ -123,31 +141,31 @@ async fn authorized_user(
         Some(None) => ClientCertificate::Invalid,
         Some(Some(names)) => ClientCertificate::Valid(names),
     };
-    let mut user = shared.access.authenticators.authenticate(shared, certificate, headers).await?;
+    let mut user = engine.access.authenticators.authenticate(&engine.cluster, certificate, headers).await?;
     record.map(|record| record.authenticated(&user)).transpose()?;
-    if let Some(other) = shared.access.authorizers.impersonate(&user, target, headers)? {
+    if let Some(other) = engine.access.authorizers.impersonate(&user, target, headers)? {
         record.inspect(|record| record.impersonates(&other));
         user = other;
     }
-    let decision = shared.access.authorizers.decide(&user, target);
+    let decision = engine.access.authorizers.decide(&user, target);
     record.inspect(|record| record.decided(&decision));
     decision.enforce(&user, target).map(|()| user)
 }
 
-async fn page(shared: &Arc<Shared>, parts: Parts, query: Query, path: String) -> Result<Answer> {
+async fn page(engine: &Arc<Engine>, parts: Parts, query: Query, path: String) -> Result<Answer> {
     time_of(&query, Duration::ZERO)?;
     if health::is_about(&path) {
-        return Ok(health::answer(shared, &path, &query).await);
+        return Ok(health::answer(&engine.store, &engine.readiness, &path, &query).await);
     }
     if !matches!(parts.method, Method::GET | Method::HEAD) {
         return Err(Status::method_not_allowed());
     }
     if path == "/version" {
-        return pages::answer(shared, &parts.headers, &query, &path).map(Answer::from);
+        return pages::answer(engine, &parts.headers, &query, &path).map(Answer::from);
     }
     // The other pages grow with the number of definitions.
-    let own = Arc::clone(shared);
-    shared
+    let own = Arc::clone(engine);
+    engine
         .workers
         .run(0, async move || pages::answer(&own, &parts.headers, &query, &path))
         .await
@@ -155,17 +173,17 @@ async fn page(shared: &Arc<Shared>, parts: Parts, query: Query, path: String) ->
 }
 
 /// Serves a request other than a watch, within the limits of time and of requests in flight.
-async fn limited(request: Incoming, body: RequestBody, measured: &mut Measured) -> Result<Reply> {
-    let shared = Arc::clone(&request.shared);
-    let time = time_of(&request.query, shared.settings.request_timeout)?;
+async fn limited(api: &Api, request: Incoming, body: RequestBody, measured: &mut Measured) -> Result<Reply> {
+    let engine = &api.engine;
+    let time = time_of(&request.query, engine.settings.request_timeout)?;
     let is_read = matches!(request.target.verb, Verb::Get | Verb::List);
-    let slot = shared.in_flight.enter(&request.user, is_read, time).await;
-    let _slot = (slot.inspect_err(|_| measured.is_terminated = true)?, shared.metrics.in_flight(is_read));
+    let slot = api.in_flight.enter(&request.user, is_read, time).await;
+    let _slot = (slot.inspect_err(|_| measured.is_terminated = true)?, api.metrics.in_flight(is_read));
     let served = timeout(time, async {
         let body = if is_read { Vec::new() } else { read_all(body).await? };
         match is_light(&request, &body) {
             true => request.run(&body).await,
-            false => shared.workers.run(body.len(), async move || request.run(&body).await).await,
+            false => engine.workers.run(body.len(), async move || request.run(&body).await).await,
         }
     });
     served.await.unwrap_or_else(|_| {
@@ -175,8 +193,9 @@ async fn limited(request: Incoming, body: RequestBody, measured: &mut Measured) 
 }
 
 fn is_light(request: &Incoming, body: &[u8]) -> bool {
-    let Incoming { shared, resource, target, query, .. } = request;
-    Weighed { store: &shared.store, catalog: &shared.catalog(), resource, target, query }.is_light(body)
+    let Incoming { engine, resource, target, query, .. } = request;
+    Weighed { store: &engine.store, catalog: &engine.registry.catalog(), resource, target, query }
+        .is_light(body)
 }
 
 fn labels(resource: &Arc<Resource>, target: &Target, parts: &Parts, query: &Query) -> Labels {

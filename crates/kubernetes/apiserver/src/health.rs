@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use http::StatusCode;
+use kube_storage::Store;
 use serve::Answer;
 
-use crate::{query::Query, shared::Shared};
+use crate::{query::Query, readiness::Readiness};
 
 /// The store must answer within this time.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -38,7 +39,7 @@ pub(crate) fn is_about(path: &str) -> bool {
 }
 
 /// Handles a health endpoint.
-pub(crate) async fn answer(shared: &Shared, path: &str, query: &Query) -> Answer {
+pub(crate) async fn answer(store: &Store, readiness: &Readiness, path: &str, query: &Query) -> Answer {
     let path = path.trim_start_matches('/');
     let (page, one) = path.split_once('/').map_or((path, None), |(page, one)| (page, Some(one)));
     let here = |place: Where| place == Where::Everywhere || page == "readyz";
@@ -46,7 +47,7 @@ pub(crate) async fn answer(shared: &Shared, path: &str, query: &Query) -> Answer
         let Some((_, check, _)) = CHECKS.iter().find(|(name, _, place)| *name == one && here(*place)) else {
             return Answer::error(StatusCode::NOT_FOUND, "404 page not found");
         };
-        return match run(shared, *check).await {
+        return match run(store, readiness, *check).await {
             Ok(()) => Answer::text("ok"),
             Err(why) => {
                 Answer::error(StatusCode::INTERNAL_SERVER_ERROR, &format!("internal server error: {why}"))
@@ -59,7 +60,7 @@ pub(crate) async fn answer(shared: &Shared, path: &str, query: &Query) -> Answer
         // This page is public. The reason of a failure is only shown when a single check is requested.
         let line = match excluded.contains(name) {
             true => format!("[+]{name} excluded: ok\n"),
-            false if run(shared, *check).await.is_ok() => format!("[+]{name} ok\n"),
+            false if run(store, readiness, *check).await.is_ok() => format!("[+]{name} ok\n"),
             false => {
                 failed = true;
                 format!("[-]{name} failed: reason withheld\n")
@@ -82,16 +83,16 @@ pub(crate) async fn answer(shared: &Shared, path: &str, query: &Query) -> Answer
     }
 }
 
-async fn run(shared: &Shared, check: Check) -> Result<(), String> {
+async fn run(store: &Store, readiness: &Readiness, check: Check) -> Result<(), String> {
     match check {
         Check::Ping => Ok(()),
         Check::Store => {
-            let asked = shared.store.answers();
+            let asked = store.answers();
             let answered =
                 tokio::time::timeout(PATIENCE, asked).await.map_err(|_| "the store takes too long")?;
             answered.map_err(|error| error.to_string())
         }
-        Check::SystemObjects if shared.has_begun() => Ok(()),
-        Check::SystemObjects => Err(shared.start_failure().unwrap_or_else(|| "not finished".to_owned())),
+        Check::SystemObjects if readiness.has_begun() => Ok(()),
+        Check::SystemObjects => Err(readiness.start_failure().unwrap_or_else(|| "not finished".to_owned())),
     }
 }

@@ -3,14 +3,13 @@
 //! The built-in kinds are tables in `kube_model`, which one generic engine reads. Objects are stored in the format
 //! of kube-apiserver. [`start`] serves the API with the [`Settings`] of a command line.
 
-mod admission;
 mod background;
 mod cells;
 mod cluster;
-mod converters;
 mod discovery;
 mod encryption;
 mod engine;
+mod flag_values;
 mod handler;
 mod health;
 mod in_flight;
@@ -20,11 +19,12 @@ mod media;
 mod metrics;
 mod quota;
 mod ranges;
+mod readiness;
+mod registry;
 mod roles;
 mod runtime_config;
 mod server;
 mod settings;
-mod shared;
 #[cfg(test)]
 mod testing;
 mod view;

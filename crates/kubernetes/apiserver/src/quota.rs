@@ -1,7 +1,9 @@
 //! Charges writes to the quotas of their namespace.
 //!
-//! The usage is computed again for each write that increases it. The quota is written with its new usage in the same transaction,
-//! so if two servers write at the same time, one of them fails and computes the usage again.
+//! The usage is that of the stored objects, not what the status of a quota says. The quota is written with its new usage in
+//! the same transaction, so if two servers write at the same time, one of them fails and checks its write again.
+
+mod ledger;
 
 use kube_access::{
     Cluster,
@@ -12,19 +14,24 @@ use kube_model::{
     catalog::Resource,
     codec,
     object::name,
-    request::Target,
     status::{Result, Status},
     view::ViewMut,
 };
-use kube_storage::{At, Entry, Revision, Value as Bytes};
+use kube_storage::{At, Revision, Snapshot, Value as Bytes};
 use serde_json::Value;
 use tokio::sync::{Mutex, MutexGuard};
 
-use crate::shared::Shared;
+use self::ledger::{Ledger, Question, Total};
+use crate::cluster::ClusterView;
 
 const TURNS: usize = 32;
-/// Locks for charged writes. Each namespace uses one of them, and several namespaces can share one.
-pub(crate) type Turns = [Mutex<()>; TURNS];
+
+pub(crate) struct Quotas {
+    cluster: ClusterView,
+    ledger: Ledger,
+    /// Locks for charged writes. Each namespace uses one of them, and several namespaces can share one.
+    turns: [Mutex<()>; TURNS],
+}
 
 /// The quotas that a write is charged to. They must be written with the object, in a transaction that fails if they have changed.
 pub(crate) struct Charge<'a> {
@@ -34,80 +41,103 @@ pub(crate) struct Charge<'a> {
     _turn: MutexGuard<'a, ()>,
 }
 
-/// Checks a write against the quotas. Other writes that have to be charged wait until the result is dropped.
-pub(crate) async fn charge<'s>(
-    shared: &'s Shared,
-    resource: &Resource,
-    target: &Target,
-    object: &Value,
-    old: Option<&Value>,
-) -> Result<Option<Charge<'s>>> {
-    if !quota::is_charged(resource, &target.subresource) || !shared.access.admission.is_on(quota::PLUGIN) {
-        return Ok(None);
+impl Quotas {
+    pub(crate) fn new(cluster: ClusterView) -> Quotas {
+        Quotas { cluster, ledger: Ledger::default(), turns: Default::default() }
     }
-    let (catalog, namespace) = (shared.catalog(), target.namespace.as_str());
-    let quotas = catalog.resource("", "v1", "resourcequotas").ok_or_else(Status::unknown_path)?;
-    let refusal = |why: String| Status::forbidden(resource.named(), name(object), &why);
-    let mut concerned = Vec::new();
-    for known in shared.cached_list(quotas, namespace, usize::MAX) {
-        let requested = quota::requested(&known, resource, object, old).map_err(refusal)?;
-        if !requested.is_empty() {
-            concerned.push((shared.store.key(&quotas.storage, namespace, name(&known)), requested));
-        }
-    }
-    // The lock is only taken if a quota limits what the write adds. Otherwise other writes would wait unnecessarily, perhaps
-    // while a webhook converts this object.
-    if concerned.is_empty() {
-        return Ok(None);
-    }
-    let place = namespace.bytes().fold(0_usize, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
-    let turn = shared.quotas[place % TURNS].lock().await;
-    let state = shared.store.state(At::Latest).await?;
-    let prefix = shared.store.prefix_of(&resource.storage, namespace);
-    // These parts are enough to compute the usage. The contents of secrets and configuration maps are not decoded.
-    let glance = |entry: &Entry| {
-        codec::glance(resource, &entry.value, entry.mod_revision.0, &["metadata", "spec", "status"])
-    };
-    let others: Vec<Value> = state.prefix(&prefix).map(glance).collect::<Result<_>>()?;
-    let mut charged = Vec::new();
-    for (key, requested) in concerned {
-        // Reads the current value. The quota may have been deleted.
-        let Some(entry) = state.get(&key) else { continue };
-        let mut current = codec::load(quotas, &entry.value, entry.mod_revision.0)?;
-        let used = total(&current, resource, &others);
-        quota::check(&current, &used, &requested).map_err(refusal)?;
-        for (name, more) in &requested {
-            let amount = quota::shown(name, used.get(name).copied().unwrap_or_default() + more);
-            ResourceQuotaMut::of(&mut current).status().used().entry(name).set(&amount);
-        }
-        charged.push((key, entry.mod_revision, codec::store(quotas, &current)?.into()));
-    }
-    Ok(Some(Charge { quotas: charged, _turn: turn }))
-}
 
-/// The total usage of objects that a quota applies to.
-fn total(quota: &Value, resource: &Resource, objects: &[Value]) -> Usage {
-    let mut total = Usage::new();
-    for object in objects.iter().filter(|object| quota::covers(quota, resource, object)) {
-        quota::usage(resource, object)
-            .into_iter()
-            .for_each(|(name, amount)| *total.entry(name).or_default() += amount);
-    }
-    total
-}
-
-/// The total usage for the status of a quota.
-pub(crate) fn used(shared: &Shared, quota: &Value, namespace: &str) -> Vec<(String, String)> {
-    let (catalog, mut all) = (shared.catalog(), Usage::new());
-    for resource in catalog.preferred().filter(|resource| resource.namespaced) {
-        if hard(quota).any(|(name, _)| quota::counts(name, resource)) {
-            let objects = shared.cached_list(resource, namespace, usize::MAX);
-            total(quota, resource, &objects)
-                .into_iter()
-                .for_each(|(name, amount)| *all.entry(name).or_default() += amount);
+    /// Checks a write against the quotas. Other writes that have to be charged wait until the result is dropped.
+    pub(crate) async fn charge(
+        &self,
+        resource: &Resource,
+        namespace: &str,
+        object: &Value,
+        old: Option<&Value>,
+    ) -> Result<Option<Charge<'_>>> {
+        let (store, catalog) = (&self.cluster.store, self.cluster.catalog());
+        let quotas = catalog.resource("", "v1", "resourcequotas").ok_or_else(Status::unknown_path)?;
+        let refusal = |why: String| Status::forbidden(resource.named(), name(object), &why);
+        let mut concerned = Vec::new();
+        for known in self.cluster.cached_list(quotas, namespace, usize::MAX) {
+            let requested = quota::requested(&known, resource, object, old).map_err(refusal)?;
+            if !requested.is_empty() {
+                concerned.push((store.key(&quotas.storage, namespace, name(&known)), requested));
+            }
         }
+        // The lock is only taken if a quota limits what the write adds. Otherwise other writes would wait unnecessarily, perhaps
+        // while a webhook converts this object.
+        if concerned.is_empty() {
+            return Ok(None);
+        }
+        let hash =
+            namespace.bytes().fold(0_usize, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
+        let turn = self.turns[hash % TURNS].lock().await;
+        let state = store.state(At::Latest).await?;
+        let mut charged = Vec::new();
+        for (key, requested) in concerned {
+            // The quota may have been deleted.
+            let Some(entry) = state.get(&key) else { continue };
+            let mut current = codec::load(quotas, &entry.value, entry.mod_revision.0)?;
+            let Total { usage: used, unreadable } = self.total(&state, resource, namespace, (&key, &current));
+            if unreadable > 0 {
+                let why = format!(
+                    "quota {} cannot be checked: {unreadable} stored {} cannot be read",
+                    name(&current),
+                    resource.plural
+                );
+                return Err(Status::internal(why));
+            }
+            quota::check(&current, &used, &requested).map_err(refusal)?;
+            for (name, more) in &requested {
+                let amount = quota::shown(name, used.get(name).copied().unwrap_or_default() + more);
+                ResourceQuotaMut::of(&mut current).status().used().entry(name).set(&amount);
+            }
+            charged.push((key, entry.mod_revision, codec::store(quotas, &current)?.into()));
+        }
+        Ok(Some(Charge { quotas: charged, _turn: turn }))
     }
-    hard(quota)
-        .map(|(name, _)| (name.to_owned(), quota::shown(name, all.get(name).copied().unwrap_or_default())))
-        .collect()
+
+    /// The usage for the status of a quota. `quotas` is their resource.
+    pub(crate) fn used(&self, quotas: &Resource, namespace: &str, quota: &Value) -> Vec<(String, String)> {
+        let (store, catalog, mut all) = (&self.cluster.store, self.cluster.catalog(), Usage::new());
+        let (state, key) = (store.cache.any(), store.key(&quotas.storage, namespace, name(quota)));
+        for resource in catalog.preferred().filter(|resource| resource.namespaced) {
+            if hard(quota).any(|(name, _)| quota::counts(name, resource)) {
+                let total = self.total(&state, resource, namespace, (&key, quota));
+                total.usage.into_iter().for_each(|(name, amount)| *all.entry(name).or_default() += amount);
+            }
+        }
+        hard(quota)
+            .map(|(name, _)| {
+                (name.to_owned(), quota::shown(name, all.get(name).copied().unwrap_or_default()))
+            })
+            .collect()
+    }
+
+    fn total(
+        &self,
+        state: &Snapshot,
+        resource: &Resource,
+        namespace: &str,
+        (key, quota): (&str, &Value),
+    ) -> Total {
+        let prefix = &self.cluster.store.prefix_of(&resource.storage, "");
+        let (objects, quotas) = (state.objects(prefix), state.objects(key));
+        self.ledger.total(Question {
+            resource,
+            prefix,
+            objects,
+            quotas,
+            namespace,
+            quota: (key.as_bytes(), quota),
+        })
+    }
+
+    /// Frees the totals that can no longer be asked for, and the old objects that they hold. `quotas` is the key prefix of
+    /// all quotas.
+    pub(crate) fn tidy(&self, quotas: &str) {
+        let state = self.cluster.store.cache.any();
+        self.ledger
+            .retain(|prefix| [quotas, prefix].iter().all(|prefix| state.prefix(prefix).next().is_some()));
+    }
 }

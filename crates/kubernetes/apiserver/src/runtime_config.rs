@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     catalog::{Catalog, Resource},
-    settings::boolean,
+    flag_values::boolean,
 };
 
 /// Whether APIs are on, by keys such as `api/all`, `batch/v1` and `batch/v1/jobs`.

@@ -25,13 +25,8 @@ use telemetry::log;
 use tokio::sync::oneshot;
 
 use crate::{
-    background,
-    catalog::Catalog,
-    encryption::Encryption,
-    handler,
-    metrics::Metrics,
-    settings::Settings,
-    shared::{Secrets, Shared},
+    background, catalog::Catalog, encryption::Encryption, engine::Engine, handler, metrics::Metrics,
+    registry::Registry, settings::Settings,
 };
 
 /// The directory in which kube-apiserver keeps generated certificates.
@@ -163,11 +158,12 @@ pub fn start(
     };
     let kubeconfig = settings.write_kubeconfig.clone();
     let secrets = Secrets { access, encryption };
-    let (shared, stop, background) = begin(settings, endpoints, secrets, address.clone(), is_interrupted)?;
+    let (engine, stop, background) = begin(settings, endpoints, secrets, address.clone(), is_interrupted)?;
     let mut server = ApiServer { address, network: None, stop: Some(stop), background: Some(background) };
     let config = serve::Config { threads: threads(), stack_bytes: STACK_BYTES, ..serve::Config::default() };
+    let api = Arc::new(handler::Api::new(engine));
     let routes = Routes::default()
-        .page(&[Traffic::All], "/", move |peer, request| handler::answer(Arc::clone(&shared), peer, request));
+        .page(&[Traffic::All], "/", move |peer, request| handler::answer(Arc::clone(&api), peer, request));
     server.network = Some(routes.serve(config, sockets)?);
     if let (Some(path), Some(authority)) = (kubeconfig, authority) {
         let admin = authority.for_user("admin", "system:masters")?;
@@ -247,7 +243,13 @@ fn addresses(settings: &Settings) -> Vec<IpAddr> {
     addresses
 }
 
-type Begun = (Arc<Shared>, oneshot::Sender<()>, JoinHandle<()>);
+/// What is read from files before the store is opened.
+struct Secrets {
+    access: Access,
+    encryption: Encryption,
+}
+
+type Begun = (Arc<Engine>, oneshot::Sender<()>, JoinHandle<()>);
 
 /// Opens the store on a new thread. That thread then talks to the store and fills the cache, and leaves all other work
 /// to the workers, so that health checks never wait for it.
@@ -278,16 +280,17 @@ fn begin(
             // The starting thread waits for the result.
             Err(error) => return drop(opened.send(Err(error))),
         };
-        let shared = Arc::new(Shared::new(settings, store, built_in, metrics, secrets, address));
-        if opened.send(Ok(Arc::clone(&shared))).is_ok() {
+        let registry = Registry::new(built_in, secrets.encryption, settings.runtime_config.clone());
+        let engine = Arc::new(Engine::new(settings, store, registry, secrets.access, metrics, address));
+        if opened.send(Ok(Arc::clone(&engine))).is_ok() {
             tokio::select! {
                 // An error means that the server was dropped.
                 _ = stopped => {}
-                () = background::run(&shared) => {}
+                () = background::run(&engine) => {}
             }
         }
         // Jobs use the timers of this runtime until they end.
-        let _ = tokio::time::timeout(GRACE, shared.workers.idle()).await;
+        let _ = tokio::time::timeout(GRACE, engine.workers.idle()).await;
     };
     let background =
         thread::Builder::new().name("apiserver".into()).stack_size(STACK_BYTES).spawn(move || {
@@ -296,7 +299,7 @@ fn begin(
         })?;
     loop {
         match wait.recv_timeout(STORE_PAUSE) {
-            Ok(Ok(shared)) => return Ok((shared, stop, background)),
+            Ok(Ok(engine)) => return Ok((engine, stop, background)),
             Ok(Err(error)) => return Err(StartError::Store(error.to_string())),
             Err(mpsc::RecvTimeoutError::Timeout) if is_interrupted() => return Err(StartError::Interrupted),
             Err(mpsc::RecvTimeoutError::Timeout) => {}

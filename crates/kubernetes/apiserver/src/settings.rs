@@ -7,7 +7,7 @@ pub use kube_access::authorization::Mode as Authorization;
 use kube_access::{admission, audit::AuditSettings, authentication::AccountSettings};
 
 use crate::{
-    cel::span,
+    flag_values::{boolean, duration},
     ranges::{PortRange, ServiceRanges},
     runtime_config::RuntimeConfig,
     tables::rows,
@@ -191,15 +191,6 @@ fn is_of_events(overrides: &str) -> bool {
         .all(|one| one.is_empty() || one.starts_with("/events#") || one.starts_with("events.k8s.io/events#"))
 }
 
-/// Parses a boolean as Go does.
-pub(crate) fn boolean(text: &str) -> Option<bool> {
-    match text {
-        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
-        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
-        _ => None,
-    }
-}
-
 /// The specified flags with all their values.
 struct Given(BTreeMap<String, Vec<String>>);
 
@@ -376,11 +367,6 @@ impl Given {
     }
 }
 
-/// Parses a duration in the format of Go, such as `1h30m` or `90s`.
-pub(crate) fn duration(text: &str) -> Option<Duration> {
-    span(text).and_then(|nanos| u64::try_from(nanos).ok()).map(Duration::from_nanos)
-}
-
 fn help(program: Program) -> String {
     let name = match program {
         Program::Mainstay => "mainstay apiserver",
@@ -472,15 +458,6 @@ mod tests {
         }
         let all = parse(Program::Kubernetes, "--etcd-servers e:1").unwrap();
         assert_eq!((all.authorization, all.anonymous), (Authorization::AlwaysAllow, false));
-    }
-
-    #[test]
-    fn durations() {
-        assert_eq!(duration("1h0m0s"), Some(Duration::from_secs(3600)));
-        assert_eq!(duration("90s"), Some(Duration::from_secs(90)));
-        assert_eq!(duration("0"), Some(Duration::ZERO));
-        assert_eq!(duration("250ms"), Some(Duration::from_millis(250)));
-        assert!(["", "5", "h", "1x", "99999999999h"].into_iter().all(|text| duration(text).is_none()));
     }
 
     #[test]

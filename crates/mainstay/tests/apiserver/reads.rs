@@ -99,6 +99,31 @@ fn an_expired_list_can_continue_in_the_current_state() {
 }
 
 #[test]
+fn a_watch_does_not_prune_by_an_old_schema() {
+    const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+    const TABS: &str = "/apis/example.com/v1/tabs";
+    let api = Api::start();
+    let versions = |fields: Value| json!([{"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": {"type": "object", "properties": fields}}}]);
+    let spec = json!({"group": "example.com", "scope": "Cluster", "names": {"plural": "tabs", "kind": "Tab"}, "versions": versions(json!({"old": {"type": "string"}}))});
+    api.create(DEFINITIONS, &json!({"metadata": {"name": "tabs.example.com"}, "spec": spec}));
+    let tab = |name: &str| json!({"apiVersion": "example.com/v1", "kind": "Tab", "metadata": {"name": name}, "old": "x"});
+    let first = until(|| Some(api.post(TABS, &tab("a"))).filter(|(code, _)| *code == 201)).1;
+    let mut events = watch(&api, TABS, "");
+    assert_eq!(events.next().unwrap(), "ADDED a");
+    let change = json!({"spec": {"versions": versions(json!({"new": {"type": "string", "default": "y"}}))}});
+    assert_eq!(api.merge(&format!("{DEFINITIONS}/tabs.example.com"), &change).0, 200);
+    // A list does not copy an object that the new schema changes.
+    let listed = until(|| Some(api.get(TABS).1["items"][0].clone()).filter(|tab| tab["new"] == "y"));
+    assert_eq!((listed.get("old"), &listed), (None, &api.get(&format!("{TABS}/a")).1));
+    let second = api.create(TABS, &tab("b"));
+    assert_eq!((events.next(), &api.get(TABS).1["items"][1]), (None, &second));
+    assert_eq!(
+        watch(&api, TABS, &format!("resourceVersion={}", text(&first, "resourceVersion"))).next().unwrap(),
+        "ADDED b"
+    );
+}
+
+#[test]
 fn metrics_count_requests_and_need_a_right() {
     let api = Api::start();
     assert_eq!(api.ask(false, "GET", "/metrics", "Authorization: Bearer jane-token\r\n", "").0, 403);

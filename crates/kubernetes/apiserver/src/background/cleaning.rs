@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use kube_model::{api::core_v1::Namespace, view::View};
 use serde_json::{Value, json};
 
 use super::{
@@ -14,12 +15,11 @@ use crate::{
     catalog::{Catalog, Encoding, Resource},
     clock::Moment,
     codec, definitions,
-    engine::{self, Call, Deletion, PatchKind},
+    engine::{self, Call, Deletion, Engine, PatchKind},
     kinds::{DEFINITION_FINALIZER, NAMESPACE_FINALIZER},
-    object::{is_deleting, list, name, text},
+    object::{is_deleting, meta, name},
     query::Query,
     request::{Target, Verb},
-    shared::Shared,
     status::{Result, Status},
 };
 
@@ -31,28 +31,28 @@ const SETTLED: i64 = 2;
 const AGAIN: Duration = Duration::from_secs(2);
 
 /// An object from the cache.
-fn find(shared: &Shared, resource: &Resource, wanted: &str) -> Option<Value> {
-    let state = shared.store.cache.any();
-    let entry = state.get(shared.store.key(&resource.storage, "", wanted))?;
+fn find(engine: &Engine, resource: &Resource, wanted: &str) -> Option<Value> {
+    let state = engine.store.cache.any();
+    let entry = state.get(engine.store.key(&resource.storage, "", wanted))?;
     codec::load(resource, &entry.value, entry.mod_revision.0).ok()
 }
 
 /// The metadata of a patch that applies only if the object is unchanged.
 pub(super) fn exactly(object: &Value) -> Value {
-    json!({"uid": text(object, "metadata.uid"), "resourceVersion": text(object, "metadata.resourceVersion")})
+    json!({"uid": meta(object).uid().get(), "resourceVersion": meta(object).resource_version().get()})
 }
 
 /// Establishes a definition. Deletes the objects of a deleted one, and then removes its finalizer.
-pub(super) async fn definition(shared: &Shared, wanted: &str) -> Result<Next> {
-    let catalog = shared.catalog();
+pub(super) async fn definition(engine: &Engine, wanted: &str) -> Result<Next> {
+    let catalog = engine.registry.catalog();
     let resource = catalog
         .resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
         .ok_or_else(Status::unknown_path)?;
-    engine::establish(shared, resource, wanted).await?;
-    let definition = find(shared, resource, wanted).filter(is_deleting);
+    engine::establish(engine, resource, wanted).await?;
+    let definition = find(engine, resource, wanted).filter(is_deleting);
     let Some(definition) = definition else { return Ok(Next::Done) };
-    let finalizers = list(&definition, "metadata.finalizers");
-    if !finalizers.iter().any(|finalizer| finalizer == DEFINITION_FINALIZER) {
+    let finalizers = meta(&definition).finalizers();
+    if !finalizers.contains(DEFINITION_FINALIZER) {
         return Ok(Next::Done);
     }
     // Versions that are no longer served can still have objects.
@@ -63,35 +63,34 @@ pub(super) async fn definition(shared: &Shared, wanted: &str) -> Result<Next> {
         version["schema"] = Value::Null;
     }
     let mut own = definitions::resources(&served).unwrap_or_default();
-    shared.encrypt(&mut own);
+    engine.registry.encrypt(&mut own);
     let stored = own.iter().find(|resource| resource.version == resource.storage.version).or(own.first());
     if let Some(stored) = stored
-        && empty(shared, stored, "").await? > 0
+        && empty(engine, stored, "").await? > 0
     {
         return Ok(Next::After(AGAIN));
     }
-    let kept: Vec<&Value> =
-        finalizers.iter().filter(|finalizer| *finalizer != DEFINITION_FINALIZER).collect();
+    let kept: Vec<&str> = finalizers.texts().filter(|finalizer| *finalizer != DEFINITION_FINALIZER).collect();
     let target = target(Verb::Patch, resource, wanted);
     let mut metadata = exactly(&definition);
     metadata["finalizers"] = json!(kept);
-    change(shared, resource, &target, &json!({ "metadata": metadata })).await?;
+    change(engine, resource, &target, &json!({ "metadata": metadata })).await?;
     Ok(Next::Done)
 }
 
 /// Creates the service account of a namespace. If the namespace is being deleted, deletes its objects
 /// instead.
-pub(super) async fn namespace(shared: &Shared, wanted: &str) -> Result<Next> {
-    let catalog = shared.catalog();
+pub(super) async fn namespace(engine: &Engine, wanted: &str) -> Result<Next> {
+    let catalog = engine.registry.catalog();
     let resource = catalog.resource("", "v1", "namespaces").ok_or_else(Status::unknown_path)?;
-    let Some(namespace) = find(shared, resource, wanted) else { return Ok(Next::Done) };
+    let Some(namespace) = find(engine, resource, wanted) else { return Ok(Next::Done) };
     if !is_deleting(&namespace) {
         // Pods and token requests use this account by default.
-        return system::account(shared, wanted).await.map(|()| Next::Done);
+        return system::account(engine, wanted).await.map(|()| Next::Done);
     }
     let (mut left, mut refusal) = (0, None);
     for resource in stored(&catalog).filter(|resource| resource.namespaced) {
-        match empty(shared, resource, wanted).await {
+        match empty(engine, resource, wanted).await {
             Ok(count) => left += count,
             // A webhook can refuse to delete objects of one kind, or not answer. The others are deleted anyway.
             Err(status) => refusal = refusal.or(Some(status)),
@@ -103,16 +102,16 @@ pub(super) async fn namespace(shared: &Shared, wanted: &str) -> Result<Next> {
     if left > 0 {
         return Ok(Next::After(AGAIN));
     }
-    let since = Moment::parse(text(&namespace, "metadata.deletionTimestamp"));
+    let since = meta(&namespace).deletion_timestamp().opt();
     let rest = since.map_or(0, |since| since.seconds + SETTLED - Moment::now().seconds);
     if rest > 0 {
         return Ok(Next::After(Duration::from_secs(rest.unsigned_abs())));
     }
-    let finalizers = list(&namespace, "spec.finalizers").iter();
-    let kept: Vec<&Value> = finalizers.filter(|finalizer| *finalizer != NAMESPACE_FINALIZER).collect();
+    let finalizers = Namespace::of(&namespace).spec().finalizers().texts();
+    let kept: Vec<&str> = finalizers.filter(|finalizer| *finalizer != NAMESPACE_FINALIZER).collect();
     let target = Target { subresource: "finalize".to_owned(), ..target(Verb::Patch, resource, wanted) };
     change(
-        shared,
+        engine,
         resource,
         &target,
         &json!({"metadata": exactly(&namespace), "spec": {"finalizers": kept}}),
@@ -131,21 +130,21 @@ fn stored(catalog: &Catalog) -> impl Iterator<Item = &Arc<Resource>> {
 
 /// Deletes all objects of a resource. Returns how many objects there were. Objects that cannot be decoded are
 /// included: they would outlive their namespace or definition.
-async fn empty(shared: &Shared, resource: &Resource, namespace: &str) -> Result<usize> {
-    let (objects, unreadable) = all_counted(shared, resource, namespace);
+async fn empty(engine: &Engine, resource: &Resource, namespace: &str) -> Result<usize> {
+    let (objects, unreadable) = all_counted(engine, resource, namespace);
     for object in objects.iter().filter(|object| !is_deleting(object)) {
         let namespace = crate::object::namespace(object);
         // The UID protects new objects: another server may have removed the namespace, and it may exist
         // again.
-        let deletion = Deletion::exact(text(object, "metadata.uid"), "Background");
-        delete(shared, resource, namespace, name(object), &deletion).await?;
+        let deletion = Deletion::exact(meta(object).uid().get(), "Background");
+        delete(engine, resource, namespace, name(object), &deletion).await?;
     }
     Ok(objects.len() + unreadable)
 }
 
 /// Deletes an object. Succeeds if the object does not exist.
 pub(super) async fn delete(
-    shared: &Shared,
+    engine: &Engine,
     resource: &Resource,
     namespace: &str,
     name: &str,
@@ -153,7 +152,7 @@ pub(super) async fn delete(
 ) -> Result<()> {
     let target = Target { namespace: namespace.to_owned(), ..target(Verb::Delete, resource, name) };
     let (user, query) = (itself(), Query::default());
-    let call = Call::new(shared, resource, &target, &query, &user, "kube-apiserver")?;
+    let call = Call::new(engine, resource, &target, &query, &user, "kube-apiserver")?;
     match engine::delete(&call, deletion).await {
         Err(status) if status.code != 404 => Err(status),
         _ => Ok(()),
@@ -174,13 +173,13 @@ pub(super) fn target(verb: Verb, resource: &Resource, name: &str) -> Target {
 
 /// Patches an object in the name of this server. Succeeds if the object does not exist.
 pub(super) async fn change(
-    shared: &Shared,
+    engine: &Engine,
     resource: &Resource,
     target: &Target,
     change: &Value,
 ) -> Result<()> {
     let (user, query) = (itself(), Query::default());
-    patch(&Call::new(shared, resource, target, &query, &user, "kube-apiserver")?, change).await
+    patch(&Call::new(engine, resource, target, &query, &user, "kube-apiserver")?, change).await
 }
 
 /// Patches an object. Succeeds if the object does not exist.

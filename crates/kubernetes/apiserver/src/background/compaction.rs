@@ -5,20 +5,20 @@ use kube_storage::Error;
 use telemetry::log;
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::shared::Shared;
+use crate::engine::Engine;
 
 /// Runs until it is cancelled. The history of the last interval is kept.
-pub(super) async fn run(shared: &Shared) {
-    if shared.settings.compaction.is_zero() {
+pub(super) async fn run(engine: &Engine) {
+    if engine.settings.compaction.is_zero() {
         return std::future::pending().await;
     }
-    let mut ticks = interval(shared.settings.compaction);
+    let mut ticks = interval(engine.settings.compaction);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut last = None;
     loop {
         ticks.tick().await;
-        let Some(revision) = last.replace(shared.store.cache.any().revision()) else { continue };
-        match shared.store.compact(revision).await {
+        let Some(revision) = last.replace(engine.store.cache.any().revision()) else { continue };
+        match engine.store.compact(revision).await {
             // Another server has compacted the store, or nothing has changed.
             Ok(()) | Err(Error::Compacted { .. }) => {}
             Err(error) => log!(Warn, "the store cannot be compacted", "error" => error.to_string()),

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use kube_model::{api::core_v1::Pod, view::View};
 use kube_storage::{Error, Event};
 use mainstay_controller::{Backoff, Priority, Queue};
 use serde_json::Value;
@@ -25,9 +26,8 @@ use super::{
 use crate::{
     catalog::{Resource, Schema},
     codec,
-    engine::{FOREGROUND, ORPHAN},
-    object::{is_deleting, list, text},
-    shared::Shared,
+    engine::{Engine, FOREGROUND, ORPHAN},
+    object::{is_deleting, meta},
     status::{Result, Status},
 };
 
@@ -87,7 +87,7 @@ impl Running {
 }
 
 struct Controllers {
-    shared: Arc<Shared>,
+    engine: Arc<Engine>,
     /// Whether this server also does the work of the Kubernetes controller manager.
     all: bool,
     began: Instant,
@@ -107,10 +107,10 @@ struct Controllers {
 }
 
 /// Follows the store until it is lost. That error is reported elsewhere.
-pub(super) async fn run(shared: &Arc<Shared>) {
+pub(super) async fn run(engine: &Arc<Engine>) {
     let mut controllers = Controllers {
-        all: shared.settings.controllers,
-        shared: Arc::clone(shared),
+        all: engine.settings.controllers,
+        engine: Arc::clone(engine),
         began: Instant::now(),
         queue: Queue::new(BACKOFF),
         owners: Owners::default(),
@@ -129,12 +129,12 @@ impl Controllers {
     /// Examines all objects, and then follows their changes. Returns whether to start again because changes
     /// were missed.
     async fn follow(&mut self) -> bool {
-        let (state, mut changes) = self.shared.store.cache.follow();
+        let (state, mut changes) = self.engine.store.cache.follow();
         (self.owners, self.ending, self.limited, self.waiting, self.gone, self.unreadable) =
             Default::default();
         // Work that was running is never reported as done. The old queue would keep its keys forever.
         self.queue = Queue::new(BACKOFF);
-        self.places.refresh(&self.shared);
+        self.places.refresh(&self.engine);
         for entry in state.iter() {
             self.written(&entry.key.to_string(), &entry.value, Priority::Low);
         }
@@ -173,7 +173,7 @@ impl Controllers {
     }
 
     fn begin(&self, work: Work) -> impl Future<Output = Ended> + use<> {
-        let shared = Arc::clone(&self.shared);
+        let engine = Arc::clone(&self.engine);
         let object = match &work {
             Work::Object(key) | Work::Volume(key) => self.places.find(key),
             _ => None,
@@ -181,13 +181,13 @@ impl Controllers {
         let known = object.as_ref().map(|place| self.known(place)).unwrap_or_default();
         async move {
             let result = match (&work, &object) {
-                (Work::Definition(name), _) => cleaning::definition(&shared, name).await,
-                (Work::Namespace(name), _) => cleaning::namespace(&shared, name).await,
-                (Work::Object(_), Some(place)) => garbage::examine(&shared, place, &known).await,
-                (Work::Volume(_), Some(place)) => protection::examine(&shared, place).await,
+                (Work::Definition(name), _) => cleaning::definition(&engine, name).await,
+                (Work::Namespace(name), _) => cleaning::namespace(&engine, name).await,
+                (Work::Object(_), Some(place)) => garbage::examine(&engine, place, &known).await,
+                (Work::Volume(_), Some(place)) => protection::examine(&engine, place).await,
                 (Work::Object(_) | Work::Volume(_), None) => Ok(Next::Done),
-                (Work::Quotas(namespace), _) => quotas::run(&shared, namespace).await.map(|()| Next::Done),
-                (Work::Roles, _) => aggregation::run(&shared).await.map(|()| Next::Done),
+                (Work::Quotas(namespace), _) => quotas::run(&engine, namespace).await.map(|()| Next::Done),
+                (Work::Roles, _) => aggregation::run(&engine).await.map(|()| Next::Done),
             };
             (work, result)
         }
@@ -195,11 +195,11 @@ impl Controllers {
 
     /// What the garbage collector needs to know about an object in addition to its stored state.
     fn known(&self, place: &Place) -> Known {
-        let store = &self.shared.store;
+        let store = &self.engine.store;
         let key = store.key(&place.resource.storage, &place.namespace, &place.name);
         let state = store.cache.any();
         let object = state.get(&key).and_then(|entry| load(&place.resource, &entry.value));
-        let uid = object.map(|object| text(&object, "metadata.uid").to_owned()).unwrap_or_default();
+        let uid = object.map(|object| meta(&object).uid().get().to_owned()).unwrap_or_default();
         let dependents = self.owners.dependents(&uid).into_iter();
         // An owner is in the same namespace as its dependents, or is cluster-scoped.
         let is_gone = |owner: &&String| {
@@ -236,9 +236,9 @@ impl Controllers {
     }
 
     fn changed(&mut self, events: &[Arc<Event>]) {
-        for prefix in self.places.refresh(&self.shared) {
+        for prefix in self.places.refresh(&self.engine) {
             // Another server may have served this resource earlier. Its first objects were then skipped here.
-            let state = self.shared.store.cache.any();
+            let state = self.engine.store.cache.any();
             for entry in state.prefix(&prefix) {
                 self.written(&entry.key.to_string(), &entry.value, Priority::Normal);
             }
@@ -295,7 +295,7 @@ impl Controllers {
             self.ending.insert(Work::Volume(key.to_owned()));
             self.queue.add(Work::Volume(key.to_owned()), priority, now);
         }
-        if matches!(text(&object, "status.phase"), "Succeeded" | "Failed") {
+        if (group, plural) == ("", "pods") && protection::has_ended(Pod::of(&object)) {
             self.volumes();
         }
         if plural == "resourcequotas" {
@@ -304,7 +304,7 @@ impl Controllers {
         self.count(&place.namespace);
         let owners = self.owners.set(key, &object);
         self.wake(owners);
-        let uid = text(&object, "metadata.uid");
+        let uid = meta(&object).uid().get();
         self.gone.remove(uid);
         let waits = ends && (has_finalizer(&object, ORPHAN) || has_finalizer(&object, FOREGROUND));
         if waits && self.waiting.insert((uid.to_owned(), key.to_owned())) {
@@ -313,7 +313,7 @@ impl Controllers {
                 self.queue.add(Work::Object(dependent), priority, now);
             }
         }
-        if waits || !list(&object, "metadata.ownerReferences").is_empty() {
+        if waits || !meta(&object).owner_references().is_empty() {
             self.queue.add(Work::Object(key.to_owned()), priority, now);
         }
     }
@@ -383,7 +383,7 @@ impl Controllers {
         let owners = self.owners.remove(key);
         self.wake(owners);
         let Some(object) = bytes.and_then(|bytes| load(resource, bytes)).filter(|_| self.all) else { return };
-        let uid = text(&object, "metadata.uid");
+        let uid = meta(&object).uid().get();
         self.waiting.remove(&(uid.to_owned(), key.to_owned()));
         if self.owners.has_dependents(uid) {
             self.gone.insert(uid.to_owned(), place.namespace.clone());
@@ -394,8 +394,12 @@ impl Controllers {
     }
 }
 
-/// Only metadata and the phase are used, which are the same in all versions.
+/// Decodes what the controllers look at.
 fn load(resource: &Resource, bytes: &[u8]) -> Option<Value> {
-    let names = if resource.definition.is_some() { &["metadata"][..] } else { &["metadata", "status"] };
+    let names: &[&str] = match (resource.group.as_str(), resource.plural.as_str()) {
+        ("apiextensions.k8s.io", _) => &[],
+        ("", "pods") => &["metadata", "status"],
+        _ => &["metadata"],
+    };
     codec::glance(resource, bytes, 0, names).ok()
 }

@@ -11,10 +11,10 @@ use tokio::time::sleep;
 use super::{cleaning, system};
 use crate::{
     codec,
+    engine::Engine,
     media::Media,
     object::{at, name},
     request::{Target, Verb},
-    shared::Shared,
     status::{Result, Status},
 };
 
@@ -26,14 +26,14 @@ const LIFE: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_secs(5);
 
 /// Never returns. Does nothing if other machines cannot reach this server's address.
-pub(super) async fn run(shared: &Arc<Shared>) {
-    let own = shared.settings.advertise_address;
+pub(super) async fn run(engine: &Arc<Engine>) {
+    let own = engine.settings.advertise_address;
     let Some(own) = own.filter(|own| !own.is_loopback() && !own.is_unspecified()) else {
         return std::future::pending().await;
     };
     loop {
-        report(announce(shared, own).await);
-        report(show_all(shared).await);
+        report(announce(engine, own).await);
+        report(show_all(engine).await);
         sleep(PAUSE).await;
     }
 }
@@ -45,8 +45,8 @@ fn report(result: Result<()>) {
 }
 
 /// Writes the key of this server with a new lease, as kube-apiserver does.
-async fn announce(shared: &Shared, own: IpAddr) -> Result<()> {
-    let (store, address) = (&shared.store, own.to_string());
+async fn announce(engine: &Engine, own: IpAddr) -> Result<()> {
+    let (store, address) = (&engine.store, own.to_string());
     let record = json!({"kind": "Endpoints", "apiVersion": "v1", "metadata": {}, "subsets": [{"addresses": [{"ip": address}]}]});
     let record = codec::write(Media::Protobuf, &record, false)?;
     let key = store.own_key(&format!("{KEYS}{address}"));
@@ -58,14 +58,14 @@ async fn announce(shared: &Shared, own: IpAddr) -> Result<()> {
 }
 
 /// Writes the endpoints for all servers that have a key.
-async fn show_all(shared: &Arc<Shared>) -> Result<()> {
-    let prefix = shared.store.own_key(KEYS);
-    let state = shared.store.cache.latest().await?;
+async fn show_all(engine: &Arc<Engine>) -> Result<()> {
+    let prefix = engine.store.own_key(KEYS);
+    let state = engine.store.cache.latest().await?;
     let keys = state.prefix(&prefix).map(|entry| entry.key.to_string());
     let servers: BTreeSet<String> =
         keys.filter_map(|key| Some(key.strip_prefix(&prefix)?.to_owned())).collect();
-    for (group, plural, object) in objects(&servers, system::port(shared)) {
-        show(shared, group, plural, object).await?;
+    for (group, plural, object) in objects(&servers, system::port(engine)) {
+        show(engine, group, plural, object).await?;
     }
     Ok(())
 }
@@ -96,12 +96,12 @@ fn objects(servers: &BTreeSet<String>, port: u16) -> [(&'static str, &'static st
 }
 
 /// Writes an object if it does not exist or differs.
-async fn show(shared: &Arc<Shared>, group: &str, plural: &str, object: Value) -> Result<()> {
-    let catalog = shared.catalog();
+async fn show(engine: &Arc<Engine>, group: &str, plural: &str, object: Value) -> Result<()> {
+    let catalog = engine.registry.catalog();
     let resource = catalog.resource(group, "v1", plural).ok_or_else(Status::unknown_path)?;
-    let key = shared.store.key(&resource.storage, "default", name(&object));
-    let Some(entry) = shared.store.cache.any().get(&key).cloned() else {
-        return system::create(shared, group, plural, object).await;
+    let key = engine.store.key(&resource.storage, "default", name(&object));
+    let Some(entry) = engine.store.cache.any().get(&key).cloned() else {
+        return system::create(engine, group, plural, object).await;
     };
     let now = codec::load(resource, &entry.value, entry.mod_revision.0)?;
     let parts = ["subsets", "endpoints", "ports"];
@@ -110,7 +110,7 @@ async fn show(shared: &Arc<Shared>, group: &str, plural: &str, object: Value) ->
     }
     let target =
         Target { namespace: "default".to_owned(), ..cleaning::target(Verb::Patch, resource, name(&object)) };
-    cleaning::change(shared, resource, &target, &object).await
+    cleaning::change(engine, resource, &target, &object).await
 }
 
 #[cfg(test)]

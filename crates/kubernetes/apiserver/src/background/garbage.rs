@@ -1,6 +1,7 @@
 //! Garbage collection: deletes objects whose owners (`ownerReferences`) are gone, and implements the three
 //! propagation policies.
 
+use kube_model::api::meta_v1::OwnerReference;
 use serde_json::{Value, json};
 
 use super::{
@@ -12,11 +13,10 @@ use super::{
 use crate::{
     catalog::split_api_version,
     codec,
-    engine::{Call, Deletion, FOREGROUND, ORPHAN},
-    object::{is_deleting, list, text},
+    engine::{Call, Deletion, Engine, FOREGROUND, ORPHAN},
+    object::{is_deleting, meta},
     query::Query,
     request::{Target, Verb},
-    shared::Shared,
     status::{Result, Status},
 };
 
@@ -44,13 +44,13 @@ pub(super) struct Known {
 }
 
 pub(super) fn has_finalizer(object: &Value, name: &str) -> bool {
-    list(object, "metadata.finalizers").iter().any(|finalizer| finalizer == name)
+    meta(object).finalizers().contains(name)
 }
 
 /// Examines an object that has owners, or that waits for its dependents.
-pub(super) async fn examine(shared: &Shared, place: &Place, known: &Known) -> Result<Next> {
+pub(super) async fn examine(engine: &Engine, place: &Place, known: &Known) -> Result<Next> {
     let dependents = &known.dependents;
-    let Some(object) = read(shared, place).await? else { return Ok(Next::Done) };
+    let Some(object) = read(engine, place).await? else { return Ok(Next::Done) };
     if is_deleting(&object) {
         if !known.ends {
             // The deletion has not been processed here, so dependents may be missing. Processing it examines
@@ -66,18 +66,18 @@ pub(super) async fn examine(shared: &Shared, place: &Place, known: &Known) -> Re
                 )));
             }
             for (dependent, _) in dependents {
-                release(shared, dependent, text(&object, "metadata.uid")).await?;
+                release(engine, dependent, meta(&object).uid().get()).await?;
             }
-            finish(shared, place, &object, ORPHAN).await?;
+            finish(engine, place, &object, ORPHAN).await?;
         } else if has_finalizer(&object, FOREGROUND) && !dependents.iter().any(|(_, blocks)| *blocks) {
-            finish(shared, place, &object, FOREGROUND).await?;
+            finish(engine, place, &object, FOREGROUND).await?;
         }
         return Ok(Next::Done);
     }
-    let owners = list(&object, "metadata.ownerReferences");
+    let owners = meta(&object).owner_references();
     let mut states = Vec::new();
     for owner in owners {
-        states.push(state_of(shared, place, owner, &known.gone).await?);
+        states.push(state_of(engine, place, owner, &known.gone).await?);
     }
     if owners.is_empty() || states.iter().all(|state| *state == Owner::There) {
         return Ok(Next::Done);
@@ -85,8 +85,8 @@ pub(super) async fn examine(shared: &Shared, place: &Place, known: &Known) -> Re
     if states.contains(&Owner::There) {
         // One existing owner is enough to keep the object. References to the others are removed.
         let kept = owners.iter().zip(&states).filter(|(_, state)| **state == Owner::There);
-        let kept: Vec<&Value> = kept.map(|(owner, _)| owner).collect();
-        change(shared, place, &object, json!({ "ownerReferences": kept })).await?;
+        let kept: Vec<&Value> = kept.map(|(owner, _)| owner.json()).collect();
+        change(engine, place, &object, json!({ "ownerReferences": kept })).await?;
         return Ok(Next::Done);
     }
     let policy = if has_finalizer(&object, ORPHAN) {
@@ -99,34 +99,39 @@ pub(super) async fn examine(shared: &Shared, place: &Place, known: &Known) -> Re
         "Background"
     };
     // The object may have got another owner since it was read. The deletion then fails.
-    let deletion = Deletion::exact(text(&object, "metadata.uid"), policy).unchanged(&object);
-    delete(shared, &place.resource, &place.namespace, &place.name, &deletion).await?;
+    let deletion = Deletion::exact(meta(&object).uid().get(), policy).unchanged(&object);
+    delete(engine, &place.resource, &place.namespace, &place.name, &deletion).await?;
     Ok(Next::Done)
 }
 
-pub(super) async fn read(shared: &Shared, place: &Place) -> Result<Option<Value>> {
-    let key = shared.store.key(&place.resource.storage, &place.namespace, &place.name);
-    let entry = shared.store.get(key).await?;
+pub(super) async fn read(engine: &Engine, place: &Place) -> Result<Option<Value>> {
+    let key = engine.store.key(&place.resource.storage, &place.namespace, &place.name);
+    let entry = engine.store.get(key).await?;
     entry.map(|entry| codec::load(&place.resource, &entry.value, entry.mod_revision.0)).transpose()
 }
 
-async fn state_of(shared: &Shared, place: &Place, owner: &Value, gone: &[String]) -> Result<Owner> {
+async fn state_of(
+    engine: &Engine,
+    place: &Place,
+    owner: OwnerReference<'_>,
+    gone: &[String],
+) -> Result<Owner> {
     // The definition of a custom resource may also have been deleted, so the owner could not be looked up.
-    if gone.iter().any(|uid| uid == text(owner, "uid")) {
+    if gone.iter().any(|uid| uid == owner.uid().get()) {
         return Ok(Owner::Gone);
     }
-    let catalog = shared.catalog();
-    let (group, version) = split_api_version(text(owner, "apiVersion"));
+    let catalog = engine.registry.catalog();
+    let (group, version) = split_api_version(owner.api_version().get());
     let resources = catalog.version(group, version).map(|version| &version.resources[..]).unwrap_or_default();
-    let resource = resources.iter().find(|resource| resource.kind == text(owner, "kind"));
+    let resource = resources.iter().find(|resource| resource.kind == owner.kind().get());
     // The object is kept if an owner is of an unknown kind, or of one that cannot own the object.
     let Some(resource) = resource.filter(|owner| !owner.namespaced || place.resource.namespaced) else {
         return Ok(Owner::There);
     };
     let namespace = if resource.namespaced { place.namespace.clone() } else { String::new() };
-    let owned_by = Place { resource: resource.clone(), namespace, name: text(owner, "name").to_owned() };
-    Ok(match read(shared, &owned_by).await? {
-        Some(object) if text(&object, "metadata.uid") != text(owner, "uid") => Owner::Gone,
+    let owned_by = Place { resource: resource.clone(), namespace, name: owner.name().get().to_owned() };
+    Ok(match read(engine, &owned_by).await? {
+        Some(object) if meta(&object).uid().get() != owner.uid().get() => Owner::Gone,
         Some(object) if is_deleting(&object) && has_finalizer(&object, FOREGROUND) => Owner::Waiting,
         Some(_) => Owner::There,
         None => Owner::Gone,
@@ -134,31 +139,31 @@ async fn state_of(shared: &Shared, place: &Place, owner: &Value, gone: &[String]
 }
 
 /// Removes the reference to one owner.
-async fn release(shared: &Shared, place: &Place, uid: &str) -> Result<()> {
-    let Some(object) = read(shared, place).await? else { return Ok(()) };
-    let owners = list(&object, "metadata.ownerReferences");
-    let kept: Vec<&Value> = owners.iter().filter(|owner| text(owner, "uid") != uid).collect();
+async fn release(engine: &Engine, place: &Place, uid: &str) -> Result<()> {
+    let Some(object) = read(engine, place).await? else { return Ok(()) };
+    let owners = meta(&object).owner_references();
+    let kept: Vec<&Value> =
+        owners.iter().filter(|owner| owner.uid() != uid).map(|owner| owner.json()).collect();
     if kept.len() == owners.len() {
         return Ok(());
     }
-    change(shared, place, &object, json!({ "ownerReferences": kept })).await
+    change(engine, place, &object, json!({ "ownerReferences": kept })).await
 }
 
-pub(super) async fn finish(shared: &Shared, place: &Place, object: &Value, finalizer: &str) -> Result<()> {
-    let finalizers = list(object, "metadata.finalizers").iter().filter(|own| *own != finalizer);
-    change(shared, place, object, json!({"finalizers": finalizers.collect::<Vec<_>>()})).await
+pub(super) async fn finish(engine: &Engine, place: &Place, object: &Value, finalizer: &str) -> Result<()> {
+    let finalizers = meta(object).finalizers().texts().filter(|own| *own != finalizer);
+    change(engine, place, object, json!({"finalizers": finalizers.collect::<Vec<_>>()})).await
 }
 
 /// Changes the metadata of an object if it is unchanged since it was read.
-async fn change(shared: &Shared, place: &Place, object: &Value, mut metadata: Value) -> Result<()> {
-    for part in ["uid", "resourceVersion"] {
-        metadata[part] = object["metadata"][part].clone();
-    }
+async fn change(engine: &Engine, place: &Place, object: &Value, mut metadata: Value) -> Result<()> {
+    metadata["uid"] = meta(object).uid().get().into();
+    metadata["resourceVersion"] = meta(object).resource_version().get().into();
     let target = Target {
         namespace: place.namespace.clone(),
         ..super::cleaning::target(Verb::Patch, &place.resource, &place.name)
     };
     let (user, query) = (itself(), Query::default());
-    let call = Call::new(shared, &place.resource, &target, &query, &user, "kube-controller-manager")?;
+    let call = Call::new(engine, &place.resource, &target, &query, &user, "kube-controller-manager")?;
     patch(&call, &json!({ "metadata": metadata })).await
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::object::{list, text};
+use crate::object::meta;
 
 /// Objects are identified by key, and owners by UID.
 #[derive(Debug, Default)]
@@ -18,9 +18,10 @@ impl Owners {
     /// Stores the owners of an object. Returns its previous owners.
     pub(super) fn set(&mut self, key: &str, object: &Value) -> Vec<String> {
         let before = self.remove(key);
-        let owners: Vec<(String, bool)> = list(object, "metadata.ownerReferences")
+        let owners: Vec<(String, bool)> = meta(object)
+            .owner_references()
             .iter()
-            .map(|owner| (text(owner, "uid").to_owned(), owner["blockOwnerDeletion"] == Value::Bool(true)))
+            .map(|owner| (owner.uid().get().to_owned(), owner.block_owner_deletion().get()))
             .collect();
         for (uid, _) in &owners {
             self.dependents.entry(uid.clone()).or_default().insert(key.to_owned());

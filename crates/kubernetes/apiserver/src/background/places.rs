@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
 use crate::{
     catalog::{Catalog, Encoding, Resource},
-    shared::Shared,
+    engine::Engine,
 };
 
 /// Resources by the prefixes of their keys.
@@ -24,15 +24,15 @@ pub(super) struct Place {
 
 impl Places {
     /// Updates the list of resources. Returns the key prefixes of new resources.
-    pub(super) fn refresh(&mut self, shared: &Shared) -> Vec<String> {
-        let catalog = shared.catalog();
+    pub(super) fn refresh(&mut self, engine: &Engine) -> Vec<String> {
+        let catalog = engine.registry.catalog();
         if self.catalog.as_ref().is_some_and(|known| Arc::ptr_eq(known, &catalog)) {
             return Vec::new();
         }
         let before = std::mem::take(&mut self.resources);
         for resource in catalog.preferred().filter(|resource| resource.storage.encoding != Encoding::Nowhere)
         {
-            let prefix = shared.store.prefix_of(&resource.storage, "");
+            let prefix = engine.store.prefix_of(&resource.storage, "");
             self.resources.entry(prefix).or_insert_with(|| Arc::clone(resource));
         }
         self.catalog = Some(catalog);

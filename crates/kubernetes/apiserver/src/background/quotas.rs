@@ -5,23 +5,21 @@ use serde_json::{Map, Value, json};
 
 use super::{all, cleaning, system::itself};
 use crate::{
-    engine::Call,
+    engine::{Call, Engine},
     object::{at, name},
     query::Query,
-    quota::used,
     request::{Target, Verb},
-    shared::Shared,
     status::{Result, Status},
 };
 
 /// Updates the status of a namespace's quotas if it has changed.
-pub(super) async fn run(shared: &Shared, namespace: &str) -> Result<()> {
-    let catalog = shared.catalog();
+pub(super) async fn run(engine: &Engine, namespace: &str) -> Result<()> {
+    let catalog = engine.registry.catalog();
     let resource = catalog.resource("", "v1", "resourcequotas").ok_or_else(Status::unknown_path)?;
-    for quota in all(shared, resource, namespace) {
+    for quota in all(engine, resource, namespace) {
         let limits: Map<String, Value> =
             hard(&quota).map(|(name, most)| (name.to_owned(), most.into())).collect();
-        let amounts = used(shared, &quota, namespace).into_iter();
+        let amounts = engine.quotas.used(resource, namespace, &quota).into_iter();
         let amounts: Map<String, Value> = amounts.map(|(name, amount)| (name, amount.into())).collect();
         let status = json!({"hard": limits, "used": amounts});
         if at(&quota, "status") == Some(&status) {
@@ -33,7 +31,7 @@ pub(super) async fn run(shared: &Shared, namespace: &str) -> Result<()> {
             ..cleaning::target(Verb::Patch, resource, name(&quota))
         };
         let (user, query) = (itself(), Query::default());
-        let call = Call::new(shared, resource, &target, &query, &user, "kube-controller-manager")?;
+        let call = Call::new(engine, resource, &target, &query, &user, "kube-controller-manager")?;
         // Names that are no longer limited are removed from the status.
         let mut change = status;
         for part in ["hard", "used"] {

@@ -14,11 +14,10 @@ use crate::{
     catalog::Resource,
     clock::Moment,
     codec::Body,
-    engine::{self, Call},
-    object::text,
+    engine::{self, Call, Engine},
+    object::{kind_of, meta},
     query::Query,
     request::{Target, Verb},
-    shared::Shared,
     status::{Result, Status},
     tables,
 };
@@ -47,7 +46,7 @@ const AT_ONCE: usize = 100;
 type Wanted = (&'static str, &'static str, Value);
 
 /// Creates the system objects that do not exist.
-pub(super) async fn make(shared: &Arc<Shared>) -> Result<()> {
+pub(super) async fn make(engine: &Arc<Engine>) -> Result<()> {
     let mut objects: Vec<Wanted> =
         NAMESPACES.map(|name| ("", "namespaces", json!({"metadata": {"name": name}}))).into();
     objects.extend(PRIORITIES.map(|(name, value, description)| {
@@ -57,48 +56,48 @@ pub(super) async fn make(shared: &Arc<Shared>) -> Result<()> {
     let (mut plurals, mut roles) = (Vec::new(), Vec::new());
     for line in tables::DEFAULT_RBAC.lines().filter(|line| !line.is_empty()) {
         let mut object: Value = serde_json::from_str(line).map_err(Status::internal)?;
-        plurals.push(plural(text(&object, "kind")));
+        plurals.push(plural(kind_of(&object)));
         roles.push(role(&mut object));
     }
-    if shared.settings.controllers {
+    if engine.settings.controllers {
         // The controller would also add these rules, but only after the first requests.
         Aggregation::fill_in(&mut roles);
     }
     objects.extend(plurals.into_iter().zip(roles).map(|(plural, role)| (RBAC, plural, role)));
-    if shared.store.cache.any().is_empty() {
-        make_together(shared, &objects).await?;
+    if engine.store.cache.any().is_empty() {
+        make_together(engine, &objects).await?;
     }
     let (namespaces, others) = objects.split_at(NAMESPACES.len());
-    all(shared, namespaces).await?;
-    all(shared, others).await?;
+    all(engine, namespaces).await?;
+    all(engine, others).await?;
     // Both are created concurrently, since the first request waits for them.
-    let service = [("", "services", kubernetes(shared))];
-    tokio::try_join!(all(shared, &service), range(shared)).map(drop)
+    let service = [("", "services", kubernetes(engine))];
+    tokio::try_join!(all(engine, &service), range(engine)).map(drop)
 }
 
 /// Creates the object that describes the range of cluster IPs.
-async fn range(shared: &Shared) -> Result<()> {
+async fn range(engine: &Engine) -> Result<()> {
     let name = "kubernetes";
-    let cidrs: Vec<String> = shared.settings.addresses.networks().iter().map(ToString::to_string).collect();
+    let cidrs: Vec<String> = engine.settings.addresses.networks().iter().map(ToString::to_string).collect();
     let object = json!({"metadata": {"name": name}, "spec": {"cidrs": cidrs}});
-    if is_there(shared, NETWORKING, "servicecidrs", &object) {
+    if is_there(engine, NETWORKING, "servicecidrs", &object) {
         return Ok(());
     }
-    create(shared, NETWORKING, "servicecidrs", object).await?;
-    let catalog = shared.catalog();
+    create(engine, NETWORKING, "servicecidrs", object).await?;
+    let catalog = engine.registry.catalog();
     let resource = catalog.resource(NETWORKING, "v1", "servicecidrs").ok_or_else(Status::unknown_path)?;
     let target = Target { subresource: "status".to_owned(), ..cleaning::target(Verb::Patch, resource, name) };
     let condition = json!({
         "type": "Ready", "status": "True", "reason": "", "message": "Kubernetes default Service CIDR is ready",
         "lastTransitionTime": Moment::now().text(),
     });
-    cleaning::change(shared, resource, &target, &json!({"status": {"conditions": [condition]}})).await
+    cleaning::change(engine, resource, &target, &json!({"status": {"conditions": [condition]}})).await
 }
 
 /// Creates the objects in an empty store with few transactions. A transaction fails if another server has
 /// created one of its objects; they are then created one by one.
-async fn make_together(shared: &Shared, objects: &[Wanted]) -> Result<()> {
-    let catalog = shared.catalog();
+async fn make_together(engine: &Engine, objects: &[Wanted]) -> Result<()> {
+    let catalog = engine.registry.catalog();
     let (user, query) = (itself(), Query::default());
     let mut commits = JoinSet::new();
     for part in objects.chunks(AT_ONCE) {
@@ -106,14 +105,14 @@ async fn make_together(shared: &Shared, objects: &[Wanted]) -> Result<()> {
         for (group, plural, object) in part {
             let resource = catalog.resource(group, "v1", plural).ok_or_else(Status::unknown_path)?;
             let (target, body) = creation(resource, object.clone());
-            let call = Call::new(shared, resource, &target, &query, &user, "kube-apiserver")?;
+            let call = Call::new(engine, resource, &target, &query, &user, "kube-apiserver")?;
             let (key, bytes) = engine::prepared(&call, body)?;
             also.push((key, bytes.into()));
         }
         let Some((key, value)) = also.pop() else { continue };
         let others = also.iter().map(|(key, _): &(String, _)| (key.clone(), Revision(0))).collect();
         let (store, write) =
-            (shared.store.clone(), Write { seen: (key, Revision(0)), value, lease: None, others, also });
+            (engine.store.clone(), Write { seen: (key, Revision(0)), value, lease: None, others, also });
         // The next part is prepared while this one is written.
         commits.spawn(async move { store.commit(write).await });
         yield_now().await;
@@ -121,7 +120,7 @@ async fn make_together(shared: &Shared, objects: &[Wanted]) -> Result<()> {
     while let Some(done) = commits.join_next().await {
         if let Outcome::Written(revision) = done.map_err(Status::internal)?? {
             // The cache then contains the objects, so that they are not created again.
-            shared.store.cache.at_least(revision).await?;
+            engine.store.cache.at_least(revision).await?;
         }
     }
     Ok(())
@@ -163,39 +162,39 @@ fn role(row: &mut Value) -> Value {
 }
 
 /// The port that this server listens at.
-pub(super) fn port(shared: &Shared) -> u16 {
-    shared.address.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or(6443)
+pub(super) fn port(engine: &Engine) -> u16 {
+    engine.address.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or(6443)
 }
 
 /// The service `kubernetes`, through which programs in the cluster find this server.
-fn kubernetes(shared: &Shared) -> Value {
-    let port = port(shared);
+fn kubernetes(engine: &Engine) -> Value {
+    let port = port(engine);
     json!({
         "metadata": {"name": "kubernetes", "namespace": "default", "labels": {"component": "apiserver", "provider": "kubernetes"}},
-        "spec": {"type": "ClusterIP", "clusterIP": shared.settings.addresses.first().to_string(), "ports": [{"name": "https", "protocol": "TCP", "port": 443, "targetPort": port}]},
+        "spec": {"type": "ClusterIP", "clusterIP": engine.settings.addresses.first().to_string(), "ports": [{"name": "https", "protocol": "TCP", "port": 443, "targetPort": port}]},
     })
 }
 
-async fn all(shared: &Arc<Shared>, objects: &[Wanted]) -> Result<()> {
-    let missing = objects.iter().filter(|(group, plural, object)| !is_there(shared, group, plural, object));
-    let creations = missing.map(|(group, plural, object)| create(shared, group, plural, object.clone()));
+async fn all(engine: &Arc<Engine>, objects: &[Wanted]) -> Result<()> {
+    let missing = objects.iter().filter(|(group, plural, object)| !is_there(engine, group, plural, object));
+    let creations = missing.map(|(group, plural, object)| create(engine, group, plural, object.clone()));
     concurrently(creations).await.into_iter().collect()
 }
 
-fn is_there(shared: &Shared, group: &str, plural: &str, object: &Value) -> bool {
-    let catalog = shared.catalog();
+fn is_there(engine: &Engine, group: &str, plural: &str, object: &Value) -> bool {
+    let catalog = engine.registry.catalog();
     let Some(resource) = catalog.resource(group, "v1", plural) else { return false };
-    let (namespace, name) = (text(object, "metadata.namespace"), text(object, "metadata.name"));
-    shared.store.cache.any().get(shared.store.key(&resource.storage, namespace, name)).is_some()
+    let (namespace, name) = (meta(object).namespace().get(), meta(object).name().get());
+    engine.store.cache.any().get(engine.store.key(&resource.storage, namespace, name)).is_some()
 }
 
 /// Creates an object if it does not exist.
-pub(super) async fn create(shared: &Shared, group: &str, plural: &str, object: Value) -> Result<()> {
-    let catalog = shared.catalog();
+pub(super) async fn create(engine: &Engine, group: &str, plural: &str, object: Value) -> Result<()> {
+    let catalog = engine.registry.catalog();
     let resource = catalog.resource(group, "v1", plural).ok_or_else(Status::unknown_path)?;
     let (target, body) = creation(resource, object);
     let (user, query) = (itself(), Query::default());
-    let call = Call::new(shared, resource, &target, &query, &user, "kube-apiserver")?;
+    let call = Call::new(engine, resource, &target, &query, &user, "kube-apiserver")?;
     match engine::create(&call, body).await {
         Err(status) if status.reason != "AlreadyExists" => Err(status),
         _ => Ok(()),
@@ -209,7 +208,7 @@ fn creation(resource: &Resource, mut object: Value) -> (Target, Body) {
         is_resource: true,
         group: resource.group.clone(),
         version: resource.version.clone(),
-        namespace: text(&object, "metadata.namespace").to_owned(),
+        namespace: meta(&object).namespace().get().to_owned(),
         resource: resource.plural.clone(),
         ..Target::default()
     };
@@ -219,12 +218,12 @@ fn creation(resource: &Resource, mut object: Value) -> (Target, Body) {
 }
 
 /// Creates the default service account of a namespace.
-pub(super) async fn account(shared: &Shared, namespace: &str) -> Result<()> {
+pub(super) async fn account(engine: &Engine, namespace: &str) -> Result<()> {
     let object = json!({"metadata": {"name": "default", "namespace": namespace}});
-    if is_there(shared, "", "serviceaccounts", &object) {
+    if is_there(engine, "", "serviceaccounts", &object) {
         return Ok(());
     }
-    match create(shared, "", "serviceaccounts", object).await {
+    match create(engine, "", "serviceaccounts", object).await {
         // The namespace has been deleted in the meantime.
         Err(status) if matches!(status.code, 403 | 404) => Ok(()),
         created => created,
@@ -246,9 +245,9 @@ mod tests {
             tables::DEFAULT_RBAC.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         assert!(rows.len() > 100);
         for mut row in rows {
-            let kind = text(&row, "kind").to_owned();
+            let kind = kind_of(&row).to_owned();
             let object = role(&mut row);
-            assert!(!text(&object, "metadata.name").is_empty(), "{object}");
+            assert!(!meta(&object).name().get().is_empty(), "{object}");
             assert_eq!(kind.ends_with("Binding"), object.get("roleRef").is_some(), "{object}");
         }
     }

@@ -23,7 +23,7 @@ use tokio::sync::{Mutex, MutexGuard};
 pub(super) use self::records::release;
 use self::{node_ports::NodePorts, usage::Usage};
 use super::Call;
-use crate::admission;
+use crate::engine::admission;
 
 /// The key in which kube-apiserver stores the allocated node ports.
 const PORTS_KEY: &str = "ranges/servicenodeports";
@@ -58,7 +58,7 @@ impl Addresses {
         if !is_of_services(call) || !call.target.subresource.is_empty() {
             return Ok(None);
         }
-        let (settings, store) = (&call.shared.settings, &call.shared.store);
+        let (settings, store) = (&call.engine.settings, &call.engine.store);
         let name = Service::of(object).metadata().name().get().to_owned();
         let invalid = |causes| Status::invalid(call.resource.named_kind(), &name, causes);
         service::complete(object, old, &settings.addresses.families()).map_err(invalid)?;
@@ -98,7 +98,7 @@ impl Addresses {
         }
         // Webhooks can take long, and can write services themselves, so the lock is released. Two requests can then allocate the
         // same values; one of them fails its transaction and tries again.
-        let turn = (!admission::may_take_long(call.shared)).then_some(usage);
+        let turn = (!admission::may_take_long(call.engine)).then_some(usage);
         Ok(Some(Gift { seen: (key, revision), also, _turn: turn }))
     }
 }

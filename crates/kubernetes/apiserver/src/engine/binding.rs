@@ -17,11 +17,11 @@ const TRIES: usize = 20;
 
 /// Assigns the pod that a valid binding names. It was sent to the subresource of the pod, or to `bindings`.
 pub(super) async fn bind(call: &Call<'_>, binding: &Value) -> Result<()> {
-    let (binding, catalog) = (Binding::of(binding), call.shared.catalog());
+    let (binding, catalog) = (Binding::of(binding), call.engine.registry.catalog());
     let (sent, name) = (binding.metadata(), binding.metadata().name().get());
     let pods = catalog.resource("", "v1", "pods").ok_or_else(Status::unknown_path)?;
     let target = Target { name: name.to_owned(), ..call.target.clone() };
-    let call = &Call::new(call.shared, pods, &target, call.query, call.user, "")?;
+    let call = &Call::new(call.engine, pods, &target, call.query, call.user, "")?;
     for _ in 0..TRIES {
         let old = call.read(name).await?.ok_or_else(|| call.not_found())?;
         // The scheduler names the pod that it has seen, and not a later one with that name.

@@ -14,7 +14,7 @@ use super::{
     addresses::{Gift, release},
     hooks, revision_of,
 };
-use crate::{admission::Charge, converters};
+use crate::{cluster::converters, engine::admission::Charge};
 
 /// Where an attempt reads the objects that it depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ pub(super) struct Encoded {
 
 pub(super) async fn encode(call: &Call<'_>, object: &Value) -> Result<Encoded> {
     let (resource, storage) = (call.resource, &call.resource.storage);
-    let mut stored = converters::stored(call.shared, resource, object).await?;
+    let mut stored = converters::stored(&call.engine.cluster, resource, object).await?;
     let is_converted = api_version(&storage.group, &storage.version) != resource.api_version();
     if let (true, Schema::Custom(schema)) = (is_converted, &resource.schema) {
         custom::prune(schema.of_version(&api_version(&storage.group, &storage.version)), stored.to_mut());
@@ -63,7 +63,7 @@ pub(super) async fn encode(call: &Call<'_>, object: &Value) -> Result<Encoded> {
         return Ok(Encoded { bytes, reread: None });
     }
     let mut reread = codec::load(resource, &bytes, 0)?;
-    converters::bring(call.shared, resource, std::slice::from_mut(&mut reread)).await?;
+    converters::bring(&call.engine.cluster, resource, std::slice::from_mut(&mut reread)).await?;
     meta_mut(&mut reread).resource_version().copy_from(meta(object).resource_version());
     Ok(Encoded { bytes, reread: Some(reread) })
 }
@@ -100,12 +100,12 @@ pub(super) async fn put(
         write.others.push((key.clone(), *revision));
         write.also.push((key.clone(), value.clone()));
     }
-    let revision = match call.shared.store.commit(write).await? {
+    let revision = match call.engine.store.commit(write).await? {
         Outcome::Written(revision) => revision,
         Outcome::Changed { .. } => return Ok(Stored::Changed),
         Outcome::Outdated => return Ok(Stored::Outdated),
     };
-    call.shared.wait_for_force(call.resource, revision).await;
+    call.engine.readiness.wait_for_force(call.resource, revision).await;
     if let Some(old) = old {
         release(call, old, Some(&object), revision).await;
     }
@@ -134,12 +134,12 @@ pub(super) async fn remove(call: &Call<'_>, old: &Value, dry_run: bool) -> Resul
     if dry_run {
         return Ok(Some(expected));
     }
-    let revision = match call.shared.store.delete_if(call.key(meta(old).name().get()), expected).await {
+    let revision = match call.engine.store.delete_if(call.key(meta(old).name().get()), expected).await {
         Ok(revision) => revision,
         Err(Error::Conflict { .. }) => return Ok(None),
         Err(other) => return Err(Status::from(other)),
     };
-    call.shared.wait_for_force(call.resource, revision).await;
+    call.engine.readiness.wait_for_force(call.resource, revision).await;
     release(call, old, None, revision).await;
     Ok(Some(revision))
 }
@@ -151,7 +151,7 @@ async fn has_old_form(call: &Call<'_>, name: &str, new: &[u8]) -> Result<bool> {
     if cipher.is_none() && !is_custom {
         return Ok(false);
     }
-    let Some(entry) = call.shared.store.get(call.key(name)).await? else { return Ok(false) };
+    let Some(entry) = call.engine.store.get(call.key(name)).await? else { return Ok(false) };
     let has_old_key = cipher.is_some_and(|cipher| !cipher.is_current(&entry.value));
     Ok(has_old_key || (is_custom && !codec::has_same_content(call.resource, &entry.value, new)?))
 }

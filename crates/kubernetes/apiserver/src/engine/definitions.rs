@@ -9,22 +9,23 @@ use kube_model::{
 use kube_validation::kinds::established;
 
 use super::{Call, commit, owners::Owners, revision_of};
-use crate::shared::Shared;
+use crate::engine::Engine;
 
 /// Attempts, if other writes come first. Each of these establishes the definition, too.
 const TRIES: usize = 4;
 
 /// `resource` is that of the definitions.
-pub(crate) async fn establish(shared: &Shared, resource: &Resource, name: &str) -> Result<()> {
+pub(crate) async fn establish(engine: &Engine, resource: &Resource, name: &str) -> Result<()> {
     let target = Target { name: name.to_owned(), subresource: "status".to_owned(), ..Target::default() };
     let (query, user) = (Query::default(), User::default());
-    let call = Call::new(shared, resource, &target, &query, &user, "kube-apiserver")?;
+    let call = Call::new(engine, resource, &target, &query, &user, "kube-apiserver")?;
     for _ in 0..TRIES {
         let Some(old) = call.read(name).await? else { break };
-        let Some(mut new) = established(&old, Moment::now()).filter(|new| shared.names_are_free(new).is_ok())
+        let Some(mut new) =
+            established(&old, Moment::now()).filter(|new| engine.registry.names_are_free(new).is_ok())
         else {
             // The controller may have been faster.
-            shared.wait_for_force(resource, revision_of(&old)?.unwrap_or_default()).await;
+            engine.readiness.wait_for_force(resource, revision_of(&old)?.unwrap_or_default()).await;
             break;
         };
         Owners::of(&call)?.manager().update(Some(&old), &mut new).await;

@@ -14,7 +14,7 @@ use super::{
     list::select,
     options::{Deletion, Propagation},
 };
-use crate::{admission, list_options::limit_of};
+use crate::{engine::admission, list_options::limit_of};
 
 /// Attempts at a deletion, if other writes conflict with it.
 const TRIES: usize = 50;

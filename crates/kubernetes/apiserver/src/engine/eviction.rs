@@ -71,7 +71,7 @@ pub(super) async fn evict(call: &Call<'_>, eviction: &Value) -> Result<()> {
 
 /// Charges the disruption budget of a pod. Returns `false` if there is none, or if it does not protect the pod now.
 async fn charge(call: &Call<'_>, pod: &Value, dry_run: bool) -> Result<bool> {
-    let (catalog, store) = (call.shared.catalog(), &call.shared.store);
+    let (catalog, store) = (call.engine.registry.catalog(), &call.engine.store);
     let resource =
         catalog.resource("policy", "v1", "poddisruptionbudgets").ok_or_else(Status::unknown_path)?;
     for _ in 0..TRIES {
@@ -100,8 +100,8 @@ async fn charge(call: &Call<'_>, pod: &Value, dry_run: bool) -> Result<bool> {
 }
 
 async fn budget_of(call: &Call<'_>, resource: &Resource, pod: &Value) -> Result<Option<Value>> {
-    let state = call.shared.store.state(At::Latest).await?;
-    let prefix = call.shared.store.prefix_of(&resource.storage, call.namespace());
+    let state = call.engine.store.state(At::Latest).await?;
+    let prefix = call.engine.store.prefix_of(&resource.storage, call.namespace());
     let mut found = None;
     for entry in state.prefix(&prefix) {
         let budget = codec::load(resource, &entry.value, entry.mod_revision.0)?;

@@ -36,7 +36,7 @@ async fn namespace_is_open(call: &Call<'_>, name: &str, reads: Reads) -> Result<
     if namespace.is_empty() {
         return Ok(None);
     }
-    let (catalog, store) = (call.shared.catalog(), &call.shared.store);
+    let (catalog, store) = (call.engine.registry.catalog(), &call.engine.store);
     let namespaces = catalog.resource("", "v1", "namespaces").ok_or_else(Status::unknown_path)?;
     let key = store.key(&namespaces.storage, "", namespace);
     let known = if reads == Reads::Cache { store.cache.any().get(&key).cloned() } else { None };
@@ -70,14 +70,14 @@ async fn definition_is_open(call: &Call<'_>, object: &str, reads: Reads) -> Resu
     if !call.resource.verbs.contains(&"create") {
         return Err(refusal());
     }
-    let catalog = call.shared.catalog();
+    let catalog = call.engine.registry.catalog();
     let definitions =
         catalog.resource(DEFINITIONS.0, "v1", DEFINITIONS.1).ok_or_else(Status::unknown_path)?;
-    let key = call.shared.store.key(&definitions.storage, "", name);
+    let key = call.engine.store.key(&definitions.storage, "", name);
     if reads == Reads::Cache {
         return Ok(Some((key, Revision(*revision))));
     }
-    let entry = call.shared.store.get(&key).await?.ok_or_else(Status::unknown_path)?;
+    let entry = call.engine.store.get(&key).await?.ok_or_else(Status::unknown_path)?;
     if is_deleting(&codec::glance(definitions, &entry.value, entry.mod_revision.0, &["metadata"])?) {
         return Err(refusal());
     }
@@ -86,14 +86,18 @@ async fn definition_is_open(call: &Call<'_>, object: &str, reads: Reads) -> Resu
 
 /// Validates an object against the other objects of its kind.
 pub(super) fn validate(call: &Call<'_>, object: &Value, old: Option<&Value>) -> Result<()> {
-    if is_definitions(call.resource) && old.is_none() { call.shared.names_are_free(object) } else { Ok(()) }
+    if is_definitions(call.resource) && old.is_none() {
+        call.engine.registry.names_are_free(object)
+    } else {
+        Ok(())
+    }
 }
 
 /// Completes a write that has been stored. If this fails, a controller tries again.
 pub(super) async fn after_write(call: &Call<'_>, object: &Value) {
     if is_definitions(call.resource)
         && let Err(status) =
-            Box::pin(super::establish(call.shared, call.resource, meta(object).name().get())).await
+            Box::pin(super::establish(call.engine, call.resource, meta(object).name().get())).await
     {
         telemetry::log!(Warn, "a definition is not established yet", "error" => status.message);
     }
@@ -103,7 +107,7 @@ pub(super) async fn after_write(call: &Call<'_>, object: &Value) {
 pub(super) async fn lease(call: &Call<'_>) -> Result<Option<LeaseId>> {
     let is_event = call.resource.storage.path == "events";
     Ok(if is_event {
-        Some(call.shared.store.shared_lease(call.shared.settings.event_ttl).await?)
+        Some(call.engine.store.shared_lease(call.engine.settings.event_ttl).await?)
     } else {
         None
     })
@@ -125,7 +129,7 @@ pub(super) fn takes_policy(call: &Call<'_>) -> bool {
 /// The finalizer that protects a volume in use. Volumes get it when they are created, but clients that replace the object
 /// may drop it.
 pub(super) fn protection(call: &Call<'_>) -> Option<&'static str> {
-    let settings = &call.shared.settings;
+    let settings = &call.engine.settings;
     // Without the controllers of this server, the controller manager restores the finalizer.
     let is_off =
         !settings.controllers || settings.plugins_off.iter().any(|off| off == "StorageObjectInUseProtection");

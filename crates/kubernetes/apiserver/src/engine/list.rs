@@ -8,10 +8,9 @@ use serde_json::{Value, json};
 use super::Call;
 use crate::{
     catalog::Resource,
-    converters,
+    cluster::{ClusterView, converters},
     list_options::{ListOptions, Token, state_of},
     selector::Selector,
-    shared::Shared,
     status::{Result, Status},
 };
 
@@ -35,7 +34,7 @@ pub(crate) enum Listed {
 /// The object that the request names, in a state that `resourceVersion` allows.
 pub(crate) async fn get(call: &Call<'_>) -> Result<Value> {
     if let at @ At::NotOlder(_) = state_of(call.query)? {
-        call.shared.store.state(at).await?;
+        call.engine.store.state(at).await?;
     }
     call.read(&call.target.name).await?.ok_or_else(|| call.not_found())
 }
@@ -114,7 +113,7 @@ async fn page(
     options: &ListOptions,
     take: &mut dyn FnMut(&Object, Option<Value>) -> Result<()>,
 ) -> Result<Page> {
-    let (store, resource) = (&call.shared.store, call.resource);
+    let (store, resource) = (&call.engine.store, call.resource);
     if !call.is_stored() {
         return Ok(Page { revision: store.cache.any().revision().0, ..Page::default() });
     }
@@ -140,7 +139,7 @@ async fn page(
     let (mut page, mut left) = (Page { revision: revision.0, ..Page::default() }, options.limit);
     while left > 0 && rest.peek().is_some() {
         let batch = next_batch(&mut rest, if has_selector { usize::MAX } else { left });
-        for (object, converted) in selected(call.shared, resource, &selection, &batch, left).await? {
+        for (object, converted) in selected(&call.engine.cluster, resource, &selection, &batch, left).await? {
             take(object, converted)?;
             left -= 1;
             if left == 0 && !is_single {
@@ -176,7 +175,7 @@ pub(super) fn next_batch<'o>(
 
 /// The first `most` objects of a batch that are selected.
 pub(super) async fn selected<'o>(
-    shared: &Shared,
+    cluster: &ClusterView,
     resource: &Resource,
     selection: &Selection,
     batch: &[&'o Arc<Object>],
@@ -188,7 +187,7 @@ pub(super) async fn selected<'o>(
         // A selector refers to the fields of the requested version, so objects are converted first.
         candidates
             .retain(|object| !selection.knows(object) || selection.matches(resource, object).unwrap_or(true));
-        converted = converters::load(shared, resource, &candidates).await?;
+        converted = converters::load(cluster, resource, &candidates).await?;
     }
     let (mut converted, mut selected) = (converted.into_iter(), Vec::new());
     for object in candidates {

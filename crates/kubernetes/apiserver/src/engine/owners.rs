@@ -12,7 +12,7 @@ use kube_model::{
 use serde_json::Value;
 
 use super::Call;
-use crate::converters;
+use crate::cluster::converters;
 
 /// What a [`FieldManager`] borrows.
 pub(super) struct Owners<'a> {
@@ -26,7 +26,12 @@ impl<'a> Owners<'a> {
     /// For the kind that the request sends, which is `Scale` for that subresource.
     pub(super) fn of(call: &'a Call<'a>) -> Result<Owners<'a>> {
         let sent = BodyKind::of(call.resource, &call.target.subresource);
-        Ok(Owners { call, catalog: call.shared.catalog(), sent, unowned: call.strategy()?.unowned() })
+        Ok(Owners {
+            call,
+            catalog: call.engine.registry.catalog(),
+            sent,
+            unowned: call.strategy()?.unowned(),
+        })
     }
 
     pub(super) fn manager(&self) -> FieldManager<'_> {
@@ -68,7 +73,7 @@ impl Versions for Owners<'_> {
     fn convert<'a>(&'a self, mut object: Value, api_version: &'a str) -> Conversion<'a> {
         Box::pin(async move {
             let resource = self.resource(api_version).ok_or_else(Status::unknown_path)?;
-            converters::bring(self.call.shared, resource, std::slice::from_mut(&mut object)).await?;
+            converters::bring(&self.call.engine.cluster, resource, std::slice::from_mut(&mut object)).await?;
             Ok(object)
         })
     }

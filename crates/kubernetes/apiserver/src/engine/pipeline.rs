@@ -26,7 +26,7 @@ use super::{
     commit::{self, Extras, Reads, Stored},
     hooks, new_uid,
 };
-use crate::admission;
+use crate::engine::admission;
 
 /// Converts a body to the kind that the request is about, with its defaults and its namespace.
 pub(super) fn decode(call: &Call<'_>, body: Body) -> Result<Value> {
@@ -111,8 +111,8 @@ pub(super) async fn store(
 ) -> Result<Stored> {
     let containers =
         if old.is_none() { hooks::check_container(call, &object, reads).await? } else { Vec::new() };
-    call.shared.access.authorizers.may_grant(call.user, call.target, &object, old)?;
-    let allocation = call.shared.addresses.give(call, &mut object, old).await?;
+    call.engine.access.authorizers.may_grant(call.user, call.target, &object, old)?;
+    let allocation = call.engine.addresses.give(call, &mut object, old).await?;
     complete(call, strategy, &mut object, old)?;
     hooks::validate(call, &object, old)?;
     if let Some(old) = old.filter(|old| is_released(strategy, &object, old)) {

@@ -15,7 +15,7 @@ use super::Call;
 
 /// Answers a valid review by setting its status.
 pub(super) async fn review(call: &Call<'_>, mut review: Value) -> Result<Value> {
-    let access = &call.shared.access;
+    let access = &call.engine.access;
     review["status"] = match kind_of(&review) {
         "SelfSubjectReview" => {
             meta_mut(&mut review).creation_timestamp().set(Moment::now());
@@ -36,7 +36,7 @@ pub(super) async fn review(call: &Call<'_>, mut review: Value) -> Result<Value> 
         "SelfSubjectRulesReview" => access
             .authorizers
             .rules_review(call.user, SelfSubjectRulesReview::of(&review).spec().namespace().get()),
-        "TokenReview" => access.authenticators.review(call.shared, &review).await?,
+        "TokenReview" => access.authenticators.review(&call.engine.cluster, &review).await?,
         other => return Err(Status::not_implemented(format!("a {other} is not answered here"))),
     };
     meta_mut(&mut review).ensure();

@@ -9,7 +9,7 @@ use kube_model::{
 use serde_json::{Value, json};
 
 use super::{Call, binding::bind, eviction::evict, reviews::review, scale};
-use crate::admission;
+use crate::engine::admission;
 
 /// Subresources that are answered by the kubelet of a pod's node.
 const OF_NODES: [&str; 5] = ["attach", "exec", "log", "portforward", "proxy"];
@@ -102,7 +102,7 @@ async fn token(call: &Call<'_>, mut request: Value) -> Result<Value> {
     admission::part(call, &mut request).await?;
     refuse(TOKEN_REQUEST, "", validate(call, &request)?)?;
     let mut answer =
-        call.shared.access.authenticators.accounts.issue(call.shared, &account, &request).await?;
+        call.engine.access.authenticators.accounts.issue(&call.engine.cluster, &account, &request).await?;
     let [asked, given] =
         [&request, &answer].map(|request| TokenRequest::of(request).spec().expiration_seconds().get());
     if asked > given {

@@ -15,7 +15,7 @@ use super::*;
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const PODS: &str = "/api/v1/namespaces/default/pods";
 
-struct Api(Arc<Shared>);
+struct Api(Arc<Engine>);
 
 /// The code, the object or the error, and the warnings.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ struct Reply {
 
 impl Api {
     async fn start() -> Api {
-        Api(Shared::in_memory(&["--disable-admission-plugins=ServiceAccount"]).await)
+        Api(crate::testing::engine(&["--disable-admission-plugins=ServiceAccount"]).await)
     }
 
     /// `method` is that of HTTP, or for a patch `JSON`, `MERGE`, `STRATEGIC` or `APPLY`. A text is sent as it is.
@@ -41,7 +41,7 @@ impl Api {
         let kind = kinds.into_iter().find(|(name, _)| *name == method).map(|(_, kind)| kind);
         let method = if kind.is_some() { Method::PATCH } else { method.parse().unwrap() };
         let (path, query) = uri.split_once('?').unwrap_or((uri, ""));
-        let (query, catalog, user) = (Query::parse(query), self.0.catalog(), User::default());
+        let (query, catalog, user) = (Query::parse(query), self.0.registry.catalog(), User::default());
         let target = Target::read(&method, path, &query);
         let resource = catalog.resource(&target.group, &target.version, &target.resource).unwrap();
         let call = Call::new(&self.0, resource, &target, &query, &user, "test/1").unwrap();

@@ -126,7 +126,7 @@ impl Change {
         pipeline::clear_system_fields(&mut object);
         meta_mut(&mut object).resource_version().clear();
         // The right to update does not include the right to create.
-        call.shared
+        call.engine
             .access
             .authorizers
             .authorize(call.user, &Target { verb: Verb::Create, ..call.target.clone() })?;

@@ -13,15 +13,14 @@ use tokio::{
 
 use self::encoder::Encoder;
 use super::{
-    Call,
+    Call, Engine,
     list::{next_batch, selector},
 };
 use crate::{
     catalog::Resource,
-    converters,
+    cluster::converters,
     list_options::WatchOptions,
     media::Form,
-    shared::Shared,
     status::{Result, Status},
 };
 
@@ -62,15 +61,15 @@ pub(crate) struct Watching {
 /// For invalid parameters.
 pub(crate) async fn watch(
     call: &Call<'_>,
-    shared: Arc<Shared>,
+    engine: Arc<Engine>,
     resource: Arc<Resource>,
     form: Form,
 ) -> Result<Watching> {
     let selector = selector(call)?;
     let options = WatchOptions::read(call.query)?;
-    let prefix = shared.store.prefix_of(&resource.storage, call.namespace());
+    let prefix = engine.store.prefix_of(&resource.storage, call.namespace());
     let scope = Scope::new(&resource, call.namespace(), &selector);
-    let (position, initial, watcher) = match begin(&shared, &prefix, scope, &options).await {
+    let (position, initial, watcher) = match begin(&engine, &prefix, scope, &options).await {
         Ok((position, objects, watcher)) => {
             (position, objects.map(|objects| (objects, Vec::new())), Ok(watcher))
         }
@@ -78,7 +77,7 @@ pub(crate) async fn watch(
     };
     let selection = Selection::new(&resource, selector);
     Ok(Watching {
-        encoder: Arc::new(Encoder { shared, resource, selection, form, has_begun: false.into() }),
+        encoder: Arc::new(Encoder { engine, resource, selection, form, has_begun: false.into() }),
         prefix,
         initial,
         marks_initial: options.marks_initial,
@@ -94,12 +93,12 @@ pub(crate) async fn watch(
 
 /// The revision at which a watch begins, the objects at it if they are sent, and the later changes.
 async fn begin(
-    shared: &Shared,
+    engine: &Engine,
     prefix: &str,
     scope: Scope,
     options: &WatchOptions,
 ) -> Result<(Revision, Option<Objects>, Watcher)> {
-    let store = &shared.store;
+    let store = &engine.store;
     let resumes = match options.at {
         At::NotOlder(revision) if !options.sends_initial => Some(revision),
         _ => None,
@@ -171,7 +170,7 @@ impl Watching {
         let bytes: usize = batch.iter().map(|object| object.value.len()).sum();
         events.extend(match bytes <= LIGHT_BYTES && encoder.resource.converter.is_none() {
             true => encoder.initial(&batch).await?,
-            false => self.encoder.shared.workers.run(0, async move || encoder.initial(&batch).await).await?,
+            false => self.encoder.engine.workers.run(0, async move || encoder.initial(&batch).await).await?,
         });
         if !has_more {
             self.initial = None;
@@ -203,7 +202,10 @@ impl Watching {
             changes = watcher.next() => {
                 self.unsent = changes.map_err(|error| lost(error, self.position))?.into();
                 if !self.unsent.is_empty() {
-                    converters::check_current(&self.encoder.shared, &self.encoder.resource)?;
+                    let Encoder { engine, resource, .. } = &*self.encoder;
+                    converters::check_current(&engine.cluster, resource)?;
+                    // The old schema would prune new fields. The client resumes, and then gets these changes.
+                    self.is_over = !converters::has_current_schema(&engine.cluster, resource);
                 }
                 tokio::task::consume_budget().await;
             }
@@ -214,6 +216,7 @@ impl Watching {
     async fn send_changes(&mut self, events: &mut Vec<Bytes>) -> Result<()> {
         let mut bytes = 0;
         while bytes < LIGHT_BYTES
+            && !self.is_over
             && let Some(event) = self.unsent.pop_front()
         {
             bytes += event.bytes();
@@ -237,7 +240,7 @@ impl Watching {
             let (own, change) = (Arc::clone(&encoder), Arc::clone(&event));
             match encoder.is_prepared(&event) {
                 true => encoder.change(&event).await,
-                false => encoder.shared.workers.run(0, async move || own.change(&change).await).await,
+                false => encoder.engine.workers.run(0, async move || own.change(&change).await).await,
             }
         };
         tokio::spawn(prepare).await.map_err(Status::internal)?

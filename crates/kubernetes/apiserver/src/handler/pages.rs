@@ -7,10 +7,10 @@ use super::reply::Reply;
 use crate::{
     catalog::{Catalog, Version},
     codec, discovery,
+    engine::Engine,
     media::{self, Form, Media, Offer, View},
     openapi::{v2, v3},
     query::Query,
-    shared::Shared,
     status::{Result, Status},
     version,
 };
@@ -32,12 +32,12 @@ pub(super) fn label(path: &str) -> Option<&'static str> {
 }
 
 /// Answers a `GET`.
-pub(super) fn answer(shared: &Shared, headers: &HeaderMap, query: &Query, path: &str) -> Result<Reply> {
-    let catalog = shared.served();
+pub(super) fn answer(engine: &Engine, headers: &HeaderMap, query: &Query, path: &str) -> Result<Reply> {
+    let catalog = engine.registry.served();
     let words: Vec<&str> = path.split('/').filter(|word| !word.is_empty()).collect();
     let offer = match words[..] {
         ["metrics"] => {
-            let page = shared.metrics.page(&catalog, &shared.store);
+            let page = engine.cluster.metrics.page(&catalog, &engine.store);
             return Ok(Reply::new(200, "text/plain; version=0.0.4; charset=utf-8", page));
         }
         ["openapi", "v2"] => return Ok(old_schemas(&catalog, headers)),
@@ -52,7 +52,7 @@ pub(super) fn answer(shared: &Shared, headers: &HeaderMap, query: &Query, path: 
         ["api"] | ["apis"] if form.view == View::Discovery => {
             discovery::aggregated(&catalog, words[0] == "api")
         }
-        ["api"] => discovery::core_versions(&shared.address),
+        ["api"] => discovery::core_versions(&engine.address),
         ["apis"] => discovery::groups(&catalog),
         ["api", version] => discovery::resources("", version_of("", version)?),
         ["apis", group] => discovery::group(catalog.group(group).ok_or_else(Status::nowhere)?),

@@ -20,10 +20,10 @@ use crate::{
     status::Status,
 };
 
-/// Limits of `Warning` headers: the characters of all of them, those of one if all are too long, and their number.
+/// Limits of `Warning` headers: the characters of all of them, and those of one if all are too long.
 const WARNINGS_LENGTH_MAX: usize = 4 << 10;
 const WARNING_MAX: usize = 256;
-const WARNINGS_MAX: usize = 16;
+
 /// A long response lets the other requests of its thread run after this many bytes.
 const BURST_BYTES: usize = 256 << 10;
 
@@ -72,8 +72,13 @@ impl Reply {
         let warnings: Vec<&String> = warnings.iter().filter(|warning| seen.insert(*warning)).collect();
         let length: usize = warnings.iter().map(|warning| warning.chars().count()).sum();
         let most = if length <= WARNINGS_LENGTH_MAX { length } else { WARNING_MAX };
-        for warning in warnings.iter().take(WARNINGS_MAX) {
+        let mut sent = 0;
+        for warning in warnings {
+            if sent >= WARNINGS_LENGTH_MAX {
+                break;
+            }
             let text: String = warning.chars().filter(|letter| !letter.is_control()).take(most).collect();
+            sent += text.chars().count();
             let text = text.replace('\\', "\\\\").replace('"', "\\\"");
             if let Ok(value) = HeaderValue::from_str(&format!("299 - \"{text}\"")) {
                 self.0.headers_mut().append(header::WARNING, value);
@@ -185,5 +190,16 @@ mod tests {
             reply.0.headers()[header::WARNING].len() - "299 - \"\"".len()
         };
         assert_eq!((sent(4), sent(5)), (1000, WARNING_MAX));
+        let count = |warnings: usize, length: usize| {
+            let warnings: Vec<String> = (0..warnings).map(|number| format!("{number:length$}")).collect();
+            Reply::new(200, media::JSON, "")
+                .warn(&warnings)
+                .0
+                .headers()
+                .get_all(header::WARNING)
+                .iter()
+                .count()
+        };
+        assert_eq!((count(40, 100), count(40, 300)), (40, WARNINGS_LENGTH_MAX / WARNING_MAX));
     }
 }

@@ -9,22 +9,20 @@ use serde_json::Value;
 
 use super::reply::Reply;
 use crate::{
-    admission,
     catalog::Resource,
     codec::{self, BodyKind, read_body},
-    engine::{self, Call, Deletion, Listed, PatchKind, Watching, Written},
+    engine::{self, Call, Deletion, Engine, Listed, PatchKind, Watching, Written, admission},
     list_writer::ListWriter,
     media::{self, Form},
     query::Query,
     request::{Target, Verb},
-    shared::Shared,
     status::Result,
     view,
 };
 
 /// It owns its parts, so that a worker can take it over.
 pub(super) struct Incoming {
-    pub(super) shared: Arc<Shared>,
+    pub(super) engine: Arc<Engine>,
     pub(super) resource: Arc<Resource>,
     pub(super) target: Target,
     pub(super) query: Query,
@@ -37,7 +35,7 @@ pub(super) struct Incoming {
 impl Incoming {
     fn call(&self) -> Result<Call<'_>> {
         let agent = media::agent(&self.headers);
-        let mut call = Call::new(&self.shared, &self.resource, &self.target, &self.query, &self.user, agent)?;
+        let mut call = Call::new(&self.engine, &self.resource, &self.target, &self.query, &self.user, agent)?;
         call.record = self.record.as_ref();
         let deprecations =
             [kube_validation::Rules::of(&self.resource).deprecated, &self.resource.deprecation];
@@ -49,7 +47,7 @@ impl Incoming {
     pub(super) async fn watch(&self) -> Result<(Reply, Watching)> {
         let call = self.call()?;
         let watching =
-            engine::watch(&call, Arc::clone(&self.shared), Arc::clone(&self.resource), self.form).await?;
+            engine::watch(&call, Arc::clone(&self.engine), Arc::clone(&self.resource), self.form).await?;
         Ok((Reply::of_watch(self.form.media).warn(&call.take_warnings()), watching))
     }
 

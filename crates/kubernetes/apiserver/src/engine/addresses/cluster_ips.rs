@@ -28,12 +28,12 @@ pub(super) fn missing(spec: ServiceSpec<'_>, old: Option<ServiceSpec<'_>>) -> Ra
 
 /// The networks of the flag, then those of the service CIDRs that are open to new services.
 pub(super) fn networks(call: &Call<'_>, state: &Snapshot) -> Result<Vec<AddressRange>> {
-    let mut networks = call.shared.settings.addresses.networks().to_vec();
-    let catalog = call.shared.catalog();
+    let mut networks = call.engine.settings.addresses.networks().to_vec();
+    let catalog = call.engine.registry.catalog();
     let Some(resource) = catalog.resource("networking.k8s.io", "v1", "servicecidrs") else {
         return Ok(networks);
     };
-    for entry in state.prefix(&call.shared.store.prefix_of(&resource.storage, "")) {
+    for entry in state.prefix(&call.engine.store.prefix_of(&resource.storage, "")) {
         let object =
             codec::glance(resource, &entry.value, entry.mod_revision.0, &["metadata", "spec", "status"])?;
         let range = ServiceCIDR::of(&object);

@@ -31,7 +31,7 @@ pub(super) fn resource(catalog: &Catalog) -> Result<&Resource> {
 
 /// The key and the value of the record of a service's address.
 pub(super) fn record(call: &Call<'_>, address: IpAddr, service: &str) -> Result<(String, Bytes)> {
-    let catalog = call.shared.catalog();
+    let catalog = call.engine.registry.catalog();
     let records = resource(&catalog)?;
     let mut object = json!({"kind": records.kind, "apiVersion": records.api_version()});
     let mut record = IPAddressMut::of(&mut object);
@@ -43,7 +43,7 @@ pub(super) fn record(call: &Call<'_>, address: IpAddr, service: &str) -> Result<
     // Validation will refuse a service with a wrong name, and say so about the service.
     record.spec().parent_ref().name().set(if Format::DnsLabel.fits(service) { service } else { "invalid" });
     let (target, query) = (Target { verb: Verb::Create, ..Target::default() }, Query::default());
-    let call = Call::new(call.shared, records, &target, &query, call.user, "kube-apiserver")?;
+    let call = Call::new(call.engine, records, &target, &query, call.user, "kube-apiserver")?;
     let (key, value) = prepared(&call, Body::from(object))?;
     Ok((key, value.into()))
 }
@@ -59,7 +59,7 @@ pub(in crate::engine) async fn release(
     if !is_of_services(call) {
         return;
     }
-    let (catalog, store) = (call.shared.catalog(), &call.shared.store);
+    let (catalog, store) = (call.engine.registry.catalog(), &call.engine.store);
     let Ok(records) = resource(&catalog) else { return };
     let kept = now.map(addresses).unwrap_or_default();
     for address in addresses(old).into_iter().filter(|address| !kept.contains(address)) {

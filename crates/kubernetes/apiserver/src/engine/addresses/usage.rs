@@ -50,10 +50,10 @@ impl Usage {
 
     /// Brings the counts to a state of the store.
     pub(super) fn follow(&mut self, call: &Call<'_>, state: &Snapshot) -> Result<()> {
-        let catalog = call.shared.catalog();
+        let catalog = call.engine.registry.catalog();
         let records = records::resource(&catalog)?;
         let now = [call.resource, records]
-            .map(|resource| state.objects(call.shared.store.prefix_of(&resource.storage, "")));
+            .map(|resource| state.objects(call.engine.store.prefix_of(&resource.storage, "")));
         // All is decoded first, so that an unreadable object leaves the counts as they were.
         let services = changes(call.resource, &now[0], &self.counted[0])?;
         let records = changes(records, &now[1], &self.counted[1])?;

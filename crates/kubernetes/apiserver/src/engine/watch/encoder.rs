@@ -11,11 +11,11 @@ use serde_json::{Value, json};
 
 use crate::{
     catalog::{Resource, Schema},
-    codec, converters,
-    engine::list::selected,
+    cluster::converters,
+    codec,
+    engine::{Engine, list::selected},
     media::{Form, Media, View},
     object::set,
-    shared::Shared,
     status::{Result, Status},
     types::TYPES,
     view,
@@ -23,7 +23,7 @@ use crate::{
 
 /// The part of a watch that does not change. Workers use it, too.
 pub(super) struct Encoder {
-    pub(super) shared: Arc<Shared>,
+    pub(super) engine: Arc<Engine>,
     pub(super) resource: Arc<Resource>,
     pub(super) selection: Selection,
     pub(super) form: Form,
@@ -35,7 +35,8 @@ impl Encoder {
     /// The events for existing objects.
     pub(super) async fn initial(&self, batch: &[Arc<Object>]) -> Result<Vec<Bytes>> {
         let batch: Vec<&Arc<Object>> = batch.iter().collect();
-        let selected = selected(&self.shared, &self.resource, &self.selection, &batch, usize::MAX).await?;
+        let selected =
+            selected(&self.engine.cluster, &self.resource, &self.selection, &batch, usize::MAX).await?;
         let event =
             |(object, converted): (&Object, _)| self.encode("ADDED", object, object.mod_revision, converted);
         selected.into_iter().map(event).collect()
@@ -54,7 +55,7 @@ impl Encoder {
         let has_webhook = self.resource.converter.is_some();
         for object in event.object.iter().chain(&event.previous) {
             if has_webhook && !self.selection.knows(object) {
-                selected(&self.shared, &self.resource, &self.selection, &[object], 0).await?;
+                selected(&self.engine.cluster, &self.resource, &self.selection, &[object], 0).await?;
             }
         }
         let Some((kind, object)) = self.shown(event)? else { return Ok(None) };
@@ -62,7 +63,7 @@ impl Encoder {
             return Ok(Some(bytes));
         }
         let converted = match has_webhook {
-            true => converters::load(&self.shared, &self.resource, &[object]).await?.pop(),
+            true => converters::load(&self.engine.cluster, &self.resource, &[object]).await?.pop(),
             false => None,
         };
         let bytes = self.encode(kind, object, event.revision, converted)?;

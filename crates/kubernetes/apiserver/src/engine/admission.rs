@@ -2,7 +2,10 @@
 
 use std::borrow::Cow;
 
-use kube_access::admission::{Notes, Operation, Request};
+use kube_access::{
+    admission::{Notes, Operation, Request},
+    quota,
+};
 use kube_model::{
     object::{self, number, set},
     request::Verb,
@@ -11,12 +14,8 @@ use kube_model::{
 };
 use serde_json::{Value, json};
 
+use super::{Call, Engine, scale_of};
 pub(crate) use crate::quota::Charge;
-use crate::{
-    engine::{Call, scale_of},
-    quota,
-    shared::Shared,
-};
 
 impl Notes for Call<'_> {
     fn warn(&self, warning: &str) {
@@ -34,10 +33,10 @@ fn request<'a>(
     name: &'a str,
     options: &'a dyn Fn() -> Value,
 ) -> Request<'a> {
-    let Call { shared, user, target, resource, dry_run, .. } = *call;
-    let authorizers = &shared.access.authorizers;
+    let Call { engine, user, target, resource, dry_run, .. } = *call;
+    let authorizers = &engine.access.authorizers;
     Request {
-        cluster: shared,
+        cluster: &engine.cluster,
         authorizers,
         notes: call,
         user,
@@ -93,7 +92,7 @@ pub(crate) async fn mutate(call: &Call<'_>, object: &mut Value, old: Option<&Val
     }
     let (name, options) = (object::name(object).to_owned(), || options_of(call, operation_of(old)));
     let (request, old) = (request(call, operation_of(old), &name, &options), old.map(|old| shown(call, old)));
-    let chain = &call.shared.access.admission;
+    let chain = &call.engine.access.admission;
     let Some(paths) = call.resource.scale.as_ref().filter(|_| call.target.subresource == "scale") else {
         return chain.mutate(&request, object, old.as_deref()).await;
     };
@@ -119,8 +118,13 @@ pub(crate) async fn validate<'a>(
     let options = || options_of(call, operation_of(old));
     let request = request(call, operation_of(old), object::name(object), &options);
     let before = old.map(|old| shown(call, old));
-    call.shared.access.admission.validate(&request, Some(&shown(call, object)), before.as_deref()).await?;
-    quota::charge(call.shared, call.resource, call.target, object, old).await
+    call.engine.access.admission.validate(&request, Some(&shown(call, object)), before.as_deref()).await?;
+    if !quota::is_charged(call.resource, &call.target.subresource)
+        || !call.engine.access.admission.is_on(quota::PLUGIN)
+    {
+        return Ok(None);
+    }
+    call.engine.quotas.charge(call.resource, call.namespace(), object, old).await
 }
 
 /// Checks whether an object may be deleted. `options` are `DeleteOptions`.
@@ -135,15 +139,15 @@ pub(crate) async fn delete(call: &Call<'_>, old: &Value, dry_run: bool, options:
     let name = if call.target.verb == Verb::DeleteCollection { "" } else { object::name(old) };
     let options = || options.clone();
     let request = Request { dry_run, ..request(call, Operation::Delete, name, &options) };
-    let chain = &call.shared.access.admission;
+    let chain = &call.engine.access.admission;
     chain.mutate(&request, &mut Value::Null, Some(old)).await?;
     chain.validate(&request, None, Some(old)).await
 }
 
 /// Whether webhooks are called for writes. Locks that other requests need should not be held during such
 /// calls.
-pub(crate) fn may_take_long(shared: &Shared) -> bool {
-    shared.access.admission.may_take_long(shared)
+pub(crate) fn may_take_long(engine: &Engine) -> bool {
+    engine.access.admission.may_take_long(&engine.cluster)
 }
 
 /// Checks an object that is created but not stored, such as an eviction.
@@ -154,7 +158,7 @@ pub(crate) async fn part(call: &Call<'_>, object: &mut Value) -> Result<()> {
     let name = if call.target.name.is_empty() { object::name(object) } else { &call.target.name }.to_owned();
     admit(
         &request(call, Operation::Create, &name, &|| options_of(call, Operation::Create)),
-        call.shared,
+        call.engine,
         object,
     )
     .await
@@ -183,10 +187,10 @@ pub(crate) async fn connect(call: &Call<'_>) -> Result<()> {
     }
     let request =
         Request { dry_run: false, ..request(call, Operation::Connect, &call.target.name, &|| Value::Null) };
-    admit(&request, call.shared, &mut object).await
+    admit(&request, call.engine, &mut object).await
 }
 
-async fn admit(request: &Request<'_>, shared: &Shared, object: &mut Value) -> Result<()> {
-    shared.access.admission.mutate(request, object, None).await?;
-    shared.access.admission.validate(request, Some(object), None).await
+async fn admit(request: &Request<'_>, engine: &Engine, object: &mut Value) -> Result<()> {
+    engine.access.admission.mutate(request, object, None).await?;
+    engine.access.admission.validate(request, Some(object), None).await
 }

@@ -9,12 +9,12 @@ use kube_model::{random::new_uid, webhook::Converter};
 use kube_storage::Object;
 use serde_json::{Value, json};
 
+use super::ClusterView;
 use crate::{
     catalog::{Catalog, Resource, Schema, api_version},
     codec,
     conversion::convert,
     object::{at, copy, remove, set, text},
-    shared::Shared,
     status::{Result, Status},
 };
 
@@ -30,13 +30,18 @@ const IDENTITY: [(&str, &str); 4] = [
     ("UID", "metadata.uid"),
 ];
 
-async fn ask(converter: &Converter, shared: &Shared, objects: &[&Value], wanted: &str) -> Result<Vec<Value>> {
+async fn ask(
+    converter: &Converter,
+    cluster: &ClusterView,
+    objects: &[&Value],
+    wanted: &str,
+) -> Result<Vec<Value>> {
     let uid = new_uid()?;
     let question = json!({
         "kind": "ConversionReview", "apiVersion": format!("apiextensions.k8s.io/{}", converter.review),
         "request": {"uid": uid, "desiredAPIVersion": wanted, "objects": objects},
     });
-    let answer = shared.access.outbound.ask(shared, &converter.address, &question, TIME).await;
+    let answer = cluster.outbound.ask(cluster, &converter.address, &question, TIME).await;
     let converted = answer.and_then(|answer| read(converter, answer, &uid, objects, wanted));
     converted.map_err(|why| {
         let first = objects.first().copied().unwrap_or(&Value::Null);
@@ -114,14 +119,14 @@ fn restored(mut new: Value, old: &Value, wanted: &str) -> std::result::Result<Va
 ///
 /// # Errors
 /// When the conversion webhook fails.
-pub(crate) async fn bring(shared: &Shared, resource: &Resource, objects: &mut [Value]) -> Result<()> {
+pub(crate) async fn bring(cluster: &ClusterView, resource: &Resource, objects: &mut [Value]) -> Result<()> {
     let wanted = resource.api_version();
     let mut others: Vec<&mut Value> =
         objects.iter_mut().filter(|object| text(object, "apiVersion") != wanted).collect();
     for part in others.chunks_mut(OBJECTS_MAX) {
         if let Some(converter) = &resource.converter {
             let given: Vec<&Value> = part.iter().map(|object| &**object).collect();
-            let converted = ask(converter, shared, &given, &wanted).await?;
+            let converted = ask(converter, cluster, &given, &wanted).await?;
             part.iter_mut().zip(converted).for_each(|(object, converted)| **object = converted);
         }
         for object in part.iter_mut() {
@@ -141,7 +146,7 @@ pub(crate) async fn bring(shared: &Shared, resource: &Resource, objects: &mut [V
 /// # Errors
 /// When the webhook fails.
 pub(crate) async fn stored<'v>(
-    shared: &Shared,
+    cluster: &ClusterView,
     resource: &Resource,
     object: &'v Value,
 ) -> Result<Cow<'v, Value>> {
@@ -149,7 +154,7 @@ pub(crate) async fn stored<'v>(
     let Some(converter) = resource.converter.as_ref().filter(|_| wanted != resource.api_version()) else {
         return Ok(Cow::Borrowed(object));
     };
-    let converted = ask(converter, shared, &[object], &wanted).await?;
+    let converted = ask(converter, cluster, &[object], &wanted).await?;
     Ok(converted.into_iter().next().map_or(Cow::Borrowed(object), Cow::Owned))
 }
 
@@ -157,10 +162,14 @@ pub(crate) async fn stored<'v>(
 ///
 /// # Errors
 /// When one cannot be decoded, or the webhook fails.
-pub(crate) async fn load(shared: &Shared, resource: &Resource, stored: &[&Object]) -> Result<Vec<Value>> {
+pub(crate) async fn load(
+    cluster: &ClusterView,
+    resource: &Resource,
+    stored: &[&Object],
+) -> Result<Vec<Value>> {
     let load = |object: &&Object| codec::load(resource, &object.value, object.mod_revision.0);
     let mut objects = stored.iter().map(load).collect::<Result<Vec<_>>>()?;
-    bring(shared, resource, &mut objects).await?;
+    bring(cluster, resource, &mut objects).await?;
     Ok(objects)
 }
 
@@ -171,11 +180,21 @@ fn is_current(catalog: &Catalog, resource: &Resource) -> bool {
     now.is_none_or(|now| now.storage == resource.storage && now.converter == resource.converter)
 }
 
+/// Whether a resource still has this schema, or is no longer served.
+pub(crate) fn has_current_schema(cluster: &ClusterView, resource: &Resource) -> bool {
+    let Schema::Custom(old) = &resource.schema else { return true };
+    let catalog = cluster.registry.catalog();
+    catalog.resource(&resource.group, &resource.version, &resource.plural).is_none_or(|now| {
+        now.definition == resource.definition
+            || matches!(&now.schema, Schema::Custom(new) if new.root == old.root)
+    })
+}
+
 /// # Errors
 /// `Expired` when the definition has changed since a watch began: objects would be converted by its old state, so the
 /// client has to list them again.
-pub(crate) fn check_current(shared: &Shared, resource: &Resource) -> Result<()> {
-    if resource.definition.is_some() && !is_current(&shared.catalog(), resource) {
+pub(crate) fn check_current(cluster: &ClusterView, resource: &Resource) -> Result<()> {
+    if resource.definition.is_some() && !is_current(&cluster.registry.catalog(), resource) {
         return Err(Status::expired("the versions of the resource have changed: list it again"));
     }
     Ok(())

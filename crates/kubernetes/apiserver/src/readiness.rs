@@ -1,0 +1,72 @@
+//! How far the background tasks are: whether the system objects exist, and which writes have taken effect.
+
+use std::{
+    sync::{
+        Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use kube_model::catalog::Resource;
+use kube_storage::Revision;
+use tokio::{sync::watch, time::timeout};
+
+/// Longest wait until a new definition or role takes effect. It usually takes milliseconds.
+const FORCE_MAX: Duration = Duration::from_secs(1);
+
+/// Groups and resources that affect how other requests are handled.
+const JUDGING: [&str; 6] = [
+    "admissionregistration.k8s.io",
+    "apiextensions.k8s.io",
+    "node.k8s.io",
+    "rbac.authorization.k8s.io",
+    "scheduling.k8s.io",
+    "storage.k8s.io",
+];
+const LIMITING: [&str; 5] =
+    ["ingressclasses", "limitranges", "namespaces", "resourcequotas", "serviceaccounts"];
+
+#[derive(Debug, Default)]
+pub(crate) struct Readiness {
+    begun: AtomicBool,
+    start_failure: Mutex<Option<String>>,
+    /// Definitions and roles up to this revision are in effect.
+    in_force: watch::Sender<Revision>,
+}
+
+impl Readiness {
+    /// Whether the system objects have been created.
+    pub(crate) fn has_begun(&self) -> bool {
+        self.begun.load(Ordering::Relaxed)
+    }
+
+    /// Why the last attempt to create the system objects has failed.
+    pub(crate) fn start_failure(&self) -> Option<String> {
+        self.start_failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn fail_start(&self, why: String) {
+        *self.start_failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(why);
+    }
+
+    pub(crate) fn begin(&self) {
+        self.begun.store(true, Ordering::Relaxed);
+    }
+
+    /// Marks definitions and roles up to a revision as in effect.
+    pub(crate) fn enforce(&self, revision: Revision) {
+        self.in_force.send_replace(revision);
+    }
+
+    /// Waits until a written definition, role or policy is in effect, so that the next request of the client can rely on it.
+    pub(crate) async fn wait_for_force(&self, resource: &Resource, revision: Revision) {
+        let matters =
+            JUDGING.contains(&resource.group.as_str()) || LIMITING.contains(&resource.plural.as_str());
+        if matters && self.has_begun() {
+            let mut seen = self.in_force.subscribe();
+            // After a timeout, the change takes effect a little later.
+            let _ = timeout(FORCE_MAX, seen.wait_for(|seen| *seen >= revision)).await;
+        }
+    }
+}
