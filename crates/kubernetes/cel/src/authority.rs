@@ -1,43 +1,12 @@
 //! The variable `authorizer`, with which expressions can check rights.
 
-use std::{fmt, rc::Rc};
+use std::rc::Rc;
 
-use super::{eval::Outcome, value::Val};
+use super::{meter::Outcome, value::Val};
 use kube_model::request::Target;
 
 /// Cost of `check`, in the unit of `looks`. The budget of an expression is enough for two checks.
 const CHECK: usize = 3_500_000;
-
-/// Checks a right of the user, or of a service account (namespace and name). An error contains the reason.
-pub type Judge<'v> = dyn Fn(&Target, Option<(&str, &str)>) -> Result<(), String> + 'v;
-
-/// A check that is being built, such as `authorizer.group("apps").resource("deployments")`.
-#[derive(Clone)]
-pub struct Authority<'v> {
-    judge: &'v Judge<'v>,
-    account: Option<(String, String)>,
-    target: Target,
-    /// The target of the current request.
-    own: &'v Target,
-}
-
-impl fmt::Debug for Authority<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Authority").field("target", &self.target).finish_non_exhaustive()
-    }
-}
-
-impl<'v> Authority<'v> {
-    pub fn new(judge: &'v Judge<'v>, own: &'v Target) -> Authority<'v> {
-        Authority { judge, account: None, target: Target::default(), own }
-    }
-
-    /// `authorizer.requestResource`.
-    pub(super) fn field(&self, name: &str) -> Option<Val<'v>> {
-        let of_request = || Authority { target: self.own.clone(), ..self.clone() };
-        (name == "requestResource").then(|| Val::Authority(Rc::new(of_request())))
-    }
-}
 
 /// The cost of a call in addition to its arguments, in bytes or elements that are read.
 pub(super) fn looks(name: &str) -> usize {

@@ -2,85 +2,36 @@
 
 use std::rc::Rc;
 
-use base64::{Engine, engine::general_purpose::STANDARD};
-
 use super::{
-    authority,
-    eval::{Outcome, Run, Trouble, entries},
-    formats, links, lists, network, operators, strings,
-    syntax::{Expr, Node},
-    times,
-    types::{DURATION, TIMESTAMP},
-    value::{Val, count},
+    authority, formats, links, lists,
+    meter::{Meter, Outcome, Trouble, entries},
+    network, operators,
+    shown::shown,
+    strings, times,
+    value::Val,
     versions,
 };
-use kube_model::{clock::Moment, quantity};
+use kube_model::quantity;
 
-/// Namespaces of functions, such as `sets` in `sets.contains`.
-pub(super) const SPACES: [&str; 7] = ["optional", "format", "sets", "ip", "lists", "strings", "jsonpatch"];
-
-/// Names of types, which are also values.
-const TYPES: [&str; 15] = [
-    "bool",
-    "int",
-    "uint",
-    "double",
-    "string",
-    "bytes",
-    "list",
-    "map",
-    "null_type",
-    "type",
-    "optional_type",
-    TIMESTAMP,
-    DURATION,
-    "net.IP",
-    "net.CIDR",
-];
-
-pub(super) fn type_named(name: &str) -> Option<&'static str> {
-    TYPES.into_iter().find(|known| *known == name)
-}
-
-/// The namespace of a function, if `target` is one.
-pub(super) fn space_of(target: Option<&Node>) -> Option<&'static str> {
-    match target.map(|node| &node.expr) {
-        Some(Expr::Name(name)) => SPACES.into_iter().find(|space| space == name),
-        _ => None,
-    }
-}
-
-pub(super) fn call<'v>(
-    run: &mut Run<'v>,
-    name: &str,
-    target: Option<&'v Node>,
-    nodes: &'v [Node],
-) -> Outcome<'v> {
-    let space = space_of(target).filter(|space| run.name(space).is_none());
-    let mut args = Vec::new();
-    if let Some(target) = target.filter(|_| space.is_none()) {
-        args.push(run.eval(target)?);
-    }
-    for node in nodes {
-        args.push(run.eval(node)?);
-    }
-    run.pay(args.iter().map(Val::size).sum::<usize>() + authority::looks(name))?;
+/// `space` is the namespace of the function. The receiver of a method is its first argument.
+pub(super) fn call<'v>(meter: &mut Meter, space: Option<&str>, name: &str, args: &[Val<'v>]) -> Outcome<'v> {
+    meter.pay(args.iter().map(Val::size).sum::<usize>() + authority::looks(name))?;
     let full = space.map_or_else(|| name.to_owned(), |space| format!("{space}.{name}"));
     if let Some(of_format) = space.filter(|space| *space == "format").and_then(|_| formats::named(name)) {
         return Ok(Val::Format(of_format));
     }
-    let made = basic(&full, &args)
-        .or_else(|| strings::call(run, &full, &args))
-        .or_else(|| lists::call(&full, &args))
-        .or_else(|| times::call(&full, &args))
-        .or_else(|| network::call(&full, &args))
-        .or_else(|| links::call(&full, &args))
-        .or_else(|| formats::call(&full, &args))
-        .or_else(|| amounts(&full, &args))
-        .or_else(|| versions::call(&full, &args))
-        .or_else(|| authority::call(&full, &args));
+    let made = basic(&full, args)
+        .or_else(|| strings::call(meter, &full, args))
+        .or_else(|| lists::call(&full, args))
+        .or_else(|| times::call(&full, args))
+        .or_else(|| network::call(&full, args))
+        .or_else(|| links::call(&full, args))
+        .or_else(|| formats::call(&full, args))
+        .or_else(|| amounts(&full, args))
+        .or_else(|| versions::call(&full, args))
+        .or_else(|| authority::call(&full, args));
     let made = made.unwrap_or_else(|| Err(operators::no_overload(name)))?;
-    run.pay(made.size())?;
+    meter.pay(made.size())?;
     Ok(made)
 }
 
@@ -188,76 +139,4 @@ fn amounts<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
         ("compareTo", [Val::Quantity(a), Val::Quantity(b)]) => Ok(Val::Int(a.cmp(b) as i64)),
         _ => return None,
     })
-}
-
-/// Converts a value to text. Stops at the maximum length of a text, since a value can contain the same part
-/// many times.
-pub(super) fn shown(value: &Val<'_>) -> String {
-    let mut out = String::new();
-    show(value, false, &mut out);
-    out
-}
-
-fn show(value: &Val<'_>, quoted: bool, out: &mut String) {
-    if out.len() > strings::LENGTH_MAX || !count(value.size()) {
-        return;
-    }
-    let text = match value {
-        Val::Null => "null".to_owned(),
-        Val::Bool(flag) => flag.to_string(),
-        Val::Int(number) => number.to_string(),
-        Val::Uint(number) => number.to_string(),
-        Val::Double(number) if number.is_infinite() => {
-            if *number > 0.0 { "Infinity" } else { "-Infinity" }.to_owned()
-        }
-        Val::Double(number) => number.to_string(),
-        Val::Text(text) if quoted => format!("{text:?}"),
-        Val::Text(text) => text.to_string(),
-        Val::Bytes(bytes) => STANDARD.encode(&**bytes),
-        Val::List(list) => {
-            out.push('[');
-            for (at, item) in list.iter().enumerate() {
-                out.push_str(if at > 0 { ", " } else { "" });
-                show(&item, true, out);
-            }
-            "]".to_owned()
-        }
-        Val::Map(map) => {
-            out.push('{');
-            for (at, (key, value)) in map.entries().enumerate() {
-                out.push_str(if at > 0 { ", " } else { "" });
-                show(&key, true, out);
-                out.push_str(": ");
-                show(&value, true, out);
-            }
-            "}".to_owned()
-        }
-        Val::Time(time) => time_text(*time),
-        Val::Span(span) => times::span_text(*span),
-        Val::Type(name) => (*name).to_owned(),
-        Val::Optional(Some(value)) => {
-            out.push_str("optional(");
-            show(value, false, out);
-            ")".to_owned()
-        }
-        Val::Optional(None) => "optional.none()".to_owned(),
-        Val::Quantity(amount) => format!("{}", *amount as f64 / 1e9),
-        Val::Address(address) => address.to_string(),
-        Val::Network(address, length) => format!("{address}/{length}"),
-        Val::Link(link) => link.text.clone(),
-        Val::Format(format) => format.name.to_owned(),
-        Val::Version(version) => version.text.clone(),
-        Val::Authority(_) | Val::Decision(_) => value.kind().to_owned(),
-    };
-    out.push_str(&text);
-}
-
-/// Formats a time, with fractions of a second if there are any.
-fn time_text(time: Moment) -> String {
-    let text = time.text();
-    if time.nanos == 0 {
-        return text;
-    }
-    let parts = format!("{:09}", time.nanos);
-    format!("{}.{}Z", text.trim_end_matches('Z'), parts.trim_end_matches('0'))
 }

@@ -6,11 +6,10 @@ mod overloads;
 use std::collections::BTreeMap;
 
 use super::{
-    calls::{space_of, type_named},
     formats,
     lexer::Fault,
     syntax::{Each, Expr, Literal, Node, Way},
-    types::{BINDINGS, BOOL, Form, INT, OBJECT, PATCH, STRING, Type},
+    types::{BINDINGS, BOOL, Form, INT, OBJECT, PATCH, STRING, Type, space_of, type_named},
 };
 
 /// Most parts of a type. A larger one counts as `dyn`.

@@ -1,78 +1,27 @@
 //! Evaluates expressions.
 
-use std::{collections::BTreeMap, rc::Rc};
+mod macros;
 
-use regex::Regex;
+use std::rc::Rc;
 
 use super::{
-    calls, macros,
+    calls,
+    meter::{Meter, Outcome, Trouble},
     operators::{self, binary},
-    patterns::compiled,
     syntax::{Expr, Literal, Node, Way},
-    value::{Entries, Map, Val, compared},
+    types::{space_of, type_named},
+    value::{Map, Val},
 };
-
-/// Maximum number of compiled regular expressions that are kept.
-const PATTERNS_MAX: usize = 50;
-/// Number of bytes or elements that can be read for the cost of one step.
-const LOOKS: usize = 10;
-
-/// Why an evaluation has failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Trouble {
-    /// The budget is exhausted.
-    Cost,
-    /// Any other error.
-    Other(String),
-}
-
-impl std::fmt::Display for Trouble {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Trouble::Cost => f.write_str("operation cancelled: actual cost limit exceeded"),
-            Trouble::Other(why) => f.write_str(why),
-        }
-    }
-}
-
-impl From<String> for Trouble {
-    fn from(why: String) -> Trouble {
-        Trouble::Other(why)
-    }
-}
-
-impl From<&str> for Trouble {
-    fn from(why: &str) -> Trouble {
-        Trouble::Other(why.to_owned())
-    }
-}
-
-/// Compiled regular expressions by pattern.
-pub type Patterns = BTreeMap<String, Rc<Regex>>;
-
-pub(super) type Outcome<'v> = Result<Val<'v>, Trouble>;
 
 pub(super) struct Run<'v> {
     /// The variables. Inner ones come last.
     pub(super) names: Vec<(&'v str, Val<'v>)>,
-    pub(super) left: u64,
-    pub(super) patterns: Patterns,
+    pub(super) meter: Meter,
 }
 
 impl<'v> Run<'v> {
-    pub(super) fn new(names: &[(&'v str, Val<'v>)], left: u64, patterns: Patterns) -> Run<'v> {
-        compared(left.saturating_mul(LOOKS as u64));
-        Run { names: names.to_vec(), left, patterns }
-    }
-
-    /// Subtracts the cost of one step from the budget. `looks` is the number of bytes or elements that the
-    /// step reads.
     pub(super) fn pay(&mut self, looks: usize) -> Result<(), Trouble> {
-        let cost = 1 + (looks / LOOKS) as u64 + compared(u64::MAX) / LOOKS as u64;
-        let left = self.left.checked_sub(cost);
-        self.left = left.unwrap_or_default();
-        compared(self.left.saturating_mul(LOOKS as u64));
-        left.map(drop).ok_or(Trouble::Cost)
+        self.meter.pay(looks)
     }
 
     pub(super) fn eval(&mut self, node: &'v Node) -> Outcome<'v> {
@@ -90,7 +39,7 @@ impl<'v> Run<'v> {
             Expr::Select { of, field, way } => {
                 // The name of a type, such as `net.IP`.
                 if field.starts_with(char::is_uppercase)
-                    && let Some(name) = node.dotted().as_deref().and_then(calls::type_named)
+                    && let Some(name) = node.dotted().as_deref().and_then(type_named)
                 {
                     return Ok(Val::Type(name));
                 }
@@ -103,7 +52,7 @@ impl<'v> Run<'v> {
                 self.pay(at.size())?;
                 select(&of, &at, if *optional { Way::May } else { Way::Must })
             }
-            Expr::Call { name, target, args } => calls::call(self, name, target.as_deref(), args),
+            Expr::Call { name, target, args } => self.call(name, target.as_deref(), args),
             Expr::List(items) => {
                 self.pay(items.len() + 100)?;
                 let mut list = Vec::new();
@@ -169,7 +118,16 @@ impl<'v> Run<'v> {
 
     pub(super) fn name(&self, wanted: &str) -> Option<Val<'v>> {
         let known = self.names.iter().rev().find(|(name, _)| *name == wanted).map(|(_, value)| value.clone());
-        known.or_else(|| calls::type_named(wanted).map(Val::Type))
+        known.or_else(|| type_named(wanted).map(Val::Type))
+    }
+
+    fn call(&mut self, name: &str, target: Option<&'v Node>, nodes: &'v [Node]) -> Outcome<'v> {
+        let space = space_of(target).filter(|space| self.name(space).is_none());
+        let mut args = Vec::new();
+        for node in target.filter(|_| space.is_none()).into_iter().chain(nodes) {
+            args.push(self.eval(node)?);
+        }
+        calls::call(&mut self.meter, space, name, &args)
     }
 
     /// The value of an element in a list or map literal. Optional elements (`?x`) are left out if they have
@@ -198,19 +156,6 @@ impl<'v> Run<'v> {
         }
         failed.map_or(Ok(Val::Bool(!decides)), Err)
     }
-
-    /// Returns a compiled regular expression. Each pattern is compiled only once.
-    pub(super) fn pattern(&mut self, text: &str) -> Result<Rc<Regex>, Trouble> {
-        if let Some(known) = self.patterns.get(text) {
-            return Ok(Rc::clone(known));
-        }
-        self.pay(text.len() * 100)?;
-        let regex = Rc::new(compiled(text).map_err(|error| format!("error parsing regexp: {error}"))?);
-        if self.patterns.len() < PATTERNS_MAX {
-            self.patterns.insert(text.to_owned(), Rc::clone(&regex));
-        }
-        Ok(regex)
-    }
 }
 
 fn constant(literal: &Literal) -> Val<'_> {
@@ -229,7 +174,7 @@ fn constant(literal: &Literal) -> Val<'_> {
 pub(super) fn select<'v>(of: &Val<'v>, key: &Val<'v>, way: Way) -> Outcome<'v> {
     let shown = || match key {
         Val::List(_) | Val::Map(_) | Val::Optional(_) => key.kind().to_owned(),
-        other => calls::shown(other),
+        other => super::shown::shown(other),
     };
     let found = match of {
         Val::Optional(None) if way == Way::Test => return Ok(Val::Bool(false)),
@@ -256,7 +201,8 @@ pub(super) fn select<'v>(of: &Val<'v>, key: &Val<'v>, way: Way) -> Outcome<'v> {
         }
         // A null of an unknown type, such as the object of a deletion, has no fields.
         Val::Null => None,
-        Val::Authority(authority) => key.as_text().and_then(|name| authority.field(name)),
+        Val::Authority(authority) => (key.as_text() == Some("requestResource"))
+            .then(|| Val::Authority(Rc::new(authority.of_request()))),
         other => return Err(format!("no such overload: {} has no field {}", other.kind(), shown()).into()),
     };
     match (way, found) {
@@ -265,16 +211,5 @@ pub(super) fn select<'v>(of: &Val<'v>, key: &Val<'v>, way: Way) -> Outcome<'v> {
         (Way::Must, None) => Err(format!("no such key: {}", shown()).into()),
         (Way::May, Some(value)) => Ok(Val::some(value)),
         (Way::May, None) => Ok(Val::Optional(None)),
-    }
-}
-
-/// The elements of a list with their indexes, or the entries of a map with their keys.
-pub(super) fn entries<'a, 'v>(of: &'a Val<'v>) -> Result<Entries<'a, 'v>, Trouble> {
-    match of {
-        Val::List(list) => {
-            Ok(Box::new(list.iter().enumerate().map(|(at, item)| (Val::Int(at as i64), item))))
-        }
-        Val::Map(map) => Ok(map.entries()),
-        other => Err(format!("got '{}', expected iterable type", other.kind()).into()),
     }
 }

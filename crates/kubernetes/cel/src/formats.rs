@@ -2,15 +2,11 @@
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 
-use super::{eval::Outcome, value::Val};
+use super::{
+    meter::Outcome,
+    value::{Format, Val},
+};
 use kube_model::{clock::Moment, names};
-
-#[derive(Debug)]
-pub struct Format {
-    pub(super) name: &'static str,
-    /// Why a text does not have this format; `None` if it does.
-    problem: fn(&str) -> Option<String>,
-}
 
 static FORMATS: [Format; 13] = [
     Format { name: "dns1123Label", problem: |text| names::problem(names::Format::DnsLabel, text) },

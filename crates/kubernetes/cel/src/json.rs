@@ -4,7 +4,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Map as JsonMap, Number, Value};
 
 use super::{
-    calls::shown,
+    shown::shown,
     types::{OBJECT, PATCH},
     value::{Map, Val},
 };

@@ -16,12 +16,13 @@ mod json;
 mod lexer;
 mod links;
 mod lists;
-mod macros;
+mod meter;
 mod names;
 mod network;
 mod operators;
 mod parser;
 mod patterns;
+mod shown;
 pub mod sizes;
 mod strings;
 mod syntax;
@@ -31,13 +32,11 @@ mod types;
 mod value;
 mod versions;
 
-pub use authority::{Authority, Judge};
-pub use eval::{Patterns, Trouble};
 pub use json::{config, operations};
+pub use meter::{Patterns, Trouble};
 pub use patterns::{compiled, problem_of_pattern};
-pub use times::span;
 pub use types::{BINDINGS, Form, MUTATING, Type};
-pub use value::{ANY, Val};
+pub use value::{ANY, Authority, Judge, Val, span};
 
 use lexer::Fault;
 use serde_json::Value;
@@ -124,15 +123,16 @@ impl Program {
         patterns: &mut Patterns,
     ) -> Result<Val<'v>, Trouble> {
         let limit = CALL_COST_MAX.min(*budget);
-        let mut run = eval::Run::new(names, limit, std::mem::take(patterns));
+        let mut run =
+            eval::Run { names: names.to_vec(), meter: meter::Meter::new(limit, std::mem::take(patterns)) };
         let value = run.eval(&self.root).and_then(|value| match value.fits(LEVELS_MAX) {
             true => Ok(value),
             false => Err(format!("the value is nested too deeply: it may have {LEVELS_MAX} levels").into()),
         });
         // The cost of the last comparison has not been checked yet.
         let paid = run.pay(0);
-        *budget -= limit - run.left;
-        *patterns = run.patterns;
+        *budget -= limit - run.meter.left;
+        *patterns = run.meter.patterns;
         paid.and(value)
     }
 

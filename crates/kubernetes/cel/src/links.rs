@@ -3,20 +3,10 @@
 use http::Uri;
 
 use super::{
-    eval::{Outcome, Trouble},
-    value::{Val, count},
+    meter::{Outcome, Trouble},
+    value::{Link, Val, count},
 };
 use kube_model::query::Query;
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Link {
-    pub(super) text: String,
-    scheme: String,
-    /// The host with its port.
-    host: String,
-    path: String,
-    query: String,
-}
 
 /// Parses an absolute URL or an absolute path.
 fn link(text: &str) -> Option<Link> {

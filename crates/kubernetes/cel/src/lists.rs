@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use super::{
-    eval::{Outcome, Trouble},
+    meter::{Outcome, Trouble},
     operators::binary,
     syntax::Operator,
     value::{Val, count, is_spent},

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::{eval::Outcome, value::Val};
+use super::{meter::Outcome, value::Val};
 
 fn address(text: &str) -> Option<IpAddr> {
     let address: IpAddr = text.parse().ok()?;

@@ -3,7 +3,7 @@
 use std::{cmp::Ordering, rc::Rc};
 
 use super::{
-    eval::{Outcome, Trouble},
+    meter::{Outcome, Trouble},
     syntax::Operator,
     value::Val,
 };

@@ -1,17 +1,15 @@
 //! Functions on strings. Positions are counted in characters, not bytes.
 
 use super::{
-    calls::shown,
-    eval::{Outcome, Run, Trouble},
+    meter::{Meter, Outcome, Trouble},
+    shown::{LENGTH_MAX, shown},
     value::{Val, count},
 };
 
-/// Maximum length of a string that an expression can create, in bytes.
-pub(super) const LENGTH_MAX: usize = 10 << 20;
 /// Maximum number of decimal places in `format`.
 const DIGITS_MAX: usize = 1000;
 
-pub(super) fn call<'v>(run: &mut Run<'v>, name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
+pub(super) fn call<'v>(meter: &mut Meter, name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
     if let ("strings.quote", [Val::Text(text)]) = (name, args) {
         return Some(bounded(format!("{text:?}")));
     }
@@ -39,7 +37,7 @@ pub(super) fn call<'v>(run: &mut Run<'v>, name: &str, args: &[Val<'v>]) -> Optio
         ("startsWith", [Val::Text(part)]) => Some(Ok(Val::Bool(text.starts_with(part.as_ref())))),
         ("endsWith", [Val::Text(part)]) => Some(Ok(Val::Bool(text.ends_with(part.as_ref())))),
         ("matches" | "find" | "findAll", [Val::Text(pattern), rest @ ..]) => {
-            Some(search(run, name, text, pattern, rest))
+            Some(search(meter, name, text, pattern, rest))
         }
         ("lowerAscii", []) => plain(text.to_ascii_lowercase()),
         ("upperAscii", []) => plain(text.to_ascii_uppercase()),
@@ -79,10 +77,10 @@ fn bounded<'v>(text: String) -> Outcome<'v> {
     if text.len() > LENGTH_MAX { Err(too_long()) } else { Ok(Val::text(text)) }
 }
 
-fn search<'v>(run: &mut Run<'v>, name: &str, text: &str, pattern: &str, rest: &[Val<'v>]) -> Outcome<'v> {
+fn search<'v>(meter: &mut Meter, name: &str, text: &str, pattern: &str, rest: &[Val<'v>]) -> Outcome<'v> {
     // Each character may be compared with each part of the pattern.
-    run.pay((text.len() + 1) * pattern.len() / 4)?;
-    let regex = run.pattern(pattern)?;
+    meter.pay((text.len() + 1) * pattern.len() / 4)?;
+    let regex = meter.pattern(pattern)?;
     let most = match rest {
         [Val::Int(most)] => usize::try_from(*most).unwrap_or(usize::MAX),
         _ => usize::MAX,

@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 
-use super::{ANY, Form, Program, Trouble, Val, calls::shown};
+use super::{ANY, Form, Program, Trouble, Val, shown::shown};
 
 /// Evaluates an expression with the variable `self`. Returns the result as text.
 fn run_with(text: &str, object: &Value) -> Result<String, String> {

@@ -5,7 +5,10 @@ use std::{fmt, rc::Rc};
 use kube_model::{api::apiextensions_v1::JSONSchemaProps, view::View};
 use serde_json::Value;
 
-use super::names::unescaped;
+use super::{
+    names::unescaped,
+    syntax::{Expr, Node},
+};
 
 pub(super) const TIMESTAMP: &str = "google.protobuf.Timestamp";
 pub(super) const DURATION: &str = "google.protobuf.Duration";
@@ -21,6 +24,40 @@ pub(super) const SCALARS: [&str; 8] =
 pub const MUTATING: [(&str, Form<'static>); 2] = [(OBJECT, Form::Kind("type")), (PATCH, Form::Kind("type"))];
 /// Declares `cel.bind`, which only the selectors of devices have.
 pub const BINDINGS: (&str, Form<'static>) = ("cel.bind", Form::Any);
+
+/// Namespaces of functions, such as `sets` in `sets.contains`.
+const SPACES: [&str; 7] = ["optional", "format", "sets", "ip", "lists", "strings", "jsonpatch"];
+
+/// Names of types, which are also values.
+const TYPES: [&str; 15] = [
+    "bool",
+    "int",
+    "uint",
+    "double",
+    "string",
+    "bytes",
+    "list",
+    "map",
+    "null_type",
+    "type",
+    "optional_type",
+    TIMESTAMP,
+    DURATION,
+    "net.IP",
+    "net.CIDR",
+];
+
+pub(super) fn type_named(name: &str) -> Option<&'static str> {
+    TYPES.into_iter().find(|known| *known == name)
+}
+
+/// The namespace of a function, if `target` is one.
+pub(super) fn space_of(target: Option<&Node>) -> Option<&'static str> {
+    match target.map(|node| &node.expr) {
+        Some(Expr::Name(name)) => SPACES.into_iter().find(|space| space == name),
+        _ => None,
+    }
+}
 
 /// How the type of a variable is declared.
 #[derive(Clone, Copy, Debug)]

@@ -1,11 +1,22 @@
 //! Values in expressions. Objects are not copied: a field is converted to a value when it is accessed.
 
+mod authority;
+mod format;
+mod link;
+mod span;
+mod version;
+
+pub use self::{
+    authority::{Authority, Judge},
+    span::span,
+};
+pub(crate) use self::{format::Format, link::Link, span::span_text, version::Version};
 use std::{cell::Cell, cmp::Ordering, net::IpAddr, rc::Rc};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Map as JsonMap, Value};
 
-use super::{names::unescaped, text::Text, times};
+use super::{names::unescaped, text::Text};
 use kube_model::clock::Moment;
 
 thread_local! {
@@ -57,10 +68,10 @@ pub enum Val<'v> {
     Quantity(i128),
     Address(IpAddr),
     Network(IpAddr, u8),
-    Link(Rc<super::links::Link>),
-    Format(&'static super::formats::Format),
-    Version(Rc<super::versions::Version>),
-    Authority(Rc<super::authority::Authority<'v>>),
+    Link(Rc<Link>),
+    Format(&'static Format),
+    Version(Rc<Version>),
+    Authority(Rc<Authority<'v>>),
     /// The reason why something is not allowed. `None` if it is allowed.
     Decision(Option<Rc<str>>),
 }
@@ -117,7 +128,7 @@ impl<'v> Val<'v> {
             "byte" => STANDARD.decode(text).map_or_else(|_| plain(), |bytes| Val::Bytes(Rc::new(bytes))),
             "date" => Moment::parse(&format!("{text}T00:00:00Z")).map_or_else(plain, Val::Time),
             "date-time" | "datetime" => Moment::parse(text).map_or_else(plain, Val::Time),
-            "duration" => times::span(text).map_or_else(plain, Val::Span),
+            "duration" => span(text).map_or_else(plain, Val::Span),
             _ => plain(),
         }
     }

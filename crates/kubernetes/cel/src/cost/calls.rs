@@ -28,7 +28,7 @@ impl<'n, 's> Estimate<'n, 's> {
         args: &'n [Node],
     ) -> Known<'s> {
         // Namespaces of functions, such as `sets` in `sets.contains`, are not values.
-        let space = crate::calls::space_of(target)
+        let space = crate::types::space_of(target)
             .filter(|space| !self.locals.iter().any(|local| local.name == *space));
         let target = target.filter(|_| space.is_none()).map(|target| self.of(target));
         let known = self.all(args.iter());

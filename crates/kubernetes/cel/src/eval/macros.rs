@@ -1,8 +1,10 @@
 //! Macros that evaluate an expression for each element, such as `all`, `exists` and `map`.
 
-use super::{
-    eval::{Outcome, Run, Trouble, entries},
-    lists, operators,
+use super::Run;
+use crate::{
+    lists,
+    meter::{Outcome, Trouble, entries},
+    operators,
     syntax::{Each, Node},
     value::Val,
 };
@@ -80,7 +82,7 @@ pub(super) fn each<'v>(
         (Each::TransformMap, _) => Ok(Val::map(map)),
         (Each::TransformEntry, _) => {
             let mut keys = std::collections::BTreeSet::new();
-            match map.iter().map(|(key, _)| super::calls::shown(key)).find(|key| !keys.insert(key.clone())) {
+            match map.iter().map(|(key, _)| crate::shown::shown(key)).find(|key| !keys.insert(key.clone())) {
                 Some(key) => Err(format!("insert failed: key {key} already exists").into()),
                 None => Ok(Val::map(map)),
             }

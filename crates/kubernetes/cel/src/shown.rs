@@ -1,0 +1,81 @@
+//! Values as text, for `string()`, `format` and errors.
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use kube_model::clock::Moment;
+
+use super::value::{Val, count, span_text};
+
+/// Maximum length of a string that an expression can create, in bytes.
+pub(super) const LENGTH_MAX: usize = 10 << 20;
+
+/// Converts a value to text. Stops at the maximum length of a text, since a value can contain the same part
+/// many times.
+pub(super) fn shown(value: &Val<'_>) -> String {
+    let mut out = String::new();
+    show(value, false, &mut out);
+    out
+}
+
+fn show(value: &Val<'_>, quoted: bool, out: &mut String) {
+    if out.len() > LENGTH_MAX || !count(value.size()) {
+        return;
+    }
+    let text = match value {
+        Val::Null => "null".to_owned(),
+        Val::Bool(flag) => flag.to_string(),
+        Val::Int(number) => number.to_string(),
+        Val::Uint(number) => number.to_string(),
+        Val::Double(number) if number.is_infinite() => {
+            if *number > 0.0 { "Infinity" } else { "-Infinity" }.to_owned()
+        }
+        Val::Double(number) => number.to_string(),
+        Val::Text(text) if quoted => format!("{text:?}"),
+        Val::Text(text) => text.to_string(),
+        Val::Bytes(bytes) => STANDARD.encode(&**bytes),
+        Val::List(list) => {
+            out.push('[');
+            for (at, item) in list.iter().enumerate() {
+                out.push_str(if at > 0 { ", " } else { "" });
+                show(&item, true, out);
+            }
+            "]".to_owned()
+        }
+        Val::Map(map) => {
+            out.push('{');
+            for (at, (key, value)) in map.entries().enumerate() {
+                out.push_str(if at > 0 { ", " } else { "" });
+                show(&key, true, out);
+                out.push_str(": ");
+                show(&value, true, out);
+            }
+            "}".to_owned()
+        }
+        Val::Time(time) => time_text(*time),
+        Val::Span(span) => span_text(*span),
+        Val::Type(name) => (*name).to_owned(),
+        Val::Optional(Some(value)) => {
+            out.push_str("optional(");
+            show(value, false, out);
+            ")".to_owned()
+        }
+        Val::Optional(None) => "optional.none()".to_owned(),
+        Val::Quantity(amount) => format!("{}", *amount as f64 / 1e9),
+        Val::Address(address) => address.to_string(),
+        Val::Network(address, length) => format!("{address}/{length}"),
+        Val::Link(link) => link.text.clone(),
+        Val::Format(format) => format.name.to_owned(),
+        Val::Version(version) => version.text.clone(),
+        Val::Authority(_) | Val::Decision(_) => value.kind().to_owned(),
+    };
+    out.push_str(&text);
+}
+
+/// Formats a time, with fractions of a second if there are any.
+fn time_text(time: Moment) -> String {
+    let text = time.text();
+    if time.nanos == 0 {
+        return text;
+    }
+    let parts = format!("{:09}", time.nanos);
+    format!("{}.{}Z", text.trim_end_matches('Z'), parts.trim_end_matches('0'))
+}
