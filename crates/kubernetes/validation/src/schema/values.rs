@@ -1,6 +1,9 @@
 //! Validates values against a schema, with the error messages of Kubernetes.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::{
+    collections::{BTreeMap, HashMap, HashSet},
+    ops::Range,
+};
 
 use kube_model::{
     api::meta_v1::PartialObjectMetadata,
@@ -28,12 +31,21 @@ pub(super) struct Check<'a> {
     /// The beginning of paths that messages leave out.
     hidden: &'static str,
     allows_repeats: bool,
+    /// Where the keys of maps are in the current path, each with its dot.
+    keys: Vec<Range<usize>>,
     pub(super) causes: Vec<Cause>,
 }
 
 impl<'a> Check<'a> {
     pub(super) fn new(patterns: &'a BTreeMap<String, Regex>) -> Check<'a> {
-        Check { patterns, enums: HashMap::new(), hidden: "", allows_repeats: false, causes: Vec::new() }
+        Check {
+            patterns,
+            enums: HashMap::new(),
+            hidden: "",
+            allows_repeats: false,
+            keys: Vec::new(),
+            causes: Vec::new(),
+        }
     }
 
     /// Does not check that the elements of sets and the keys of lists are unique.
@@ -77,10 +89,12 @@ impl<'a> Check<'a> {
         if let Value::Object(map) = value {
             self.object(schema, map, old, path);
             let has_same = |name| old.is_some_and(|old| old.get(name) == value.get(name));
+            // Kubernetes does not look at them in a write of the status.
             if schema.x_kubernetes_embedded_resource().get()
+                && self.hidden.is_empty()
                 && !["apiVersion", "kind", "metadata"].into_iter().all(has_same)
             {
-                self.embedded(value, path);
+                self.embedded(value, &self.with_brackets(path));
             }
         }
     }
@@ -88,6 +102,16 @@ impl<'a> Check<'a> {
     /// The path as messages write it.
     fn named<'p>(&self, path: &'p str) -> &'p str {
         path.strip_prefix(self.hidden).unwrap_or(path).trim_start_matches('.')
+    }
+
+    /// The path with the keys of maps in brackets. Errors about lists and embedded objects have that form.
+    fn with_brackets(&self, path: &str) -> String {
+        let mut text = path.to_owned();
+        for key in self.keys.iter().rev() {
+            let name = &path[key.clone()];
+            text.replace_range(key.clone(), &format!("[{}]", name.strip_prefix('.').unwrap_or(name)));
+        }
+        text
     }
 
     fn refuse(&mut self, path: &str, shown: &str, rule: &str) {
@@ -186,7 +210,14 @@ impl<'a> Check<'a> {
         for (name, value) in map {
             let old = old.and_then(|old| old.get(name));
             match schema.field_schema(name) {
-                Some(child) => within_field(path, name, |path| self.value(child, value, old, path)),
+                Some(child) => {
+                    let (start, depth) = (path.len(), self.keys.len());
+                    within_field(path, name, |path| {
+                        self.keys.extend((!schema.properties().contains(name)).then_some(start..path.len()));
+                        self.value(child, value, old, path);
+                    });
+                    self.keys.truncate(depth);
+                }
                 None if is_closed && self.causes.len() < CAUSES_MAX => {
                     let detail = format!("{}.{name} in body is a forbidden property", self.named(path));
                     self.causes.push(Cause::invalid(field(path), &name.as_str().into(), &detail));
@@ -225,11 +256,12 @@ impl<'a> Check<'a> {
             }
         }
         self.size(list.len(), schema.min_items(), schema.max_items(), "items", path);
-        let had_repeats =
-            || old.and_then(Value::as_array).is_some_and(|old| !repeats(schema, old, "").is_empty());
-        let found = if self.allows_repeats { Vec::new() } else { repeats(schema, list, path) };
-        if !found.is_empty() && !had_repeats() {
-            self.causes.extend(found);
+        let has_repeats = |list: &[Value]| !repeats(schema, list, "").is_empty();
+        if !self.allows_repeats
+            && has_repeats(list)
+            && !old.and_then(Value::as_array).is_some_and(|old| has_repeats(old))
+        {
+            self.causes.extend(repeats(schema, list, &self.with_brackets(path)));
         }
     }
 

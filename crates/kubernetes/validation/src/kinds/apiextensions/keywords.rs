@@ -28,16 +28,11 @@ fn unsupported(schema: Schema<'_>) -> [Node<'_>; 6] {
     ]
 }
 
-/// The schemas within words that are not supported. Their errors are reported, too.
+/// The schemas within unsupported words whose errors are reported, too.
 fn unsupported_children(schema: Schema<'_>) -> Vec<Schema<'_>> {
-    let maps = [schema.pattern_properties(), schema.definitions(), schema.dependencies().cast()];
+    let maps = [schema.definitions(), schema.dependencies().cast()];
     let tuple = schema.items().cast::<List<'_, Schema<'_>>>();
-    let all = maps
-        .into_iter()
-        .flatten()
-        .map(|(_, child)| child)
-        .chain(tuple)
-        .chain([schema.additional_items().cast()]);
+    let all = maps.into_iter().flatten().map(|(_, child)| child).chain(tuple);
     all.filter(|child| child.json().is_object()).map(View::cast).collect()
 }
 
