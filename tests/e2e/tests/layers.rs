@@ -171,65 +171,60 @@ fn is_test(file: &Path) -> bool {
     file.file_name().is_some_and(|n| n == "tests.rs") || file.iter().any(|part| part == "tests")
 }
 
-/// The first words of the paths that follow `crate::` in a text.
-fn named_modules(text: &str) -> BTreeSet<&str> {
-    let word = |path: &'_ str| path.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(path.len());
-    let mut named = BTreeSet::new();
-    for rest in text.match_indices("crate::").map(|(at, prefix)| &text[at + prefix.len()..]) {
-        named.insert(&rest[..word(rest)]);
-        let mut depth = 0;
-        for (at, letter) in rest.char_indices() {
-            depth += i32::from(letter == '{') - i32::from(letter == '}');
-            if depth == 0 {
-                break;
+/// The top modules that a file names in paths such as `crate::a::b` and `crate::{a, c::{d}}`.
+fn modules_used(text: &str, starts: &[&str]) -> BTreeSet<String> {
+    let mut used = BTreeSet::new();
+    for rest in starts.iter().flat_map(|start| text.split(start).skip(1)) {
+        let (mut depth, mut begins) = (0, true);
+        for word in rest.split_inclusive(|c: char| !c.is_alphanumeric() && c != '_') {
+            let name = word.trim_end_matches(|c: char| !c.is_alphanumeric() && c != '_');
+            if begins && !name.is_empty() {
+                used.insert(name.to_owned());
+                begins = false;
             }
-            if depth == 1 && matches!(letter, '{' | ',') {
-                let path = rest[at + 1..].trim_start();
-                named.insert(&path[..word(path)]);
+            depth += i32::from(word.ends_with('{')) - i32::from(word.ends_with('}'));
+            begins |= depth == 1 && word.ends_with(',');
+            if depth <= 0 || !rest.starts_with('{') {
+                break;
             }
         }
     }
-    named
+    used
+}
+
+/// The top modules of a crate that are part of a cycle, or depend on one.
+fn modules_in_cycles(src: &Path) -> Vec<String> {
+    let mut files = Vec::new();
+    rust_files(src, &mut files);
+    let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for file in files.iter().filter(|file| !is_test(file) && !file.ends_with("testing.rs")) {
+        let inner = file.strip_prefix(src).unwrap();
+        let module = inner.iter().next().unwrap().to_string_lossy().trim_end_matches(".rs").to_owned();
+        let starts: &[&str] = if inner.iter().count() == 1 { &["crate::", "super::"] } else { &["crate::"] };
+        let text = fs::read_to_string(file).unwrap();
+        let text = code(&text).map(|(_, line)| line).collect::<Vec<_>>().join(" ");
+        let others = modules_used(&text, starts).into_iter().filter(|other| *other != module);
+        uses.entry(module.clone()).or_default().extend(others);
+    }
+    assert!(
+        uses.values().flatten().filter(|other| uses.contains_key(*other)).count() > 10,
+        "the scan has failed"
+    );
+    // Modules that use no remaining one are taken away, until none is left or all that are left use each other.
+    while let Some(free) = uses.iter().find(|(_, used)| used.iter().all(|other| !uses.contains_key(other))) {
+        uses.remove(&free.0.clone());
+    }
+    uses.into_keys().collect()
 }
 
 #[test]
-fn modules_of_the_api_server_form_no_cycle() {
-    assert!(
-        named_modules("use crate::{a::{b, c}, d};\ncrate::e::f(g, h)").into_iter().eq(["", "a", "d", "e"])
-    );
-    for name in ["kube-storage", "apiserver"] {
-        let (source, mut files) = (folder(name).join("src"), Vec::new());
-        rust_files(&source, &mut files);
-        let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for file in files.iter().filter(|file| !is_test(file.strip_prefix(&source).unwrap())) {
-            let module = file
-                .strip_prefix(&source)
-                .unwrap()
-                .iter()
-                .next()
-                .unwrap()
-                .to_str()
-                .unwrap()
-                .trim_end_matches(".rs");
-            let text: String =
-                code(&fs::read_to_string(file).unwrap()).map(|(_, line)| format!("{line}\n")).collect();
-            let others = named_modules(&text).into_iter().filter(|other| *other != module);
-            uses.entry(module.to_owned()).or_default().extend(others.map(str::to_owned));
-        }
-        assert!(
-            uses.values().flatten().filter(|other| uses.contains_key(*other)).count() > 10,
-            "the scan has failed"
-        );
-        while let Some(leaf) =
-            uses.keys().find(|module| uses[*module].iter().all(|other| !uses.contains_key(other))).cloned()
-        {
-            uses.remove(&leaf);
-        }
-        assert!(
-            uses.is_empty(),
-            "in {name}, these modules are in a cycle or depend on one: {:?}",
-            uses.keys()
-        );
+fn modules_of_the_kubernetes_crates_form_no_cycle() {
+    let used = modules_used("use crate::{a::{b, c}, d}; crate::e::f(g, h)", &["crate::"]);
+    assert_eq!(Vec::from_iter(used), ["a", "d", "e"]);
+    for name in
+        FLOORS.iter().filter(|(floor, _)| floor.ends_with("kubernetes")).flat_map(|(_, crates)| *crates)
+    {
+        assert_eq!(modules_in_cycles(&folder(name).join("src")), [""; 0], "in {name}");
     }
 }
 
