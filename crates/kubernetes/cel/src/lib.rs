@@ -35,7 +35,7 @@ mod versions;
 pub use json::{config, operations};
 pub use meter::{Patterns, Trouble};
 pub use patterns::{compiled, problem_of_pattern};
-pub use types::{BINDINGS, Form, MUTATING, Type};
+pub use types::{BINDINGS, Fields, Form, MUTATING, Type};
 pub use value::{ANY, Authority, Judge, Val, span};
 
 use lexer::Fault;

@@ -33,6 +33,12 @@ pub fn problem_of_pattern(pattern: &str) -> Option<String> {
     Some(format!("error parsing regexp: {why}: `{pattern}`"))
 }
 
+/// Whether Go can parse a pattern. This is quick, because nothing is compiled.
+pub(super) fn is_well_formed(pattern: &str) -> bool {
+    let parsed = RegexBuilder::new(&translated(pattern)).size_limit(0).build();
+    only_go_refuses(pattern).is_none() && !matches!(parsed, Err(regex::Error::Syntax(_)))
+}
+
 /// What Go refuses although it compiles here, with the part of the pattern. Stored patterns may have these.
 fn only_go_refuses(pattern: &str) -> Option<(&'static str, &str)> {
     const CLASSES: &str =

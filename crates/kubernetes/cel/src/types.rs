@@ -1,6 +1,6 @@
 //! The types of expressions, and the types that schemas describe.
 
-use std::{fmt, rc::Rc};
+use std::{collections::BTreeMap, fmt, rc::Rc};
 
 use kube_model::{api::apiextensions_v1::JSONSchemaProps, view::View};
 use serde_json::Value;
@@ -59,6 +59,9 @@ pub(super) fn space_of(target: Option<&Node>) -> Option<&'static str> {
     }
 }
 
+/// The types of the fields of an object.
+pub type Fields<'s> = BTreeMap<&'s str, Type<'s>>;
+
 /// How the type of a variable is declared.
 #[derive(Clone, Copy, Debug)]
 pub enum Form<'s> {
@@ -70,7 +73,7 @@ pub enum Form<'s> {
     /// A value of this schema, or none.
     Optional(&'s Value),
     /// An object with these fields.
-    Fields(&'s [(&'s str, Type<'s>)]),
+    Fields(&'s Fields<'s>),
 }
 
 #[derive(Clone, Debug)]
@@ -89,7 +92,7 @@ pub enum Type<'s> {
     Of(Rc<Type<'s>>),
     /// An object with the properties of a schema. Equal schemas in different places are different types.
     Object(&'s Value),
-    Fields(&'s [(&'s str, Type<'s>)]),
+    Fields(&'s Fields<'s>),
     /// `Object` or the type of one of its fields, which have any fields.
     Message(Rc<str>),
 }
@@ -158,9 +161,7 @@ impl<'s> Type<'s> {
     /// The type of a field of an object. `None` if there is no such field.
     pub(super) fn field(&self, name: &str) -> Option<Type<'s>> {
         match self {
-            Type::Fields(fields) => {
-                fields.iter().rev().find(|(own, _)| *own == name).map(|(_, found)| found.clone())
-            }
+            Type::Fields(fields) => fields.get(name).cloned(),
             Type::Object(tree) => {
                 let schema = JSONSchemaProps::of(tree);
                 let properties = schema.properties().json();

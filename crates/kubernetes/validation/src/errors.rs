@@ -8,7 +8,7 @@ mod go_values;
 mod parts;
 pub(crate) mod selector;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 pub(crate) use check::Check;
 pub(crate) use go_values::{go_struct, in_order};
@@ -159,7 +159,12 @@ impl Errors {
     }
 
     pub(crate) fn into_causes(self) -> Vec<Cause> {
-        self.found.into_iter().take(REPORTED_MAX).map(|(cause, _)| cause).collect()
+        let mut seen = HashSet::new();
+        let causes = self.found.into_iter().map(|(cause, _)| cause);
+        causes
+            .filter(|cause| seen.insert((cause.field.clone(), cause.message.clone())))
+            .take(REPORTED_MAX)
+            .collect()
     }
 }
 

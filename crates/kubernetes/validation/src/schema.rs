@@ -40,8 +40,14 @@ impl Compiled {
         Ok(Compiled { patterns, rules: Expressions::read(schema) })
     }
 
-    /// The faults of a default. `schema` is within the one that was compiled.
-    pub(crate) fn of_default(&self, schema: Schema<'_>, value: &Value, is_root: bool) -> Vec<Cause> {
+    /// The faults of a default. `schema` is within the one that was compiled. All its defaults share `budget`.
+    pub(crate) fn of_default(
+        &self,
+        schema: Schema<'_>,
+        value: &Value,
+        is_root: bool,
+        budget: &mut u64,
+    ) -> Vec<Cause> {
         let rules = Expressions::read(schema);
         let mut check = values::Check::new(&self.patterns).with_repeats();
         check.value(schema, value, None, &mut String::new());
@@ -51,7 +57,7 @@ impl Compiled {
         match check.causes.is_empty() {
             true => [Some(value), None]
                 .into_iter()
-                .map(|old| rules.check(schema, value, old, false))
+                .map(|old| rules.check(schema, value, old, false, budget))
                 .find(|causes| !causes.is_empty())
                 .unwrap_or_default(),
             false => check.causes,
@@ -75,7 +81,7 @@ impl Validator for Compiled {
             let why = "some validation rules were not checked because the object was invalid; correct the existing errors to complete validation";
             return vec![Cause::invalid("<nil>", &Value::Null, why)];
         }
-        self.rules.check(Schema::of(root), object, old, true)
+        self.rules.check(Schema::of(root), object, old, true, &mut kube_cel::COST_MAX.clone())
     }
 }
 

@@ -4,7 +4,8 @@ use kube_model::clock::Moment;
 
 use crate::{
     lexer::Fault,
-    problem_of_pattern, span,
+    patterns::is_well_formed,
+    span,
     syntax::{Expr, Literal, Node},
     types::Type,
 };
@@ -21,7 +22,7 @@ pub(super) fn argument(function: &str, node: &Node) -> Result<(), Fault> {
     let is_wrong = text(node).is_some_and(|text| match function {
         "duration" => span(text).is_none(),
         "timestamp" => Moment::parse(text).is_none(),
-        "matches" | "find" | "findAll" => problem_of_pattern(text).is_some(),
+        "matches" | "find" | "findAll" => !is_well_formed(text),
         _ => false,
     });
     if is_wrong { Err(Fault::new(node.at, format!("invalid {function} argument"))) } else { Ok(()) }

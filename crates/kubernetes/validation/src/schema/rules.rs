@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kube_cel::{COST_MAX, Patterns, Program, Trouble, Val};
+use kube_cel::{Patterns, Program, Trouble, Val};
 use kube_model::{
     api::apiextensions_v1::ValidationRule,
     custom::{within, within_field},
@@ -81,12 +81,14 @@ impl Expressions {
         value: &Value,
         old: Option<&Value>,
         forgives: bool,
+        budget: &mut u64,
     ) -> Vec<Cause> {
-        let mut check = Check { budget: COST_MAX, causes: Vec::new(), patterns: Patterns::new(), forgives };
+        let mut check = Check { budget: *budget, causes: Vec::new(), patterns: Patterns::new(), forgives };
         if !self.is_empty() {
             // An error only means that the evaluation has stopped early.
             let _ = check.value(self, schema, Values { new: value, old, is_same: false }, &mut String::new());
         }
+        *budget = check.budget;
         check.causes
     }
 }
@@ -236,7 +238,13 @@ mod tests {
 
     fn check(schema: &Value, object: Value, old: Option<Value>) -> Vec<String> {
         let schema = Schema::of(schema);
-        let causes = Expressions::read(schema).check(schema, &object, old.as_ref(), true);
+        let causes = Expressions::read(schema).check(
+            schema,
+            &object,
+            old.as_ref(),
+            true,
+            &mut kube_cel::COST_MAX.clone(),
+        );
         causes.into_iter().map(|cause| format!("{}: {}", cause.field, cause.message)).collect()
     }
 

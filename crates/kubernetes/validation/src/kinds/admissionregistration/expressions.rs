@@ -2,7 +2,7 @@
 
 use std::{collections::HashSet, sync::LazyLock};
 
-use kube_cel::{Form, Type, type_of};
+use kube_cel::{Fields, Form, Type, type_of};
 use kube_model::api::admissionregistration_v1::{MatchCondition, Variable};
 use serde_json::Value;
 
@@ -27,7 +27,7 @@ pub(super) struct Scope<'s> {
     pub(super) lacks_authorizer: bool,
     /// `Object` and `JSONPatch`.
     pub(super) mutates: bool,
-    pub(super) variables: Option<&'s [(&'s str, Type<'s>)]>,
+    pub(super) variables: Option<&'s Fields<'s>>,
 }
 
 impl<'s> Scope<'s> {
@@ -82,8 +82,8 @@ pub(super) fn variables<'a>(
     variables: List<'a, Variable<'a>>,
     has_params: bool,
     e: &mut Errors,
-) -> Vec<(&'a str, Type<'a>)> {
-    let mut known = Vec::new();
+) -> Fields<'a> {
+    let mut known = Fields::new();
     for variable in variables {
         let (name, source) = (variable.name(), variable.expression());
         match name.get().trim() {
@@ -98,7 +98,7 @@ pub(super) fn variables<'a>(
         }
         let scope = Scope { has_params, variables: Some(&known), ..Scope::default() };
         let found = type_of(source.get(), &scope.names()).map(|found| found.without_objects());
-        known.push((name.get(), found.inspect_err(|why| e.invalid(source, why)).unwrap_or(Type::Dyn)));
+        known.insert(name.get(), found.inspect_err(|why| e.invalid(source, why)).unwrap_or(Type::Dyn));
     }
     known
 }

@@ -1,6 +1,6 @@
 //! What validating and mutating admission policies have in common.
 
-use kube_cel::Type;
+use kube_cel::Fields;
 use kube_model::{
     api::admissionregistration_v1::{ParamKind, ValidatingAdmissionPolicySpec},
     catalog::split_api_version,
@@ -12,10 +12,7 @@ use crate::{errors::kind_problem, prelude::*};
 pub(super) const RULES: Rules = Rules::named(Format::DnsSubdomain).generation(&["spec"]).conditional();
 
 /// Validates the fields that both kinds have. Returns the types of the variables.
-pub(super) fn validate<'a>(
-    spec: ValidatingAdmissionPolicySpec<'a>,
-    e: &mut Errors,
-) -> Vec<(&'a str, Type<'a>)> {
+pub(super) fn validate<'a>(spec: ValidatingAdmissionPolicySpec<'a>, e: &mut Errors) -> Fields<'a> {
     e.check(spec.failure_policy()).one_of(&matching::FAILURE_POLICIES);
     spec.param_kind().given().into_iter().for_each(|kind| param_kind(kind, e));
     if e.check(spec.match_constraints()).required().ok() {

@@ -12,7 +12,19 @@ pub(super) fn validate(root: Schema<'_>, e: &mut Errors) {
     if super::keywords::has_defaults(root)
         && let Ok(compiled) = Compiled::new(root)
     {
-        walk(&compiled, root, Place::Root, e);
+        walk(&mut Defaults { compiled, budget: kube_cel::COST_MAX }, root, Place::Root, e);
+    }
+}
+
+struct Defaults {
+    compiled: Compiled,
+    /// What the rules may still cost.
+    budget: u64,
+}
+
+impl Defaults {
+    fn faults(&mut self, schema: Schema<'_>, value: &Value, is_root: bool) -> Vec<Cause> {
+        self.compiled.of_default(schema, value, is_root, &mut self.budget)
     }
 }
 
@@ -24,29 +36,29 @@ enum Place<'a> {
     Other,
 }
 
-fn walk(compiled: &Compiled, schema: Schema<'_>, place: Place<'_>, e: &mut Errors) {
+fn walk(defaults: &mut Defaults, schema: Schema<'_>, place: Place<'_>, e: &mut Errors) {
     let path = schema.field_path();
     let schema = schema.at(&path);
     if schema.default().is_set() {
-        default(compiled, schema, place, e);
+        default(defaults, schema, place, e);
     }
     let is_object = matches!(place, Place::Root) || schema.x_kubernetes_embedded_resource().get();
     let fields = schema.properties().iter().map(|(name, field)| (Some(name), field));
     for (name, child) in schema.item_schema().map(|items| (None, items)).into_iter().chain(fields) {
         match (place, name) {
             (_, Some("apiVersion" | "kind" | "metadata")) if is_object => {
-                walk(compiled, child, Place::Metadata(&[name]), e)
+                walk(defaults, child, Place::Metadata(&[name]), e)
             }
-            (Place::Metadata(way), _) => walk(compiled, child, Place::Metadata(&[way, &[name]].concat()), e),
-            _ => walk(compiled, child, Place::Other, e),
+            (Place::Metadata(way), _) => walk(defaults, child, Place::Metadata(&[way, &[name]].concat()), e),
+            _ => walk(defaults, child, Place::Other, e),
         }
     }
 }
 
-fn default(compiled: &Compiled, schema: Schema<'_>, place: Place<'_>, e: &mut Errors) {
+fn default(defaults: &mut Defaults, schema: Schema<'_>, place: Place<'_>, e: &mut Errors) {
     let (default, is_root) = (schema.default(), matches!(place, Place::Root));
     if let Place::Metadata(way) = place {
-        if let Some(why) = metadata_problem(compiled, default.json(), way) {
+        if let Some(why) = metadata_problem(defaults, default.json(), way) {
             return e.invalid(default, format!("must result in valid metadata: {why}"));
         }
     } else {
@@ -60,7 +72,7 @@ fn default(compiled: &Compiled, schema: Schema<'_>, place: Place<'_>, e: &mut Er
         let is_known = |path: &String| format!(".{path}").contains(".metadata.");
         e.check(default).that(unknown.iter().all(is_known), "must not have unknown fields");
     }
-    for cause in compiled.of_default(schema, default.json(), is_root) {
+    for cause in defaults.faults(schema, default.json(), is_root) {
         let field = if cause.field == "<nil>" {
             default.field_path()
         } else {
@@ -71,7 +83,7 @@ fn default(compiled: &Compiled, schema: Schema<'_>, place: Place<'_>, e: &mut Er
 }
 
 /// Why an object that has only this value is invalid.
-fn metadata_problem(compiled: &Compiled, value: &Value, way: &[Option<&str>]) -> Option<String> {
+fn metadata_problem(defaults: &mut Defaults, value: &Value, way: &[Option<&str>]) -> Option<String> {
     let wrap = |inner, step: &Option<&str>| match step {
         Some(name) => Value::Object([((*name).to_owned(), inner)].into_iter().collect()),
         None => Value::Array(vec![inner]),
@@ -82,7 +94,7 @@ fn metadata_problem(compiled: &Compiled, value: &Value, way: &[Option<&str>]) ->
     }
     let schema = json!({"x-kubernetes-embedded-resource": true});
     prune_sent(&schema, &mut object, false, &mut Vec::new()).err().or_else(|| {
-        let causes = compiled.of_default(View::of(&schema), &object, false);
+        let causes = defaults.faults(View::of(&schema), &object, false);
         let texts: Vec<String> =
             causes.iter().map(|cause| format!("{}: {}", cause.field, cause.message)).collect();
         match &texts[..] {

@@ -1,7 +1,7 @@
 //! Checks that a schema is structural: it names the type of every field, outside of `allOf`, `anyOf`, `oneOf` and
 //! `not`. Otherwise, unknown fields could not be removed from objects.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 
 use serde_json::json;
 
@@ -26,7 +26,7 @@ pub(super) fn validate(root: Schema<'_>, has_status: bool, e: &mut Errors) {
     let before = e.len();
     let is_supported = keywords::are_supported(root);
     if is_supported {
-        let mut walk = Walk { found: Errors::default(), patterns: HashSet::new() };
+        let mut walk = Walk { found: Errors::default(), patterns: HashMap::new() };
         walk.schema(root, "at the root");
         combined(root).for_each(|part| is_covered(part, root, &mut walk.found));
         let mut found = walk.found.into_causes();
@@ -64,8 +64,8 @@ fn combined(schema: Schema<'_>) -> impl Iterator<Item = Schema<'_>> {
 
 struct Walk {
     found: Errors,
-    /// Those that compile.
-    patterns: HashSet<String>,
+    /// Each with why it does not compile.
+    patterns: HashMap<String, Option<String>>,
 }
 
 impl Walk {
@@ -155,20 +155,19 @@ impl Walk {
     }
 
     fn pattern(&mut self, pattern: Text<'_>) {
-        if !pattern.is_set() || self.patterns.contains(pattern.get()) || self.patterns.len() > PATTERNS_MAX {
+        if !pattern.is_set() || self.patterns.len() > PATTERNS_MAX {
             return;
         }
-        match kube_cel::problem_of_pattern(pattern.get()) {
-            Some(why) => {
-                self.found.invalid(pattern, format!("must be a valid regular expression, but isn't: {why}"))
-            }
-            None if self.patterns.insert(pattern.get().to_owned()) && self.patterns.len() > PATTERNS_MAX => {
-                self.found.forbidden(
-                    pattern,
-                    format!("a schema has no more than {PATTERNS_MAX} regular expressions"),
-                );
-            }
-            None => {}
+        let problem = self
+            .patterns
+            .entry(pattern.to_string())
+            .or_insert_with(|| kube_cel::problem_of_pattern(pattern.get()));
+        if let Some(why) = problem {
+            self.found.invalid(pattern, format!("must be a valid regular expression, but isn't: {why}"));
+        }
+        if self.patterns.len() > PATTERNS_MAX {
+            self.found
+                .forbidden(pattern, format!("a schema has no more than {PATTERNS_MAX} regular expressions"));
         }
     }
 }
