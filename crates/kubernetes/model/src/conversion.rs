@@ -1,8 +1,11 @@
 //! Conversions between the versions of built-in kinds.
 
+mod autoscalers;
+
+pub use autoscalers::ANNOTATIONS as AUTOSCALER_ANNOTATIONS;
 use serde_json::{Map, Value, json};
 
-use crate::object::{at, list, number, remove, set};
+use crate::object::{at, remove, set};
 
 /// Fields of events in the core group, with their names in `events.k8s.io`.
 const OF_EVENTS: [(&str, &str); 7] = [
@@ -13,13 +16,6 @@ const OF_EVENTS: [(&str, &str); 7] = [
     ("lastTimestamp", "deprecatedLastTimestamp"),
     ("count", "deprecatedCount"),
     ("reportingComponent", "reportingController"),
-];
-/// Annotations that hold the fields that `autoscaling/v1` does not have.
-const METRICS: &str = "autoscaling.alpha.kubernetes.io/metrics";
-const KEPT: [(&str, &str); 3] = [
-    ("spec.behavior", "autoscaling.alpha.kubernetes.io/behavior"),
-    ("status.conditions", "autoscaling.alpha.kubernetes.io/conditions"),
-    ("status.currentMetrics", "autoscaling.alpha.kubernetes.io/current-metrics"),
 ];
 
 /// Converts an object to another version. Most kinds are the same in all versions.
@@ -48,14 +44,14 @@ pub fn convert(kind: &str, from: &str, to: &str, object: &mut Value) {
         ("CustomResourceDefinition", "apiextensions.k8s.io/v1beta1", "apiextensions.k8s.io/v1") => {
             definition_to_v1(object);
         }
-        ("HorizontalPodAutoscaler", "autoscaling/v2", "autoscaling/v1") => scaler_to_v1(object),
-        ("HorizontalPodAutoscaler", "autoscaling/v1", "autoscaling/v2") => scaler_to_v2(object),
+        ("HorizontalPodAutoscaler", "autoscaling/v2", "autoscaling/v1") => autoscalers::to_v1(object),
+        ("HorizontalPodAutoscaler", "autoscaling/v1", "autoscaling/v2") => autoscalers::to_v2(object),
         _ => {}
     }
 }
 
 /// The claims of a stateful set are objects within it. Their kind is not stored in protobuf.
-pub fn name_claims(set: &mut Value) {
+fn name_claims(set: &mut Value) {
     let claims = set.pointer_mut("/spec/volumeClaimTemplates").and_then(Value::as_array_mut);
     for claim in claims.into_iter().flatten().filter_map(Value::as_object_mut) {
         claim.insert("kind".to_owned(), "PersistentVolumeClaim".into());
@@ -115,83 +111,6 @@ fn definition_to_v1(definition: &mut Value) {
     }
 }
 
-fn is_cpu(metric: &Value) -> bool {
-    at(metric, "resource.name") == Some(&json!("cpu"))
-}
-
-/// The target utilization of the processor. It is the only target that `autoscaling/v1` has a field for.
-fn percent_of(metric: &Value) -> Option<i64> {
-    number(metric, "resource.target.averageUtilization").filter(|_| is_cpu(metric))
-}
-
-fn scaler_to_v1(object: &mut Value) {
-    let metrics =
-        remove(object, "spec.metrics").and_then(|metrics| metrics.as_array().cloned()).unwrap_or_default();
-    if let Some(percent) = metrics.iter().find_map(percent_of) {
-        set(object, "spec.targetCPUUtilizationPercentage", percent);
-    }
-    let mut annotations = take_annotations(object);
-    let others: Vec<&Value> = metrics.iter().filter(|metric| percent_of(metric).is_none()).collect();
-    if !others.is_empty() {
-        annotations.insert(METRICS.to_owned(), json!(others).to_string().into());
-    }
-    let used = list(object, "status.currentMetrics").iter().find(|metric| is_cpu(metric));
-    if let Some(used) = used.and_then(|metric| number(metric, "resource.current.averageUtilization")) {
-        set(object, "status.currentCPUUtilizationPercentage", used);
-    }
-    for (path, name) in KEPT {
-        if let Some(value) = remove(object, path).filter(|value| !value.is_null()) {
-            annotations.insert(name.to_owned(), value.to_string().into());
-        }
-    }
-    put_back(object, annotations);
-}
-
-fn scaler_to_v2(object: &mut Value) {
-    let mut annotations = take_annotations(object);
-    let kept = annotations.remove(METRICS);
-    let others = KEPT.map(|(path, name)| (path, annotations.remove(name)));
-    put_back(object, annotations);
-    let mut metrics: Vec<Value> =
-        kept.and_then(|text| serde_json::from_str(text.as_str()?).ok()).unwrap_or_default();
-    if let Some(percent) =
-        remove(object, "spec.targetCPUUtilizationPercentage").filter(|percent| !percent.is_null())
-    {
-        metrics.insert(0, json!({"type": "Resource", "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": percent}}}));
-    }
-    if !metrics.is_empty() {
-        set(object, "spec.metrics", metrics);
-    }
-    if let Some(used) =
-        remove(object, "status.currentCPUUtilizationPercentage").filter(|used| !used.is_null())
-    {
-        set(
-            object,
-            "status.currentMetrics",
-            json!([{"type": "Resource", "resource": {"name": "cpu", "current": {"averageUtilization": used}}}]),
-        );
-    }
-    for (path, text) in others {
-        if let Some(value) = text.and_then(|text| serde_json::from_str::<Value>(text.as_str()?).ok()) {
-            set(object, path, value);
-        }
-    }
-}
-
-/// Removes the annotations and returns them; [`put_back`] restores them.
-fn take_annotations(object: &mut Value) -> Map<String, Value> {
-    match remove(object, "metadata.annotations") {
-        Some(Value::Object(map)) => map,
-        _ => Map::new(),
-    }
-}
-
-fn put_back(object: &mut Value, annotations: Map<String, Value>) {
-    if !annotations.is_empty() {
-        set(object, "metadata.annotations", annotations);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -231,17 +150,11 @@ mod tests {
     }
 
     #[test]
-    fn events_and_autoscalers_have_two_forms() {
+    fn events_have_two_forms() {
         let event = json!({"metadata": {"name": "e"}, "involvedObject": {"kind": "Pod"}, "message": "m", "reason": "r", "count": 2,
             "reportingComponent": "", "reportingInstance": ""});
         let other = round_trip("Event", "v1", "events.k8s.io/v1", &event);
         assert_eq!((&other["note"], &other["deprecatedCount"]), (&json!("m"), &json!(2)));
         assert!(other.get("reportingInstance").is_none());
-
-        let metric = |name: &str| json!({"type": "Resource", "resource": {"name": name, "target": {"type": "Utilization", "averageUtilization": 50}}});
-        let scaler = json!({"metadata": {"name": "s"}, "spec": {"maxReplicas": 3, "metrics": [metric("cpu"), metric("memory")],
-            "behavior": {"scaleDown": {"stabilizationWindowSeconds": 5}}}});
-        let old = round_trip("HorizontalPodAutoscaler", "autoscaling/v2", "autoscaling/v1", &scaler);
-        assert_eq!(old["spec"], json!({"maxReplicas": 3, "targetCPUUtilizationPercentage": 50}));
     }
 }

@@ -11,7 +11,7 @@ use crate::{
 pub fn fill_in(id: TypeId, object: &mut Value) {
     if let Value::Object(map) = object {
         let ty = TYPES.get(id);
-        structure(ty, map, ty.name);
+        structure(ty, map);
         if ty.name == "core.v1.Namespace" {
             label_namespace(object);
         }
@@ -30,11 +30,9 @@ pub fn label_namespace(namespace: &mut Value) {
     }
 }
 
-/// `root` is the type of the whole object.
-fn structure(ty: &'static Type, map: &mut Map<String, Value>, root: &str) {
+fn structure(ty: &'static Type, map: &mut Map<String, Value>) {
     for field in ty.flat.values() {
         if let Some(default) = &field.default
-            && is_for(ty.name, field.name, root)
             && is_unset(field, map.get(field.name))
             && applies(ty, field, map)
             && !field.is_left_out(default)
@@ -44,28 +42,19 @@ fn structure(ty: &'static Type, map: &mut Map<String, Value>, root: &str) {
     }
     for (name, value) in map {
         if let Some(field) = ty.flat.get(name.as_str()) {
-            within(&field.kind, value, root);
+            within(&field.kind, value);
         }
     }
 }
 
-/// Some defaults are those of an object, and not of the templates for it.
-fn is_for(ty: &str, field: &str, root: &str) -> bool {
-    match (ty, field) {
-        ("batch.v1.JobSpec", _) => root == "batch.v1.Job",
-        ("core.v1.PodSpec", "enableServiceLinks") => root == "core.v1.Pod",
-        _ => true,
-    }
-}
-
-fn within(kind: &Kind, value: &mut Value, root: &str) {
+fn within(kind: &Kind, value: &mut Value) {
     match (kind, value) {
-        (Kind::Struct(id), Value::Object(map)) => structure(TYPES.get(*id), map, root),
+        (Kind::Struct(id), Value::Object(map)) => structure(TYPES.get(*id), map),
         (Kind::List(element), Value::Array(list)) => {
-            list.iter_mut().for_each(|value| within(element, value, root));
+            list.iter_mut().for_each(|value| within(element, value));
         }
         (Kind::Map(element), Value::Object(map)) => {
-            map.values_mut().for_each(|value| within(element, value, root));
+            map.values_mut().for_each(|value| within(element, value));
         }
         _ => {}
     }
@@ -86,31 +75,12 @@ fn is_unset(field: &Field, value: Option<&Value>) -> bool {
 fn applies(ty: &Type, field: &Field, map: &Map<String, Value>) -> bool {
     let text = |name: &str| map.get(name).and_then(Value::as_str).unwrap_or_default();
     match (ty.name, field.name) {
-        (
-            "apps.v1.DeploymentStrategy"
-            | "apps.v1.DaemonSetUpdateStrategy"
-            | "apps.v1.StatefulSetUpdateStrategy",
-            "rollingUpdate",
-        ) => {
-            matches!(text("type"), "" | "RollingUpdate")
-        }
         ("resource.v1.ExactDeviceRequest" | "resource.v1.DeviceSubRequest", "count") => {
             text("allocationMode") == "ExactCount"
         }
-        ("batch.v1.JobSpec", "completions") => map.get("parallelism").is_none_or(Value::is_null),
         ("core.v1.ServiceSpec", "internalTrafficPolicy") => text("type") != "ExternalName",
-        (
-            "core.v1.Container" | "core.v1.EphemeralContainerCommon" | "core.v1.EphemeralContainer",
-            "imagePullPolicy",
-        ) => !is_latest(text("image")),
         _ => true,
     }
-}
-
-/// Whether the image has the tag `latest`, or none. Such an image is always pulled.
-pub fn is_latest(image: &str) -> bool {
-    let name = image.rsplit('/').next().unwrap_or(image);
-    !name.contains('@') && name.split_once(':').is_none_or(|(_, tag)| tag == "latest")
 }
 
 #[cfg(test)]
@@ -136,14 +106,8 @@ mod tests {
         );
         let spec = &object["spec"];
         assert_eq!(spec["replicas"], 1);
-        assert_eq!(
-            spec["strategy"],
-            json!({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": "25%", "maxSurge": "25%"}})
-        );
         let pod = &spec["template"]["spec"];
         assert_eq!((&pod["restartPolicy"], &pod["securityContext"]), (&json!("Always"), &json!({})));
-        assert_eq!(pod["containers"][0]["imagePullPolicy"], "IfNotPresent");
-        assert!(pod.get("enableServiceLinks").is_none());
         let kept =
             filled("apps", "Deployment", json!({"spec": {"replicas": 0, "strategy": {"type": "Recreate"}}}));
         assert_eq!(
@@ -154,17 +118,9 @@ mod tests {
 
     #[test]
     fn some_defaults_depend_on_others() {
-        let job = |spec: Value| filled("batch", "Job", json!({ "spec": spec }))["spec"].clone();
-        assert_eq!(job(json!({}))["completions"], 1);
-        assert!(job(json!({"parallelism": 2})).get("completions").is_none());
-        let cron = filled("batch", "CronJob", json!({"spec": {"jobTemplate": {"spec": {}}}}));
-        assert!(cron["spec"]["jobTemplate"]["spec"].get("completions").is_none());
         let service =
             filled("", "Service", json!({"spec": {"type": "ExternalName", "ports": [{"port": 1}]}}));
         assert!(service["spec"].get("internalTrafficPolicy").is_none());
         assert_eq!(service["spec"]["ports"][0]["protocol"], "TCP");
-        assert!(
-            is_latest("a/b") && is_latest("a:5/b:latest") && !is_latest("b:1") && !is_latest("b@sha256:1")
-        );
     }
 }

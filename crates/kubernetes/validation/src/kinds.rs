@@ -12,7 +12,6 @@ mod certificates;
 mod coordination;
 mod core;
 mod discovery;
-mod earlier;
 mod events;
 mod flowcontrol;
 mod networking;
@@ -25,10 +24,6 @@ mod storage;
 mod storagemigration;
 
 pub use apiextensions::{FINALIZER as DEFINITION_FINALIZER, established};
-pub use earlier::{
-    APP_ARMOR, MIRROR, all_containers, has_own_resources, pod_totals, quality, request_limits, template_path,
-    volume_sources,
-};
 use kube_model::served::Served;
 
 pub use self::core::{namespace::FINALIZER as NAMESPACE_FINALIZER, service};

@@ -1,8 +1,12 @@
 //! Cells of pods, jobs and other workloads.
 
+use kube_model::{
+    api::autoscaling_v2::{HorizontalPodAutoscaler, MetricSpec, MetricStatus},
+    view::{Int, Quantity, View},
+};
 use serde_json::{Value, json};
 
-use super::{Function, NONE, age, condition, duration, has_condition, shown};
+use super::{Function, NONE, age, condition, duration, has_condition};
 use crate::{
     clock::Moment,
     object::{at, is_deleting, list, number, text},
@@ -189,23 +193,46 @@ fn exit_reason(ended: &Value) -> String {
     }
 }
 
-/// The targets of an autoscaler, such as `cpu: 10%/80%`. Only resource metrics are shown.
+/// The first targets of an autoscaler with their current values, such as `cpu: 10%/80%`.
 fn scaler_targets(scaler: &Value) -> Value {
-    let current = list(scaler, "status.currentMetrics");
-    let one = |metric: &Value| {
-        let name = text(metric, "resource.name");
-        let now = current.iter().find(|metric| text(metric, "resource.name") == name);
-        let used = now.and_then(|metric| number(metric, "resource.current.averageUtilization"));
-        let used = used.map_or("<unknown>".to_owned(), |percent| format!("{percent}%"));
-        match number(metric, "resource.target.averageUtilization") {
-            Some(percent) => format!("{name}: {used}/{percent}%"),
-            None => format!(
-                "{name}: <unknown>/{}",
-                at(metric, "resource.target.averageValue").map(shown).unwrap_or_default()
-            ),
+    const SHOWN_MAX: usize = 2;
+    let scaler = HorizontalPodAutoscaler::of(scaler);
+    let metrics = scaler.spec().metrics();
+    let shown = metrics.iter().enumerate().take(SHOWN_MAX);
+    let texts: Vec<String> = shown
+        .map(|(index, metric)| scaler_target(metric, scaler.status().current_metrics().get(index)))
+        .collect();
+    match metrics.len() {
+        0 => NONE.into(),
+        1..=SHOWN_MAX => texts.join(", ").into(),
+        all => format!("{} + {} more...", texts.join(", "), all - SHOWN_MAX).into(),
+    }
+}
+
+fn scaler_target(spec: MetricSpec<'_>, status: MetricStatus<'_>) -> String {
+    let (name, target, current) = match spec.r#type().get() {
+        "Resource" => (spec.resource().name().opt(), spec.resource().target(), status.resource().current()),
+        "ContainerResource" => {
+            let source = spec.container_resource();
+            (source.name().opt(), source.target(), status.container_resource().current())
         }
+        "Pods" => (None, spec.pods().target(), status.pods().current()),
+        "Object" => (None, spec.object().target(), status.object().current()),
+        _ => (None, spec.external().target(), status.external().current()),
     };
-    let metrics = list(scaler, "spec.metrics").iter().filter(|metric| at(metric, "resource").is_some());
-    let texts: Vec<String> = metrics.map(one).collect();
-    if texts.is_empty() { NONE.into() } else { texts.join(", ").into() }
+    let amount = |amount: Quantity<'_>| amount.given().map(|amount| amount.text().to_owned());
+    let percent = |percent: Int<'_>| percent.opt().map(|percent| format!("{percent}%"));
+    let pair = if target.average_value().is_set() {
+        [current.average_value(), target.average_value()].map(amount)
+    } else if name.is_some() {
+        [current.average_utilization(), target.average_utilization()].map(percent)
+    } else {
+        [current.value(), target.value()].map(amount)
+    };
+    let values = pair.map(|value| value.unwrap_or_else(|| "<unknown>".to_owned())).join("/");
+    match name {
+        Some(name) => format!("{name}: {values}"),
+        None if target.average_value().is_set() && spec.r#type() != "Pods" => format!("{values} (avg)"),
+        None => values,
+    }
 }

@@ -1,45 +1,30 @@
 //! The kinds of the group `apps`.
 
+mod controller_revision;
+mod daemon_set;
+mod deployment;
+mod replica_set;
+mod rolling;
+mod stateful_set;
+
 use kube_model::served::Apps;
 
-use super::earlier;
+use super::core::scale::Scales;
 use crate::prelude::*;
 
 pub(super) fn strategy(served: Apps) -> Entry {
     match served {
-        Apps::ControllerRevision => {
-            earlier::object("apps", "controllerrevisions", Rules::named(Format::DnsSubdomain))
-        }
-        Apps::DaemonSet => earlier::object(
-            "apps",
-            "daemonsets",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).resets(&["status"]),
-        ),
-        Apps::DaemonSetStatus => earlier::part("status", "apps", "daemonsets", &["spec"]),
-        Apps::Deployment => earlier::object(
-            "apps",
-            "deployments",
-            Rules::named(Format::DnsSubdomain)
-                .generation(&["spec", "metadata.annotations"])
-                .resets(&["status"]),
-        ),
-        Apps::DeploymentScale => earlier::request(),
-        Apps::DeploymentStatus => {
-            earlier::part("status", "apps", "deployments", &["spec", "metadata.labels"])
-        }
-        Apps::ReplicaSet => earlier::object(
-            "apps",
-            "replicasets",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).resets(&["status"]),
-        ),
-        Apps::ReplicaSetScale => earlier::request(),
-        Apps::ReplicaSetStatus => earlier::part("status", "apps", "replicasets", &["spec"]),
-        Apps::StatefulSet => earlier::object(
-            "apps",
-            "statefulsets",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).resets(&["status"]),
-        ),
-        Apps::StatefulSetScale => earlier::request(),
-        Apps::StatefulSetStatus => earlier::part("status", "apps", "statefulsets", &["spec"]),
+        Apps::ControllerRevision => object::<controller_revision::ControllerRevisions>(),
+        Apps::DaemonSet => object::<daemon_set::DaemonSets>(),
+        Apps::DaemonSetStatus => subresource::<daemon_set::Status>(),
+        Apps::Deployment => object::<deployment::Deployments>(),
+        Apps::DeploymentScale => object::<Scales>(),
+        Apps::DeploymentStatus => subresource::<deployment::Status>(),
+        Apps::ReplicaSet => object::<replica_set::ReplicaSets>(),
+        Apps::ReplicaSetScale => object::<Scales>(),
+        Apps::ReplicaSetStatus => subresource::<replica_set::Status>(),
+        Apps::StatefulSet => object::<stateful_set::StatefulSets>(),
+        Apps::StatefulSetScale => object::<Scales>(),
+        Apps::StatefulSetStatus => subresource::<stateful_set::Status>(),
     }
 }

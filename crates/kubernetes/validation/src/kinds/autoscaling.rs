@@ -1,19 +1,15 @@
 //! The kinds of the group `autoscaling`.
 
+mod autoscaler;
+mod metrics;
+
 use kube_model::served::Autoscaling;
 
-use super::earlier;
 use crate::prelude::*;
 
 pub(super) fn strategy(served: Autoscaling) -> Entry {
     match served {
-        Autoscaling::HorizontalPodAutoscaler => earlier::object(
-            "autoscaling",
-            "horizontalpodautoscalers",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).resets(&["status"]),
-        ),
-        Autoscaling::HorizontalPodAutoscalerStatus => {
-            earlier::part("status", "autoscaling", "horizontalpodautoscalers", &["spec"])
-        }
+        Autoscaling::HorizontalPodAutoscaler => object::<autoscaler::Autoscalers>(),
+        Autoscaling::HorizontalPodAutoscalerStatus => subresource::<autoscaler::Status>(),
     }
 }

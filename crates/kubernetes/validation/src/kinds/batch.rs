@@ -1,23 +1,18 @@
 //! The kinds of the group `batch`.
 
+mod cron_job;
+mod job;
+mod schedule;
+
 use kube_model::served::Batch;
 
-use super::earlier;
 use crate::prelude::*;
 
 pub(super) fn strategy(served: Batch) -> Entry {
     match served {
-        Batch::CronJob => earlier::object(
-            "batch",
-            "cronjobs",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).resets(&["status"]),
-        ),
-        Batch::CronJobStatus => earlier::part("status", "batch", "cronjobs", &["spec"]),
-        Batch::Job => earlier::object(
-            "batch",
-            "jobs",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).resets(&["status"]),
-        ),
-        Batch::JobStatus => earlier::part("status", "batch", "jobs", &["spec"]),
+        Batch::CronJob => object::<cron_job::CronJobs>(),
+        Batch::CronJobStatus => subresource::<cron_job::Status>(),
+        Batch::Job => object::<job::Jobs>(),
+        Batch::JobStatus => subresource::<job::status::Status>(),
     }
 }

@@ -1,30 +1,43 @@
 //! The kinds of the core group.
 
 pub(crate) mod addresses;
+pub(crate) mod claim;
 mod config_map;
 mod embedded_json;
 mod endpoints;
 pub(crate) mod event;
+pub(crate) mod internal;
 mod limit_range;
 pub(crate) mod namespace;
 mod node;
+pub(crate) mod node_labels;
 pub(crate) mod node_selector;
+pub(crate) mod persistent_volume;
+pub(crate) mod pod;
+pub(crate) mod pod_resources;
+pub(crate) mod pod_spec;
+pub(crate) mod pod_template;
+mod replication_controller;
 mod resource_quota;
 pub(crate) mod resources;
+pub(crate) mod scale;
 mod secret;
 pub mod service;
 mod service_account;
 pub(crate) mod signer_name;
 mod token_request;
+pub(crate) mod tolerations;
+pub(crate) mod union;
+pub(crate) mod volumes;
+pub(crate) mod workload;
 
 use kube_model::served::Core;
 
-use super::earlier;
 use crate::prelude::*;
 
 pub(super) fn strategy(served: Core) -> Entry {
     match served {
-        Core::Binding => earlier::request(),
+        Core::Binding => object::<pod::binding::Bindings>(),
         Core::ConfigMap => object::<config_map::ConfigMaps>(),
         Core::Endpoints => object::<endpoints::AllEndpoints>(),
         Core::Event => object::<event::Events>(),
@@ -34,45 +47,20 @@ pub(super) fn strategy(served: Core) -> Entry {
         Core::NamespaceStatus => subresource::<namespace::Status>(),
         Core::Node => object::<node::Nodes>(),
         Core::NodeStatus => subresource::<node::Status>(),
-        Core::PersistentVolumeClaim => earlier::object(
-            "",
-            "persistentvolumeclaims",
-            Rules::named(Format::DnsSubdomain).resets(&["status"]).returned(),
-        ),
-        Core::PersistentVolumeClaimStatus => earlier::part("status", "", "persistentvolumeclaims", &["spec"]),
-        Core::PersistentVolume => earlier::object(
-            "",
-            "persistentvolumes",
-            Rules::named(Format::DnsSubdomain).resets(&["status"]).returned(),
-        ),
-        Core::PersistentVolumeStatus => earlier::part("status", "", "persistentvolumes", &["spec"]),
-        Core::Pod => earlier::object(
-            "",
-            "pods",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).resets(&["status"]).returned(),
-        ),
-        Core::PodBinding => earlier::request(),
-        Core::PodEphemeralcontainers => earlier::part("ephemeralcontainers", "", "pods", &[]),
-        Core::PodEviction => earlier::request(),
-        Core::PodResize => earlier::part("resize", "", "pods", &[]),
-        Core::PodStatus => earlier::part(
-            "status",
-            "",
-            "pods",
-            &["spec", "metadata.deletionTimestamp", "metadata.ownerReferences"],
-        ),
-        Core::PodTemplate => earlier::object(
-            "",
-            "podtemplates",
-            Rules::named(Format::DnsSubdomain).generation(&["template"]).returned(),
-        ),
-        Core::ReplicationController => earlier::object(
-            "",
-            "replicationcontrollers",
-            Rules::named(Format::DnsSubdomain).generation(&["spec"]).resets(&["status"]),
-        ),
-        Core::ReplicationControllerScale => earlier::request(),
-        Core::ReplicationControllerStatus => earlier::part("status", "", "replicationcontrollers", &["spec"]),
+        Core::PersistentVolumeClaim => object::<claim::Claims>(),
+        Core::PersistentVolumeClaimStatus => subresource::<claim::Status>(),
+        Core::PersistentVolume => object::<persistent_volume::PersistentVolumes>(),
+        Core::PersistentVolumeStatus => subresource::<persistent_volume::Status>(),
+        Core::Pod => object::<pod::Pods>(),
+        Core::PodBinding => object::<pod::binding::Bindings>(),
+        Core::PodEphemeralcontainers => subresource::<pod::ephemeral::EphemeralContainers>(),
+        Core::PodEviction => object::<pod::eviction::Evictions>(),
+        Core::PodResize => subresource::<pod::resize::Resize>(),
+        Core::PodStatus => subresource::<pod::status::Status>(),
+        Core::PodTemplate => object::<pod_template::PodTemplates>(),
+        Core::ReplicationController => object::<replication_controller::ReplicationControllers>(),
+        Core::ReplicationControllerScale => object::<scale::Scales>(),
+        Core::ReplicationControllerStatus => subresource::<replication_controller::Status>(),
         Core::ResourceQuota => object::<resource_quota::ResourceQuotas>(),
         Core::ResourceQuotaStatus => subresource::<resource_quota::Status>(),
         Core::Secret => object::<secret::Secrets>(),

@@ -1,16 +1,13 @@
 //! The kinds of the group `node.k8s.io`.
 
+mod runtime_class;
+
 use kube_model::served::Node;
 
-use super::earlier;
 use crate::prelude::*;
 
 pub(super) fn strategy(served: Node) -> Entry {
     match served {
-        Node::RuntimeClass => earlier::object(
-            "node.k8s.io",
-            "runtimeclasses",
-            Rules::named(Format::DnsSubdomain).conditional().upsert(),
-        ),
+        Node::RuntimeClass => object::<runtime_class::RuntimeClasses>(),
     }
 }

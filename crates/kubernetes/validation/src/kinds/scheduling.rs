@@ -1,16 +1,13 @@
 //! The kinds of the group `scheduling.k8s.io`.
 
+mod priority_class;
+
 use kube_model::served::Scheduling;
 
-use super::earlier;
 use crate::prelude::*;
 
 pub(super) fn strategy(served: Scheduling) -> Entry {
     match served {
-        Scheduling::PriorityClass => earlier::object(
-            "scheduling.k8s.io",
-            "priorityclasses",
-            Rules::named(Format::DnsSubdomain).generation(&[]),
-        ),
+        Scheduling::PriorityClass => object::<priority_class::PriorityClasses>(),
     }
 }

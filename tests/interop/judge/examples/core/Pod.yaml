@@ -340,6 +340,32 @@ status:
 ---
 apiVersion: v1
 kind: Pod
+metadata: {name: debugged}
+spec:
+  volumes: [{name: tools, emptyDir: {}}, {name: raw, persistentVolumeClaim: {claimName: raw}}]
+  containers: [{name: main, image: "main:1"}]
+  ephemeralContainers:
+  - name: shell
+    image: "shell:1"
+    targetContainerName: main
+    command: [sh]
+    args: [-i]
+    workingDir: /tools
+    stdin: true
+    stdinOnce: true
+    tty: true
+    env: [{name: MODE, value: debug}]
+    envFrom: [{configMapRef: {name: settings}}]
+    securityContext: {capabilities: {add: [SYS_PTRACE]}}
+    volumeMounts: [{name: tools, mountPath: /tools}]
+    volumeDevices: [{name: raw, devicePath: /dev/xvda}]
+status:
+  phase: Running
+  ephemeralContainerStatuses:
+  - {name: shell, image: "shell:1", imageID: shell@sha256:04, ready: false, restartCount: 0, state: {terminated: {exitCode: 0}}}
+---
+apiVersion: v1
+kind: Pod
 metadata: {name: files}
 spec:
   volumes:

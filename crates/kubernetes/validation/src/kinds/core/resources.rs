@@ -1,10 +1,6 @@
 //! Names and amounts of resources, and the requests and limits of a container.
 
-use kube_model::{
-    api::core_v1::{ResourceRequirements, ResourceRequirementsMut},
-    quantity,
-    view::{MapMut, QuantityMut},
-};
+use kube_model::api::core_v1::{ResourceRequirements, ResourceRequirementsMut};
 
 use crate::prelude::*;
 
@@ -140,7 +136,7 @@ pub(crate) fn requirements(
 
 /// Validates what a runtime needs for each pod. Errors call the amounts `limits` of their holder.
 pub(crate) fn overhead(holder: &Path, amounts: ResourceList<'_>, e: &mut Errors) {
-    for (name, amount) in amounts.at(&holder.clone().child("limits")) {
+    for (name, amount) in amounts.at(&holder.child("limits")) {
         entry(name, amount, container_name, e);
     }
     if has_only_huge_pages(&[amounts]) {

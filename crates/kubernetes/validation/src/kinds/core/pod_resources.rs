@@ -1,0 +1,179 @@
+//! The resources of a pod as a whole: their defaults, and the class of quality that follows from them.
+
+use std::collections::BTreeMap;
+
+use kube_model::api::core_v1::{Container, PodSpec, PodSpecMut, ResourceRequirements};
+
+use super::{
+    pod_spec::{is_sidecar, regular_and_init},
+    resources::{self, CPU_AND_MEMORY, ResourceList, is_huge_pages},
+};
+use crate::prelude::*;
+
+/// Quantities in billionths, by the name of their resource.
+type Amounts = BTreeMap<String, i128>;
+
+/// Chooses the requests or the limits.
+type Part = for<'a> fn(ResourceRequirements<'a>) -> ResourceList<'a>;
+const REQUESTS: Part = |resources| resources.requests();
+const LIMITS: Part = |resources| resources.limits();
+
+/// Negative quantities, which an earlier release could store, count as zero.
+fn amounts(list: ResourceList<'_>) -> impl Iterator<Item = (String, i128)> {
+    list.iter().map(|(name, amount)| (name.to_owned(), amount.get().max(0)))
+}
+
+fn add(total: &mut Amounts, name: String, amount: i128) {
+    let sum = total.entry(name).or_default();
+    *sum = sum.saturating_add(amount);
+}
+
+fn is_for_pods(name: &str) -> bool {
+    CPU_AND_MEMORY.contains(&name) || is_huge_pages(name)
+}
+
+/// Whether a pod has resources for itself as a whole.
+fn has_own_resources(spec: PodSpec<'_>) -> bool {
+    spec.resources().requests().keys().chain(spec.resources().limits().keys()).any(is_for_pods)
+}
+
+/// The most that the containers of a pod need at one time.
+fn of_containers(spec: PodSpec<'_>, part: Part) -> Amounts {
+    let of = |container: Container<'_>| amounts(part(container.resources())).collect::<Vec<_>>();
+    // Init containers run one at a time, beside the sidecars that have already started.
+    let (mut running, mut peak) = (Amounts::new(), Amounts::new());
+    for container in spec.init_containers() {
+        for (name, amount) in of(container) {
+            if is_sidecar(container) {
+                add(&mut running, name, amount);
+            } else {
+                let together = amount.saturating_add(running.get(&name).copied().unwrap_or_default());
+                let most = peak.entry(name).or_default();
+                *most = together.max(*most);
+            }
+        }
+    }
+    for (name, amount) in spec.containers().iter().flat_map(of) {
+        add(&mut running, name, amount);
+    }
+    for (name, amount) in peak {
+        let most = running.entry(name).or_default();
+        *most = amount.max(*most);
+    }
+    running
+}
+
+/// The quality-of-service class of a pod.
+pub(super) fn quality(spec: PodSpec<'_>) -> &'static str {
+    let holders = if has_own_resources(spec) {
+        vec![spec.resources()]
+    } else {
+        regular_and_init(spec).map(|container| container.resources()).collect()
+    };
+    let (mut any, mut all) = (false, true);
+    for resources in holders {
+        for name in CPU_AND_MEMORY {
+            let (limit, request) = (resources.limits().get(name).get(), resources.requests().get(name).get());
+            any |= limit != 0 || request != 0;
+            all &= limit > 0 && limit == request;
+        }
+    }
+    match (any, all) {
+        (false, _) => "BestEffort",
+        (true, true) => "Guaranteed",
+        (true, false) => "Burstable",
+    }
+}
+
+/// A total, in the kind of unit that the containers use for the resource.
+fn written(spec: PodSpec<'_>, part: Part, name: &str, total: i128) -> String {
+    // Only CPU and memory are looked up, so that the time stays linear with many sizes of huge pages.
+    if is_huge_pages(name) {
+        return quantity::written(total, "1Mi");
+    }
+    let first = regular_and_init(spec).find_map(|container| part(container.resources()).get(name).given());
+    quantity::written(total, first.map_or("0", |amount| amount.text()))
+}
+
+/// Completes the resources of a pod that has some of its own, from each other and from those of its containers.
+pub(super) fn complete(mut spec: PodSpecMut<'_>) {
+    let read = spec.read();
+    let own = read.resources();
+    if own.requests().is_empty() && own.limits().is_empty() {
+        return;
+    }
+    let texts = |list: ResourceList<'_>| -> BTreeMap<String, String> {
+        list.iter().map(|(name, amount)| (name.to_owned(), amount.text().to_owned())).collect()
+    };
+    let (mut requests, mut limits) = (texts(own.requests()), texts(own.limits()));
+    let allowed = of_containers(read, LIMITS);
+    for (name, total) in
+        allowed.iter().filter(|(name, _)| is_huge_pages(name) && !requests.contains_key(*name))
+    {
+        limits.entry(name.clone()).or_insert_with(|| written(read, LIMITS, name, *total));
+    }
+    for (name, total) in of_containers(read, REQUESTS) {
+        if CPU_AND_MEMORY.contains(&name.as_str()) {
+            let total = written(read, REQUESTS, &name, total);
+            requests.entry(name).or_insert(total);
+        }
+    }
+    for (name, limit) in limits.iter().filter(|(name, _)| is_for_pods(name)) {
+        requests.entry(name.clone()).or_insert_with(|| limit.clone());
+    }
+    // A pod is only limited if each of its containers is.
+    for name in CPU_AND_MEMORY {
+        if let (Some(request), Some(total)) = (requests.get(name), allowed.get(name))
+            && regular_and_init(read).all(|container| container.resources().limits().contains(name))
+        {
+            let is_more = quantity::billionths(request).is_some_and(|request| request > *total);
+            let limit = if is_more { request.clone() } else { written(read, LIMITS, name, *total) };
+            limits.entry(name.to_owned()).or_insert(limit);
+        }
+    }
+    for (name, amount) in requests {
+        spec.resources().requests().entry(&name).set(&amount);
+    }
+    for (name, amount) in limits {
+        spec.resources().limits().entry(&name).set(&amount);
+    }
+}
+
+fn name_for_pods(at: &Path, name: &str, e: &mut Errors) {
+    let before = e.len();
+    resources::name(at, name, e);
+    if e.len() == before && !is_for_pods(name) {
+        e.unsupported_value(at, name, &["cpu", "hugepages-", "memory"]);
+    }
+}
+
+/// Validates the pod's own requests and limits: they must be enough for its containers.
+pub(super) fn validate(spec: PodSpec<'_>, e: &mut Errors) {
+    let own = spec.resources();
+    resources::requirements(own, name_for_pods, e);
+    for (part, word) in [(REQUESTS, "requests"), (LIMITS, "limits")] {
+        for (name, total) in of_containers(spec, part) {
+            // Limits may be overcommitted, except those of huge pages.
+            let given = part(own).get(&name).given().filter(|_| word == "requests" || is_huge_pages(&name));
+            if let Some(given) = given.filter(|given| given.get() < total && total > 0) {
+                let total = written(spec, part, &name, total);
+                e.invalid(
+                    given,
+                    format!("must be greater than or equal to aggregate container {word} of {total}"),
+                );
+            }
+        }
+    }
+    for (index, container) in spec.containers().iter().enumerate() {
+        for (name, limit) in container.resources().limits() {
+            if let Some(most) = own.limits().get(name).given().filter(|most| limit.get() > most.get()) {
+                let at = own.field_path().child("containers").index(index).key(name).child("limits");
+                e.invalid_value(
+                    at,
+                    limit,
+                    format!("must be less than or equal to pod limits of {}", most.text()),
+                );
+            }
+        }
+    }
+}
