@@ -32,6 +32,10 @@ pub fn convert(kind: &str, from: &str, to: &str, object: &mut Value) {
                     remove(object, part);
                 }
             }
+            // Only the core group leaves out a count of 0.
+            if let Some(Value::Object(series)) = object.get_mut("series") {
+                series.entry("count").or_insert(json!(0));
+            }
         }
         ("Event", "events.k8s.io/v1", "v1") => {
             rename(object, OF_EVENTS.map(|(core, other)| (other, core)));
@@ -39,6 +43,9 @@ pub fn convert(kind: &str, from: &str, to: &str, object: &mut Value) {
                 if at(object, part).is_none() {
                     set(object, part, "");
                 }
+            }
+            if at(object, "series.count") == Some(&json!(0)) {
+                remove(object, "series.count");
             }
         }
         ("CustomResourceDefinition", "apiextensions.k8s.io/v1beta1", "apiextensions.k8s.io/v1") => {

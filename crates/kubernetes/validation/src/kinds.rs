@@ -22,6 +22,8 @@ mod resource;
 mod scheduling;
 mod storage;
 mod storagemigration;
+#[cfg(test)]
+mod tests;
 
 pub use apiextensions::{FINALIZER as DEFINITION_FINALIZER, established};
 use kube_model::served::Served;

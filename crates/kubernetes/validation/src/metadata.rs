@@ -20,7 +20,8 @@ pub(crate) fn validate(metadata: ObjectMeta<'_>, old: Option<ObjectMeta<'_>>, ru
     let Some(format) = rules.name else { return };
     let is_strict = old.is_none() || !rules.loose_updates;
     if is_strict {
-        prefix(metadata.generate_name(), format, e);
+        let is_loose = old.is_some() && rules.loose_prefix;
+        prefix(metadata.generate_name(), if is_loose { Format::PathSegment } else { format }, e);
         let name =
             e.check(metadata.name()).required_because("name or generateName is required").format(format);
         // Whatever a kind allows, the name becomes a part of paths and of keys in the store.

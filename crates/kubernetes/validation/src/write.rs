@@ -1,15 +1,17 @@
 //! Applies the strategy of a resource to a write, and does what is the same for all kinds.
 
+mod empty_lists;
+
 use std::borrow::Cow;
 
 use kube_model::{
     api::meta_v1::{PartialObjectMetadata, PartialObjectMetadataMut},
-    catalog::{Resource, Schema},
+    catalog::{Encoding, Resource, Schema},
     conversion::convert,
     defaults,
     object::{copy, remove, set},
     served::{self, Apps, Served},
-    types::{TYPES, TypeId},
+    types::{Kind, TYPES, TypeId},
 };
 use serde_json::Value;
 
@@ -149,6 +151,9 @@ impl<'r> Write<'r> {
     /// Gives a valid object the form in which it is stored.
     pub fn canonicalize(&self, object: &mut Value) {
         self.change(object, |object| self.kind.steps.canonicalize(object));
+        if let Some((sent, _)) = self.types.filter(|_| self.resource.storage.encoding == Encoding::Protobuf) {
+            empty_lists::clear(&Kind::Struct(sent), object);
+        }
     }
 
     /// The seconds that an object gets to end. `None` if the kind is not deleted gracefully.

@@ -91,7 +91,15 @@ impl Addresses {
         let range = json!({"kind": "RangeAllocation", "apiVersion": "v1", "metadata": {}, "range": range, "data": bits});
         let mut also = vec![(key.clone(), codec::write(Media::Protobuf, &range, false)?.into())];
         for address in addresses {
-            also.push(records::record(call, address, &name)?);
+            // This fails if the service has no name that a reference can hold.
+            also.push(records::record(call, address, &name).map_err(|status| {
+                let why = format!("failed to allocate IP: {}", status.message);
+                invalid(vec![Cause::invalid(
+                    "spec.clusterIPs",
+                    &json!([named.first().map(ToString::to_string).unwrap_or_default()]),
+                    &why,
+                )])
+            })?);
             if !named.contains(&address) {
                 usage.remember(address);
             }

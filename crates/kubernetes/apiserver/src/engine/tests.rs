@@ -1,6 +1,7 @@
 //! The write path over a store in memory. The expected results are those of kube-apiserver.
 
 mod deletions;
+mod services;
 mod subresources;
 mod updates;
 

@@ -19,6 +19,8 @@ pub struct Rules {
     pub(crate) standard_finalizers: bool,
     /// Only a creation checks `generateName` and the domains of finalizers.
     pub(crate) loose_updates: bool,
+    /// An update checks only that `generateName` fits into a path.
+    pub(crate) loose_prefix: bool,
     /// An update must name the revision that it is based on.
     pub conditional: bool,
     /// An update creates the object if it does not exist.
@@ -45,6 +47,7 @@ impl Rules {
             reported: false,
             standard_finalizers: false,
             loose_updates: false,
+            loose_prefix: false,
             conditional: false,
             upsert: false,
             returned: false,
@@ -77,6 +80,10 @@ impl Rules {
 
     pub(crate) const fn standard_finalizers(self) -> Rules {
         Rules { standard_finalizers: true, ..self }
+    }
+
+    pub(crate) const fn loose_prefix(self) -> Rules {
+        Rules { loose_prefix: true, ..self }
     }
 
     pub(crate) const fn loose_updates(self) -> Rules {

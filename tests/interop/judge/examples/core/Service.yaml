@@ -87,3 +87,14 @@ apiVersion: v1
 kind: Service
 metadata: {name: database}
 spec: {type: ExternalName, externalName: db.example.com}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: chosen}
+spec:
+  type: LoadBalancer
+  externalTrafficPolicy: Local
+  healthCheckNodePort: 30011
+  ports:
+  - {name: tcp, port: 53, nodePort: 30010}
+  - {name: udp, port: 53, protocol: UDP, nodePort: 30010}

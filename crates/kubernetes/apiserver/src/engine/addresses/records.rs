@@ -6,7 +6,6 @@ use std::net::IpAddr;
 use kube_model::{
     api::{core_v1::Service, networking_v1::IPAddressMut},
     catalog::{Catalog, Resource},
-    names::Format,
     net::parse_ip,
     query::Query,
     request::{Target, Verb},
@@ -40,8 +39,7 @@ pub(super) fn record(call: &Call<'_>, address: IpAddr, service: &str) -> Result<
     record.metadata().labels().insert("ipaddress.kubernetes.io/managed-by", "ipallocator.k8s.io");
     record.spec().parent_ref().resource().set("services");
     record.spec().parent_ref().namespace().set(call.namespace());
-    // Validation will refuse a service with a wrong name, and say so about the service.
-    record.spec().parent_ref().name().set(if Format::DnsLabel.fits(service) { service } else { "invalid" });
+    record.spec().parent_ref().name().set(service);
     let (target, query) = (Target { verb: Verb::Create, ..Target::default() }, Query::default());
     let call = Call::new(call.engine, records, &target, &query, call.user, "kube-apiserver")?;
     let (key, value) = prepared(&call, Body::from(object))?;

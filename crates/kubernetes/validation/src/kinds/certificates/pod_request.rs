@@ -30,8 +30,11 @@ pub(super) struct PodRequests;
 impl Strategy for PodRequests {
     type Object<'a> = Request<'a>;
     type Mut<'a> = RequestMut<'a>;
-    const RULES: Rules =
-        Rules::named(Format::DnsSubdomain).standard_finalizers().resets(&["status"]).conditional();
+    const RULES: Rules = Rules::named(Format::DnsSubdomain)
+        .standard_finalizers()
+        .loose_prefix()
+        .resets(&["status"])
+        .conditional();
 
     fn validate_create(request: Request<'_>, _: &Context<'_>, e: &mut Errors) {
         let spec = request.spec();

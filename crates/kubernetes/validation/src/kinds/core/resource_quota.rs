@@ -40,8 +40,11 @@ pub(super) struct ResourceQuotas;
 impl Strategy for ResourceQuotas {
     type Object<'a> = ResourceQuota<'a>;
     type Mut<'a> = ResourceQuotaMut<'a>;
-    const RULES: Rules =
-        Rules::named(Format::DnsSubdomain).standard_finalizers().resets(&["status"]).returned();
+    const RULES: Rules = Rules::named(Format::DnsSubdomain)
+        .standard_finalizers()
+        .loose_prefix()
+        .resets(&["status"])
+        .returned();
 
     fn defaults(mut quota: ResourceQuotaMut<'_>) {
         resources::round_up(quota.spec().hard());

@@ -31,8 +31,12 @@ pub(super) struct Services;
 impl Strategy for Services {
     type Object<'a> = Service<'a>;
     type Mut<'a> = ServiceMut<'a>;
-    const RULES: Rules =
-        Rules::named(Format::DnsLabel).standard_finalizers().resets(&["status"]).upsert().returned();
+    const RULES: Rules = Rules::named(Format::DnsLabel)
+        .standard_finalizers()
+        .loose_prefix()
+        .resets(&["status"])
+        .upsert()
+        .returned();
 
     fn defaults(mut service: ServiceMut<'_>) {
         let mut spec = service.spec();

@@ -29,8 +29,10 @@ impl Strategy for EndpointSlices {
         drop_topology(slice);
     }
 
-    fn prepare_update(slice: EndpointSliceMut<'_>, old: EndpointSlice<'_>, _: &Context<'_>) {
+    fn prepare_update(mut slice: EndpointSliceMut<'_>, old: EndpointSlice<'_>, _: &Context<'_>) {
         if !slice.read().endpoints().same(old.endpoints()) {
+            // A change counts even if it is then dropped.
+            slice.metadata().generation().set(old.metadata().generation().get().saturating_add(1));
             drop_topology(slice);
         }
     }
@@ -47,7 +49,7 @@ impl Strategy for EndpointSlices {
     fn warnings(slice: EndpointSlice<'_>, old: Option<EndpointSlice<'_>>, _: &Context<'_>, w: &mut Warnings) {
         if slice.address_type() == "FQDN" {
             if old.is_none() {
-                w.at(slice.address_type(), "FQDN endpoints are deprecated");
+                w.add("spec.addressType: FQDN endpoints are deprecated");
             }
         } else if !slice.metadata().labels().get(MANAGED_BY).is_any(&CONTROLLERS) {
             slice

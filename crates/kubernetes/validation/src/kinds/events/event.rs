@@ -11,7 +11,8 @@ pub(super) struct Events;
 impl Strategy for Events {
     type Object<'a> = Event<'a>;
     type Mut<'a> = EventMut<'a>;
-    const RULES: Rules = Rules::named(Format::DnsSubdomain).standard_finalizers().upsert().ungarbaged();
+    const RULES: Rules =
+        Rules::named(Format::DnsSubdomain).standard_finalizers().loose_prefix().upsert().ungarbaged();
 
     fn validate_create(new: Event<'_>, _: &Context<'_>, e: &mut Errors) {
         event::validate(new, reporter(new), e);

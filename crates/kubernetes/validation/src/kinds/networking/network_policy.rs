@@ -11,7 +11,8 @@ pub(super) struct NetworkPolicies;
 impl Strategy for NetworkPolicies {
     type Object<'a> = NetworkPolicy<'a>;
     type Mut<'a> = NetworkPolicyMut<'a>;
-    const RULES: Rules = Rules::named(Format::DnsSubdomain).standard_finalizers().generation(&["spec"]);
+    const RULES: Rules =
+        Rules::named(Format::DnsSubdomain).standard_finalizers().loose_prefix().generation(&["spec"]);
 
     fn defaults(mut policy: NetworkPolicyMut<'_>) {
         let mut spec = policy.spec();

@@ -9,7 +9,8 @@ pub(super) struct ServiceCidrs;
 impl Strategy for ServiceCidrs {
     type Object<'a> = ServiceCIDR<'a>;
     type Mut<'a> = ServiceCIDRMut<'a>;
-    const RULES: Rules = Rules::named(Format::DnsSubdomain).standard_finalizers().resets(&["status"]);
+    const RULES: Rules =
+        Rules::named(Format::DnsSubdomain).standard_finalizers().loose_prefix().resets(&["status"]);
 
     fn validate_create(range: ServiceCIDR<'_>, _: &Context<'_>, e: &mut Errors) {
         let list = range.spec().cidrs();

@@ -2,7 +2,7 @@
 
 mod status;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kube_model::api::resource_v1::{
     DeviceClaim, DeviceClaimMut, DeviceRequest, ExactDeviceRequest, ResourceClaim, ResourceClaimMut,
@@ -67,9 +67,10 @@ impl Strategy for Templates {
         let meta = template.spec().metadata();
         e.template_metadata(meta);
         let copied = [meta.labels().field_name(), meta.annotations().field_name()];
-        meta.members()
-            .filter(|field| !copied.contains(&field.field_name()))
-            .for_each(|field| e.forbidden(field, "cannot be set"));
+        for field in meta.members().filter(|field| !copied.contains(&field.field_name())) {
+            // The error has Go's name with a small first letter.
+            e.forbidden(meta.field_path().child(&field.field_name().replace("uid", "uID")), "cannot be set");
+        }
         devices(template.spec().spec().devices(), e);
     }
 
@@ -115,7 +116,13 @@ fn request(request: DeviceRequest<'_>, e: &mut Errors) {
     e.check(request.name()).format(Format::DnsLabel);
     match (request.exactly().is_set(), request.first_available().is_set()) {
         (false, false) => e.required(request, ONE),
-        (true, true) => e.invalid_value(request, Value::Null, format!("{ONE}, but multiple fields are set")),
+        (true, true) => {
+            e.invalid_value(request, Value::Null, format!("{ONE}, but multiple fields are set"));
+            for alternative in request.first_available() {
+                e.check(alternative.device_class_name()).required().format(Format::DnsSubdomain);
+            }
+            distinct(request.first_available().iter(), |alternative| alternative.name().get(), e);
+        }
         (true, false) => demand(request.exactly(), e),
         (false, true) => {
             let alternatives = bounded(request.first_available(), ALTERNATIVES_MAX, e);
@@ -143,14 +150,15 @@ fn demand(demand: ExactDeviceRequest<'_>, e: &mut Errors) {
 }
 
 /// What other parts of a claim can refer to: `request` and `request/alternative`.
-struct RequestNames<'a>(BTreeSet<(&'a str, Option<&'a str>)>);
+struct RequestNames<'a>(BTreeMap<&'a str, BTreeSet<&'a str>>);
 
 impl<'a> RequestNames<'a> {
     fn of(claim: DeviceClaim<'a>) -> RequestNames<'a> {
-        let names = claim.requests().iter().flat_map(|request| {
-            let alternatives =
-                request.first_available().iter().map(|alternative| Some(alternative.name().get()));
-            alternatives.chain([None]).map(move |alternative| (request.name().get(), alternative))
+        let names = claim.requests().iter().map(|request| {
+            (
+                request.name().get(),
+                request.first_available().iter().map(|alternative| alternative.name().get()).collect(),
+            )
         });
         RequestNames(names.collect())
     }
@@ -160,7 +168,11 @@ impl<'a> RequestNames<'a> {
         if parts.len() < 3 {
             parts.iter().for_each(|part| e.format(reference, part, Format::DnsLabel));
         }
-        let is_known = parts.len() < 3 && self.0.contains(&(parts[0], parts.get(1).copied()));
+        let is_known = parts.len() < 3
+            && self
+                .0
+                .get(parts[0])
+                .is_some_and(|alternatives| parts.get(1).is_none_or(|name| alternatives.contains(name)));
         let why = "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'";
         e.check(reference).that(is_known, why);
     }

@@ -10,8 +10,11 @@ pub(super) struct DeviceClasses;
 impl Strategy for DeviceClasses {
     type Object<'a> = DeviceClass<'a>;
     type Mut<'a> = DeviceClassMut<'a>;
-    const RULES: Rules =
-        Rules::named(Format::DnsSubdomain).standard_finalizers().generation(&["spec"]).returned();
+    const RULES: Rules = Rules::named(Format::DnsSubdomain)
+        .standard_finalizers()
+        .loose_prefix()
+        .generation(&["spec"])
+        .returned();
 
     fn validate_create(class: DeviceClass<'_>, _: &Context<'_>, e: &mut Errors) {
         parts::selectors(class.spec().selectors(), e);

@@ -3,6 +3,8 @@
 mod capacity;
 mod device;
 
+use std::collections::BTreeMap;
+
 use kube_model::api::resource_v1::{Device, ResourceSlice, ResourceSliceMut, ResourceSliceSpec};
 
 use super::{
@@ -21,8 +23,11 @@ pub(super) struct Slices;
 impl Strategy for Slices {
     type Object<'a> = ResourceSlice<'a>;
     type Mut<'a> = ResourceSliceMut<'a>;
-    const RULES: Rules =
-        Rules::named(Format::DnsSubdomain).standard_finalizers().generation(&["spec"]).returned();
+    const RULES: Rules = Rules::named(Format::DnsSubdomain)
+        .standard_finalizers()
+        .loose_prefix()
+        .generation(&["spec"])
+        .returned();
 
     fn defaults(mut slice: ResourceSliceMut<'_>) {
         let now = Moment::now();
@@ -42,24 +47,11 @@ impl Strategy for Slices {
     }
 
     fn validate_create(slice: ResourceSlice<'_>, _: &Context<'_>, e: &mut Errors) {
-        let (spec, pool) = (slice.spec(), slice.spec().pool());
-        names::driver(spec.driver(), e);
-        names::pool(pool.name(), e);
-        e.check(pool.resource_slice_count()).positive();
-        e.check(pool.generation())
-            .that(pool.generation().get() >= 0, "must be greater than or equal to zero");
-        nodes(spec, e);
-        if spec.devices().is_set() && spec.shared_counters().is_set() {
-            e.invalid_value(spec, "", "only one of `sharedCounters` or `devices` is allowed");
-        }
-        devices(spec, e);
-        let sets = bounded(spec.shared_counters(), COUNTER_SETS_MAX, e);
-        distinct(sets.clone(), |set| set.name().get(), e);
-        sets.for_each(|set| device::counters(set.name(), set.counters(), e));
+        validate(slice.spec(), None, e);
     }
 
-    fn validate_update(slice: ResourceSlice<'_>, old: ResourceSlice<'_>, cx: &Context<'_>, e: &mut Errors) {
-        Self::validate_create(slice, cx, e);
+    fn validate_update(slice: ResourceSlice<'_>, old: ResourceSlice<'_>, _: &Context<'_>, e: &mut Errors) {
+        validate(slice.spec(), Some(old.spec()), e);
         let (spec, old) = (slice.spec(), old.spec());
         e.check(spec.pool().name()).immutable(old.pool().name());
         e.check(spec.driver()).immutable(old.driver());
@@ -69,6 +61,22 @@ impl Strategy for Slices {
     fn warnings(slice: ResourceSlice<'_>, _: Option<ResourceSlice<'_>>, _: &Context<'_>, w: &mut Warnings) {
         names::warn_of_capitals(slice.spec().driver(), w);
     }
+}
+
+fn validate(spec: ResourceSliceSpec<'_>, old: Option<ResourceSliceSpec<'_>>, e: &mut Errors) {
+    let pool = spec.pool();
+    names::driver(spec.driver(), e);
+    names::pool(pool.name(), e);
+    e.check(pool.resource_slice_count()).positive();
+    e.check(pool.generation()).that(pool.generation().get() >= 0, "must be greater than or equal to zero");
+    nodes(spec, e);
+    if spec.devices().is_set() && spec.shared_counters().is_set() {
+        e.invalid_value(spec, "", "only one of `sharedCounters` or `devices` is allowed");
+    }
+    devices(spec, old, e);
+    let sets = bounded(spec.shared_counters(), COUNTER_SETS_MAX, e);
+    distinct(sets.clone(), |set| set.name().get(), e);
+    sets.for_each(|set| device::counters(set.name(), set.counters(), e));
 }
 
 /// Removes the fields of features that are off by default.
@@ -109,12 +117,20 @@ fn nodes(spec: ResourceSliceSpec<'_>, e: &mut Errors) {
     }
 }
 
-fn devices(spec: ResourceSliceSpec<'_>, e: &mut Errors) {
+fn devices(spec: ResourceSliceSpec<'_>, old: Option<ResourceSliceSpec<'_>>, e: &mut Errors) {
     let is_large = |device: Device<'_>| device.taints().is_set() || device.consumes_counters().is_set();
     let most = if spec.devices().iter().any(is_large) { LARGE_DEVICES_MAX } else { DEVICES_MAX };
     let devices = bounded(spec.devices(), most, e);
+    let stored: BTreeMap<&str, Device<'_>> = old
+        .into_iter()
+        .flat_map(ResourceSliceSpec::devices)
+        .map(|device| (device.name().get(), device))
+        .collect();
     for one in devices.clone() {
         device::validate(one, e);
+        if !stored.get(one.name().get()).is_some_and(|stored| one.capacity().same(stored.capacity())) {
+            capacity::validate(one, e);
+        }
         device::nodes(one, spec.per_device_node_selection().get(), e);
     }
     e.unique_by(devices, |device| device.name().get());

@@ -10,8 +10,12 @@ pub(super) struct TaintRules;
 impl Strategy for TaintRules {
     type Object<'a> = DeviceTaintRule<'a>;
     type Mut<'a> = DeviceTaintRuleMut<'a>;
-    const RULES: Rules =
-        Rules::named(Format::DnsSubdomain).standard_finalizers().generation(&["spec"]).resets(&["status"]);
+    const RULES: Rules = Rules::named(Format::DnsSubdomain)
+        .standard_finalizers()
+        .loose_prefix()
+        .generation(&["spec"])
+        .resets(&["status"])
+        .conditional();
 
     fn defaults(mut rule: DeviceTaintRuleMut<'_>) {
         rule.spec().taint().time_added().set_default(Moment::now());

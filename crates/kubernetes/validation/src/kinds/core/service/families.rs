@@ -188,9 +188,10 @@ pub(super) fn validate(spec: ServiceSpec<'_>, e: &mut Errors) {
     e.check(spec.ip_family_policy()).one_of(&[PREFER_DUAL, REQUIRE_DUAL, SINGLE]);
 
     let errors_before = e.len();
-    let skipped = usize::from(addresses.first() == "None");
-    e.check(addresses).that(skipped == 0 || addresses.len() == 1, "'None' must be the first and only value");
-    for address in addresses.iter().skip(skipped) {
+    let begins_with_none = addresses.first() == "None";
+    e.check(addresses)
+        .that(!begins_with_none || addresses.len() == 1, "'None' must be the first and only value");
+    for address in addresses.iter().filter(|address| !begins_with_none || *address != "None") {
         e.check(address).format(Format::LegacyIp);
     }
     let are_addresses = e.len() == errors_before;

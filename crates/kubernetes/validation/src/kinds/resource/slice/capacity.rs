@@ -1,14 +1,28 @@
-//! The policy that says which parts of a device's capacity a claim can ask for.
+//! The capacities of a device, and the policies that say which parts of them a claim can ask for.
 
 use std::collections::BTreeSet;
 
-use kube_model::api::resource_v1::{CapacityRequestPolicy, CapacityRequestPolicyRange};
+use kube_model::api::resource_v1::{CapacityRequestPolicy, CapacityRequestPolicyRange, Device};
 
-use crate::{kinds::resource::parts::bounded, prelude::*};
+use crate::{
+    kinds::resource::{names, parts::bounded},
+    prelude::*,
+};
 
 const VALUES_MAX: usize = 10;
 
-pub(super) fn request_policy(policy: CapacityRequestPolicy<'_>, capacity: Quantity<'_>, e: &mut Errors) {
+pub(super) fn validate(device: Device<'_>, e: &mut Errors) {
+    for (name, value) in device.capacity() {
+        names::attribute(&device.capacity().field_path(), name, e);
+        if !device.allow_multiple_allocations().get() {
+            e.check(value.request_policy()).forbidden("allowMultipleAllocations must be true");
+        } else if value.request_policy().is_set() {
+            request_policy(value.request_policy(), value.value(), e);
+        }
+    }
+}
+
+fn request_policy(policy: CapacityRequestPolicy<'_>, capacity: Quantity<'_>, e: &mut Errors) {
     let (values, range) = (policy.valid_values(), policy.valid_range());
     if values.is_set() && range.is_set() {
         let why = "exactly one policy can be specified, cannot specify \"validValues\" and \"validRange\" at the same time";
@@ -91,6 +105,13 @@ fn valid_range(
     if second > capacity.get() {
         let second = quantity::written(second, min.text());
         e.invalid(step, format!("one step {second} is larger than capacity value: {}", capacity.text()));
+    }
+    let errors_before = e.len();
+    for amount in [default, min, max, step] {
+        e.check(amount).not_negative().at_most(i64::MAX);
+    }
+    if e.len() > errors_before {
+        return;
     }
     for value in [default, max]
         .into_iter()

@@ -6,7 +6,6 @@ use kube_model::api::{
 };
 use serde_json::Value;
 
-use super::capacity;
 use crate::{
     kinds::{
         core::node_selector,
@@ -32,14 +31,6 @@ pub(super) fn validate(device: Device<'_>, e: &mut Errors) {
     for (name, value) in device.attributes() {
         names::attribute(&device.attributes().field_path(), name, e);
         attribute(value, e);
-    }
-    for (name, value) in device.capacity() {
-        names::attribute(&device.capacity().field_path(), name, e);
-        if !device.allow_multiple_allocations().get() {
-            e.check(value.request_policy()).forbidden("allowMultipleAllocations must be true");
-        } else if value.request_policy().is_set() {
-            capacity::request_policy(value.request_policy(), value.value(), e);
-        }
     }
     bounded(device.taints(), TAINTS_MAX, e).for_each(|taint| parts::taint(taint, e));
     let consumed = bounded(device.consumes_counters(), CONSUMED_SETS_MAX, e);
