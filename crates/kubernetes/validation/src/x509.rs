@@ -5,15 +5,23 @@ mod signature;
 use pem::Pem;
 use x509_cert::{
     SubjectPublicKeyInfo,
-    certificate::{CertificateInner, Raw},
+    certificate::Raw,
     der::{
         Decode, Encode,
         asn1::{AnyRef, UintRef},
-        oid::db::{rfc5912 as oid, rfc8410::ID_ED_25519},
+        oid::{
+            AssociatedOid,
+            db::{rfc5912 as oid, rfc8410::ID_ED_25519},
+        },
     },
-    ext::pkix::{BasicConstraints, SubjectAltName, name::GeneralName},
+    ext::{
+        Extension,
+        pkix::{BasicConstraints, SubjectAltName, name::GeneralName},
+    },
     request::CertReq,
+    serial_number::SerialNumber,
     spki::ObjectIdentifier,
+    time::Time,
 };
 
 /// The PEM blocks in a text. As in Go, other text and damaged blocks are skipped.
@@ -103,7 +111,7 @@ fn modulus_bits(key: &[u8]) -> Option<usize> {
 pub(crate) struct Certificate {
     pub(crate) public_key: PublicKey,
     pub(crate) is_authority: bool,
-    /// The first and the last second of validity, since 1970.
+    /// The first and the last second of validity, since 1970. An earlier time is 0.
     pub(crate) not_before: i64,
     pub(crate) not_after: i64,
     pub(crate) dns_names: Vec<String>,
@@ -113,16 +121,14 @@ pub(crate) struct Certificate {
 impl Certificate {
     pub(crate) fn parse(der: &[u8]) -> Result<Certificate, &'static str> {
         const MALFORMED: &str = "x509: malformed certificate";
-        // Certificates in use break the finer rules of RFC 5280, such as that for the length of a serial number.
-        let certificate = CertificateInner::<Raw>::from_der(der).map_err(|_| MALFORMED)?;
-        let signed = certificate.tbs_certificate();
-        let constraints = signed.get_extension::<BasicConstraints>().map_err(|_| MALFORMED)?;
-        let [not_before, not_after] = [signed.validity().not_before, signed.validity().not_after]
-            .map(|time| i64::try_from(time.to_unix_duration().as_secs()).unwrap_or(i64::MAX));
+        let (key, [not_before, not_after], extensions) = certified(der).ok_or(MALFORMED)?;
+        let extension =
+            |id| extensions.iter().find(|one| one.extn_id == id).map(|one| one.extn_value.as_bytes());
+        let constraints = extension(BasicConstraints::OID).map(BasicConstraints::from_der);
+        let constraints = constraints.transpose().map_err(|_| MALFORMED)?;
+        let names = extension(SubjectAltName::OID).and_then(|der| SubjectAltName::from_der(der).ok());
         let (mut dns_names, mut email_addresses) = (Vec::new(), Vec::new());
-        for name in
-            signed.get_extension::<SubjectAltName>().ok().flatten().into_iter().flat_map(|(_, names)| names.0)
-        {
+        for name in names.into_iter().flat_map(|names| names.0) {
             match name {
                 GeneralName::DnsName(name) => dns_names.push(name.to_string()),
                 GeneralName::Rfc822Name(address) => email_addresses.push(address.to_string()),
@@ -130,14 +136,41 @@ impl Certificate {
             }
         }
         Ok(Certificate {
-            public_key: PublicKey::new(signed.subject_public_key_info())?,
-            is_authority: constraints.is_some_and(|(_, constraints)| constraints.ca),
+            public_key: PublicKey::new(&key)?,
+            is_authority: constraints.is_some_and(|constraints| constraints.ca),
             not_before,
             not_after,
             dns_names,
             email_addresses,
         })
     }
+}
+
+/// The key, the validity and the extensions of a certificate. They are decoded one by one, because the library refuses a whole
+/// certificate with a time before 1970, and Go writes the year 1 for a time that is not set.
+fn certified(der: &[u8]) -> Option<(SubjectPublicKeyInfo, [i64; 2], Vec<Extension>)> {
+    /// The first bytes of the two optional members that matter.
+    const VERSION: u8 = 0xa0;
+    const EXTENSIONS: u8 = 0xa3;
+    let [signed, _scheme, _signature] = <[Vec<u8>; 3]>::try_from(members(der)?).ok()?;
+    let fields = members(&signed)?;
+    let fields = &fields[usize::from(fields.first()?.starts_with(&[VERSION]))..];
+    let [serial, _scheme, _issuer, validity, _subject, key, rest @ ..] = fields else { return None };
+    SerialNumber::<Raw>::from_der(serial).ok()?;
+    let validity = <[Vec<u8>; 2]>::try_from(members(validity)?).ok()?.map(|time| {
+        Time::from_der(&time)
+            .map_or(0, |time| i64::try_from(time.to_unix_duration().as_secs()).unwrap_or(i64::MAX))
+    });
+    let extensions = match rest.iter().find(|field| field.starts_with(&[EXTENSIONS])) {
+        Some(field) => Vec::<Extension>::from_der(AnyRef::from_der(field).ok()?.value()).ok()?,
+        None => Vec::new(),
+    };
+    Some((SubjectPublicKeyInfo::from_der(key).ok()?, validity, extensions))
+}
+
+/// The members of a sequence, each in DER.
+fn members(der: &[u8]) -> Option<Vec<Vec<u8>>> {
+    Vec::<AnyRef<'_>>::from_der(der).ok()?.iter().map(|member| member.to_der().ok()).collect()
 }
 
 /// A request for a certificate, in the form of PKCS #10.

@@ -72,6 +72,9 @@ fn a_bundle_holds_distinct_authorities() {
         .errors
     };
     assert_eq!(errors(format!("a\r\n{}b", root.replace('\n', " \r\n"))), [""; 0]);
+    let mut unset = CertificateParams::default();
+    (unset.is_ca, unset.not_before) = (IsCa::Ca(BasicConstraints::Unconstrained), date_time_ymd(1, 1, 1));
+    assert_eq!(errors(unset.self_signed(&key).unwrap().pem()), [""; 0]);
     assert!(errors(root.repeat(2))[0].ends_with("duplicate trust anchor (indices [0 1])"));
     assert!(
         errors(certificate(&key, IsCa::ExplicitNoCa, [0, 1]))[0].ends_with("does not have the CA bit set")
