@@ -114,7 +114,7 @@ impl Authenticators {
                 json!({"authenticated": true, "user": user_info(&known.user), "audiences": known.audiences})
             }
             None => {
-                json!({"user": {}, "error": "the token is unknown, has expired, or is for other audiences"})
+                json!({"user": {}, "error": "invalid bearer token"})
             }
         })
     }

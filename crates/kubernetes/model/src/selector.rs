@@ -65,6 +65,16 @@ impl Selector {
         Ok(Selector { labels, fields })
     }
 
+    /// Whether a text has the syntax of a selector of labels.
+    pub fn is_of_labels(text: &str) -> bool {
+        syntax::labels(text).is_ok()
+    }
+
+    /// Whether a text has the syntax of a selector of fields.
+    pub fn is_of_fields(text: &str) -> bool {
+        syntax::fields(text).is_ok()
+    }
+
     /// Converts a `LabelSelector` object. `None` if it is invalid.
     pub fn of_object(selector: &Value) -> Option<Selector> {
         let labels = at(selector, "matchLabels").and_then(Value::as_object).into_iter().flatten();

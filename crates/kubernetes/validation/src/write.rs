@@ -129,7 +129,11 @@ impl<'r> Write<'r> {
             let mut errors = Errors::default();
             let [now, before] =
                 [Some(new), old.as_deref()].map(|tree| Some(PartialObjectMetadata::of(tree?).metadata()));
-            now.into_iter().for_each(|now| metadata::validate(now, before, &self.kind.rules, &mut errors));
+            let rules = Rules {
+                loose_prefix: self.kind.rules.loose_prefix || self.part.is_some(),
+                ..self.kind.rules
+            };
+            now.into_iter().for_each(|now| metadata::validate(now, before, &rules, &mut errors));
             self.entry().steps.validate(new, old.as_deref(), cx, &mut errors);
             errors
         };

@@ -2,12 +2,18 @@
 //! stored.
 
 use kube_model::{
-    api::authorization_v1::{SelfSubjectRulesReview, SubjectAccessReview},
+    api::{
+        authentication_v1::TokenReview,
+        authorization_v1::{
+            ResourceAttributes, SelfSubjectRulesReview, SubjectAccessReview, SubjectAccessReviewMut,
+        },
+    },
     clock::Moment,
     object::{kind_of, meta_mut},
+    selector::Selector,
     status::{Result, Status},
     user::user_info,
-    view::View,
+    view::{View, ViewMut},
 };
 use serde_json::{Value, json};
 
@@ -16,8 +22,10 @@ use super::Call;
 /// Answers a valid review by setting its status.
 pub(super) async fn review(call: &Call<'_>, mut review: Value) -> Result<Value> {
     let access = &call.engine.access;
+    check_question(&review)?;
     review["status"] = match kind_of(&review) {
         "SelfSubjectReview" => {
+            meta_mut(&mut review).clear();
             meta_mut(&mut review).creation_timestamp().set(Moment::now());
             json!({"userInfo": user_info(call.user)})
         }
@@ -39,6 +47,52 @@ pub(super) async fn review(call: &Call<'_>, mut review: Value) -> Result<Value> 
         "TokenReview" => access.authenticators.review(&call.engine.cluster, &review).await?,
         other => return Err(Status::not_implemented(format!("a {other} is not answered here"))),
     };
+    if kind_of(&review).ends_with("AccessReview") {
+        let ignored = ignored_selectors(SubjectAccessReview::of(&review).spec().resource_attributes());
+        SubjectAccessReviewMut::of(&mut review).status().evaluation_error().set(&ignored);
+    }
     meta_mut(&mut review).ensure();
     Ok(review)
+}
+
+/// Refuses a review that asks about nothing.
+fn check_question(review: &Value) -> Result<()> {
+    match kind_of(review) {
+        "TokenReview" if !TokenReview::of(review).spec().token().is_set() => {
+            Err(Status::bad_request("token is required for TokenReview in authentication"))
+        }
+        "SelfSubjectRulesReview" if !SelfSubjectRulesReview::of(review).spec().namespace().is_set() => {
+            Err(Status::bad_request("no namespace on request"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Names the selectors that no request could have. A selector only narrows a request, so the answer holds without it.
+fn ignored_selectors(wanted: ResourceAttributes<'_>) -> String {
+    let (fields, labels) = (wanted.field_selector(), wanted.label_selector());
+    let of_fields = fields
+        .requirements()
+        .iter()
+        .map(|one| one.operator().is_any(&["In", "NotIn"]) && one.values().len() == 1);
+    let of_labels = labels
+        .requirements()
+        .iter()
+        .map(|one| one.operator().is_any(&["In", "NotIn", "Exists", "DoesNotExist"]));
+    // Whether each part of a selector is valid. A text is one part.
+    let selectors: [(_, Vec<bool>); 2] = [
+        (
+            fields.field_path(),
+            of_fields.chain(fields.raw_selector().opt().map(Selector::is_of_fields)).collect(),
+        ),
+        (
+            labels.field_path(),
+            of_labels.chain(labels.raw_selector().opt().map(Selector::is_of_labels)).collect(),
+        ),
+    ];
+    let ignored = selectors.iter().filter(|(_, parts)| parts.contains(&false)).map(|(path, parts)| {
+        let extent = if parts.contains(&true) { "partially " } else { "" };
+        format!("{path} {extent}ignored due to parse error")
+    });
+    ignored.collect::<Vec<_>>().join("; ")
 }

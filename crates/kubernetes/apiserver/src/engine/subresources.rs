@@ -2,6 +2,7 @@
 
 use kube_model::{
     api::{authentication_v1::TokenRequest, core_v1::Pod},
+    clock::Moment,
     object::{kind_of, meta, meta_mut},
     status::{Cause, Named, Result, Status},
     view::View,
@@ -108,8 +109,9 @@ async fn token(call: &Call<'_>, mut request: Value) -> Result<Value> {
     if asked > given {
         call.warn(&format!("requested expiration of {asked} seconds shortened to {given} seconds"));
     }
+    meta_mut(&mut answer).copy_from(meta(&request));
     meta_mut(&mut answer).uid().copy_from(meta(&account).uid());
-    meta_mut(&mut answer).managed_fields().copy_from(meta(&request).managed_fields());
+    meta_mut(&mut answer).creation_timestamp().set(Moment::now());
     Ok(answer)
 }
 

@@ -17,7 +17,7 @@ pub struct Rules {
     pub(crate) reported: bool,
     /// A finalizer needs a domain, unless it is one of Kubernetes.
     pub(crate) standard_finalizers: bool,
-    /// Only a creation checks `generateName` and the domains of finalizers.
+    /// Only a creation checks the format of `generateName` and the domains of finalizers.
     pub(crate) loose_updates: bool,
     /// An update checks only that `generateName` fits into a path.
     pub(crate) loose_prefix: bool,

@@ -17,7 +17,7 @@ fn networking(kind: &str, name: &str, spec: &Value) -> Value {
 #[tokio::test]
 async fn an_address_has_one_holder() {
     // Beside the service `kubernetes`, this network has room for 10.0.0.2.
-    let api = Api(Shared::in_memory(&["--service-cluster-ip-range=10.0.0.0/30"]).await);
+    let api = Api(crate::testing::engine(&["--service-cluster-ip-range=10.0.0.0/30"]).await);
     let (any, named) = (json!({}), json!({"clusterIP": "10.0.0.2"}));
     assert_eq!(
         api.ok("POST", SERVICES, &service("a", &any)).await["spec"]["clusterIPs"],
@@ -44,7 +44,7 @@ async fn an_address_has_one_holder() {
 
 #[tokio::test]
 async fn a_service_gains_and_releases_its_second_family() {
-    let api = Api(Shared::in_memory(&["--service-cluster-ip-range=10.0.0.0/24,fd00::/120"]).await);
+    let api = Api(crate::testing::engine(&["--service-cluster-ip-range=10.0.0.0/24,fd00::/120"]).await);
     api.ok("POST", SERVICES, &service("a", &json!({"ipFamilies": ["IPv6"]}))).await;
     let (path, record) = (format!("{SERVICES}/a"), format!("{NETWORKING}/ipaddresses/10.0.0.16"));
     let policy = |policy: &str| json!({"spec": {"ipFamilyPolicy": policy}});
@@ -64,7 +64,7 @@ async fn a_service_gains_and_releases_its_second_family() {
 
 #[tokio::test]
 async fn a_node_port_has_one_holder() {
-    let api = Api(Shared::in_memory(&["--service-node-port-range=30000-30001"]).await);
+    let api = Api(crate::testing::engine(&["--service-node-port-range=30000-30001"]).await);
     let dns = json!([{"name": "a", "port": 53}, {"name": "b", "port": 53, "protocol": "UDP"}]);
     let balanced =
         service("a", &json!({"type": "LoadBalancer", "externalTrafficPolicy": "Local", "ports": dns}));

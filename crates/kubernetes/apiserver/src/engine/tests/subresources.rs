@@ -97,3 +97,16 @@ async fn an_eviction_takes_from_the_budget_and_marks_the_pod() {
     assert_eq!(evicted["status"]["conditions"][1]["reason"], "EvictionByEvictionAPI");
     assert!(kept["status"]["conditions"][1].is_null());
 }
+
+#[tokio::test]
+async fn a_review_needs_a_question_and_names_what_it_ignores() {
+    let api = Api::start().await;
+    let tokens = "/apis/authentication.k8s.io/v1/tokenreviews";
+    api.refused("POST", tokens, &json!({"spec": {}}), 400, "token is required").await;
+    let reviews = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
+    api.refused("POST", reviews, &json!({"spec": {"user": "u"}}), 422, "exactly one of").await;
+    let asking = |fields: &str| json!({"spec": {"user": "u", "resourceAttributes": {"fieldSelector": {"rawSelector": fields}}}});
+    assert_eq!(api.ok("POST", reviews, &asking("a=b")).await["status"]["evaluationError"], Value::Null);
+    let ignored = "spec.resourceAttributes.fieldSelector ignored due to parse error";
+    assert_eq!(api.ok("POST", reviews, &asking("a")).await["status"]["evaluationError"], ignored);
+}
