@@ -16,7 +16,7 @@ impl Subresource for EphemeralContainers {
     type Object<'a> = Pod<'a>;
     type Mut<'a> = PodMut<'a>;
     const RESETS: &'static [&'static str] = &["metadata", "status"];
-    const UNOWNED: &'static [&'static str] = &["status"];
+    const UNOWNED: &'static [&'static str] = &[];
     const COUNTS_GENERATION: bool = true;
 
     fn prepare(mut pod: PodMut<'_>, old: Pod<'_>, _: &Context<'_>) {
