@@ -48,7 +48,12 @@ pub fn requested(
     object: &Value,
     old: Option<&Value>,
 ) -> Result<Usage, String> {
-    if !covers(quota, resource, object) {
+    // As in Kubernetes, a quota that limits devices only as resources of pods does not apply to claims.
+    let is_of_pods = || {
+        BuiltIn::RESOURCE_CLAIMS.is(resource)
+            && !hard(quota).any(|(name, _)| counts(name, resource) && !name.starts_with("requests."))
+    };
+    if !covers(quota, resource, object) || is_of_pods() {
         return Ok(Usage::new());
     }
     // An update can move an object into the scope of a quota. All of its usage is then new there.

@@ -6,7 +6,6 @@
 mod custom;
 pub mod definitions;
 mod errors;
-pub mod expressions;
 pub mod kinds;
 mod metadata;
 mod prelude;

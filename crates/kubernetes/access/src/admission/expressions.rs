@@ -2,14 +2,13 @@
 
 use std::borrow::Cow;
 
-use kube_cel::{ANY, Authority, COST_MAX, Form, Judge, Program, Val};
+use kube_cel::{ANY, Authority, COST_MAX, Judge, Program, Val};
 use kube_model::{
     api::admissionregistration_v1::MatchCondition,
     request::Target,
     status::Result,
     view::{List, Text},
 };
-use kube_validation::expressions::compile;
 use serde_json::Value;
 
 use super::{review, versioned::Versioned};
@@ -18,7 +17,7 @@ use crate::{authorization::Decision, subjects::account_user, words::listed};
 /// The variables of an evaluation.
 pub(super) type Names<'v> = [(&'v str, Val<'v>)];
 
-/// An expression of a stored object, which an earlier release may not have validated.
+/// An expression of a stored object, whose types were checked when it was written.
 #[derive(Clone, Debug)]
 pub(super) struct Expression {
     pub(super) source: String,
@@ -26,10 +25,9 @@ pub(super) struct Expression {
 }
 
 impl Expression {
-    /// `others` are its variables besides those of all writes. `kind` is the type of its result, or empty for any.
-    pub(super) fn new(source: Text<'_>, others: &[(&str, Form<'_>)], kind: &str) -> Expression {
+    pub(super) fn new(source: Text<'_>) -> Expression {
         let source = source.get().trim();
-        Expression { source: source.to_owned(), program: compile(source, others, kind) }
+        Expression { source: source.to_owned(), program: Program::parse(source) }
     }
 
     /// Evaluates it, and subtracts the cost from `budget`.
@@ -57,16 +55,8 @@ impl Expression {
 pub(super) struct Conditions(Vec<Expression>);
 
 impl Conditions {
-    pub(super) fn read<'a>(
-        conditions: List<'a, MatchCondition<'a>>,
-        others: &[(&str, Form<'_>)],
-    ) -> Conditions {
-        Conditions(
-            conditions
-                .iter()
-                .map(|condition| Expression::new(condition.expression(), others, "bool"))
-                .collect(),
-        )
+    pub(super) fn read<'a>(conditions: List<'a, MatchCondition<'a>>) -> Conditions {
+        Conditions(conditions.iter().map(|condition| Expression::new(condition.expression())).collect())
     }
 
     pub(super) fn is_empty(&self) -> bool {

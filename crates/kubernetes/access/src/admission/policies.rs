@@ -7,11 +7,11 @@ mod validating;
 
 use std::sync::Arc;
 
-use kube_cel::{COST_MAX, Form, Val};
+use kube_cel::{COST_MAX, Val};
 use kube_model::{
     api::admissionregistration_v1::ValidatingAdmissionPolicy,
     status::{Cause, Result, Status},
-    view::{Text, View},
+    view::View,
 };
 use serde_json::Value;
 
@@ -31,7 +31,7 @@ pub(super) trait Kind: Sized {
     const POLICIES: &str;
     const BINDINGS: &str;
 
-    fn read(policy: &Value, compiler: Compiler) -> Self;
+    fn read(policy: &Value) -> Self;
 
     /// The error for a write that a policy refuses because it or its binding cannot be applied.
     fn misconfigured(attributes: &Attributes<'_>, subject: &str, why: &str) -> Status;
@@ -67,30 +67,11 @@ struct Invocation<K> {
     params: Value,
 }
 
-/// Compiles the expressions of one policy.
-#[derive(Clone, Copy)]
-pub(super) struct Compiler {
-    has_params: bool,
-}
-
-impl Compiler {
-    fn names(self) -> Vec<(&'static str, Form<'static>)> {
-        std::iter::once(("variables", Form::Any))
-            .chain(self.has_params.then_some(("params", Form::Any)))
-            .collect()
-    }
-
-    /// `others` are additional variables that the expression may use.
-    fn compile(self, source: Text<'_>, others: &[(&'static str, Form<'static>)], kind: &str) -> Expression {
-        Expression::new(source, &[&self.names(), others].concat(), kind)
-    }
-}
-
 impl<K: Kind> Default for Policies<K> {
     fn default() -> Policies<K> {
-        let read = |policy: &Value| {
-            let common = Common::read(ValidatingAdmissionPolicy::of(policy));
-            Policy { own: K::read(policy, Compiler { has_params: common.params.is_some() }), common }
+        let read = |policy: &Value| Policy {
+            common: Common::read(ValidatingAdmissionPolicy::of(policy)),
+            own: K::read(policy),
         };
         Policies {
             policies: Compiled::new(K::POLICIES, read),
@@ -170,16 +151,13 @@ impl Common {
     /// Mutating policies have the same fields.
     fn read(policy: ValidatingAdmissionPolicy<'_>) -> Common {
         let (spec, kind) = (policy.spec(), policy.spec().param_kind().given());
-        let compiler = Compiler { has_params: kind.is_some() };
-        let variables = spec
-            .variables()
-            .iter()
-            .map(|own| (own.name().to_string(), compiler.compile(own.expression(), &[], "")));
+        let variables =
+            spec.variables().iter().map(|own| (own.name().to_string(), Expression::new(own.expression())));
         Common {
             name: policy.metadata().name().to_string(),
             fails_open: spec.failure_policy() == "Ignore",
             matcher: Matcher::of_policy(spec.match_constraints()),
-            conditions: Conditions::read(spec.match_conditions(), &compiler.names()),
+            conditions: Conditions::read(spec.match_conditions()),
             variables: variables.collect(),
             params: kind.map(|kind| (kind.api_version().to_string(), kind.kind().to_string())),
         }

@@ -173,7 +173,7 @@ impl Webhook {
             name: hook.name().to_string(),
             address: Address::read(hook.client_config().json()),
             matcher: Matcher::of_webhook(hook.cast::<ValidatingWebhook<'_>>()),
-            conditions: Conditions::read(hook.match_conditions(), &[]),
+            conditions: Conditions::read(hook.match_conditions()),
             fails_open: hook.failure_policy() == "Ignore",
             time: Duration::from_secs(
                 hook.timeout_seconds().opt().unwrap_or(TIME).clamp(1, 30).unsigned_abs(),

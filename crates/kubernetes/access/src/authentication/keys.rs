@@ -17,6 +17,8 @@ use tls::der::element;
 
 use crate::files::{self, FileError};
 
+const NOT_PEM: &str = "this is not PEM, which is base64 between a line with BEGIN and a line with END";
+
 /// DER tags (X.690, 8.1.2).
 const BITS: u8 = 0x03;
 const PUBLIC_PART: u8 = 0xa1;
@@ -187,7 +189,8 @@ pub(super) fn public_keys(path: &Path) -> Result<Vec<PublicKey>, FileError> {
     let text = files::text(path)?.lines().map(str::trim).collect::<Vec<_>>().join("\n");
     let mut keys = Vec::new();
     for section in <(SectionKind, Vec<u8>)>::pem_slice_iter(text.as_bytes()) {
-        let (kind, der) = section.map_err(|error| wrong(format!("this is not PEM: {error}")))?;
+        // The library's error may contain the key.
+        let (kind, der) = section.map_err(|_| wrong(NOT_PEM.to_owned()))?;
         let key = match kind {
             SectionKind::PublicKey => PublicKey::from_info(&der),
             SectionKind::Certificate => {
@@ -240,6 +243,19 @@ mod tests {
                 !keys[0].has_signed(name, b"other", &signature)
                     && !keys[0].has_signed("none", b"text", &signature)
             );
+        }
+    }
+
+    #[test]
+    fn a_key_without_line_ends_is_not_shown_in_the_error() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("key");
+        fs::write(&path, EC_KEY.replace('\n', "\r")).unwrap();
+        assert!(Signer::read(&path).is_ok());
+        fs::write(&path, EC_KEY.trim().replace('\n', " ")).unwrap();
+        let errors = [Signer::read(&path).err().unwrap(), public_keys(&path).unwrap_err()];
+        for error in errors.map(|error| error.to_string()) {
+            assert!(EC_KEY.lines().skip(1).all(|line| !error.contains(line)), "{error}");
         }
     }
 

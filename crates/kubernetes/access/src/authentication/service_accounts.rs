@@ -243,7 +243,8 @@ async fn bind(
     let Some(kind) = Bound::ALL.into_iter().find(|kind| wanted.kind() == kind.kind() && version == "v1")
     else {
         return Err(Status::bad_request(format!(
-            "cannot bind token to object of type {version:?}, {:?}: take a Pod, Secret or Node of \"v1\"",
+            "cannot bind token to object of type {}{version}, Kind={}",
+            if version.contains('/') { "" } else { "/" },
             wanted.kind().get()
         )));
     };

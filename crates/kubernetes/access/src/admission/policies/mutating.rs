@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 
-use kube_cel::MUTATING;
 use kube_model::{
     api::{
         admissionregistration_v1::MutatingAdmissionPolicy,
@@ -16,7 +15,7 @@ use kube_model::{
 };
 use serde_json::Value;
 
-use super::{Compiler, Invocation, Kind, Policies, refusal, subject};
+use super::{Invocation, Kind, Policies, refusal, subject};
 use crate::admission::{
     attributes::Attributes,
     expressions::{Expression, Facts},
@@ -44,15 +43,11 @@ impl Kind for Mutating {
     const POLICIES: &str = "mutatingadmissionpolicies";
     const BINDINGS: &str = "mutatingadmissionpolicybindings";
 
-    fn read(policy: &Value, compiler: Compiler) -> Mutating {
+    fn read(policy: &Value) -> Mutating {
         let spec = MutatingAdmissionPolicy::of(policy).spec();
         let mutations = spec.mutations().iter().map(|own| match own.patch_type() == "JSONPatch" {
-            true => {
-                Mutation::Patch(compiler.compile(own.json_patch().expression(), &MUTATING, "list(JSONPatch)"))
-            }
-            false => {
-                Mutation::Apply(compiler.compile(own.apply_configuration().expression(), &MUTATING, "Object"))
-            }
+            true => Mutation::Patch(Expression::new(own.json_patch().expression())),
+            false => Mutation::Apply(Expression::new(own.apply_configuration().expression())),
         });
         Mutating { mutations: mutations.collect(), again: spec.reinvocation_policy() == "IfNeeded" }
     }

@@ -10,7 +10,7 @@ use kube_model::{
 };
 use serde_json::{Value, json};
 
-use super::{Compiler, Evaluation, Invocation, Kind, Policies, refusal, subject};
+use super::{Evaluation, Invocation, Kind, Policies, refusal, subject};
 use crate::admission::{
     attributes::Attributes,
     expressions::{Expression, Facts},
@@ -19,7 +19,8 @@ use crate::admission::{
 
 /// Longest value of an audit annotation, in bytes.
 const ANNOTATION_MAX: usize = 10 << 10;
-/// The annotation for the action `Audit`.
+/// Maximum number of failures in the annotation for the action `Audit`, and its key.
+const FAILURES_MAX: usize = 50;
 const FAILURE: &str = "validation.policy.admission.k8s.io/validation_failure";
 
 pub(in crate::admission) struct Validating {
@@ -50,22 +51,22 @@ impl Kind for Validating {
     const POLICIES: &str = "validatingadmissionpolicies";
     const BINDINGS: &str = "validatingadmissionpolicybindings";
 
-    fn read(policy: &Value, compiler: Compiler) -> Validating {
+    fn read(policy: &Value) -> Validating {
         let spec = ValidatingAdmissionPolicy::of(policy).spec();
         let validations = spec.validations().iter().map(|validation| {
-            let expression = compiler.compile(validation.expression(), &[], "bool");
+            let expression = Expression::new(validation.expression());
             let text = match validation.message().get().trim() {
                 "" => format!("failed expression: {}", expression.source),
                 message => message.to_owned(),
             };
-            let message = compiler.compile(validation.message_expression(), &[], "string");
+            let message = Expression::new(validation.message_expression());
             Validation { expression, message, text, reason: validation.reason().to_string() }
         });
         let annotations = spec.audit_annotations().iter();
         Validating {
             validations: validations.collect(),
             annotations: annotations
-                .map(|own| (own.key().to_string(), compiler.compile(own.value_expression(), &[], "")))
+                .map(|own| (own.key().to_string(), Expression::new(own.value_expression())))
                 .collect(),
         }
     }
@@ -84,6 +85,7 @@ impl Policies<Validating> {
         old: Option<&Value>,
     ) -> Result<()> {
         let (mut refusals, mut annotations) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
+        let mut audited = Vec::new();
         for invocation in self.invocations(attributes, object, old).await? {
             let invocation = match invocation {
                 Ok(invocation) => invocation,
@@ -94,7 +96,7 @@ impl Policies<Validating> {
             };
             let versioned = Versioned::new(attributes, invocation.version.clone(), object, old).await?;
             let findings = invocation.judge(&Facts::gather(&versioned).await?);
-            refusals.extend(invocation.act(attributes, &findings));
+            refusals.extend(invocation.act(attributes, &findings, &mut audited));
             for (key, value) in findings.annotations {
                 let values =
                     annotations.entry(format!("{}/{key}", invocation.policy.common.name)).or_default();
@@ -104,6 +106,9 @@ impl Policies<Validating> {
             }
         }
         annotations.iter().for_each(|(key, values)| attributes.notes.annotate(key, &values.join(", ")));
+        if !audited.is_empty() {
+            attributes.notes.annotate(FAILURE, &format!("[{}]", audited.join(",")));
+        }
         refusals.into_iter().next().map_or(Ok(()), Err)
     }
 }
@@ -167,7 +172,12 @@ impl Invocation<Validating> {
     }
 
     /// Handles the faults as the binding specifies. Returns the refusal, if there is one.
-    fn act(&self, attributes: &Attributes<'_>, findings: &Findings<'_>) -> Option<Status> {
+    fn act(
+        &self,
+        attributes: &Attributes<'_>,
+        findings: &Findings<'_>,
+        audited: &mut Vec<String>,
+    ) -> Option<Status> {
         let (binding, subject) = (&self.binding, subject(&self.policy.common, &self.binding));
         if binding.does("Warn") {
             for (_, why, _) in &findings.faults {
@@ -176,16 +186,13 @@ impl Invocation<Validating> {
                     .warn(&format!("Validation failed for ValidatingAdmissionPolicy {subject}: {why}"));
             }
         }
-        let first = findings.faults.first();
-        if let Some((index, why, _)) = first.filter(|_| binding.does("Audit")) {
+        for (index, why, _) in findings.faults.iter().filter(|_| binding.does("Audit")) {
             let [why, policy, name, actions] =
                 [json!(why), json!(binding.policy), json!(binding.name), json!(binding.actions)];
-            let failure = format!(
-                r#"[{{"message":{why},"policy":{policy},"binding":{name},"expressionIndex":{index},"validationActions":{actions}}}]"#
-            );
-            attributes.notes.annotate(FAILURE, &failure);
+            audited.push(format!(r#"{{"message":{why},"policy":{policy},"binding":{name},"expressionIndex":{index},"validationActions":{actions}}}"#));
         }
-        match first.filter(|_| binding.does("Deny")) {
+        audited.truncate(FAILURES_MAX);
+        match findings.faults.first().filter(|_| binding.does("Deny")) {
             Some((_, why, reason)) => Some(denial(attributes, &subject, why, reason)),
             None => findings.error.as_ref().map(|why| denial(attributes, &subject, why, "")),
         }
