@@ -58,11 +58,15 @@ fn text_of(bytes: &[u8]) -> Cow<'_, str> {
 fn blocks(bytes: &[u8]) -> Result<Vec<Block>, String> {
     let text = text_of(bytes);
     let mut blocks = Vec::new();
-    let mut lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let mut lines = text.trim_start_matches('\u{feff}').split(['\n', '\r']).map(str::trim);
     while let Some(line) = lines.next() {
         let Some(label) = line.strip_prefix("-----BEGIN ").and_then(|rest| rest.strip_suffix("-----")) else {
             continue;
         };
+        // The messages below contain the label, which would be the whole key.
+        if label.contains("-----") {
+            return Err("the text is in one line: BEGIN and END need lines of their own".to_owned());
+        }
         let end = format!("-----END {label}-----");
         let (mut encoded, mut encrypted) = (String::new(), false);
         loop {
