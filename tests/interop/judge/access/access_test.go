@@ -1,0 +1,135 @@
+package access
+
+import (
+	"cmp"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"testing"
+
+	"mainstay.dev/tests/interop/judge/servers"
+)
+
+// The differences of one family that are shown in full.
+const shownMax = 400
+
+func families(seed uint64, size int) []family {
+	return []family{
+		rbacFamily(seed, size), securityFamily(seed, size), limitsFamily(seed, size), quotaFamily(seed, size), pluginFamily(seed, size),
+		webhookFamily(seed, size), policyFamily(seed, size), auditFamily(seed, size), encryptionFamily(),
+	}
+}
+
+// judgeFiles starts a server with each file.
+func (b *bench) judgeFiles(t *testing.T, isReal bool, r recording) []record {
+	files := startFiles(r.Seed, r.Size)
+	var records []record
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		records = append(records, recordOf(name, files[name], b.startsWith(t, isReal, files[name])))
+	}
+	return records
+}
+
+// TestAccess compares MAINSTAY_BIN with the verdicts in ACCESS_VERDICTS. With KUBE_APISERVER and
+// KUBE_CONTROLLER_MANAGER, it records them first, for ACCESS_SEED and ACCESS_SIZE.
+func TestAccess(t *testing.T) {
+	path := cmp.Or(os.Getenv("ACCESS_VERDICTS"), "testdata/verdicts.jsonl.gz")
+	store, err := servers.StartStore(os.Getenv("MAINSTAY_BIN"))
+	if err != nil {
+		t.Fatal("MAINSTAY_BIN must name the program: ", err)
+	}
+	b := &bench{store: store, hooks: startHooks()}
+	t.Cleanup(store.Stop)
+	t.Cleanup(b.hooks.Close)
+	if os.Getenv("KUBE_APISERVER") != "" {
+		t.Run("record", func(t *testing.T) { b.record(t, path) })
+	}
+	real, err := readRecording(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range families(real.Seed, real.Size) {
+		t.Run(f.name, func(t *testing.T) {
+			t.Parallel()
+			ours, err := b.start(t, false, tokenFile(f), real.configs())
+			if err != nil {
+				t.Fatal(err)
+			}
+			compare(t, real, ours.run(f))
+		})
+	}
+	t.Run("files", func(t *testing.T) {
+		t.Parallel()
+		compare(t, real, b.judgeFiles(t, false, real))
+	})
+}
+
+func (r recording) configs() map[string]object {
+	return map[string]object{auditFlag: auditPolicy(r.Seed, r.Size), encryptionFlag: encryptionFile(r.Seed)}
+}
+
+// record needs one complete start of the real server.
+func (b *bench) record(t *testing.T, path string) {
+	r := recording{Seed: must(strconv.ParseUint(cmp.Or(os.Getenv("ACCESS_SEED"), "1"), 10, 64)), Size: must(strconv.Atoi(cmp.Or(os.Getenv("ACCESS_SIZE"), "10")))}
+	all := families(r.Seed, r.Size)
+	real, err := b.start(t, true, tokenFile(all...), r.configs())
+	if err == nil {
+		err = real.aggregate()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Version, _ = real.send("version", get("/version")).response["gitVersion"].(string)
+	var records []record
+	for _, f := range all {
+		records = append(records, real.run(f)...)
+	}
+	real.Stop()
+	if err := r.write(path, append(records, b.judgeFiles(t, true, r)...)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func compare(t *testing.T, real recording, records []record) {
+	counts, listed, shown := map[string]int{}, knownDifferences(), 0
+	for _, ours := range records {
+		theirs := real.records[ours.Case]
+		if theirs.Request != ours.Request {
+			t.Fatalf("%s: the generator has changed, so the verdicts must be recorded again", ours.Case)
+		}
+		if !allows(theirs.verdict) {
+			counts["refused by the real server"]++
+		}
+		kind := difference(theirs.verdict, ours.verdict)
+		if kind == "" {
+			continue
+		}
+		if slices.ContainsFunc(listed, func(k known) bool { return k.explains(kind, theirs, ours) }) {
+			counts["known"]++
+			continue
+		}
+		counts[kind]++
+		if shown++; shown <= shownMax {
+			t.Errorf("%s %s: %s\n real: %s\n ours: %s", kind, ours.Case, ours.shown, theirs.verdict, ours.verdict)
+		}
+	}
+	t.Logf("%d cases: %v", len(records), counts)
+}
+
+func TestDifferencesAreRanked(t *testing.T) {
+	created, refused := verdict{Code: 201}, verdict{Code: 403, Message: "no"}
+	for _, c := range []struct {
+		real, ours verdict
+		kind       string
+	}{
+		{created, created, ""}, {refused, created, letsIn}, {created, refused, refuses},
+		{verdict{Code: 201, Result: `{"status.allowed":false}`}, verdict{Code: 201, Result: `{"status.allowed":true}`}, letsIn},
+		{refused, verdict{Code: 403, Message: "no", Exposed: true}, exposed},
+		{refused, verdict{Code: 422, Message: "no"}, result}, {refused, verdict{Code: 403}, wording},
+	} {
+		if kind := difference(c.real, c.ours); kind != c.kind {
+			t.Errorf("%s, %s: %q", c.real, c.ours, kind)
+		}
+	}
+}

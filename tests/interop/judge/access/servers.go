@@ -1,0 +1,119 @@
+package access
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"mainstay.dev/tests/interop/judge/servers"
+)
+
+// The user of a request without a token.
+const anonymous = "anonymous"
+
+func tokenOf(user string) string {
+	if user == "" {
+		return servers.Token
+	}
+	return "token-" + user
+}
+
+// tokenFile has the administrator and two users for each scenario. They share a group.
+func tokenFile(families ...family) string {
+	lines := tokenOf("") + ",admin,1,system:masters\n"
+	for _, f := range families {
+		for _, own := range f.scenarios {
+			lines += fmt.Sprintf("%s,%s-a,2,%[2]s-team\n%s,%[2]s-b,3,\"%[2]s-team,others\"\n", tokenOf(own.name+"-a"), own.name, tokenOf(own.name+"-b"))
+		}
+	}
+	return lines
+}
+
+// A bench has what the servers of one test share.
+type bench struct {
+	store  *servers.Server
+	hooks  hookServer
+	starts atomic.Int32
+}
+
+type server struct {
+	*servers.Server
+	*bench
+	t      testing.TB
+	isReal bool
+	// The beginning of its keys in the store.
+	prefix string
+	// The lines of the audit log, by user agent.
+	audited map[string][][]byte
+}
+
+// The flags that name files.
+const (
+	auditFlag      = "audit-policy-file"
+	encryptionFlag = "encryption-provider-config"
+)
+
+// start starts a server. `configs` has the contents of files, by their flags.
+func (b *bench) start(t testing.TB, isReal bool, tokens string, configs map[string]object, flags ...string) (*server, error) {
+	s := &server{bench: b, t: t, isReal: isReal, prefix: fmt.Sprint("/registry-", b.starts.Add(1))}
+	command := []string{os.Getenv("MAINSTAY_BIN"), "apiserver"}
+	if isReal {
+		command = []string{os.Getenv("KUBE_APISERVER"), "--enable-priority-and-fairness=false"}
+	}
+	command = append(command, "--etcd-servers="+b.store.URL, "--etcd-prefix="+s.prefix)
+	files := map[string]string{"tokens.csv": tokens}
+	for flag, content := range configs {
+		files[flag], command = text(content), append(command, "--"+flag+"="+flag)
+	}
+	if configs[auditFlag] != nil {
+		command = append(command, "--audit-log-path=audit.log")
+	}
+	var err error
+	if s.Server, err = servers.StartWith(append(command, flags...), files); err == nil {
+		t.Cleanup(s.Stop)
+	}
+	return s, err
+}
+
+// aggregate runs the real controller of aggregated roles.
+func (s *server) aggregate() error {
+	config := object{
+		"apiVersion": "v1", "kind": "Config", "current-context": "c",
+		"clusters": list{object{"name": "c", "cluster": object{"server": s.URL, "insecure-skip-tls-verify": true}}},
+		"users":    list{object{"name": "c", "user": object{"token": tokenOf("")}}},
+		"contexts": list{object{"name": "c", "context": object{"cluster": "c", "user": "c"}}},
+	}
+	if err := os.WriteFile(s.File("kubeconfig"), []byte(text(config)), 0o600); err != nil {
+		return err
+	}
+	return s.Accompany(os.Getenv("KUBE_CONTROLLER_MANAGER"), "--kubeconfig=kubeconfig", "--controllers=clusterrole-aggregation-controller",
+		"--leader-elect=false", "--secure-port=0", "--kube-api-qps=1000", "--kube-api-burst=1000")
+}
+
+// What the servers say when they refuse a file.
+var refusal = regexp.MustCompile(`audit|encryption|error while parsing file|error decoding`)
+
+// startsWith tells whether a server accepts a file, by the codes 200 and 400.
+func (b *bench) startsWith(t testing.TB, isReal bool, file startFile) verdict {
+	// The real server looks for this missing file after it has read the others, and before it does anything costly.
+	const later = "missing-admission-file"
+	var flags []string
+	if isReal {
+		flags = []string{"--admission-control-config-file=" + later}
+	}
+	s, err := b.start(t, isReal, tokenFile(), map[string]object{file.Flag: file.Content}, flags...)
+	switch {
+	case err == nil:
+		s.Stop()
+	case strings.Contains(err.Error(), later):
+	case refusal.MatchString(err.Error()):
+		return verdict{Code: http.StatusBadRequest}
+	default:
+		t.Errorf("%s: the start has failed for another reason: %v", text(file), err)
+	}
+	return verdict{Code: http.StatusOK}
+}

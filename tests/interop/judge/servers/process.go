@@ -1,0 +1,60 @@
+package servers
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// StartStore starts a member of Mainstay, on which several API servers can keep their objects.
+func StartStore(mainstay string) (*Server, error) {
+	return launch("http", nil, func(s *Server, port int) error {
+		return s.spawn(mainstay, "etcd", "--data-dir=store", "--listen-client-urls="+s.URL, "--advertise-client-urls="+s.URL, "--listen-peer-urls=http://127.0.0.1:0")
+	})
+}
+
+// StartWith runs the command of an API server with the flags that Start gives. `files` are written into
+// its directory first. If it ends before it is ready, the error contains its log.
+func StartWith(command []string, files map[string]string) (*Server, error) {
+	return launch("https", files, func(s *Server, port int) error {
+		return s.spawn(command[0], "mainstay", slices.Concat(command[1:], commonFlags, []string{fmt.Sprint("--secure-port=", port)})...)
+	})
+}
+
+func launch(scheme string, files map[string]string, spawn func(s *Server, port int) error) (*Server, error) {
+	ports, err := freePorts(1)
+	if err != nil {
+		return nil, err
+	}
+	s := Connect(fmt.Sprint(scheme, "://127.0.0.1:", ports[0]), nil)
+	if s.directory, err = os.MkdirTemp("", "judge-"); err != nil {
+		return nil, err
+	}
+	err = s.writeCredentials()
+	for name, content := range files {
+		err = errors.Join(err, os.WriteFile(s.File(name), []byte(content), 0o600))
+	}
+	if err = errors.Join(err, spawn(s, ports[0])); err == nil {
+		err = s.awaitReady()
+	}
+	if err != nil {
+		err = fmt.Errorf("%w\n%s", err, s.Log())
+		s.Stop()
+		return nil, err
+	}
+	return s, nil
+}
+
+// Accompany runs another program in the server's directory, until the server stops.
+func (s *Server) Accompany(program string, flags ...string) error {
+	return s.spawn(program, filepath.Base(program), flags...)
+}
+
+// Client trusts the server.
+func (s *Server) Client() *http.Client { return s.client }
+
+// File is the path of a file in the server's directory.
+func (s *Server) File(name string) string { return filepath.Join(s.directory, name) }
