@@ -1,7 +1,7 @@
-use serde_json::json;
+use kube_model::{patches::merge_patch, view::View};
+use serde_json::{Value, json};
 
 use super::*;
-use kube_model::{patches::merge_patch, view::View};
 
 fn standard(text: &str) -> Standard {
     let (level, version) = text.split_once(':').unwrap();
