@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"sync"
 	"testing"
 
 	"mainstay.dev/tests/interop/judge/servers"
@@ -49,9 +50,18 @@ func TestAccess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// The families mostly wait, so all run at once, however few CPUs there are.
+	var group sync.WaitGroup
+	defer group.Wait()
+	run := func(name string, test func(t *testing.T)) {
+		group.Add(1)
+		go func() {
+			defer group.Done()
+			t.Run(name, test)
+		}()
+	}
 	for _, f := range families(real.Seed, real.Size) {
-		t.Run(f.name, func(t *testing.T) {
-			t.Parallel()
+		run(f.name, func(t *testing.T) {
 			ours, err := b.start(t, false, tokenFile(f), real.configs())
 			if err != nil {
 				t.Fatal(err)
@@ -59,10 +69,7 @@ func TestAccess(t *testing.T) {
 			compare(t, real, ours.run(f))
 		})
 	}
-	t.Run("files", func(t *testing.T) {
-		t.Parallel()
-		compare(t, real, b.judgeFiles(t, false, real))
-	})
+	run("files", func(t *testing.T) { compare(t, real, b.judgeFiles(t, false, real)) })
 }
 
 func (r recording) configs() map[string]object {
