@@ -1,10 +1,12 @@
 //! The address of a webhook, from the `clientConfig` of an object.
 
-use base64::{Engine, engine::general_purpose::STANDARD};
 use http::Uri;
 use serde_json::Value;
 
-use crate::object::{at, list, number, text};
+use crate::{
+    api::{admissionregistration_v1::WebhookClientConfig, apiextensions_v1::CustomResourceDefinition},
+    view::View,
+};
 
 const PORT: u16 = 443;
 
@@ -26,10 +28,12 @@ pub struct Converter {
 impl Converter {
     /// `None` for definitions without a webhook: their versions differ only in name.
     pub fn of(definition: &Value) -> Option<Converter> {
-        let conversion =
-            at(definition, "spec.conversion").filter(|own| text(own, "strategy") == "Webhook")?;
-        let review = review(list(conversion, "webhook.conversionReviewVersions"));
-        let address = at(conversion, "webhook.clientConfig").map(Address::read)?;
+        let conversion = CustomResourceDefinition::of(definition).spec().conversion();
+        let config =
+            conversion.webhook().client_config().given().filter(|_| conversion.strategy() == "Webhook")?;
+        let address = Address::read(config.json());
+        let review =
+            conversion.webhook().conversion_review_versions().json().as_array().and_then(|own| review(own));
         Some(Converter { address, review: review.unwrap_or(REVIEWS[0]) })
     }
 }
@@ -95,20 +99,17 @@ fn clean(path: &str) -> String {
 
 impl Address {
     pub fn read(config: &Value) -> Address {
-        let authorities = STANDARD.decode(text(config, "caBundle")).unwrap_or_default();
-        match at(config, "service") {
-            Some(service) => {
-                let port = number(service, "port").and_then(|port| u16::try_from(port).ok());
-                let wanted = Wanted {
-                    namespace: text(service, "namespace").to_owned(),
-                    name: text(service, "name").to_owned(),
-                    port: port.unwrap_or(PORT),
-                    path: text(service, "path").to_owned(),
-                };
-                Address::Service(wanted, authorities)
-            }
-            None => Address::Url(text(config, "url").to_owned(), authorities),
-        }
+        let config = WebhookClientConfig::of(config);
+        let Some(service) = config.service().given() else {
+            return Address::Url(config.url().to_string(), config.ca_bundle().get());
+        };
+        let wanted = Wanted {
+            namespace: service.namespace().to_string(),
+            name: service.name().to_string(),
+            port: service.port().opt().and_then(|port| u16::try_from(port).ok()).unwrap_or(PORT),
+            path: service.path().to_string(),
+        };
+        Address::Service(wanted, config.ca_bundle().get())
     }
 
     /// The certificate authorities to trust. Empty for those of the system.
