@@ -95,14 +95,6 @@ impl Errors {
         }
     }
 
-    pub(crate) fn type_invalid(&mut self, at: impl Located, value: impl Shown, detail: impl AsRef<str>) {
-        let value = self.show(value);
-        self.push(Cause {
-            reason: "FieldValueTypeInvalid",
-            ..Cause::invalid(at.location(), &value, detail.as_ref())
-        });
-    }
-
     pub(crate) fn unsupported<'a>(&mut self, view: impl View<'a>, known: &[&str]) {
         self.unsupported_value(view.node(), view.node(), known);
     }

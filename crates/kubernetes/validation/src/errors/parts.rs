@@ -1,11 +1,11 @@
-//! The rules for parts that many kinds have: unions, lists with keys, labels, conditions and paths.
+//! The rules for parts that many kinds have: lists with keys, labels, conditions and paths.
 
 use std::collections::HashSet;
 
 use kube_model::{
     api::meta_v1::{Condition, ObjectMeta},
     names::Format,
-    view::{List, Located, Map, Node, Shown, Text, View},
+    view::{List, Map, Node, Shown, Text, View},
 };
 use serde_json::Value;
 
@@ -40,33 +40,6 @@ impl Errors {
                 self.duplicate_value(item, key);
             }
         }
-    }
-
-    /// For a struct of which one field must be set. Returns the first that is.
-    pub(crate) fn exactly_one<'a>(
-        &mut self,
-        union: impl View<'a>,
-        none: &str,
-        many: &str,
-    ) -> Option<Node<'a>> {
-        self.exactly_one_of(union.node(), union.node().members().as_slice(), none, many)
-    }
-
-    /// Like [`Errors::exactly_one`], for some fields of a struct.
-    pub(crate) fn exactly_one_of<'a>(
-        &mut self,
-        at: impl Located,
-        members: &[Node<'a>],
-        none: &str,
-        many: &str,
-    ) -> Option<Node<'a>> {
-        let mut given = members.iter().copied().filter(Node::is_set);
-        let first = given.next();
-        if first.is_none() {
-            self.required(at, none);
-        }
-        given.for_each(|member| self.forbidden(member, many));
-        first
     }
 
     pub(crate) fn labels<'a>(&mut self, labels: Map<'a, Text<'a>>) {
