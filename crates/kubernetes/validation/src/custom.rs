@@ -57,9 +57,15 @@ impl Steps for Custom {
     fn validate(&self, new: &Value, old: Option<&Value>, _: &Context<'_>, e: &mut Errors) {
         let Schema { root, validator, .. } = &*self.schema;
         // A schema has its own way to let old faults stay, and rules that compare with the old value.
-        e.firm(|e| {
-            validator.values(root, new, old, self.is_status).into_iter().for_each(|cause| e.push(cause))
-        });
+        let mut causes = validator.values(root, new, old, self.is_status);
+        if let Some(old) = old.filter(|_| !causes.is_empty()) {
+            // An earlier release has stored parts that a write removes. That does not count as a change.
+            let mut shaped = old.clone();
+            if self.schema.shape(&mut shaped, &mut Vec::new()).is_ok() && shaped != *old {
+                causes = validator.values(root, new, Some(&shaped), self.is_status);
+            }
+        }
+        e.firm(|e| causes.into_iter().for_each(|cause| e.push(cause)));
         self.scale.iter().for_each(|paths| self.scale(paths, new, e));
         let is_faulty = e.has_any(&UNREADABLE);
         e.firm(|e| validator.rules(root, new, old, is_faulty).into_iter().for_each(|cause| e.push(cause)));

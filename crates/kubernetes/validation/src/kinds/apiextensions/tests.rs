@@ -98,3 +98,16 @@ fn objects_within_custom_resources_are_validated() {
         ["a.apiVersion", "a.metadata.labels"]
     );
 }
+
+#[test]
+fn a_stored_object_within_another_may_stay_invalid_although_its_metadata_is_pruned() {
+    let field = json!({"type": "object", "x-kubernetes-embedded-resource": true, "x-kubernetes-preserve-unknown-fields": true});
+    let served = resources(&create(VERSION, PLURAL, with_field(field)).object).unwrap();
+    let object = |metadata: Value| json!({"metadata": {"name": "a"}, "a": {"metadata": metadata}});
+    let (user, options) = (kube_model::user::User::default(), crate::Options::default());
+    let cx =
+        crate::Context { now: Moment::now(), user: &user, group: "g.io", version: "v1", options: &options };
+    let (write, stored) = (crate::Write::of(&served[0], "").unwrap(), object(json!({"unknown": 1})));
+    assert!(write.validate(&object(json!({})), Some(&stored), &cx).is_empty());
+    assert!(!write.validate(&object(json!({"name": "other"})), Some(&stored), &cx).is_empty());
+}
