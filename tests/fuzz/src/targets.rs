@@ -10,6 +10,7 @@ mod encryption;
 mod grpc;
 mod http;
 mod http2;
+mod kubernetes;
 mod model;
 mod peer;
 mod raft;
@@ -52,4 +53,15 @@ pub const TARGETS: &[Target] = &[
     config::FILE,
     config::CLUSTER,
     config::DISCOVERY,
+    kubernetes::JSON,
+    kubernetes::YAML,
+    kubernetes::PROTOBUF,
+    kubernetes::CEL,
+    kubernetes::SELECTOR,
+    kubernetes::JSONPATH,
+    kubernetes::QUANTITY,
+    kubernetes::writes::PATCH,
+    kubernetes::writes::APPLY,
+    kubernetes::writes::VALIDATION,
+    kubernetes::writes::CUSTOM,
 ];

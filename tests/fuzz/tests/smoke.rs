@@ -2,6 +2,7 @@
 //! and guided by code coverage.
 
 use std::{
+    env,
     sync::atomic::{AtomicUsize, Ordering},
     thread,
 };
@@ -11,7 +12,8 @@ use fuzz::{
     mutate::{Random, mutated},
 };
 
-/// Number of mutations for each target.
+/// Number of mutations for each target, unless `FUZZ_RUNS` has another. `FUZZ_TARGET` chooses the targets whose names
+/// begin with it.
 const RUNS: u64 = 1500;
 /// Deeply nested messages need a large stack.
 const STACK_BYTES: usize = 64 << 20;
@@ -34,7 +36,7 @@ fn findings(target: &Target) -> Vec<String> {
     for seed in &seeds {
         judge(seed);
     }
-    for number in 0..RUNS {
+    for number in 0..env::var("FUZZ_RUNS").map_or(RUNS, |runs| runs.parse().unwrap()) {
         if !judge(&mutated(&seeds, &mut Random::new(number + 1), target.len_max)) {
             break;
         }
@@ -44,12 +46,15 @@ fn findings(target: &Target) -> Vec<String> {
 
 #[test]
 fn all_targets_pass() {
+    let prefix = env::var("FUZZ_TARGET").unwrap_or_default();
+    let targets: Vec<&Target> = TARGETS.iter().filter(|target| target.name.starts_with(&prefix)).collect();
+    assert!(!targets.is_empty(), "no target begins with {prefix:?}");
     let next = AtomicUsize::new(0);
     let mut found = Vec::new();
     thread::scope(|scope| {
         let work = || {
             let mut found = Vec::new();
-            while let Some(target) = TARGETS.get(next.fetch_add(1, Ordering::Relaxed)) {
+            while let Some(target) = targets.get(next.fetch_add(1, Ordering::Relaxed)) {
                 found.extend(findings(target));
             }
             found

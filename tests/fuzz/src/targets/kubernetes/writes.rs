@@ -1,0 +1,189 @@
+//! Patches, server-side apply and validation, on changed examples of all kinds.
+
+use std::task::{Context, Poll, Waker};
+
+use kube_model::{
+    catalog::{Resource, Schema},
+    clock::Moment,
+    codec,
+    fields::{FieldManager, Node, OneVersion, unreadable_owners},
+    object::{check_depth, meta, meta_mut, set_type},
+    patches::{json_patch, merge_patch, strategic_patch},
+    user::User,
+};
+use kube_validation::{Options, Write, definitions};
+use serde_json::{Value, json};
+
+use super::objects::{EXAMPLES, changed, example, of_schema, pointer, seeds, text};
+use crate::{Target, input::Input};
+
+const NOW: Moment = Moment { seconds: 1_800_000_000, nanos: 0 };
+
+/// The examples have up to 20 KiB. Definitions and policies compile regular expressions, which may take 10 MiB each.
+fn memory(_: &[u8]) -> usize {
+    64 << 20
+}
+
+pub(crate) const PATCH: Target = Target {
+    name: "kube-patch",
+    what: "JSON patches, merge patches, and strategic merge patches with their directives",
+    run: patches,
+    seeds: || seeds(4),
+    memory,
+    len_max: 256,
+};
+
+fn patches(bytes: &[u8]) {
+    let input = &mut Input(bytes);
+    let (resource, object) = example(input);
+    let Schema::BuiltIn(id) = resource.schema else { return };
+    let mut change = changed(object, input);
+    for _ in 0..input.choice(4) {
+        let path = pointer(&change, input);
+        let Some(Value::Object(map)) = change.pointer_mut(&path) else { continue };
+        let (name, value) = map
+            .iter()
+            .nth(input.choice(4))
+            .map(|(name, value)| (name.clone(), value.clone()))
+            .unwrap_or_default();
+        match input.choice(4) {
+            0 => map.insert("$patch".to_owned(), ["delete", "replace", "merge"][input.choice(3)].into()),
+            1 => map.insert("$retainKeys".to_owned(), map.keys().cloned().collect()),
+            2 => map.insert(format!("$setElementOrder/{name}"), changed(&value, input)),
+            _ => map.insert(format!("$deleteFromPrimitiveList/{name}"), value),
+        };
+    }
+    let operation = |_| {
+        let op = ["add", "remove", "replace", "move", "copy", "test"][input.choice(6)];
+        let tail = if input.flag() { format!("/{}", text(input)) } else { String::new() };
+        json!({"op": op, "path": pointer(object, input) + &tail, "from": pointer(object, input), "value": text(input)})
+    };
+    let operations: Value = (0..3).map(operation).collect();
+    let mut results = [object.clone(), object.clone(), object.clone()];
+    let _ = (strategic_patch(id, &mut results[0], &change), json_patch(&mut results[1], &operations));
+    merge_patch(&mut results[2], &change);
+    for result in results {
+        check_depth(&result).unwrap();
+        let _ = codec::shaped(resource, result, &mut Vec::new());
+    }
+}
+
+pub(crate) const APPLY: Target = Target {
+    name: "kube-apply",
+    what: "server-side apply and updates by several managers, with edited `managedFields`",
+    run: applies,
+    seeds: || seeds(4),
+    memory,
+    len_max: 256,
+};
+
+fn applies(bytes: &[u8]) {
+    let input = &mut Input(bytes);
+    let (resource, example) = example(input);
+    let (api_version, mut stored) = (resource.api_version(), None::<Value>);
+    for _ in 0..3 {
+        let manager = FieldManager {
+            name: ["one", "kubectl"][input.choice(2)],
+            api_version: &api_version,
+            kind: &resource.kind,
+            node: Node::of_schema(&resource.schema),
+            versions: &OneVersion,
+            subresource: "",
+            unowned: &["status"],
+            now: NOW,
+        };
+        let (old, action) = (stored.as_ref(), input.choice(4));
+        let sent = changed(old.filter(|_| action == 0).unwrap_or(example), input);
+        let new = match action {
+            0 => codec::shaped(resource, sent, &mut Vec::new()).ok().map(|mut new| {
+                ready(manager.update(old, &mut new));
+                new
+            }),
+            _ => ready(manager.apply(old, &sent, action > 1)).ok().inspect(|new| {
+                // The manager owns what it has just applied, unless that is nothing.
+                let again = ready(manager.apply(Some(new), &sent, false));
+                assert!(again.is_ok() || meta(new).managed_fields().is_empty(), "{again:?}");
+            }),
+        };
+        assert_eq!(new.as_ref().and_then(unreadable_owners), None);
+        stored = new.and_then(|new| codec::shaped(resource, new, &mut Vec::new()).ok()).or(stored);
+    }
+}
+
+/// The result of a future that does not wait.
+fn ready<T>(future: impl Future<Output = T>) -> T {
+    match std::pin::pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(value) => value,
+        Poll::Pending => panic!("one version needs no conversion"),
+    }
+}
+
+pub(crate) const VALIDATION: Target = Target {
+    name: "kube-validation",
+    what: "defaults, rules and warnings of every kind, in a creation and in an update of it or of a subresource",
+    run: |bytes| {
+        let input = &mut Input(bytes);
+        let (resource, object) = example(input);
+        writes(resource, object, input);
+    },
+    seeds: || seeds(1),
+    memory,
+    len_max: 256,
+};
+
+pub(crate) const CUSTOM: Target = Target {
+    name: "kube-custom",
+    what: "a definition with a changed schema, and custom resources of it",
+    run: custom,
+    seeds: || seeds(32),
+    memory,
+    len_max: 256,
+};
+
+fn custom(bytes: &[u8]) {
+    let input = &mut Input(bytes);
+    let all: Vec<_> =
+        EXAMPLES.iter().filter(|(resource, _)| resource.kind == "CustomResourceDefinition").collect();
+    let (of_definitions, definition) = all[input.choice(all.len())];
+    let Ok(mut definition) = codec::shaped(of_definitions, changed(definition, input), &mut Vec::new())
+    else {
+        return;
+    };
+    // Another server may have stored a definition that this one would refuse.
+    definition["status"] = json!({"conditions": [{"type": "Established", "status": "True"}]});
+    let resources = definitions::resources(&definition).unwrap_or_default();
+    let Some(resource) = resources.first() else { return };
+    let Schema::Custom(schema) = &resource.schema else { return };
+    let mut object = of_schema(&schema.root, input);
+    set_type(&mut object, &resource.api_version(), &resource.kind);
+    meta_mut(&mut object).name().set("a");
+    writes(resource, &object, input);
+}
+
+/// Creates an object, and updates it whether it was valid or not: an earlier release may have stored it.
+fn writes(resource: &Resource, object: &Value, input: &mut Input<'_>) {
+    let Some(old) = write(resource, "", changed(object, input), None) else { return };
+    let parts = resource
+        .subresources
+        .iter()
+        .filter(|part| part.kind == resource.kind && part.verbs.contains(&"update"));
+    let parts: Vec<&str> = parts.map(|part| part.name.as_str()).chain([""]).collect();
+    let part = parts[input.choice(parts.len())];
+    write(resource, part, changed(if input.flag() { &old } else { object }, input), Some(&old));
+}
+
+fn write(resource: &Resource, subresource: &str, object: Value, old: Option<&Value>) -> Option<Value> {
+    let (strategy, mut object) =
+        Write::of(resource, subresource).zip(codec::shaped(resource, object, &mut Vec::new()).ok())?;
+    let (user, options) = (User::default(), Options::default());
+    let (group, version) = (&resource.group, &resource.version);
+    let cx = kube_validation::Context { now: NOW, user: &user, group, version, options: &options };
+    strategy.default(&mut object);
+    strategy.prepare(&mut object, old, &cx);
+    if strategy.validate(&object, old, &cx).is_empty() {
+        strategy.warnings(&object, old, &cx);
+        strategy.canonicalize(&mut object);
+        let _ = strategy.grace_period(&object, None);
+    }
+    Some(object)
+}
