@@ -70,6 +70,11 @@ impl Versions for Owners<'_> {
         }
     }
 
+    fn own_schema(&self, api_version: &str) -> Option<Node<'_>> {
+        let Schema::Custom(schema) = &self.sent.schema else { return None };
+        schema.versions.get(api_version).map(Node::schema)
+    }
+
     fn convert<'a>(&'a self, mut object: Value, api_version: &'a str) -> Conversion<'a> {
         Box::pin(async move {
             let resource = self.resource(api_version).ok_or_else(Status::unknown_path)?;

@@ -1,6 +1,10 @@
 //! The field manager of one write.
 
-use std::{collections::BTreeMap, pin::Pin, sync::LazyLock};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    pin::Pin,
+    sync::LazyLock,
+};
 
 use serde_json::Value;
 
@@ -55,6 +59,10 @@ pub type Conversion<'a> = Pin<Box<dyn Future<Output = Result<Value>> + Send + 'a
 pub trait Versions: Sync {
     /// Looks up an `apiVersion` other than that of the request.
     fn find(&self, api_version: &str) -> Version<'_>;
+    /// The schema of a version of a custom resource, if its versions have different ones.
+    fn own_schema(&self, _api_version: &str) -> Option<Node<'_>> {
+        None
+    }
     /// Converts an object, which can be incomplete, to the request's version or to a [`Version::Other`].
     fn convert<'a>(&'a self, object: Value, api_version: &'a str) -> Conversion<'a>;
 }
@@ -102,11 +110,22 @@ impl FieldManager<'_> {
         if old.is_none() || !owners.is_empty() {
             let empty = if old.is_none() { self.empty() } else { Value::Null };
             // An update does not fail because of its owners, such as when a conversion webhook is down.
-            if self.take_changed(old.unwrap_or(&empty), new, &mut owners).await.is_err() {
+            let before = old.unwrap_or(&empty);
+            if !self.fit_all_schemas([before, new], &owners)
+                || self.take_changed(before, new, &mut owners).await.is_err()
+            {
                 owners = old.and_then(|old| owners::read(old).ok()).unwrap_or_default();
             }
         }
         owners::write(new, owners);
+    }
+
+    /// Kubernetes does not record an update whose objects have a field that the version of another owner lacks.
+    fn fit_all_schemas(&self, objects: [&Value; 2], owners: &Owners) -> bool {
+        let versions: BTreeSet<&str> = owners.values().map(|owned| owned.api_version.as_str()).collect();
+        let alike = versions.into_iter().filter(|version| self.compared_as(version) == ALIKE);
+        let mut schemas = alike.filter_map(|version| self.versions.own_schema(version));
+        schemas.all(|node| objects.iter().all(|object| check(node, object).is_ok()))
     }
 
     /// The owners that an update starts from. Clients may edit them, but not through a subresource.

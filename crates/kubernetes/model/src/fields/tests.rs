@@ -239,3 +239,35 @@ fn managers_of_different_versions_conflict_and_share() {
         assert_eq!(new["spec"]["targetCPUUtilizationPercentage"], percent);
     }
 }
+
+/// A custom resource whose other version has this schema, and no conversion webhook.
+struct Twin(Value);
+
+impl Versions for Twin {
+    fn find(&self, _: &str) -> Version<'_> {
+        Version::Same
+    }
+
+    fn own_schema(&self, _: &str) -> Option<Node<'_>> {
+        Some(Node::schema(&self.0))
+    }
+
+    fn convert<'a>(&'a self, _: Value, _: &'a str) -> Conversion<'a> {
+        panic!("the versions name their fields alike")
+    }
+}
+
+#[test]
+fn an_update_is_not_recorded_if_the_version_of_an_owner_lacks_a_field() {
+    let schema = |fields: Value| json!({"type": "object", "properties": {"spec": {"type": "object", "properties": fields}}});
+    let (versions, own) = (Twin(schema(json!({"a": {}}))), schema(json!({"a": {}, "b": {}})));
+    let mut old = pod(json!({"a": 1}));
+    FieldManager { node: Node::schema(&versions.0), api_version: "v2", ..by("one") }.create(&mut old);
+    for (field, is_recorded) in [("a", true), ("b", false)] {
+        let mut new = old.clone();
+        new["spec"][field] = 2.into();
+        let manager = FieldManager { node: Node::schema(&own), versions: &versions, ..by("two") };
+        ready(manager.update(Some(&old), &mut new));
+        assert_eq!(fields(&new, "two").is_object(), is_recorded, "{field}");
+    }
+}
