@@ -155,7 +155,9 @@ pub(super) fn patched(call: &Call<'_>, old: &Value, patch: &Patch) -> Result<Val
     }
     kind.check_kind(&object).map_err(unusable)?;
     if api_version_of(&object) != kind.api_version {
-        return Err(unusable(format!("the API version cannot be changed: it is {}", kind.api_version)));
+        let why = format!("must be {}", kind.api_version);
+        let cause = Cause::invalid("apiVersion", &api_version_of(&object).into(), &why);
+        return Err(Status::invalid(call.resource.named_kind(), &call.target.name, vec![cause]));
     }
     let mut unknown = Vec::new();
     let mut object = kind.shaped(source, object, &mut unknown).map_err(unusable)?;
