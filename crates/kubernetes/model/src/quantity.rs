@@ -26,8 +26,9 @@ pub fn written(billionths: i128, like: &str) -> String {
 }
 
 fn write(nanos: i128, style: Style) -> String {
-    // Quantities below 1024 have no binary unit.
-    let style = if style == Style::Binary && nanos.abs() < 1024 * ONE { Style::Decimal } else { style };
+    // Quantities below 1024 and fractions have no binary unit.
+    let is_decimal = nanos.abs() < 1024 * ONE || nanos % ONE != 0;
+    let style = if style == Style::Binary && is_decimal { Style::Decimal } else { style };
     match style {
         _ if nanos == 0 => "0".to_owned(),
         Style::Binary => {
@@ -129,6 +130,7 @@ mod tests {
             ("1M", "1M"),
             ("512", "512"),
             ("0.5Ki", "512"),
+            ("0.0005Gi", "536870912m"),
             ("1e3", "1e3"),
             ("12e6", "12e6"),
             ("-5", "-5"),
