@@ -44,6 +44,9 @@ pub enum Reencryption {
 pub(crate) struct Sweep {
     /// Blocks with lower numbers are old.
     data_key: u32,
+    /// The length of the file when that key came. Later pages have it from their first write, and a pass that
+    /// followed the end of a growing file would never finish.
+    end: PageId,
     is_second_pass: bool,
     next: PageId,
     /// Free pages that the next commit overwrites.
@@ -61,10 +64,11 @@ impl Db {
         let store = std::sync::Arc::clone(&self.store);
         let Some(file) = store.file.encrypted() else { return Ok(Reencryption::Done { data_key: 0 }) };
         let data_key = file.keys().current();
+        let file_end = self.file_len / store.page_size as u64;
         if self.sweep.data_key != data_key {
-            self.sweep = Sweep { data_key, ..Sweep::default() };
+            self.sweep = Sweep { data_key, end: file_end, ..Sweep::default() };
         }
-        let end = self.file_len / store.page_size as u64;
+        let end = self.sweep.end.min(file_end);
         if self.sweep.next >= end && !self.sweep.is_second_pass {
             (self.sweep.is_second_pass, self.sweep.next) = (true, 0);
         }

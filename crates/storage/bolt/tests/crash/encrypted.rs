@@ -168,6 +168,23 @@ fn a_reader_keeps_its_pages_and_delays_the_end() {
     }
 }
 
+#[test]
+fn a_rotation_ends_while_each_commit_makes_the_file_longer() {
+    let keys = encrypt();
+    let (disk, mut model) = sample(&opts());
+    let mut db = open(&disk, &opts());
+    keys.rotate(1).unwrap();
+    let is_done = (100..300).any(|n| {
+        put(&mut db, &mut model, "key", &appended_key(n), &value(n, 100_000));
+        let result = db.reencrypt_step(6).unwrap();
+        db.commit().unwrap();
+        result == bolt::Reencryption::Done { data_key: 2 }
+    });
+    assert!(is_done);
+    assert_eq!(data_keys(&disk), [2].into());
+    assert_same(&db.snapshot(), &model);
+}
+
 /// The blocks of one page can have different keys then.
 #[test]
 fn a_file_that_was_received_during_a_rotation_gets_one_key() {
