@@ -109,7 +109,7 @@ func TestRefusals(t *testing.T) {
 		"needs the key " + key.id: {other.flag(), "--replace-lost-member"},
 		"No such file":            {key.flag() + ".missing"},
 		"has no key in line 1":    {"--encryption-key-file", half},
-		"empty-flag":              {"--encryption-key-file="},
+		"key-file is empty":       {"--encryption-key-file="},
 	} {
 		refuses(t, ours(t, flags...), dir, text)
 	}

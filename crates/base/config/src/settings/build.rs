@@ -72,7 +72,7 @@ pub(crate) fn build(
     validate::flags(&values, &listeners, advertised, &initial, notices).map_err(with_log)?;
     let tls_policy = TlsPolicy::build(&values).map_err(with_log)?;
     let emulate = emulate(&values).map_err(with_log)?;
-    let encryption = Encryption::build(&values, notices).map_err(with_log)?;
+    let encryption = Encryption::build(&values).map_err(with_log)?;
     deprecated(&values, notices);
     notices.extend_from_slice(running);
 

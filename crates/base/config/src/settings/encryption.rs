@@ -3,7 +3,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use super::Problem;
-use crate::{notice::Notice, values::Values};
+use crate::values::Values;
 
 /// The flags that name a key.
 const SOURCES: [&str; 3] = ["encryption-key-file", "encryption-key-command", "encryption-kms-socket"];
@@ -27,17 +27,17 @@ pub struct Encryption {
 
 impl Encryption {
     /// `None` if no flag names a key.
-    pub(super) fn build(values: &Values, notices: &mut Vec<Notice>) -> Result<Option<Encryption>, Problem> {
+    pub(super) fn build(values: &Values) -> Result<Option<Encryption>, Problem> {
         let broken = |text: &str| Err(Problem::Flags(text.to_owned()));
         let [key_file, key_command, kms_socket] =
             SOURCES.map(|name| Some(values.text(name)).filter(|text| !text.is_empty()));
         let every = values.nanos("encryption-rotate-every");
         if key_file.is_none() && key_command.is_none() && kms_socket.is_none() {
-            // An unset variable in a script may have turned encryption off.
+            // An unset variable in a script must not turn encryption off.
             if let Some(name) = SOURCES.into_iter().find(|name| values.is_set(name)) {
-                notices.push(
-                    Notice::warn("no key is named, so data is stored in clear").with("empty-flag", name),
-                );
+                return broken(&format!(
+                    "--{name} is empty: name the key, or leave the flag out to store the data in clear"
+                ));
             }
             return match every {
                 0 => Ok(None),
