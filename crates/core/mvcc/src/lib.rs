@@ -49,6 +49,7 @@ pub use error::{Corruption, MvccError};
 pub use hash::{HashAll, HashJob, HashKv, HashPlan, HashStep, KvHash, hash_all};
 pub use history::{History, HistoryRow};
 pub use index::{At, Totals};
+pub use outbox::Released;
 pub use parts::Paused;
 pub use pins::Pin;
 pub use read::{Keys, Listing, RowRef, Walk};

@@ -19,6 +19,11 @@ pub(crate) struct PendingRow {
     pub(crate) row: Bytes,
 }
 
+/// Rows that are not needed any more. They are so many that a thread with deadlines should not free them.
+pub struct Released {
+    _rows: VecDeque<PendingRow>,
+}
+
 /// Maximum number of operations for which there is room in advance. A backend batch has usually at most 10,000.
 const ROOM_MAX: usize = 16 << 10;
 
@@ -42,7 +47,8 @@ pub(crate) struct Outbox {
 impl Outbox {
     /// Makes room for `count` more rows. Otherwise, lists of millions of rows would be copied while they grow.
     pub(crate) fn reserve(&mut self, count: usize) {
-        self.ops.reserve(count);
+        // The batch that takes the list appends operations of its own.
+        self.ops.reserve(if count > ROOM_MAX { count + ROOM_MAX } else { count });
         self.rows.reserve(count);
     }
 
@@ -106,8 +112,9 @@ impl Outbox {
         self.committed
     }
 
-    /// Drops the rows of the first `count` operations, because the snapshot now contains them.
-    pub(crate) fn commit(&mut self, count: u64) {
+    /// Drops the rows of the first `count` operations, because the snapshot now contains them. If they are very many,
+    /// they are returned instead.
+    pub(crate) fn commit(&mut self, count: u64) -> Option<Released> {
         assert!(
             self.committed <= count && count <= self.emitted,
             "{count} ops committed of {}, after {}",
@@ -115,12 +122,16 @@ impl Outbox {
             self.committed
         );
         self.committed = count;
-        while self.rows.front().is_some_and(|row| row.op < count) {
-            self.rows.pop_front();
+        let done = self.rows.partition_point(|row| row.op < count);
+        if done > ROOM_MAX && self.rows.len() - done < done {
+            let later = self.rows.split_off(done);
+            return Some(Released { _rows: std::mem::replace(&mut self.rows, later) });
         }
+        self.rows.drain(..done);
         if self.rows.is_empty() {
             self.rows.shrink_to(1024);
         }
+        None
     }
 
     /// The row at `revision`, if it is pending.
@@ -152,5 +163,38 @@ impl Outbox {
     fn emit(&mut self, bucket: &'static str, key: Bytes, value: Option<Bytes>) {
         self.ops.push(Op { bucket, key, value });
         self.emitted += 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn put_rows(outbox: &mut Outbox, main: i64, count: usize) {
+        for sub in 0..count as i64 {
+            outbox.put_row(Revision { main, sub }, false, Bytes::new(), &Bytes::from_static(b"row"));
+        }
+    }
+
+    #[test]
+    fn a_batch_can_append_to_a_long_list_without_a_copy() {
+        let mut outbox = Outbox::default();
+        outbox.reserve(2 * ROOM_MAX);
+        put_rows(&mut outbox, 2, 2 * ROOM_MAX);
+        let ops = outbox.take();
+        assert!(ops.capacity() - ops.len() >= ROOM_MAX);
+    }
+
+    #[test]
+    fn very_many_rows_are_left_to_the_caller_and_later_ones_stay() {
+        let mut outbox = Outbox::default();
+        put_rows(&mut outbox, 2, ROOM_MAX + 1);
+        let first = outbox.emitted();
+        put_rows(&mut outbox, 3, 2);
+        assert!(outbox.commit(first).is_some());
+        assert_eq!(outbox.row(Revision { main: 2, sub: 0 }), None);
+        assert!(outbox.row(Revision { main: 3, sub: 1 }).is_some());
+        assert!(outbox.commit(outbox.emitted()).is_none());
+        assert_eq!(outbox.pending(), 0);
     }
 }

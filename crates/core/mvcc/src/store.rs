@@ -16,7 +16,7 @@ use crate::{
     hash::CompactionHashes,
     index::KeyIndex,
     limits::{CACHED_KEYS_MAX, EXPECTED_KEYS_MAX},
-    outbox::Outbox,
+    outbox::{Outbox, Released},
     pins::Pins,
     restore,
     txn::WriteTxn,
@@ -143,10 +143,10 @@ impl Store {
     ///
     /// # Panics
     /// When `up_to_ops` is lower than before, or higher than the number of emitted operations.
-    pub fn committed(&mut self, up_to_ops: u64, snapshot: Snapshot) {
-        self.outbox.commit(up_to_ops);
+    pub fn committed(&mut self, up_to_ops: u64, snapshot: Snapshot) -> Option<Released> {
         self.snapshot = snapshot;
         self.lent.take();
+        self.outbox.commit(up_to_ops)
     }
 
     /// Protects the rows visible at `at` from deletion while the pin exists. `at <= 0` is the newest

@@ -65,8 +65,10 @@ impl Core {
         match done {
             BackendDone::Committed { batch, snapshot, size, secs, ops } => {
                 telemetry::metrics().disk_backend_commit_duration_seconds.observe(secs);
-                self.state.committed(batch, snapshot.clone());
-                self.state.store_mut().reuse_ops(ops);
+                match self.state.committed(batch, snapshot.clone()) {
+                    Some(rows) => self.large_reads.discard((rows, ops)),
+                    None => self.state.store_mut().reuse_ops(ops),
+                }
                 self.persist.batch_committed(snapshot, size);
                 let raft = &mut self.raft;
                 let snapped = self.persist.make_snapshots(raft, &mut self.journal, &self.local);
