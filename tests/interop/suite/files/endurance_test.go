@@ -197,11 +197,7 @@ func (e *endurance) pass(what string) {
 	defer os.RemoveAll(other)
 	e.must(what, errors.Join(CopyDir(e.dir, own), CopyDir(e.dir, other)))
 	e.noteSnapshots()
-	// A killed etcd may have renamed an incomplete segment, which is never read again.
-	broken, _ := filepath.Glob(filepath.Join(datadir.ToWALDir(other), "*.broken"))
-	for _, b := range broken {
-		e.must(what, os.Remove(b))
-	}
+	e.dropBroken(own)
 	if e.writer.Path == e.target.Path {
 		e.must(what+", as the target left it", CheckOffline(own))
 	}
@@ -215,6 +211,7 @@ func (e *endurance) pass(what string) {
 	j := newJourney(e.T, other, known)
 	j.legs = uint64(e.passed) * 2
 	j.leg(e.reader, 1000)
+	e.dropBroken(other)
 	if e.reader.Path == e.target.Path {
 		j.check()
 	}
@@ -224,6 +221,15 @@ func (e *endurance) pass(what string) {
 	}
 	e.passed++
 	e.removeLogs()
+}
+
+// dropBroken removes the copies of torn segments. A kill can tear a write, and both servers keep
+// such a copy when they next open the log. It is never read again.
+func (e *endurance) dropBroken(dir string) {
+	broken, _ := filepath.Glob(filepath.Join(datadir.ToWALDir(dir), "*.wal.broken"))
+	for _, path := range broken {
+		e.must("removing a torn segment", os.Remove(path))
+	}
 }
 
 // leave downgrades the directory itself to 3.6.
