@@ -12,11 +12,13 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -154,6 +156,34 @@ func (r *run) fill(data Data) {
 		r.check(data.Fill(r.ctx, client, writers))
 	}
 	r.t.Logf("%d keys of %d bytes written in %.1f s", data.Keys, data.ValueBytes, time.Since(begun).Seconds())
+	if ranges, asked := size(r.t, "COSTLY_RANGES", 0); asked && r.etcd == nil {
+		r.logIn(data, ranges)
+	}
+}
+
+// logIn enables authentication. All later calls are those of a user whose permission for the keys
+// is made of many ranges.
+func (r *run) logIn(data Data, ranges int) {
+	auth := r.ours.Auth
+	must := func(_ any, err error) { r.check(err) }
+	for _, name := range []string{"root", "user"} {
+		must(auth.UserAdd(r.ctx, &pb.AuthUserAddRequest{Name: name, Password: name}))
+		must(auth.RoleAdd(r.ctx, &pb.AuthRoleAddRequest{Name: name}))
+		must(auth.UserGrantRole(r.ctx, &pb.AuthUserGrantRoleRequest{User: name, Role: name}))
+	}
+	borders := [][]byte{First}
+	for n := 1; n < ranges; n++ {
+		borders = append(borders, Key(n*(data.Keys/ranges)))
+	}
+	borders = append(borders, End, []byte("marks"))
+	for n, key := range borders[:len(borders)-1] {
+		permission := &authpb.Permission{PermType: authpb.Permission_READWRITE, Key: key, RangeEnd: borders[n+1]}
+		must(auth.RoleGrantPermission(r.ctx, &pb.AuthRoleGrantPermissionRequest{Name: "user", Perm: permission}))
+	}
+	must(auth.AuthEnable(r.ctx, &pb.AuthEnableRequest{}))
+	login, err := auth.Authenticate(r.ctx, &pb.AuthenticateRequest{Name: "user", Password: "user"})
+	r.check(err)
+	r.ctx = metadata.AppendToOutgoingContext(r.ctx, rpctypes.TokenFieldNameGRPC, login.Token)
 }
 
 // send makes each request while the probes run. Each watch must receive one revision of it.

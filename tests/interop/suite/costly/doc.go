@@ -9,5 +9,6 @@
 //	COSTLY_MEMBERS    size of the cluster; 1 by default
 //	COSTLY_CAP_MIB    the highest resident memory of a member that passes; ulimit -d is twice that
 //	COSTLY_WAIT_MS    the longest wait that passes; by default waits are only printed
+//	COSTLY_RANGES     enables authentication: the caller's permission has this many ranges
 //	COSTLY_ONLY       sends only the requests whose names match this regular expression
 package costly
