@@ -1,6 +1,12 @@
 //! Replies that are encoded in pieces.
 
+use bytes::Bytes;
 use node::{Error, StreamedReply};
+use prost::{
+    Message,
+    encoding::{self, WireType},
+};
+use proto::etcdserverpb::LeaseTimeToLiveResponse;
 
 use crate::{member::RangeReply, slow};
 
@@ -30,5 +36,65 @@ impl Body for Box<StreamedReply> {
 
     fn fill(&mut self, piece: &mut Vec<u8>, full: usize) -> impl Future<Output = Result<(), Error>> {
         StreamedReply::fill(self, piece, full)
+    }
+}
+
+/// The remaining time of a lease, with its keys. To encode a million of them at once would delay other calls.
+pub(crate) struct LeaseKeys {
+    len: usize,
+    /// Encoded, but not returned yet.
+    encoded: Vec<u8>,
+    keys: std::vec::IntoIter<Bytes>,
+}
+
+impl LeaseKeys {
+    /// The number of `LeaseTimeToLiveResponse.keys`, its last field.
+    const FIELD: u32 = 5;
+
+    pub(crate) fn new(mut reply: LeaseTimeToLiveResponse) -> LeaseKeys {
+        let len = reply.encoded_len();
+        let keys = std::mem::take(&mut reply.keys).into_iter();
+        LeaseKeys { len, encoded: reply.encode_to_vec(), keys }
+    }
+}
+
+impl Body for LeaseKeys {
+    fn for_log(&self) -> slow::Reply<'_> {
+        slow::Reply { bytes: &[], len: self.len, count: 0 }
+    }
+
+    async fn fill(&mut self, piece: &mut Vec<u8>, full: usize) -> Result<(), Error> {
+        let room = full.saturating_sub(piece.len());
+        while self.encoded.len() < room
+            && let Some(key) = self.keys.next()
+        {
+            encoding::encode_key(Self::FIELD, WireType::LengthDelimited, &mut self.encoded);
+            encoding::encode_varint(key.len() as u64, &mut self.encoded);
+            self.encoded.extend_from_slice(&key);
+        }
+        piece.extend(self.encoded.drain(..room.min(self.encoded.len())));
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_keys_of_a_lease_are_the_same_in_pieces_of_any_size() {
+        let keys = (0..20).map(|n| Bytes::from(vec![n; 10 * usize::from(n)])).collect();
+        let reply = LeaseTimeToLiveResponse { id: 7, ttl: 5, granted_ttl: 9, keys, ..Default::default() };
+        let whole = reply.encode_to_vec();
+        for size in [1, 3, 100, 5000] {
+            let (mut body, mut joined) = (LeaseKeys::new(reply.clone()), Vec::new());
+            assert_eq!(body.for_log().len, whole.len());
+            for _ in 0..whole.len().div_ceil(size) {
+                let full = joined.len() + size;
+                body.fill(&mut joined, full).await.unwrap();
+                assert!(joined.len() <= full);
+            }
+            assert_eq!(joined, whole, "pieces of {size}");
+        }
     }
 }

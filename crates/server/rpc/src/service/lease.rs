@@ -8,14 +8,14 @@ use futures_util::{
 };
 use proto::etcdserverpb::LeaseKeepAliveRequest;
 
-use crate::{call::Call, member::Port};
+use crate::{body::LeaseKeys, call::Call};
 use serve::exchange::End;
-
-use super::{unary, unchecked};
 
 /// Maximum number of unanswered renewals on one stream. A client with many leases sends many requests
 /// together.
 const AT_ONCE: usize = 64;
+/// A reply with more keys is encoded while it is sent.
+const KEYS_AT_ONCE: usize = 4096;
 
 /// Sends one reply for each request, in order, until the client closes its side.
 pub(super) async fn keep_alive(call: &mut Call) -> Result<(), End> {
@@ -52,7 +52,12 @@ pub(super) async fn keep_alive(call: &mut Call) -> Result<(), End> {
 }
 
 pub(super) async fn time_to_live(call: &mut Call) -> Result<(), End> {
-    let member = call.thread.member.clone();
-    let run = async |_: &Port, caller, request| member.lease_time_to_live(caller, request).await;
-    unary(call, unchecked, run).await
+    let request = call.unary_request().await?;
+    call.admit(false)?;
+    let (member, caller) = (call.thread.member.clone(), call.take_caller());
+    let reply = call.exchange.wait(pin!(member.lease_time_to_live(caller, request))).await??;
+    if reply.keys.len() > KEYS_AT_ONCE {
+        return Box::pin(call.send_body(LeaseKeys::new(reply))).await;
+    }
+    Box::pin(call.send(&reply)).await
 }
