@@ -1,0 +1,183 @@
+//! Makes a call from the head of a request.
+
+use std::rc::Rc;
+
+use http::request::Parts;
+use serve::{
+    Deadline, Peer, ReplyBuffer,
+    exchange::{self, Exchange, GrpcReply, ReplyTarget},
+    head::NotGrpc,
+    message::{Encoding, Framed},
+};
+
+use super::{Call, cost};
+use crate::{
+    errors::{Reason, Status},
+    gateway::Documents,
+    head::{self, Head},
+    messages::Messages,
+    method::{Kind, Method},
+    metrics::ApiVersion,
+    thread::Thread,
+    trail::{Observers, Origin, Trail},
+};
+
+/// What the head of a request says, shared by all requests with the same head.
+pub(crate) enum Opening {
+    /// A service in [`crate::Config::routes`] answers.
+    Mounted,
+    /// It is not a valid call.
+    Refused(NotGrpc),
+    /// It is a call of a method, or of an unknown one.
+    Call(Settings, Result<Method, Status>),
+}
+
+/// The metadata of a call.
+pub(crate) struct Settings {
+    head: Head,
+    /// The client's API version; `None` if the header is not valid text.
+    api_version: Option<ApiVersion>,
+}
+
+impl Opening {
+    pub(crate) fn of(thread: &Thread, parts: &Parts) -> Opening {
+        let path = parts.uri.path();
+        if thread.common.routes.has_service(path) {
+            return Opening::Mounted;
+        }
+        match head::parse(parts) {
+            Ok(head) => Opening::Call(Settings::new(thread, head), Method::of_path(path)),
+            Err(refusal) => Opening::Refused(refusal),
+        }
+    }
+}
+
+impl Settings {
+    fn new(thread: &Thread, head: Head) -> Settings {
+        let version = match &head.api_version {
+            Some(value) => std::str::from_utf8(value.as_bytes()).ok(),
+            None => Some("unknown"),
+        };
+        Settings { api_version: version.map(|version| thread.shard.version(version)), head }
+    }
+}
+
+impl Call {
+    /// Creates the call for a request. Returns `None` if the request was already answered.
+    pub(crate) fn open(
+        thread: Rc<Thread>,
+        peer: &Rc<Peer>,
+        request: http2::Request<Opening>,
+    ) -> Option<Call> {
+        let http2::Request { head, timeout, body, mut reply } = request;
+        let traceparent = thread.common.tracer.as_ref().and_then(|_| head.parts.headers.get("traceparent"));
+        let traceparent = traceparent.and_then(|value| value.to_str().ok());
+        let timeout = match serve::head::timeout(&head.parts, timeout.as_ref()) {
+            Ok(timeout) => timeout,
+            Err(NotGrpc { http, status, content_type }) => {
+                exchange::refuse(&mut reply, http, &status, content_type.as_ref());
+                return None;
+            }
+        };
+        let (settings, routed) = match head.note.get_or_init(|| Opening::of(&thread, &head.parts)) {
+            Opening::Call(settings, routed) => (settings, routed),
+            Opening::Refused(NotGrpc { http, status, content_type }) => {
+                exchange::refuse(&mut reply, *http, status, content_type.as_ref());
+                return None;
+            }
+            Opening::Mounted => return None,
+        };
+        let head = &settings.head;
+        let timeout = head.timeout.or(timeout);
+        let deadline = timeout.and_then(|timeout| Deadline::after(&thread.net, timeout));
+        let encoding = head.encoding.unwrap_or(Encoding::Identity);
+        let line = GrpcReply::new(reply, head.content_type.clone());
+        let exchange = || Exchange::new(ReplyTarget::Grpc(line), encoding, deadline);
+        let early = timeout.is_some_and(|timeout| timeout.is_zero());
+        let method = match routed {
+            Ok(method) if !early => *method,
+            Ok(_) => {
+                exchange().finish(Err(Reason::ContextDeadline.into()));
+                return None;
+            }
+            Err(status) => {
+                exchange().finish(Err(status.clone().into()));
+                return None;
+            }
+        };
+        let common_name = if head.from_gateway { None } else { peer.common_name.clone() };
+        let (len_max, share) = (thread.common.message_bytes_max(), Rc::clone(&thread.net.share));
+        let patience = thread.common.limits.sender_patience;
+        let messages = || {
+            let mut framed = Framed::new(body, encoding, len_max, share, patience);
+            // A call without its request only takes memory. A stream of requests may begin with silence.
+            framed.set_due(method.kind() != Kind::BidiStream);
+            Messages::Framed(framed)
+        };
+        let origin = Origin {
+            remote: Rc::clone(&peer.remote),
+            local: &peer.local,
+            gateway: false,
+            traceparent,
+            open_requests: peer.open_requests(),
+        };
+        Some(Call::new(thread, method, settings, common_name, origin, messages, exchange))
+    }
+
+    /// A call that the JSON gateway makes for a client. Its replies are written to `replies`.
+    pub(crate) fn translated(
+        thread: &Rc<Thread>,
+        method: Method,
+        (head, common_name): (Head, Option<String>),
+        remote: &str,
+        documents: Documents,
+        replies: Rc<ReplyBuffer>,
+    ) -> Call {
+        let deadline = head.timeout.and_then(|timeout| Deadline::after(&thread.net, timeout));
+        let exchange = || Exchange::new(ReplyTarget::Local(replies), Encoding::Identity, deadline);
+        // The page that makes the call counts among those of its connection.
+        let origin =
+            Origin { remote: remote.into(), local: "", gateway: true, traceparent: None, open_requests: 1 };
+        let (settings, messages) = (Settings::new(thread, head), || Messages::Json(Box::new(documents)));
+        Call::new(Rc::clone(thread), method, &settings, common_name, origin, messages, exchange)
+    }
+
+    /// Always inline, so that the call is built where the caller needs it. Its large parts are created last, or
+    /// they would be copied several times.
+    #[inline(always)]
+    fn new(
+        thread: Rc<Thread>,
+        method: Method,
+        Settings { head, api_version }: &Settings,
+        common_name: Option<String>,
+        origin: Origin<'_>,
+        messages: impl FnOnce() -> Messages,
+        exchange: impl FnOnce() -> Exchange,
+    ) -> Call {
+        let cost = cost(head);
+        let is_known = head.token.is_some() || common_name.is_some();
+        let caller = is_known.then(|| Box::new(thread.common.caller(head.token.clone(), common_name)));
+        let observers =
+            Observers { audit: thread.common.audit.as_ref(), tracer: thread.common.tracer.as_ref() };
+        let trail = Trail::new(observers, method, caller.as_deref(), &origin);
+        let hold = thread.net.share.hold_request(cost, origin.open_requests);
+        Call {
+            method,
+            caller,
+            messages: messages(),
+            exchange: exchange(),
+            trail,
+            hold,
+            cost,
+            needs_leader: head.needs_leader,
+            api_version: *api_version,
+            gather: head.gather,
+            started: None,
+            remote: origin.remote,
+            asked: None,
+            counted_sent: false,
+            receiving: false,
+            thread,
+        }
+    }
+}

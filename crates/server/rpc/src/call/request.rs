@@ -1,0 +1,201 @@
+//! Reads and decodes the requests of a call, within the memory budget.
+
+use std::pin::pin;
+
+use bytes::Bytes;
+use prost::{Message, Name};
+use proto::{
+    EncodedPut, Malformed,
+    etcdserverpb::{PutRequest, RangeRequest},
+};
+use serve::{exchange::End, message::ReadError};
+
+use super::Call;
+use crate::{
+    errors::{Code, Status},
+    method::Method,
+    slow,
+    thread::Thread,
+    trail::Trail,
+    validate,
+};
+
+/// Longer messages may need much more memory when they are decoded, so this is estimated before.
+const WEIGHED_BYTES_MIN: usize = 512;
+/// The operations of a transaction that needs more memory than this are counted before it is decoded.
+const COUNTED_WEIGHT_MIN: usize = 4 << 20;
+
+/// A request in the form for its handler, with its message if that is to be kept for the log of slow calls.
+/// Otherwise, the handler passes the message to [`Call::keep_request`].
+type Read<Q> = (Q, Option<Bytes>);
+
+/// What a handler gets of a request.
+pub(crate) struct Form<Q> {
+    /// The name of the message type.
+    name: fn() -> String,
+    /// The memory that it needs besides the message, in bytes.
+    weigh: fn(&[u8]) -> usize,
+    read: fn(Bytes) -> Result<Read<Q>, Malformed>,
+}
+
+impl<Q: Message + Name + Default> Form<Q> {
+    /// The decoded message.
+    pub(crate) fn decoded() -> Form<Q> {
+        Form {
+            name: Q::full_name,
+            weigh: weight_of::<Q>,
+            read: |message| Ok((proto::decode(message.clone())?, Some(message))),
+        }
+    }
+}
+
+impl Form<RangeRequest> {
+    /// A range request, which is decoded faster than others.
+    pub(crate) fn range() -> Form<RangeRequest> {
+        Form { read: |message| Ok((RangeRequest::read(&message)?, Some(message))), ..Form::decoded() }
+    }
+}
+
+impl Form<EncodedPut> {
+    /// A put that goes into the log as it is.
+    pub(crate) fn encoded_put() -> Form<EncodedPut> {
+        Form {
+            name: PutRequest::full_name,
+            weigh: |_| 0,
+            read: |message| Ok((EncodedPut::new(message)?, None)),
+        }
+    }
+}
+
+impl Call {
+    /// Reads the request of a unary call. Its handler begins with this.
+    ///
+    /// # Errors
+    /// Returns why the call must end.
+    pub(crate) fn unary_request<Q: Message + Name + Default>(
+        &mut self,
+    ) -> impl Future<Output = Result<Q, End>> {
+        self.unary_request_as(Form::decoded())
+    }
+
+    /// Like [`Call::unary_request`], for a request in another form.
+    ///
+    /// # Errors
+    /// Returns why the call must end.
+    pub(crate) async fn unary_request_as<Q>(&mut self, form: Form<Q>) -> Result<Q, End> {
+        let next = match self.messages.first() {
+            Ok(None) => self.exchange.wait(pin!(self.messages.next())).await?,
+            arrived => arrived,
+        };
+        let bytes = match next {
+            Ok(Some(bytes)) => bytes,
+            Ok(None) => return Err(Status::new(Code::Unknown, "EOF").into()),
+            Err(ReadError::Truncated) => return Err(Status::new(Code::Unknown, "unexpected EOF").into()),
+            Err(ReadError::Gone) => return Err(End::Gone),
+            Err(ReadError::Refused(status)) => return Err(status.into()),
+        };
+        // The call may have to wait long, for the log or for a lock. Meanwhile, its request must not take up
+        // the flow-control window of the connection.
+        self.messages.release();
+        if let Some(trail) = &self.trail {
+            trail.asked(&(form.name)(), &bytes);
+        }
+        let weight = (form.weigh)(&bytes);
+        if weight > 0 {
+            if weight > COUNTED_WEIGHT_MIN && self.method == Method::Txn {
+                validate::encoded_txn(&bytes, self.thread.common.limits.txn_ops_max)?;
+            }
+            self.hold_bytes(weight)?;
+        }
+        self.sample(&bytes);
+        self.thread.shard.received_bytes.add(bytes.len() as u64);
+        let (request, kept) = (form.read)(bytes).map_err(Status::unary_not_protobuf)?;
+        if let Some(message) = kept {
+            self.keep_request(message);
+        }
+        self.begin();
+        Ok(request)
+    }
+
+    /// Keeps the request of a unary call until its end, for the log of slow calls.
+    pub(crate) fn keep_request(&mut self, message: Bytes) {
+        self.asked = Some(slow::Asked::new(self.method, message));
+    }
+
+    /// Begins the handler of a stream, with the checks before the first message.
+    ///
+    /// # Errors
+    /// Returns why the call must end.
+    pub(crate) fn begin_stream(&mut self) -> Result<(), End> {
+        self.begin();
+        self.admit(self.method == Method::Snapshot)?;
+        self.exchange.set_cut(self.thread.stream_cut(self.needs_leader));
+        Ok(())
+    }
+
+    /// The next message of a stream; `None` after the last one.
+    ///
+    /// # Errors
+    /// Returns why the call must end.
+    pub(crate) async fn next_request<Q: Message + Name + Default>(&mut self) -> Result<Option<Q>, End> {
+        self.receiving = true;
+        let next = self.exchange.wait(pin!(self.messages.next())).await?;
+        let request = decode_next(&self.thread, self.trail.as_deref(), self.method, next)?;
+        self.receiving = request.is_none();
+        self.messages.release();
+        Ok(request)
+    }
+
+    /// Reads the only message of a server-streaming call.
+    ///
+    /// # Errors
+    /// Returns why the call must end.
+    pub(crate) async fn stream_request<Q: Message + Name + Default>(&mut self) -> Result<Q, End> {
+        match self.next_request().await? {
+            Some(request) => Ok(request),
+            None => Err(Status::new(Code::Unknown, "EOF").into()),
+        }
+    }
+}
+
+/// Decodes a result of [`crate::messages::Messages::next`] for a stream.
+///
+/// # Errors
+/// Returns why the call must end.
+pub(crate) fn decode_next<Q: Message + Name + Default>(
+    thread: &Thread,
+    trail: Option<&Trail>,
+    method: Method,
+    next: Result<Option<Bytes>, ReadError>,
+) -> Result<Option<Q>, End> {
+    if let (Some(trail), Ok(Some(message))) = (trail, &next) {
+        trail.asked(&Q::full_name(), message);
+    }
+    let refused = match next {
+        Ok(Some(bytes)) if thread.net.share.hold(weight_of::<Q>(&bytes)).is_none() => Status::over_budget(),
+        Ok(Some(bytes)) => match decode(thread, bytes) {
+            Ok(request) => {
+                thread.shard.method(method).received.add(1);
+                return Ok(Some(request));
+            }
+            Err(why) => Status::stream_not_protobuf(why),
+        },
+        Ok(None) => return Ok(None),
+        Err(ReadError::Gone) => return Err(End::Gone),
+        Err(ReadError::Truncated) => Status::new(Code::Internal, "unexpected EOF"),
+        Err(ReadError::Refused(status)) => status,
+    };
+    thread.shard.count_receive_failure(method);
+    Err(refused.into())
+}
+
+/// The additional memory that a message needs when it is decoded. For small messages it is negligible and
+/// counts as zero.
+fn weight_of<Q: Name>(bytes: &[u8]) -> usize {
+    if bytes.len() > WEIGHED_BYTES_MIN { proto::weight(&Q::full_name(), bytes) } else { 0 }
+}
+
+fn decode<Q: Message + Name + Default>(thread: &Thread, bytes: Bytes) -> Result<Q, Malformed> {
+    thread.shard.received_bytes.add(bytes.len() as u64);
+    proto::decode(bytes)
+}
