@@ -89,7 +89,7 @@ fn next_step(
         && members.iter().flat_map(|m| &m.peer_ur_ls).all(is_secure)
     {
         return Step::Refuse(
-            "the members have certificates for each other: this one needs --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, too".into(),
+            "the members have certificates for each other: this one needs --certs-dir, or --peer-cert-file, --peer-key-file and --peer-trusted-ca-file".into(),
         );
     }
     let learners: Vec<&pb::Member> = members.iter().filter(|member| member.is_learner).collect();
@@ -147,6 +147,17 @@ pub(crate) fn join(
     }
 }
 
+/// Has the cluster forget a member whose first start has failed. A learner would keep others from joining.
+pub(crate) fn withdraw(config: &node::Config, settings: &Settings) {
+    let why =
+        match Others::new(config, settings).map_err(Trouble::Forever).and_then(|others| others.withdraw()) {
+            Ok(()) => return,
+            Err(Trouble::Now(why)) => why,
+            Err(Trouble::Forever(error)) => error.to_string(),
+        };
+    log!(Warn, "this member remains a learner: start it again, or use `mainstay member remove`", "error" => why);
+}
+
 /// Executes the next step. Returns the members when this one can start.
 fn advance(
     others: &Others,
@@ -156,6 +167,7 @@ fn advance(
     let (client, members) = others.members()?;
     match next_step(config, &members, may_replace, is_remote) {
         Step::Add => {
+            others.check_peers(&members)?;
             log!(Info, "the cluster is asked to add this member, as a learner",
                 "peer-urls" => config.advertise_peer_urls.join(","));
             others.add(&client, config)?;

@@ -1,7 +1,7 @@
 //! Requests to the other members before this one is a member itself. They are those of a normal client, so
 //! that members of etcd accept them as well.
 
-use std::{cell::Cell, time::Duration};
+use std::{cell::Cell, net::ToSocketAddrs, path::PathBuf, time::Duration};
 
 use anyhow::{Result, anyhow};
 use client::{Client, with_usual_port};
@@ -31,10 +31,14 @@ pub(crate) enum Trouble {
 
 impl From<client::Error> for Trouble {
     fn from(error: client::Error) -> Trouble {
-        let wanted = ["etcdserver: user name is empty", "etcdserver: permission denied"];
+        let wanted = [
+            "etcdserver: user name is empty",
+            "etcdserver: user name not found",
+            "etcdserver: permission denied",
+        ];
         match wanted.iter().any(|text| error.is(text)) {
             true => Trouble::Forever(anyhow!(
-                "authentication is enabled ({error}): --client-cert-file and --client-key-file must name a certificate whose common name is a user with the role root, or an operator has to remove the member and add it again"
+                "authentication is enabled ({error}): start all members with --certs-dir, or give this one --client-cert-file and --client-key-file with a certificate whose common name is a user with the role root; else an operator has to add the member"
             )),
             false => Trouble::Now(error.to_string()),
         }
@@ -56,6 +60,8 @@ pub(crate) struct Others {
     /// The peer URLs of the other members.
     peer_urls: Vec<String>,
     way: peer::Way,
+    /// The certificate that this member shows at peer URLs.
+    peer_certificate: Option<PathBuf>,
     /// The client URLs of this member.
     own_urls: Vec<String>,
     /// Its peer URLs.
@@ -86,6 +92,7 @@ impl Others {
             endpoints,
             peer_urls,
             way: peers::plan(settings).way,
+            peer_certificate: settings.peer_tls.client_cert.clone().or(settings.peer_tls.cert.clone()),
             own_urls: config.advertise_client_urls.clone(),
             own_peer_urls: config.advertise_peer_urls.clone(),
             cluster: Cell::default(),
@@ -171,6 +178,60 @@ impl Others {
         let asked = async { Client::open(&settings).await?.status(pb::StatusRequest {}).await };
         let status = self.wait(asked);
         status.is_ok_and(|status| status.header.is_some_and(|header| header.member_id == member.id))
+    }
+
+    /// Checks that a running member accepts this one at its peer URLs. Otherwise this one could not start, and
+    /// would remain as a learner that keeps others from joining.
+    pub(crate) fn check_peers(&self, members: &[pb::Member]) -> Result<(), Trouble> {
+        let started = members.iter().filter(|member| !member.name.is_empty());
+        let urls = started.flat_map(|member| member.peer_ur_ls.iter().cloned());
+        let urls: Vec<String> = urls.filter(|url| !self.own_peer_urls.contains(url)).collect();
+        let mut reasons = Vec::new();
+        for (answer, url) in peer::survey(&urls, self.way.clone(), SURVEY_PATIENCE)?.into_iter().zip(&urls) {
+            match answer {
+                Presence::Member(_) => return Ok(()),
+                Presence::Waiting => {}
+                Presence::Silent(why) => reasons.push(format!("{url}: {why}")),
+            }
+        }
+        let hint = urls.iter().find_map(|url| self.certificate_fault(url));
+        Err(Trouble::Now(format!(
+            "the cluster answers clients, but no member accepts this one at its port for members, so nothing was added ({}). {}",
+            reasons.join("; "),
+            hint.as_deref()
+                .unwrap_or("A firewall may block that port, or the members' logs say why they refuse")
+        )))
+    }
+
+    /// Why the member at `url` may refuse this one's certificate. It only closes the connection.
+    fn certificate_fault(&self, url: &str) -> Option<String> {
+        let path = self.peer_certificate.as_ref()?;
+        let names = tls::der::names(tls::certificates(path).ok()?.first()?)?;
+        let url = config::Url::parse(url).ok()?;
+        let address = (url.host(), url.port().parse().ok()?).to_socket_addrs().ok()?.next()?;
+        let source = self.way.source.or_else(|| config::source_address(address).ok())?;
+        let resolves = |host: &String| {
+            (host.as_str(), 0).to_socket_addrs().is_ok_and(|mut all| all.any(|one| one.ip() == source))
+        };
+        let is_open = names.addresses.is_empty() && names.hosts.is_empty();
+        let is_named = names.addresses.contains(&source) || names.hosts.iter().any(resolves);
+        (!is_open && !is_named).then(|| {
+            format!(
+                "This machine connects from {source}, which {} does not name: make a certificate with that address",
+                path.display()
+            )
+        })
+    }
+
+    /// Removes this member from the cluster, if it is a learner that has never started.
+    pub(crate) fn withdraw(&self) -> Result<(), Trouble> {
+        let (client, members) = self.members()?;
+        let is_own =
+            |member: &&pb::Member| member.peer_ur_ls.iter().any(|url| self.own_peer_urls.contains(url));
+        if let Some(own) = members.iter().find(is_own).filter(|own| own.is_learner && own.name.is_empty()) {
+            self.wait(client.member_remove(pb::MemberRemoveRequest { id: own.id }))?;
+        }
+        Ok(())
     }
 
     /// Asks the cluster to add a learner.

@@ -138,10 +138,10 @@ fn start(
     lost: Option<anyhow::Error>,
     stop: &StopSignal,
 ) -> Result<Option<Running>> {
-    if !settings.cluster.join.is_empty()
+    let joins = !settings.cluster.join.is_empty()
         && node::is_new(&plan.node, &*storage.disk)?
-        && !replace::is_unfinished(&plan.node)?
-    {
+        && !replace::is_unfinished(&plan.node)?;
+    if joins {
         match join::join(&plan.node, settings, |pause| stop.comes_within(pause))? {
             Some(node) => plan.node = node,
             None => return Ok(None),
@@ -149,6 +149,23 @@ fn start(
     }
     // The member itself listens there now.
     drop(held);
+    let node = plan.node.clone();
+    let started = start_as_member(plan, storage, settings, lost, stop);
+    // With a log, the next start continues.
+    if joins && started.is_err() && node::is_new(&node, &*storage.disk).is_ok_and(|is_new| is_new) {
+        join::withdraw(&node, settings);
+    }
+    started
+}
+
+/// Like [`start`], for a server that need not add itself to a cluster.
+fn start_as_member(
+    plan: Plan,
+    storage: &Storage,
+    settings: &Settings,
+    lost: Option<anyhow::Error>,
+    stop: &StopSignal,
+) -> Result<Option<Running>> {
     if settings.cluster.replace_lost_member {
         return begin_or_replace(plan, storage, settings, lost, stop);
     }
