@@ -177,6 +177,7 @@ fn listen(settings: &Settings) -> rpc::Listen {
         listeners: all,
         client_tls: tls(&settings.client_tls, settings),
         peer_tls,
+        members: settings.is_given("certs-dir").then_some(config::certs_dir::MEMBERS),
         reuse_port: listeners.reuse_port,
     }
 }

@@ -11,6 +11,7 @@
 //! crate.
 
 mod argv;
+pub mod certs_dir;
 pub mod duration;
 pub mod encoding;
 mod env;

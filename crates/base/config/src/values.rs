@@ -139,6 +139,18 @@ impl Values {
         self.given.contains_key(name)
     }
 
+    /// Sets a value, as if it had been given.
+    pub(crate) fn set(&mut self, name: &str, text: &str) -> Result<(), String> {
+        let flag = table::setting(name);
+        self.given.insert(flag.name, flag.parse(text)?);
+        Ok(())
+    }
+
+    /// Like [`Values::set`], unless the value was given.
+    pub(crate) fn set_default(&mut self, name: &str, text: &str) -> Result<(), String> {
+        if self.is_set(name) { Ok(()) } else { self.set(name, text) }
+    }
+
     /// Whether its value differs from the default.
     pub(crate) fn is_changed(&self, name: &str) -> bool {
         self.value(name) != table::setting(name).default_value()

@@ -32,11 +32,12 @@ fn rows(command: &str) -> Vec<Row> {
 }
 
 /// Flags that etcd does not have.
-const OWN: [&str; 18] = [
+const OWN: [&str; 19] = [
     "emulate-version",
     "join",
     "replace-lost-member",
     "auto-maintenance",
+    "certs-dir",
     "auth-end-revoked-watches",
     "backup-to",
     "backup-schedule",
@@ -121,6 +122,13 @@ fn defaults_are_accepted_from_everywhere() {
         };
         // An empty text is not an empty list, because it contains one empty name.
         if matches!(flag.kind, Kind::List | Kind::Set) && flag.default.is_empty() {
+            continue;
+        }
+        // An unset variable in a script must not turn protection off.
+        if ["certs-dir", "encryption-key-file", "encryption-key-command", "encryption-kms-socket"]
+            .contains(&flag.name)
+        {
+            assert!(common::refusal(&args).contains("is empty"), "{args:?}");
             continue;
         }
         let settings = settings(&args);

@@ -1,9 +1,13 @@
 //! The flags, arguments and environment of a command.
 
-use std::time::Duration;
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use client::{Client, Endpoint, Settings, Tls, endpoint_entries, with_usual_port};
 use cmdline::{Call, Flags, value_of, variable_name, words};
+use config::certs_dir::CertsDir;
 
 use crate::{
     fail::{Done, Failed},
@@ -69,10 +73,10 @@ impl Context {
     /// # Errors
     /// When flags contradict each other.
     pub(crate) fn settings(&self) -> Done<Settings> {
-        let file = |name: &str| {
+        let file = |name: &str| -> Option<PathBuf> {
             Some(self.flags.text(name)).filter(|path| !path.is_empty()).map(|path| words::to_os(path).into())
         };
-        let tls = Tls {
+        let mut tls = Tls {
             ca: file("cacert"),
             cert: file("cert"),
             key: file("key"),
@@ -82,7 +86,12 @@ impl Context {
         if tls.cert.is_some() != tls.key.is_some() {
             return Err(Failed::misused("--cert and --key must be given together"));
         }
-        let login = self.login()?;
+        let mut is_certified = false;
+        if let Some(dir) = file("certs-dir") {
+            is_certified = certify(&mut tls, &dir, self.flags.text("user"))
+                .map_err(|why| Failed::misused(format!("--certs-dir: {why}")))?;
+        }
+        let login = if is_certified && self.flags.text("password").is_empty() { None } else { self.login()? };
         let endpoints = self.endpoints()?;
         Ok(Settings {
             endpoints,
@@ -173,6 +182,23 @@ impl Context {
     pub(crate) fn bytes(&self, at: usize) -> Vec<u8> {
         words::to_bytes(self.arg(at))
     }
+}
+
+/// Takes the files that `tls` lacks from a directory of certificates. Returns whether the certificate is that of
+/// `user`, who then needs no password.
+///
+/// # Errors
+/// When the directory is unreadable, or it is not clear which certificate to use.
+pub(crate) fn certify(tls: &mut Tls, dir: &Path, user: &str) -> Result<bool, String> {
+    let dir = CertsDir::open(dir)?;
+    tls.ca.get_or_insert_with(|| dir.authority());
+    if tls.cert.is_some() {
+        return Ok(false);
+    }
+    let named = dir.named(user);
+    let identity = named.map_or_else(|| dir.for_command(), Ok)?;
+    (tls.cert, tls.key) = (Some(identity.certificate.clone()), Some(identity.key.clone()));
+    Ok(named.is_some())
 }
 
 #[cfg(test)]

@@ -51,6 +51,23 @@ pub fn usual_flags() -> Vec<(String, String)> {
     let value = |name: &str| value_of(&variables, &variable_name("MAINSTAY", name)).map(str::to_owned);
     let mut flags: Vec<_> =
         SHARED.iter().filter_map(|name| Some(((*name).to_owned(), value(name)?))).collect();
+    if let Some((_, endpoints)) = flags.iter_mut().find(|(name, _)| name == "endpoints") {
+        // Our commands accept a host without a port, and etcdctl does not.
+        let entries = client::endpoint_entries(std::slice::from_ref(endpoints));
+        *endpoints = entries.iter().map(|entry| client::with_usual_port(entry)).collect::<Vec<_>>().join(",");
+    }
+    if let Some(dir) = value("certs-dir") {
+        let mut tls = client::Tls::default();
+        match context::certify(&mut tls, dir.as_ref(), &value("user").unwrap_or_default()) {
+            Ok(true) if value("password").is_none() => flags.retain(|(name, _)| name != "user"),
+            Ok(_) => {}
+            Err(why) => output::tell(&format!("Warning: MAINSTAY_CERTS_DIR: {why}\n")),
+        }
+        for (name, path) in [("cacert", tls.ca), ("cert", tls.cert), ("key", tls.key)] {
+            let path = path.filter(|_| value(name).is_none());
+            flags.extend(path.map(|path| (name.to_owned(), path.display().to_string())));
+        }
+    }
     flags.extend(value("timeout").map(|value| ("command-timeout".to_owned(), value)));
     flags
 }

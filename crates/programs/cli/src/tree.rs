@@ -136,6 +136,7 @@ const GLOBAL: &[Flag] = &[
         "127.0.0.1:2379",
         "addresses of members, HOST:PORT or URLs, with commas between them",
     ),
+    Flag::text("certs-dir", "directory with ca.crt, and the certificate of root, of --user, or the only one"),
     Flag::text("cacert", "file with the certificates of trusted authorities"),
     Flag::text("cert", "file with the client certificate"),
     Flag::text("key", "file with the key of the client certificate"),

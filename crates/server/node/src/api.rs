@@ -38,6 +38,8 @@ pub struct Caller {
     /// Common name of the verified client certificate, when client certificates are required. For work that
     /// continues in a user's name after the call, the user of a token that was valid during the call.
     pub common_name: Option<String>,
+    /// Whether the certificate is that of a member, which has the permissions of root. A token takes precedence.
+    pub is_member: bool,
     /// `host:port` of the client. Only set on watch streams, for logs.
     pub remote: Option<String>,
     /// The member itself, for example for health checks: passes every permission check.

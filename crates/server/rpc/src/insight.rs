@@ -89,7 +89,8 @@ pub(crate) async fn answer(
     let mut parts = Request::new(()).into_parts().0;
     (parts.uri, parts.headers) = (request.uri().clone(), request.headers().clone());
     let token = gateway::token_of(&parts.headers);
-    let caller = thread.common.caller(token, peer.common_name.clone());
+    let caller =
+        node::Caller { is_member: peer.is_member, ..thread.common.caller(token, peer.common_name.clone()) };
     if path == insight.guarded {
         // Without an error the route of the page answers.
         return check_sees_keys(thread, caller).await.err().map(refused);

@@ -38,6 +38,8 @@ pub(crate) enum HandshakeError {
     Tls(io::Error),
     #[error("tls: client certificate authentication failed")]
     Name,
+    #[error("tls: the certificate is not that of a member: it lacks the organization {0}")]
+    NoMember(&'static str),
     #[error("{0}")]
     Origin(#[from] OriginError),
 }
@@ -55,6 +57,8 @@ pub(crate) struct Identity {
     pub(crate) common_name: Option<String>,
     /// The names in the verified certificate.
     pub(crate) certificate: Option<der::Names>,
+    /// Whether the verified certificate is marked as that of a member.
+    pub(crate) is_member: bool,
     /// A certificate that has not been verified yet.
     pub(crate) credential: Option<Credential>,
 }
@@ -63,6 +67,8 @@ pub(crate) struct Identity {
 pub(crate) struct Acceptor {
     side: TlsSide,
     tls: ServerTls,
+    /// See [`crate::Listen::members`].
+    members: Option<&'static str>,
     current: Mutex<Current>,
 }
 
@@ -86,8 +92,14 @@ impl Acceptor {
         Ok(Acceptor {
             side,
             tls,
+            members: None,
             current: Mutex::new(Current { config, verifier, error: None, seen, retry: None }),
         })
+    }
+
+    /// See [`crate::Listen::members`].
+    pub(crate) fn with_members(self, members: Option<&'static str>) -> Acceptor {
+        Acceptor { members, ..self }
     }
 
     /// The configuration for the next handshake, and the error if changed files are invalid.
@@ -149,6 +161,13 @@ impl Acceptor {
             } else {
                 identity.common_name = self.tls.client_cert_auth.then(|| der::common_name(leaf)).flatten();
                 identity.certificate = der::names(leaf);
+            }
+        }
+        if let Some(members) = self.members {
+            let mut organizations = identity.certificate.iter().flat_map(|names| &names.organizations);
+            identity.is_member = organizations.any(|organization| organization == members);
+            if self.side == TlsSide::Peer && !identity.is_member {
+                return Err(HandshakeError::NoMember(members));
             }
         }
         Ok((stream, identity))

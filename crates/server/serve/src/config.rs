@@ -13,6 +13,9 @@ pub struct Listen {
     pub client_tls: Option<ServerTls>,
     /// Required if a listener for other members is secure.
     pub peer_tls: Option<ServerTls>,
+    /// The organization that marks the certificates of members. If there is one, other certificates are refused
+    /// at the listeners for members.
+    pub members: Option<&'static str>,
     /// `SO_REUSEPORT` on TCP listeners (`--socket-reuse-port`).
     pub reuse_port: bool,
 }

@@ -73,9 +73,17 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, incoming: Inco
         // Members always read, so a connection whose data stays unacknowledged is dead.
         socket.demand_acknowledgement(thread.common.keepalive);
     }
-    let Identity { common_name, certificate, credential } = identity;
-    let peer =
-        Rc::new(Peer { common_name, certificate, credential, secure, traffic, remote: remote.into(), local });
+    let Identity { common_name, certificate, is_member, credential } = identity;
+    let peer = Rc::new(Peer {
+        common_name,
+        certificate,
+        is_member,
+        credential,
+        secure,
+        traffic,
+        remote: remote.into(),
+        local,
+    });
     let Some(Some((stream, is_http2))) = until_stop(&thread, sniff(socket, FIRST_BYTES_TIMEOUT)).await else {
         return;
     };

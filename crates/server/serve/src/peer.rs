@@ -12,6 +12,8 @@ pub struct Peer {
     pub common_name: Option<String>,
     /// The names in the client's verified certificate; `None` without one.
     pub certificate: Option<tls::der::Names>,
+    /// Whether that certificate is marked as that of a member ([`crate::Listen::members`]).
+    pub is_member: bool,
     /// The client's certificate if certificates are optional ([`crate::Tls::cert_optional`]). The handshake has not
     /// verified it, and the two fields above are `None`.
     pub credential: Option<Credential>,

@@ -98,7 +98,7 @@ fn acceptor(listen: &Listen, of: TlsSide) -> Result<Option<Arc<Acceptor>>, OpenE
         return Ok(None);
     };
     let acceptor = Acceptor::new(tls.clone(), of).map_err(|error| OpenError::Tls { side: of, error })?;
-    Ok(Some(Arc::new(acceptor)))
+    Ok(Some(Arc::new(acceptor.with_members(listen.members))))
 }
 
 fn side(listener: &Listener) -> TlsSide {

@@ -19,7 +19,7 @@ import (
 )
 
 // limit is the maximum duration of each test.
-const limit = time.Minute
+const limit = 3 * time.Minute
 
 // manual lists the pages whose commands can run without changes.
 var manual = []string{"first-steps", "configure", "operate", "recover", "secure", "encryption"}

@@ -8,7 +8,7 @@ use super::{
     compaction, log, validate,
 };
 use crate::{
-    duration,
+    certs_dir, duration,
     golang::quote,
     notice::Notice,
     url::{self, Url},
@@ -57,13 +57,14 @@ impl From<Problem> for Failure {
 /// # Errors
 /// Returns the first violated rule.
 pub(crate) fn build(
-    values: Values,
+    mut values: Values,
     context: &Context<'_>,
     running: &[Notice],
     notices: &mut Vec<Notice>,
 ) -> Result<Settings, Failure> {
     let log = log::build(&values)?;
     let with_log = |problem| Failure { problem, log: Some(log.clone()) };
+    certs_dir::expand(&mut values).map_err(|why| with_log(Problem::Flags(format!("--certs-dir: {why}"))))?;
     let listeners = listeners(&values);
     let raft = raft(&values, context.from_file, notices);
     let advertise = advertise(&values, context.from_file);
@@ -241,7 +242,7 @@ fn cluster(
             Err(error) => notices.push(Notice::info("failed to detect default host").with("error", error)),
         }
     }
-    if member.name != "default" && initial == INITIAL_CLUSTER {
+    if (member.name != "default" || values.is_set("certs-dir")) && initial == INITIAL_CLUSTER {
         let name = if member.name.is_empty() { "default" } else { &member.name };
         let pairs: Vec<_> = advertise_peer.iter().map(|url| format!("{name}={url}")).collect();
         initial = pairs.join(",");

@@ -4,6 +4,12 @@ use crate::flag::{Flag, Kind};
 
 /// Flags of TLS and origins.
 pub(super) const SECURITY: &[Flag] = &[
+    Flag::new(
+        "certs-dir",
+        Kind::Text,
+        "",
+        "Directory with ca.crt and this member's certificate and key from `mainstay cert member`. Clients and members then need certificates, and the member takes its name and address from its own. Not available in etcd.",
+    ),
     Flag::new("cert-file", Kind::Text, "", "Server certificate for clients (PEM).")
         .at("client-transport-security.cert-file"),
     Flag::new("key-file", Kind::Text, "", "Its key (PEM).").at("client-transport-security.key-file"),

@@ -10,13 +10,14 @@ use std::{
 };
 
 use cmdline::words;
+use config::certs_dir::{AUTHORITY, LOCAL_HOSTS};
 use proto::etcdserverpb as pb;
 use serde_json::json;
 
 use self::{
     authority::{Authority, Subject, own},
     facts::Facts,
-    folder::{AUTHORITY, Folder, Pair},
+    folder::{Folder, Pair},
 };
 use crate::{
     context::Context,
@@ -28,13 +29,12 @@ use crate::{
 pub(super) const DAY: i64 = 86_400;
 /// A thousand years.
 const DAYS_MAX: i64 = 365_250;
-/// Hosts at which clients on the same machine reach a member.
-const LOCAL: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 /// The error of a cluster for a user that exists.
 const USER_EXISTS: &str = "etcdserver: user name already exists";
 
 fn folder(context: &Context) -> Folder {
-    Folder::new(words::to_os(context.flags.text("dir")).into())
+    let is_shared = !context.flags.changed("dir") && !context.flags.text("certs-dir").is_empty();
+    Folder::new(words::to_os(context.flags.text(if is_shared { "certs-dir" } else { "dir" })).into())
 }
 
 /// Seconds since 1970.
@@ -111,13 +111,15 @@ fn issue(context: &Context, name: &str, subject: &Subject) -> Done<(Folder, Pair
 pub(crate) async fn member(context: Context) -> Done {
     let name = context.arg(0).to_owned();
     let mut hosts = if context.args.len() > 1 { context.args[1..].to_vec() } else { vec![name.clone()] };
-    hosts
-        .extend(LOCAL.iter().map(|host| (*host).to_owned()).filter(|host| !context.args[1..].contains(host)));
+    hosts.extend(
+        LOCAL_HOSTS.iter().map(|host| (*host).to_owned()).filter(|host| !context.args[1..].contains(host)),
+    );
     let (folder, pair, facts) = issue(&context, &name, &Subject { name: name.clone(), hosts })?;
     let (ca, cert, key) = (folder.certificate_of(AUTHORITY), pair.certificate.display(), pair.key.display());
     let ca = ca.display();
     let next = format!(
-        "start the member with\n  --cert-file {cert} --key-file {key} --trusted-ca-file {ca} --client-cert-auth \\\n  \
+        "start the member with\n  --certs-dir {folder} --name {name}\nor with\n  \
+         --cert-file {cert} --key-file {key} --trusted-ca-file {ca} --client-cert-auth \\\n  \
          --peer-cert-file {cert} --peer-key-file {key} --peer-trusted-ca-file {ca} --peer-client-cert-auth\n\
          and https:// in its URLs\n"
     );
@@ -140,7 +142,7 @@ pub(crate) async fn user(context: Context) -> Done {
     }
     let ca = folder.certificate_of(AUTHORITY);
     let next = format!(
-        "use it with\n  mainstay --cacert {} --cert {} --key {} status\n",
+        "use it with\n  mainstay --cacert {} --cert {} --key {} status\nor with\n  --certs-dir {folder} --user {name}\n",
         ca.display(),
         pair.certificate.display(),
         pair.key.display()

@@ -89,6 +89,7 @@ impl Identities {
         }
         let Some(token) = &caller.token else {
             return match &caller.common_name {
+                _ if caller.is_member => known(auth::ROOT),
                 Some(name) => known(name),
                 None => Ok(Identity::Known(Subject::default())),
             };

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use http::request::Parts;
+use node::Caller;
 use serve::{
     Deadline, Peer, ReplyBuffer,
     exchange::{self, Exchange, GrpcReply, ReplyTarget},
@@ -121,7 +122,8 @@ impl Call {
             traceparent,
             open_requests: peer.open_requests(),
         };
-        Some(Call::new(thread, method, settings, common_name, origin, messages, exchange))
+        let is_member = peer.is_member && !head.from_gateway;
+        Some(Call::new(thread, method, settings, (common_name, is_member), origin, messages, exchange))
     }
 
     /// A call that the JSON gateway makes for a client. Its replies are written to `replies`.
@@ -139,7 +141,7 @@ impl Call {
         let origin =
             Origin { remote: remote.into(), local: "", gateway: true, traceparent: None, open_requests: 1 };
         let (settings, messages) = (Settings::new(thread, head), || Messages::Json(Box::new(documents)));
-        Call::new(Rc::clone(thread), method, &settings, common_name, origin, messages, exchange)
+        Call::new(Rc::clone(thread), method, &settings, (common_name, false), origin, messages, exchange)
     }
 
     /// Always inline, so that the call is built where the caller needs it. Its large parts are created last, or
@@ -149,14 +151,15 @@ impl Call {
         thread: Rc<Thread>,
         method: Method,
         Settings { head, api_version }: &Settings,
-        common_name: Option<String>,
+        (common_name, is_member): (Option<String>, bool),
         origin: Origin<'_>,
         messages: impl FnOnce() -> Messages,
         exchange: impl FnOnce() -> Exchange,
     ) -> Call {
         let cost = cost(head);
-        let is_known = head.token.is_some() || common_name.is_some();
-        let caller = is_known.then(|| Box::new(thread.common.caller(head.token.clone(), common_name)));
+        let is_known = head.token.is_some() || common_name.is_some() || is_member;
+        let caller = is_known
+            .then(|| Box::new(Caller { is_member, ..thread.common.caller(head.token.clone(), common_name) }));
         let observers =
             Observers { audit: thread.common.audit.as_ref(), tracer: thread.common.tracer.as_ref() };
         let trail = Trail::new(observers, method, caller.as_deref(), &origin);

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use config::certs_dir::{AUTHORITY, MEMBERS};
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, CustomExtension, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, SerialNumber,
@@ -12,7 +13,7 @@ use tls::der::{ALTERNATIVE_NAMES, EXTENDED_KEY_USAGE, extension};
 
 use super::{
     facts::{issuer_bytes, key_id, subject, subject_bytes},
-    folder::{AUTHORITY, Folder},
+    folder::Folder,
 };
 use crate::fail::{Done, Failed};
 
@@ -143,6 +144,9 @@ impl Authority {
     /// When a host is invalid, or the authority has ended.
     pub(super) fn sign(&self, subject: &Subject, key: &KeyPair, ends: i64) -> Done<Certificate> {
         let mut name = DistinguishedName::new();
+        if !subject.hosts.is_empty() {
+            name.push(DnType::OrganizationName, MEMBERS);
+        }
         name.push(DnType::CommonName, subject.name.as_str());
         self.sign_as(name, &subject.hosts, key, ends, None)
     }
@@ -224,10 +228,12 @@ mod tests {
         let signed = authority.sign(&member, &new_key().unwrap(), 5_000_000_000).unwrap();
         let facts = Facts::of(signed.der()).unwrap();
         assert_eq!((facts.kind(), facts.hosts(), facts.ends), ("member", hosts, 4_000_000_000));
+        assert_eq!(facts.names.organizations, [MEMBERS]);
         let user = Subject { name: "ann".into(), hosts: Vec::new() };
         let signed = authority.sign(&user, &new_key().unwrap(), 3_900_000_000).unwrap();
         let facts = Facts::of(signed.der()).unwrap();
         assert_eq!((facts.kind(), facts.names.common_name.as_deref()), ("user", Some("ann")));
+        assert!(facts.names.organizations.is_empty());
         let id = key_id(certificate.der()).unwrap();
         assert!(id.len() == 20 && signed.der().windows(20).any(|part| part == id), "it names the key");
         assert_eq!(key_id(authority.renewed(4_100_000_000).unwrap().der()), Some(id));

@@ -14,8 +14,6 @@ use rcgen::KeyPair;
 use super::facts::Facts;
 use crate::fail::{Done, Failed};
 
-/// The name of the authority.
-pub(super) const AUTHORITY: &str = "ca";
 /// The mode of keys, which only their owner may read.
 const SECRET: u32 = 0o600;
 /// The mode of certificates, which are public.

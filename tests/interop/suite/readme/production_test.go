@@ -1,0 +1,111 @@
+package readme
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+
+	"mainstay.dev/tests/interop/suite/harness"
+)
+
+// machines stands in for three machines: each has a network namespace and a directory. ssh and scp reach
+// them, and systemctl starts the program with the variables of the unit's file.
+const machines = `
+mount -t tmpfs none /run
+ip link add name switch type bridge
+ip address add 10.0.0.254/24 dev switch
+ip link set switch up
+for n in 1 2 3 4; do
+  mkdir -p 10.0.0.$n/etc/default 10.0.0.$n/var/lib/mainstay
+  ip netns add 10.0.0.$n
+  ip link add cable$n type veth peer name eth0 netns 10.0.0.$n
+  ip link set cable$n master switch up
+  ip -n 10.0.0.$n address add 10.0.0.$n/24 dev eth0
+  ip -n 10.0.0.$n link set eth0 up
+  ip -n 10.0.0.$n link set lo up
+done
+ssh() (host=${1#root@}; shift; cd $host; env -u MAINSTAY_CERTS_DIR -u MAINSTAY_ENDPOINTS nsenter --net=/run/netns/$host bash -ec "$*")
+scp() { local to=${*: -1}; to=${to#root@}; cp "${@:1:$#-1}" "${to%%:*}/${to#*:}"; }
+chown() { :; }
+systemctl() {
+  [ $1 != enable ] || return 0
+  if [ -f pid ]; then
+    kill $(cat pid)
+    while grep -qs '^State:[^Z]*$' /proc/$(cat pid)/status; do sleep 0.05; done
+    rm pid
+  fi
+  [ $1 = restart ] || return 0
+  (set -a; . etc/default/mainstay; exec mainstay server $MAINSTAY_ARGS >> log 2>&1 < /dev/null) &
+  echo $! > pid
+}
+export -f chown systemctl
+trap 'tail -n 15 */log' EXIT
+`
+
+// refusals follows the page. The fourth machine tries to join with certificates that must not do.
+const refusals = `
+refused() { local text=$1; shift; if "$@" > refusal 2>&1; then exit 1; fi; grep -q -- "$text" refusal || { cat refusal; exit 1; }; }
+test "$(mainstay get shop/open --endpoints 10.0.0.3)" = yes
+until [ "$(mainstay member list | grep -c voter)" = 3 ]; do sleep 0.2; done
+test -z "$(grep -rl shop/open 10.0.0.?/var "$backups")"
+refused 'permission denied' mainstay --user shop put other no
+refused 'permission denied' mainstay --user shop member remove db2 --yes
+
+# A member's certificate is root's equal, and only it opens the port for members.
+ssh root@10.0.0.2 mainstay --certs-dir etc/mainstay/certs put other yes
+peers() { curl -sS --noproxy '*' --cacert certs/ca.crt --cert certs/$1.crt --key certs/$1.key https://10.0.0.1:2380/members; }
+refused curl peers root
+until grep -q 'not that of a member' 10.0.0.1/log; do sleep 0.1; done
+mainstay cert member here 10.0.0.254
+peers here | grep -q db3
+
+mkdir 10.0.0.4/certs
+cp certs/ca.crt certs/shop.{crt,key} 10.0.0.4/certs
+joins='mainstay server --certs-dir certs --join 10.0.0.1'
+refused 'has no NAME.crt' ssh root@10.0.0.4 $joins
+refused 'not marked as that of a member' ssh root@10.0.0.4 $joins --name shop
+refused 'is empty' ssh root@10.0.0.4 mainstay server --certs-dir=
+mainstay cert member db4 10.0.0.44
+cp certs/db4.{crt,key} 10.0.0.4/certs
+refused 'this machine has no such address' ssh root@10.0.0.4 $joins
+refused 'without a certificate' ssh root@10.0.0.4 $joins --listen-client-urls http://0.0.0.0:2379
+
+ssh root@10.0.0.4 "exec $joins --initial-advertise-peer-urls https://10.0.0.4:2380 --advertise-client-urls https://10.0.0.4:2379 2> log" &
+until grep -qs 'connects from 10.0.0.4, which certs/db4.crt does not name' 10.0.0.4/log; do sleep 0.1; done
+test "$(mainstay member list -o name | wc -l)" = 3
+
+# A start that fails leaves no learner.
+mainstay cert member db5 10.0.0.4
+cp certs/db5.{crt,key} 10.0.0.4/certs
+refused 'annot assign requested address' ssh root@10.0.0.4 $joins --name db5 --listen-peer-urls https://10.0.0.45:2380
+test "$(mainstay member list -o name | wc -l)" = 3
+`
+
+// TestProduction runs the commands of the page for production, and then what must be refused.
+func TestProduction(t *testing.T) {
+	t.Parallel()
+	target := harness.MustTarget(t)
+	if !harness.Inside(t) {
+		return
+	}
+	// The page's addresses must not reach any real machine.
+	if routes, err := exec.Command("ip", "route", "show").CombinedOutput(); err != nil || len(routes) > 0 {
+		t.Fatalf("this is not a network namespace of its own: %v %s", err, routes)
+	}
+	backups := t.TempDir()
+	paths := strings.NewReplacer("/etc/", "etc/", "/var/lib/", "var/lib/", "/mnt/backups", backups)
+	commands := paths.Replace(strings.Join(blocks(page(t, "production")), ""))
+	script := "set -eu\nbackups=" + backups + machines + "set -x\n" + commands + refusals + "kill -9 0\n"
+	shell := command(t, target, t.TempDir(), script)
+	out, err := os.ReadFile(run(t, shell))
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The last command kills the members, and the shell with them.
+	if status, ok := shell.ProcessState.Sys().(syscall.WaitStatus); !ok || status.Signal() != syscall.SIGKILL {
+		_ = syscall.Kill(-shell.Process.Pid, syscall.SIGKILL)
+		t.Fatalf("%v\n%s", shell.ProcessState, out)
+	}
+}
