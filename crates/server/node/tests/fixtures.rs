@@ -27,11 +27,9 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
+#[ignore = "needs directories that etcd has written: .ci/long fixtures"]
 fn directories_of_etcd_give_equal_hashes() {
-    let Some(folder) = env::var_os("MAINSTAY_FIXTURES") else {
-        println!("skipped: MAINSTAY_FIXTURES is not set");
-        return;
-    };
+    let folder = env::var_os("MAINSTAY_FIXTURES").expect("MAINSTAY_FIXTURES is set");
     let mut seen = 0;
     for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();

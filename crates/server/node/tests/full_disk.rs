@@ -629,11 +629,9 @@ fn the_power_fails_while_the_disk_is_full() {
 
 /// The same on a real file system, with real blocks, delayed allocation and holes.
 #[test]
+#[ignore = "needs a small file system: .ci/long full-disk"]
 fn a_real_file_system_can_be_filled() {
-    let Some(folder) = env::var_os("MAINSTAY_SMALL_DISK") else {
-        println!("skipped: MAINSTAY_SMALL_DISK is not set");
-        return;
-    };
+    let folder = env::var_os("MAINSTAY_SMALL_DISK").expect("MAINSTAY_SMALL_DISK is set");
     let dir = tempfile::tempdir_in(&folder).unwrap();
     let (data, hog): (PathBuf, PathBuf) = (dir.path().join("data"), dir.path().join("hog"));
     let free = RealDisk.free_bytes(dir.path()).unwrap();

@@ -3,7 +3,7 @@
 //! `MAINSTAY_FIXTURES` names a folder. For each data directory `NAME`, it contains a description `NAME.json`
 //! (revision, `compact_revision`, number of `keys`, `hashes` at several revisions) and `NAME.keys.tsv`
 //! (hexadecimal key, create, mod, version, lease, length of the value), both obtained from etcd running on a
-//! copy. The test is skipped without the variable.
+//! copy.
 
 use std::{fs, path::Path};
 
@@ -15,11 +15,9 @@ use super::harness::{Harness, open_db};
 use crate::{KeyValue, Keys};
 
 #[test]
+#[ignore = "needs directories that etcd has written: .ci/long fixtures"]
 fn databases_of_etcd_read_and_hash_the_same() {
-    let Ok(folder) = std::env::var("MAINSTAY_FIXTURES") else {
-        println!("skipped: MAINSTAY_FIXTURES is not set");
-        return;
-    };
+    let folder = std::env::var("MAINSTAY_FIXTURES").expect("MAINSTAY_FIXTURES is set");
     let folder = Path::new(&folder);
     let mut names: Vec<String> = fs::read_dir(folder)
         .unwrap()

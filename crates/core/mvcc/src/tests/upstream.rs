@@ -22,6 +22,7 @@ use crate::KvHash;
 #[test]
 fn etcd_hashes_our_databases_the_same() {
     let Ok(etcdutl) = std::env::var("MAINSTAY_ETCDUTL") else {
+        assert!(std::env::var_os("CI").is_none(), "MAINSTAY_ETCDUTL is not set");
         println!("skipped: MAINSTAY_ETCDUTL is not set");
         return;
     };
