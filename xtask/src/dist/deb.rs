@@ -46,7 +46,11 @@ pub(crate) fn etcd(release: &Release) -> Result<Vec<u8>> {
         data.insert(format!("usr/bin/{name}"), Entry::Link("mainstay".into()));
         data.insert(format!("usr/share/man/man1/{name}.1.gz"), Entry::Link(format!("{}.gz", page_of(name))));
     }
-    let files = [("etcd.service", "usr/lib/systemd/system/etcd.service"), ("default", "etc/default/etcd")];
+    let files = [
+        ("etcd.service", "usr/lib/systemd/system/etcd.service"),
+        ("etcd.service", "usr/share/mainstay-etcd/etcd.service"),
+        ("default", "etc/default/etcd"),
+    ];
     package(release, "mainstay-etcd", "all", data, &files)
 }
 

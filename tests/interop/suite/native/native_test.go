@@ -89,6 +89,7 @@ func TestCommands(t *testing.T) {
 		{args: "health", stdout: []string{"healthy"}},
 		{args: "status", stdout: []string{"healthy · 1/1 members · can lose 0", "leader"}},
 		{args: "member list", stdout: []string{"voter"}},
+		{args: "member remove nobody --if-exists", code: 0, stderr: []string{"none was removed"}},
 		{args: "member remove nobody", code: 1, stderr: []string{"there is no member"}},
 		{args: "doctor -o json", stdout: []string{"there is one voting member"}},
 		{args: "bench put --requests 200 -o json", stdout: []string{`"requests": 200`}},

@@ -1,5 +1,7 @@
 //! `member`: manages the members of a cluster.
 
+use std::net::IpAddr;
+
 use client::Client;
 use proto::etcdserverpb as pb;
 use serde_json::json;
@@ -49,13 +51,30 @@ fn row(member: &pb::Member) -> Row {
 
 /// Finds a member by its hexadecimal id or its name.
 async fn find(client: &Client, word: &str) -> Done<pb::Member> {
-    let members = all(client).await?;
+    called(&all(client).await?, word)?.ok_or_else(|| no_member(word))
+}
+
+fn no_member(word: &str) -> Failed {
+    Failed::new(format!("there is no member {word:?}")).next("mainstay member list")
+}
+
+/// The member with this id or name. One that has not started has no name yet, and goes by that of its host.
+fn called(members: &[pb::Member], word: &str) -> Done<Option<pb::Member>> {
     let id = u64::from_str_radix(word, 16).ok();
-    let is = |member: &&pb::Member| Some(member.id) == id || (!word.is_empty() && member.name == word);
-    let found: Vec<_> = members.iter().filter(is).collect();
+    let has_name = |member: &&pb::Member| Some(member.id) == id || (!word.is_empty() && member.name == word);
+    let is_host = |url: &String| {
+        let is_name = |host: &str| host.parse::<IpAddr>().is_err() && host.split('.').next() == Some(word);
+        config::Url::parse(url).is_ok_and(|url| is_name(url.host()))
+    };
+    let mut found: Vec<_> = members.iter().filter(has_name).collect();
+    if found.is_empty() {
+        found.extend(
+            members.iter().filter(|member| member.name.is_empty() && member.peer_ur_ls.iter().any(is_host)),
+        );
+    }
     match found.as_slice() {
-        [one] => Ok((*one).clone()),
-        [] => Err(Failed::new(format!("there is no member {word:?}")).next("mainstay member list")),
+        [] => Ok(None),
+        [one] => Ok(Some((*one).clone())),
         _ => Err(Failed::new(format!("{} members are called {word:?}", found.len())).next("its id instead")),
     }
 }
@@ -123,8 +142,16 @@ fn client_url(peer: &str) -> String {
 
 pub(crate) async fn remove(context: Context) -> Done {
     let client = context.connect().await?;
-    let member = find(&client, context.arg(0)).await?;
-    let voters = all(&client).await?.iter().filter(|member| !member.is_learner).count();
+    let (members, word) = (all(&client).await?, context.arg(0));
+    let member = match called(&members, word)? {
+        Some(member) => member,
+        None if context.flags.bool("if-exists") => {
+            output::tell(&format!("there is no member {word:?}, so none was removed\n"));
+            return Ok(());
+        }
+        None => return Err(no_member(word)),
+    };
+    let voters = members.iter().filter(|member| !member.is_learner).count();
     let left = voters - usize::from(!member.is_learner);
     if left == 0 {
         return Err(Failed::new("this is the only voting member, which cannot be removed")
@@ -192,6 +219,27 @@ pub(crate) async fn lead(context: Context) -> Done {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_member_without_a_name_goes_by_its_host() {
+        let member = |id, name: &str, host: &str| pb::Member {
+            id,
+            name: name.into(),
+            peer_ur_ls: vec![format!("https://{host}:2380")],
+            ..pb::Member::default()
+        };
+        let members = [
+            member(1, "one", "db-1.x"),
+            member(2, "", "db-2.x"),
+            member(3, "", "one.x"),
+            member(4, "", "10.0.0.1"),
+        ];
+        for (word, id) in
+            [("one", Some(1)), ("db-1", None), ("db-2", Some(2)), ("db", None), ("10", None), ("4", Some(4))]
+        {
+            assert_eq!(called(&members, word).unwrap().map(|member| member.id), id, "{word}");
+        }
+    }
 
     #[test]
     fn urls_have_a_scheme_and_a_port_for_clients_beside_them() {

@@ -77,7 +77,7 @@ static REMOVE: Command<Run> = Command {
     name: "remove",
     usage: "MEMBER",
     short: "Remove a member by its id or name",
-    flags: &[YES],
+    flags: &[YES, Flag::switch("if-exists", "succeed if a quorum lists no such member")],
     positional: Positional::Exactly(1),
     action: run!(member::remove),
     ..Command::NEW
