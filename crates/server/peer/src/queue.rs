@@ -91,7 +91,6 @@ impl Queue {
         (state.open && state.holders == holder).then(|| state.clear(false))
     }
 
-    #[cfg(test)]
     pub(crate) fn is_open(&self) -> bool {
         self.state().open
     }

@@ -225,6 +225,10 @@ async fn read(shared: &Shared, peer: &Peer, stream: Stream, mut body: Incoming) 
             Err(_) => return Ended::Silent,
         };
         let Some(bytes) = frame.data_ref() else { continue };
+        // A request to an old address can fail long after the streams were opened, and these never open again.
+        if stream == Stream::Message && peer.queue(stream).is_open() {
+            peer.status.activate();
+        }
         decoder.push(bytes);
         let mut batch = Vec::new();
         // Messages that arrived completely before the failure are still valid.

@@ -29,7 +29,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Carries messages to the other members. Dropping it stops the thread.
 pub struct Transport {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }

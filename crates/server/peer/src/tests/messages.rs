@@ -128,6 +128,19 @@ fn other_addresses_are_tried_and_failures_are_reported() {
 }
 
 #[test]
+fn a_late_failure_of_a_request_is_forgotten_while_the_streams_work() {
+    let (mut a, mut b) = (TestMember::start(0xa), TestMember::start(0xb));
+    a.knows(&[&b]);
+    b.knows(&[&a]);
+    a.wait_streams(&b);
+    b.wait_streams(&a);
+    exchange(&mut a, &mut b);
+    a.transport.shared.peer(b.id.0).unwrap().status.deactivate("write", "pipeline", &"timed out");
+    exchange(&mut a, &mut b);
+    assert!(a.transport.active_since(b.id).is_some());
+}
+
+#[test]
 fn a_member_whose_process_has_ended_is_reported() {
     let (mut a, mut b) = (TestMember::start(0xa), TestMember::start(0xb));
     assert!(!a.transport.fails_over(b.id));
