@@ -1,6 +1,11 @@
-# Members of the cluster: 1, 3 or 5. Set at the installation: members of a running cluster are added and
-# removed by `mainstay member`, not here.
+# The manual's page on the chart explains these values.
+
+# Members of the cluster: 1, 3, 5 or 7. `helm upgrade` adds and removes members.
 replicas: 3
+
+# Never make a new cluster. Helm knows by itself when that is right; with tools that only render the chart, such as
+# Argo CD, set this after the first start.
+existingCluster: false
 
 image:
   repository: mainstay
@@ -12,22 +17,78 @@ storage:
   size: 8Gi
   className: ""      # the cluster's default when empty
 
-# Each flag --some-name as ETCD_SOME_NAME.
-env: {}
-#  ETCD_QUOTA_BACKEND_BYTES: "8589934592"
-#  ETCD_AUTO_COMPACTION_RETENTION: "1"
-
-# Secrets with tls.crt, tls.key and ca.crt. Certificates must be valid for servers and clients, and name the pods:
-# *.RELEASE-mainstay-members.NAMESPACE.svc.cluster.local (clusterDomain). That for clients must also name the service,
-# RELEASE-mainstay.NAMESPACE. All clients need a certificate of the same authority then.
+# Choose one source of certificates, at the installation. All clients need a certificate of the same authority then.
 tls:
+  # The chart makes an authority.
+  generate: false
+  # An issuer of cert-manager that writes ca.crt, such as {name: my-ca, kind: ClusterIssuer}.
+  certManager:
+    issuerRef: {}
+  # With these two, root and each of these users get a Secret RELEASE-mainstay-user-NAME.
+  users: []
+  # Your own Secret with tls.crt, tls.key and ca.crt. The certificate has the organization mainstay:members, is valid for
+  # servers and clients, and names *.RELEASE-mainstay-members.NAMESPACE.svc.cluster.local and RELEASE-mainstay.NAMESPACE.
+  secret: ""
+  # The same as two Secrets, for clients and for members, without the organization.
   clientSecret: ""
   peerSecret: ""
 
-# A Secret whose entry `key` encrypts the volumes. Set at the installation: a volume in clear must be converted first.
+# Adds the user root and enables authentication. A certificate's common name is its user.
+auth:
+  enabled: false
+
+# A Secret whose entry `key` encrypts the volumes. Set at the installation: a volume in clear must be replaced.
 encryption:
   keySecret: ""
 
+backup:
+  to: ""             # s3://BUCKET/FOLDER, az://..., gs://..., or a directory in extraVolumeMounts
+  secret: ""         # a Secret with the store's variables, such as AWS_ACCESS_KEY_ID
+  encryptTo: ""      # public keys: age1...
+  schedule: ""       # every 12h when empty
+  keep: ""           # last=5,daily=7,weekly=4 when empty
+  compress: false
+
+# The installation starts with the data of a backup. Upgrades ignore this.
+restore:
+  from: ""
+  secret: ""         # backup.secret when empty
+  keySecret: ""      # a Secret whose entry `key` is the private key of an encrypted backup
+  at: ""             # a time; the newest state when empty
+
+# Serves the page at /ui/ of the port for clients.
+ui: false
+
+# Compacts history that is older than the retention, defragments, and clears the alarm NOSPACE.
+autoMaintenance:
+  enabled: false
+  retention: 1h
+
+# For the Prometheus Operator. It finds both by their labels.
+podMonitor:
+  enabled: false
+  labels: {}
+alerts:
+  enabled: false
+  labels: {}
+
+# Only members reach the port for members. The lists have peers of a NetworkPolicy, such as {podSelector: {}}.
+networkPolicy:
+  enabled: false
+  clients: []
+  metrics: []
+
+# Each flag --some-name as ETCD_SOME_NAME. These take precedence over the chart's own variables.
+env: {}
+#  ETCD_QUOTA_BACKEND_BYTES: 8589934592
+#  AWS_REGION: {valueFrom: {configMapKeyRef: {name: cloud, key: region}}}
+envFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+
+serviceAccountName: ""   # for a bucket that trusts a service account
+podAnnotations: {}
+podLabels: {}
 resources: {}
 nodeSelector: {}
 tolerations: []

@@ -1,13 +1,20 @@
+{{- $name := include "mainstay.name" . }}
+{{- $secrets := include "mainstay.secrets" . | fromYaml }}
+{{- $env := .Values.env | default dict }}
+{{- $settings := include "mainstay.settings" . | fromYaml }}
+{{- range keys $env }}
+{{- $_ := unset $settings . }}
+{{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ include "mainstay.name" . }}
+  name: {{ $name }}
   labels:
     {{- include "mainstay.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
-  serviceName: {{ include "mainstay.name" . }}-members
-  # A new cluster needs a majority of its members before the first one is ready.
+  serviceName: {{ $name }}-members
+  # A new cluster needs all its members before the first one is ready.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -15,85 +22,64 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "mainstay.labels" . | nindent 8 }}
-    spec:
-      # Variables of services whose names begin with "etcd" would be taken for settings.
-      enableServiceLinks: false
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets:
+        {{- merge (include "mainstay.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
+    spec:
+      {{- include "mainstay.pod" . | nindent 6 }}
+      {{- if .Values.tls.generate }}
+      # Helm cannot write the organization that marks a member. Only this container sees the authority's key.
+      initContainers:
+        - name: certificate
+          {{- include "mainstay.container" . | nindent 10 }}
+          command: [mainstay, cert, member, --dir=/certs, --days=3650, --overwrite]
+          args: {{ concat (list "$(POD)" (printf "$(POD).%s" (include "mainstay.domain" .)) "$(ADDRESS)") (include "mainstay.serviceHosts" . | fromJsonArray) | toJson }}
+          env:
+            - name: POD
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: ADDRESS
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIP
+          volumeMounts:
+            - name: member-tls
+              mountPath: /certs
+            {{- range list "ca.crt" "ca.key" }}
+            - name: authority
+              mountPath: /certs/{{ . }}
+              subPath: {{ . }}
+              readOnly: true
+            {{- end }}
+      {{- end }}
       containers:
         - name: etcd
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "mainstay.container" . | nindent 10 }}
           command: [etcd]
+          # These are read at each start, and later ones take precedence.
+          envFrom:
+            - configMapRef:
+                name: {{ $name }}
+            - configMapRef:
+                name: {{ $name }}-founding
+                optional: true
+            {{- with (.Values.backup).secret }}
+            - secretRef:
+                name: {{ quote . }}
+            {{- end }}
+            {{- with .Values.envFrom }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           env:
             - name: ETCD_NAME
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            - name: ETCD_DATA_DIR
-              value: /var/lib/etcd/data
-            - name: ETCD_INITIAL_CLUSTER
-              value: {{ include "mainstay.cluster" . }}
-            - name: ETCD_INITIAL_CLUSTER_TOKEN
-              value: {{ printf "%s/%s" .Release.Namespace (include "mainstay.name" .) }}
-            - name: ETCD_LISTEN_PEER_URLS
-              value: {{ include "mainstay.peerScheme" . }}://0.0.0.0:2380
-            - name: ETCD_INITIAL_ADVERTISE_PEER_URLS
-              value: {{ include "mainstay.peerScheme" . }}://$(ETCD_NAME).{{ include "mainstay.domain" . }}:2380
-            - name: ETCD_LISTEN_CLIENT_URLS
-              value: {{ include "mainstay.clientScheme" . }}://0.0.0.0:2379
-            - name: ETCD_ADVERTISE_CLIENT_URLS
-              value: {{ include "mainstay.clientScheme" . }}://$(ETCD_NAME).{{ include "mainstay.domain" . }}:2379
-            - name: ETCD_LISTEN_METRICS_URLS
-              value: http://0.0.0.0:2381
-            {{- if .Values.tls.clientSecret }}
-            - name: ETCD_CERT_FILE
-              value: /etc/tls/client/tls.crt
-            - name: ETCD_KEY_FILE
-              value: /etc/tls/client/tls.key
-            - name: ETCD_TRUSTED_CA_FILE
-              value: /etc/tls/client/ca.crt
-            - name: ETCD_CLIENT_CERT_AUTH
-              value: "true"
-            # For `mainstay` in this container.
-            - name: MAINSTAY_ENDPOINTS
-              value: https://$(ETCD_NAME).{{ include "mainstay.domain" . }}:2379
-            - name: MAINSTAY_CACERT
-              value: /etc/tls/client/ca.crt
-            - name: MAINSTAY_CERT
-              value: /etc/tls/client/tls.crt
-            - name: MAINSTAY_KEY
-              value: /etc/tls/client/tls.key
-            {{- end }}
-            {{- if .Values.tls.peerSecret }}
-            - name: ETCD_PEER_CERT_FILE
-              value: /etc/tls/peer/tls.crt
-            - name: ETCD_PEER_KEY_FILE
-              value: /etc/tls/peer/tls.key
-            - name: ETCD_PEER_TRUSTED_CA_FILE
-              value: /etc/tls/peer/ca.crt
-            - name: ETCD_PEER_CLIENT_CERT_AUTH
-              value: "true"
-            {{- end }}
-            {{- if (.Values.encryption).keySecret }}
-            - name: ETCD_ENCRYPTION_KEY_FILE
-              value: /etc/encryption/key
-            {{- end }}
-            {{- range $name, $value := .Values.env }}
-            - name: {{ $name }}
-              value: {{ $value | quote }}
-            {{- end }}
+            {{- include "mainstay.variables" $settings | trim | nindent 12 }}
+            {{- include "mainstay.variables" $env | trim | nindent 12 }}
           ports:
             - name: client
               containerPort: 2379
@@ -121,59 +107,48 @@ spec:
               port: metrics
             periodSeconds: 5
             timeoutSeconds: 15
-          {{- with .Values.resources }}
-          resources:
-            {{- toYaml . | nindent 12 }}
-          {{- end }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
           volumeMounts:
             - name: data
               mountPath: /var/lib/etcd
-            {{- if .Values.tls.clientSecret }}
-            - name: client-tls
-              mountPath: /etc/tls/client
+            - name: tmp
+              mountPath: /tmp
+            {{- if .Values.tls.generate }}
+            - name: member-tls
+              mountPath: /etc/tls/member
+              readOnly: true
+            - name: authority
+              mountPath: /etc/tls/member/ca.crt
+              subPath: ca.crt
               readOnly: true
             {{- end }}
-            {{- if .Values.tls.peerSecret }}
-            - name: peer-tls
-              mountPath: /etc/tls/peer
+            {{- range $volume, $secret := $secrets }}
+            - name: {{ $volume }}
+              mountPath: {{ last $secret }}
               readOnly: true
             {{- end }}
-            {{- if (.Values.encryption).keySecret }}
-            - name: encryption-key
-              mountPath: /etc/encryption
-              readOnly: true
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
             {{- end }}
-      {{- if or .Values.tls.clientSecret .Values.tls.peerSecret (.Values.encryption).keySecret }}
       volumes:
-        {{- with (.Values.encryption).keySecret }}
-        - name: encryption-key
+        # Full backups pass through it.
+        - name: tmp
+          emptyDir: {}
+        {{- if .Values.tls.generate }}
+        - name: member-tls
+          emptyDir:
+            medium: Memory
+        - name: authority
           secret:
-            secretName: {{ . }}
+            secretName: {{ $name }}-authority
         {{- end }}
-        {{- with .Values.tls.clientSecret }}
-        - name: client-tls
+        {{- range $volume, $secret := $secrets }}
+        - name: {{ $volume }}
           secret:
-            secretName: {{ . }}
+            secretName: {{ first $secret | quote }}
         {{- end }}
-        {{- with .Values.tls.peerSecret }}
-        - name: peer-tls
-          secret:
-            secretName: {{ . }}
-        {{- end }}
-      {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector:
+        {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- end }}
       {{- with .Values.affinity }}
       affinity:
         {{- toYaml . | nindent 8 }}
@@ -192,10 +167,4 @@ spec:
     - metadata:
         name: data
       spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
-        storageClassName: {{ . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ .Values.storage.size }}
+        {{- include "mainstay.claim" . | nindent 8 }}

@@ -1,0 +1,155 @@
+{{/* What the pods of members and of jobs have in common. */}}
+
+{{- define "mainstay.pod" -}}
+# Variables of services whose names begin with "etcd" would be taken for settings.
+enableServiceLinks: false
+automountServiceAccountToken: false
+{{- with .Values.serviceAccountName }}
+serviceAccountName: {{ quote . }}
+{{- end }}
+{{- with .Values.imagePullSecrets }}
+imagePullSecrets:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+{{- with .Values.nodeSelector }}
+nodeSelector:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{- define "mainstay.container" -}}
+image: "{{ .Values.image.repository }}:{{ include "mainstay.text" (.Values.image.tag | default .Chart.AppVersion) }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- with .Values.resources }}
+resources:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+{{- end -}}
+
+{{/* A value as text. Helm reads all numbers as floats, and would print a large one as 8.589934592e+09. */}}
+{{- define "mainstay.text" -}}
+{{ if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
+{{- end -}}
+
+{{/* The items of `env` for a dictionary of variables. */}}
+{{- define "mainstay.variables" -}}
+{{- range $name, $value := . }}
+- name: {{ quote $name }}
+  {{- if kindIs "map" $value }}
+  {{- toYaml $value | nindent 2 }}
+  {{- else }}
+  value: {{ include "mainstay.text" $value | quote }}
+  {{- end }}
+{{- end }}
+{{- end -}}
+
+{{- define "mainstay.claim" -}}
+accessModes: [ReadWriteOnce]
+{{- with .Values.storage.className }}
+storageClassName: {{ quote . }}
+{{- end }}
+resources:
+  requests:
+    storage: {{ quote .Values.storage.size }}
+{{- end -}}
+
+{{/* A job up to its containers. Takes the root context, a name, the hooks that run it, and `retries`. */}}
+{{- define "mainstay.job" -}}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ include "mainstay.name" .root }}-{{ .name }}
+  labels:
+    {{- include "mainstay.labels" .root | nindent 4 }}
+  annotations:
+    helm.sh/hook: {{ .hooks }}
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: {{ .retries }}
+  {{- with .seconds }}
+  activeDeadlineSeconds: {{ . }}
+  {{- end }}
+  template:
+    metadata:
+      labels:
+        {{- /* The services must not select this pod. */}}
+        {{- merge (include "mainstay.jobSelector" .root | fromYaml) (.root.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      {{- with .root.Values.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      restartPolicy: Never
+      {{- include "mainstay.pod" .root | nindent 6 }}
+      {{- with (.root.Values.affinity).nodeAffinity }}
+      affinity:
+        nodeAffinity:
+          {{- toYaml . | nindent 10 }}
+      {{- end }}
+{{- end -}}
+
+{{- define "mainstay.jobSelector" -}}
+app.kubernetes.io/name: mainstay-job
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end -}}
+
+{{/* The Secret with which jobs administer the cluster; empty without TLS. */}}
+{{- define "mainstay.adminSecret" -}}
+{{- if or .Values.tls.generate (.Values.tls.certManager).issuerRef -}}
+{{ include "mainstay.name" . }}-user-root
+{{- else -}}
+{{ .Values.tls.secret | default .Values.tls.clientSecret }}
+{{- end -}}
+{{- end -}}
+
+{{/* A container of a job that is a client of the cluster, without its name and command. */}}
+{{- define "mainstay.client" -}}
+{{ include "mainstay.container" . }}
+env:
+  - name: ETCDCTL_ENDPOINTS
+    value: {{ include "mainstay.endpoints" . }}
+  {{- if include "mainstay.adminSecret" . }}
+  - name: ETCDCTL_CACERT
+    value: /etc/tls/ca.crt
+  - name: ETCDCTL_CERT
+    value: /etc/tls/tls.crt
+  - name: ETCDCTL_KEY
+    value: /etc/tls/tls.key
+  {{- end }}
+volumeMounts:
+  - name: tmp
+    mountPath: /tmp
+  {{- if include "mainstay.adminSecret" . }}
+  - name: tls
+    mountPath: /etc/tls
+    readOnly: true
+  {{- end }}
+{{- end -}}
+
+{{- define "mainstay.clientVolumes" -}}
+volumes:
+  - name: tmp
+    emptyDir: {}
+  {{- with include "mainstay.adminSecret" . }}
+  - name: tls
+    secret:
+      secretName: {{ quote . }}
+  {{- end }}
+{{- end -}}

@@ -1,0 +1,48 @@
+{{- /* Refuses values that contradict each other, or the running release. The schema checks each value by itself. */ -}}
+{{- $name := include "mainstay.name" . }}
+{{- $tls := .Values.tls }}
+{{- $issuer := ($tls.certManager).issuerRef }}
+
+{{- if gt (len (compact (list $tls.generate $issuer $tls.secret (or $tls.clientSecret $tls.peerSecret)))) 1 }}
+{{- fail "choose one source of certificates: tls.generate, tls.certManager.issuerRef, tls.secret, or tls.clientSecret with tls.peerSecret" }}
+{{- end }}
+{{- if and $issuer (not $issuer.name) }}
+{{- fail "tls.certManager.issuerRef.name is missing" }}
+{{- end }}
+{{- if and $tls.users (not (or $tls.generate $issuer)) }}
+{{- fail "tls.users needs tls.generate or tls.certManager.issuerRef, which sign their certificates" }}
+{{- end }}
+{{- if and (.Values.auth).enabled (not (include "mainstay.hasCertsDir" .)) }}
+{{- fail "auth.enabled needs tls.generate, tls.certManager.issuerRef or tls.secret: members and users log in with certificates" }}
+{{- end }}
+
+{{- if and (not (.Values.backup).to) (.Values.backup).encryptTo }}
+{{- fail "backup.encryptTo is set, but nothing is backed up without backup.to" }}
+{{- end }}
+{{- if and (not (.Values.restore).from) (or (.Values.restore).at (.Values.restore).keySecret (.Values.restore).secret) }}
+{{- fail "restore.from is missing: without it, the cluster would start empty" }}
+{{- end }}
+{{- range $value, $location := dict "backup.to" (.Values.backup).to "restore.from" (.Values.restore).from }}
+{{- $path := $location | default "" | trimPrefix "file://" }}
+{{- $isMounted := false }}
+{{- range $.Values.extraVolumeMounts }}
+{{- $isMounted = or $isMounted (hasPrefix (printf "%s/" (clean .mountPath)) (printf "%s/" $path)) }}
+{{- end }}
+{{- if and (hasPrefix "/" $path) (not $isMounted) }}
+{{- fail (printf "%s is the directory %s, which is in none of extraVolumeMounts" $value $path) }}
+{{- end }}
+{{- end }}
+
+{{- if .Release.IsUpgrade }}
+{{- range lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "template" "spec" "containers" list }}
+{{- range .env }}
+{{- if and (eq .name "ETCD_LISTEN_PEER_URLS") (not (hasKey ($.Values.env | default dict) .name)) (not (hasPrefix (printf "%s://" (include "mainstay.peerScheme" $)) .value)) }}
+{{- fail (printf "tls: the members listen at %s, and could not reach each other after this change. Repeat the values of the installation; to switch TLS on or off, restore a backup into a new release" .value) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- $before := int (include "mainstay.membersBefore" .) }}
+{{- if and (include "mainstay.isUnfinished" .) $before (ne $before (int .Values.replicas)) }}
+{{- fail (printf "replicas cannot change before the installation has succeeded: upgrade with replicas=%d first, or uninstall" $before) }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,76 @@
+{{- $name := include "mainstay.name" . }}
+{{- $job := printf "%s/%s" .Release.Namespace $name }}
+{{- if (.Values.podMonitor).enabled }}
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- merge (include "mainstay.labels" . | fromYaml) (.Values.podMonitor.labels | default dict) | toYaml | nindent 4 }}
+spec:
+  selector:
+    matchLabels:
+      {{- include "mainstay.selector" . | nindent 6 }}
+  podMetricsEndpoints:
+    - port: metrics
+      relabelings:
+        # The alerts select by it.
+        - action: replace
+          targetLabel: job
+          replacement: {{ $job }}
+{{- end }}
+{{- if (.Values.alerts).enabled }}
+{{- $own := printf "{job=%q}" $job }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- merge (include "mainstay.labels" . | fromYaml) (.Values.alerts.labels | default dict) | toYaml | nindent 4 }}
+spec:
+  groups:
+    - name: {{ $name }}
+      rules:
+        - alert: etcdNoLeader
+          expr: etcd_server_has_leader{{ $own }} == 0
+          for: 1m
+          labels: {severity: critical}
+          annotations:
+            summary: A member of {{ $job }} has no leader, and accepts no writes.
+        # A pod that is not scheduled is no target, so this counts those that answer.
+        - alert: etcdMembersDown
+          expr: (sum(up{{ $own }}) or vector(0)) < {{ .Values.replicas }}
+          for: 3m
+          labels: {severity: warning}
+          annotations:
+            summary: Fewer than {{ .Values.replicas }} members of {{ $job }} answer.
+        - alert: etcdSlowDisk
+          expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{{ $own }}[5m])) > 0.025
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: Writes to {{ $job }} wait for a slow volume.
+        - alert: etcdDatabaseFilling
+          expr: etcd_mvcc_db_total_size_in_bytes{{ $own }} / etcd_server_quota_backend_bytes{{ $own }} > 0.8
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: A database of {{ $job }} has reached 80 % of its quota.
+        {{- if (.Values.backup).to }}
+        - alert: BackupNotCurrent
+          expr: mainstay_backup_state{job={{ quote $job }},state="current"} == 0
+          for: 2m
+          labels: {severity: warning}
+          annotations:
+            summary: The backup of {{ $job }} cannot be restored up to now.
+        {{- end }}
+        {{- if (.Values.encryption).keySecret }}
+        - alert: EncryptionKeyFailing
+          expr: mainstay_encryption_key_source_failing{{ $own }} == 1
+          for: 2m
+          labels: {severity: critical}
+          annotations:
+            summary: A member of {{ $job }} cannot read its key, and would not start again.
+        {{- end }}
+{{- end }}
