@@ -6,7 +6,7 @@
       initContainers:
         {{- range reverse $leaving }}
         - name: remove-{{ . }}
-          command: [mainstay, member, remove, {{ $name }}-{{ . }}, --yes, --if-exists, --timeout=30s]
+          command: [mainstay, member, remove, {{ $name }}-{{ . }}, --yes, --timeout=30s]
           {{- include "mainstay.client" $ | nindent 10 }}
         {{- end }}
       containers:

@@ -1,0 +1,4 @@
+// Package chart tests the Helm chart: what Helm renders and refuses, and the life of releases on a real Kubernetes.
+//
+// testdata/first-chart is the chart as it was first released. Its releases must upgrade in place.
+package chart

@@ -1,0 +1,287 @@
+package chart
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"mainstay.dev/tests/interop/kubeadm/node"
+)
+
+// secured has the values of a cluster for production.
+const secured = `
+tls: {generate: true, users: [shop]}
+auth: {enabled: true}
+encryption: {keySecret: volume-key}
+backup: {to: "s3://backups/store", secret: bucket}
+ui: true
+autoMaintenance: {enabled: true}
+networkPolicy: {enabled: true, clients: [{ipBlock: {cidr: ` + node.Address + `/32}}]}
+env: {ETCD_QUOTA_BACKEND_BYTES: 8589934592}
+`
+
+// unusual has values that the others lack.
+const unusual = `
+tls: {certManager: {issuerRef: {name: own, kind: ClusterIssuer}}}
+auth: {enabled: true}
+encryption: {keySecret: volume-key}
+backup: {to: /backups/store, schedule: every 1h, keep: last=2, compress: true}
+extraVolumes: [{name: backups, hostPath: {path: /var/lib/backups}}]
+extraVolumeMounts: [{name: backups, mountPath: /backups}]
+podMonitor: {enabled: true, labels: {release: prometheus}}
+alerts: {enabled: true, labels: {release: prometheus}}
+podLabels: {team: shop}
+podAnnotations: {owner: shop}
+serviceAccountName: default
+resources: {requests: {memory: 64Mi}}
+`
+
+func TestOnKubernetes(t *testing.T) {
+	if !node.Inside(t) {
+		return
+	}
+	n := node.Start(t, "3.7.4-mainstay.1")
+	t.Run("life", func(t *testing.T) { life(newRelease(t, n)) })
+	t.Run("first-chart", func(t *testing.T) { upgradeFirstChart(newRelease(t, n)) })
+	t.Run("cert-manager", func(t *testing.T) { useCertManager(newRelease(t, n)) })
+	t.Run("alone", func(t *testing.T) { stayAlone(newRelease(t, n)) })
+}
+
+// life takes a secured release from its installation to a restore.
+func life(r *release) {
+	bucket := r.startBucket()
+	r.newKey("encryption", "volume-key")
+	encrypted := "--set=backup.encryptTo=" + r.newKey("backup", "backup-key")
+	r.install(secured, encrypted, "--set=replicas=1")
+	r.tls = r.identity("store-mainstay-user-root")
+	w := r.startWrites()
+	w.check(1)
+	r.checkAccess()
+
+	firstPod := func() string {
+		return r.kubectl("get", "pod", pod(0), "--output=jsonpath={.metadata.uid} {.status.containerStatuses[0].restartCount}")
+	}
+	before := firstPod()
+	for _, replicas := range []int{3, 5, 3} {
+		r.upgrade(fmt.Sprint("replicas: ", replicas))
+		w.check(replicas)
+	}
+	if after := firstPod(); after != before {
+		r.t.Errorf("scaling has restarted the first pod: %s, then %s", before, after)
+	}
+
+	r.Tag(node.Image, "node.test/mainstay:next")
+	r.upgrade("image: {repository: node.test/mainstay, tag: next}")
+	w.check(3)
+	if firstPod() == before {
+		r.t.Error("the upgrade has left the first pod running")
+	}
+
+	for _, ordinal := range []int{0, 2} {
+		r.replace(ordinal, 3)
+		w.check(3)
+	}
+	if page := r.get("https://" + r.service() + ":2379/ui/"); !strings.Contains(page, "<html") {
+		r.t.Errorf("the page is %.200q", page)
+	}
+
+	// What a bucket has not received yet would be lost with the volumes.
+	w.stop()
+	r.Await("the backup", func() error {
+		metrics := r.get("http://" + r.host(0) + ":2381/metrics")
+		var revision float64
+		_, line, _ := strings.Cut(metrics, "\nmainstay_backup_newest_revision ")
+		if _, err := fmt.Sscan(line, &revision); err != nil || int64(revision) < w.newest {
+			return fmt.Errorf("it has the revision %v of %d", revision, w.newest)
+		}
+		return nil
+	})
+	for _, dir := range []string{bucket, r.volume(0), r.volume(1), r.volume(2)} {
+		if r.hasWritesInClear(dir) {
+			r.t.Errorf("%s is not encrypted", dir)
+		}
+	}
+	r.uninstall()
+	restore := "--set=restore.from=s3://backups/store,restore.keySecret=backup-key"
+	r.refuses("data-store-mainstay-0", "install", secured, encrypted, restore)
+	r.kubectl("delete", "pvc", "--selector=app.kubernetes.io/name=mainstay,app.kubernetes.io/instance=store")
+	w.resume()
+	r.install(secured, encrypted, restore)
+	w.check(3)
+	r.checkAccess()
+}
+
+// upgradeFirstChart upgrades a release of the first chart with Helm 3, and scales it.
+func upgradeFirstChart(r *release) {
+	r.issue(render(r.t, "tls: {certManager: {issuerRef: {name: own}}}", "--namespace="+r.namespace))
+	r.tls = r.identity("store-mainstay-user-root")
+	current, image := r.chart, "{}"
+	// The program of that release, if there is one.
+	if old := os.Getenv("MAINSTAY_OLD_BIN"); old != "" {
+		link := filepath.Join(r.t.TempDir(), "etcd")
+		must(r.t, os.Symlink(old, link))
+		r.ImportProgram("node.test/mainstay:old", link)
+		image = "{repository: node.test/mainstay, tag: old}"
+	}
+	r.helm, r.chart = node.Installed(r.t, "helm3/bin/helm"), node.Path(r.t, "tests/interop/kubeadm/chart/testdata/first-chart")
+	r.install("tls: {clientSecret: store-mainstay-members, peerSecret: store-mainstay-members}\nimage: " + image)
+	w := r.startWrites()
+	w.check(3)
+
+	r.chart = current
+	r.refuses("tls: the members listen at https://", "upgrade", "", "--reset-values")
+	r.upgrade(`image: {repository: mainstay, tag: ""}`)
+	w.check(3)
+	r.replace(0, 3)
+	// The names of removed members are used again.
+	for _, replicas := range []int{1, 3} {
+		r.upgrade(fmt.Sprint("replicas: ", replicas))
+		w.check(replicas)
+	}
+}
+
+// useCertManager makes a cluster of three with certificates as the chart asks cert-manager for them.
+func useCertManager(r *release) {
+	r.allowKinds()
+	all := render(r.t, unusual, "--namespace="+r.namespace)
+	r.issue(all)
+	r.newKey("encryption", "volume-key")
+	must(r.t, os.Mkdir("/var/lib/backups", 0o700))
+	must(r.t, os.Chown("/var/lib/backups", 65532, 65532))
+	r.install(unusual)
+	r.tls = r.identity("store-mainstay-user-root")
+	w := r.startWrites()
+	w.check(3)
+	r.replace(0, 3)
+	w.check(3)
+
+	rules, err := json.Marshal(at(all["PrometheusRule/store-mainstay"], "spec"))
+	must(r.t, err)
+	names := regexp.MustCompile(`(?:etcd|mainstay)_\w+`).FindAllString(string(rules), -1)
+	r.Await("the metrics of the alerts, and a current backup", func() error {
+		metrics := r.get("http://" + r.host(1) + ":2381/metrics")
+		for _, name := range append(names, `mainstay_backup_state{state="current"} 1`) {
+			if !strings.Contains(metrics, "\n"+name) {
+				return fmt.Errorf("%s is missing", name)
+			}
+		}
+		return nil
+	})
+
+	// The volumes outlive a release, and a new one continues with them.
+	r.uninstall()
+	r.install(unusual)
+	w.check(3)
+}
+
+// stayAlone mends a failed installation of one member without TLS. When its volume is lost, it must not start empty.
+func stayAlone(r *release) {
+	r.refuses("", "install", "{replicas: 1, image: {tag: missing, pullPolicy: Never}}", "--timeout=10s")
+	r.refuses("replicas cannot change", "upgrade", "replicas: 3")
+	must(r.t, r.try("upgrade", "replicas: 1"))
+	w := r.startWrites()
+	w.check(1)
+	if !r.hasWritesInClear(r.volume(0)) {
+		r.t.Error("keys in clear are not found")
+	}
+	r.loseVolume(0)
+	count := len(w.acknowledged())
+	r.Await("the member's complaint", func() error {
+		log, err := r.Try("", "kubectl", "logs", "--namespace="+r.namespace, pod(0))
+		if strings.Count(log, "cannot join the cluster yet") < 3 {
+			return fmt.Errorf("%v: %s", err, log)
+		}
+		return nil
+	})
+	if len(w.acknowledged()) != count {
+		r.t.Error("a member without data has accepted writes")
+	}
+}
+
+// checkAccess checks that a user needs a certificate, and a permission.
+func (r *release) checkAccess() {
+	r.t.Helper()
+	anonymous := r.tls.Clone()
+	anonymous.Certificates = nil
+	if _, err := call(anonymous, r.service(), pb.NewKVClient, pb.KVClient.Range, &pb.RangeRequest{Key: []byte("shop/a")}); err == nil {
+		r.t.Error("a client without a certificate can read")
+	}
+	etcdctl := func(line string) string {
+		return r.kubectl(append([]string{"exec", pod(0), "--container=etcd", "--", "mainstay", "etcdctl"}, strings.Fields(line)...)...)
+	}
+	// A restore brings the user back.
+	if !strings.Contains(etcdctl("user list"), "shop") {
+		etcdctl("role add shop")
+		etcdctl("role grant-permission shop readwrite --prefix shop/")
+		etcdctl("user add shop --no-password")
+		etcdctl("user grant-role shop shop")
+	}
+	shop := r.identity("store-mainstay-user-shop")
+	r.Await("the user's own key", func() error {
+		_, err := call(shop, r.service(), pb.NewKVClient, pb.KVClient.Put, &pb.PutRequest{Key: []byte("shop/a")})
+		return err
+	})
+	_, err := call(shop, r.service(), pb.NewKVClient, pb.KVClient.Put, &pb.PutRequest{Key: []byte("other")})
+	if err == nil || !strings.Contains(err.Error(), "permission denied") {
+		r.t.Errorf("a put without a permission: %v", err)
+	}
+}
+
+// startBucket serves the bucket "backups" on the node, and returns its directory. The Secret "bucket" has its keys.
+func (r *release) startBucket() string {
+	r.t.Helper()
+	const key, secret, address = "the-key", "the-secret", node.Address + ":9000"
+	dir := r.t.TempDir()
+	must(r.t, os.Mkdir(dir+"/backups", 0o755))
+	r.Serve([]string{"S3_KEY=" + key, "S3_SECRET=" + secret}, node.Path(r.t, "tests/interop/bin/s3"), address, dir, r.t.TempDir())
+	r.addSecret("bucket", map[string]string{"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_ENDPOINT_URL": "http://" + address})
+	return dir
+}
+
+// volume returns the directory of a member's volume.
+func (r *release) volume(ordinal int) string {
+	r.t.Helper()
+	name := r.kubectl("get", "pvc", "data-"+pod(ordinal), "--output=jsonpath={.spec.volumeName}")
+	return r.kubectl("get", "pv", name, "--output=jsonpath={.spec.local.path}")
+}
+
+func (r *release) hasWritesInClear(dir string) (found bool) {
+	r.t.Helper()
+	size := 0
+	must(r.t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
+		// Files come and go.
+		content, _ := os.ReadFile(path)
+		found, size = found || bytes.Contains(content, []byte(prefix)), size+len(content)
+		return nil
+	}))
+	if size == 0 {
+		r.t.Fatalf("%s is empty", dir)
+	}
+	return found
+}
+
+func (r *release) get(url string) string {
+	r.t.Helper()
+	client := http.Client{Timeout: callLimit, Transport: &http.Transport{TLSClientConfig: r.tls.Clone(), DisableKeepAlives: true}}
+	var body []byte
+	r.Await(url, func() error {
+		reply, err := client.Get(url)
+		if err != nil {
+			return err
+		}
+		defer reply.Body.Close()
+		body, err = io.ReadAll(reply.Body)
+		return err
+	})
+	return string(body)
+}

@@ -1,0 +1,240 @@
+package chart
+
+import (
+	"fmt"
+	"os/exec"
+	"reflect"
+	"strings"
+	"testing"
+
+	"sigs.k8s.io/yaml"
+
+	"mainstay.dev/tests/interop/kubeadm/node"
+)
+
+// firstValues changes every value that the first chart had.
+const firstValues = `
+replicas: 5
+image: {repository: registry.test/mainstay, tag: "1.2.3", pullPolicy: Always}
+imagePullSecrets: [{name: login}]
+storage: {size: 20Gi, className: fast}
+env: {ETCD_QUOTA_BACKEND_BYTES: "8589934592", ETCD_REPLACE_LOST_MEMBER: "true"}
+tls: {clientSecret: client-certificate, peerSecret: peer-certificate}
+encryption: {keySecret: encryption-key}
+resources: {limits: {memory: 2Gi}, requests: {cpu: "1"}}
+nodeSelector: {disk: nvme}
+tolerations: [{key: etcd, operator: Exists, effect: NoSchedule}]
+affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: zone}]}}
+clusterDomain: kube.test
+`
+
+// helms has the directories of both major versions.
+var helms = []string{"conda", "helm3"}
+
+func helm(t *testing.T, version, values string, args ...string) (string, error) {
+	cmd := exec.Command(node.Installed(t, version+"/bin/helm"), append(args, "--values=-")...)
+	// These commands need no cluster, and must not find one.
+	cmd.Env, cmd.Stdin = []string{"HOME=" + t.TempDir()}, strings.NewReader(values)
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// objects has rendered objects by kind and name. Of two with the same name, it has the one with data.
+type objects map[string]any
+
+func render(t *testing.T, values string, flags ...string) objects {
+	t.Helper()
+	return renderChart(t, node.Path(t, "packaging/chart"), values, flags...)
+}
+
+func renderChart(t *testing.T, chart, values string, flags ...string) objects {
+	t.Helper()
+	out, err := helm(t, helms[0], values, append([]string{"template", "store", chart}, flags...)...)
+	if err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	all := objects{}
+	for document := range strings.SplitSeq(out, "\n---\n") {
+		var object any
+		must(t, yaml.UnmarshalStrict([]byte(document), &object))
+		if name := fmt.Sprintf("%s/%s", at(object, "kind"), at(object, "metadata.name")); at(all[name], "data") == nil {
+			all[name] = object
+		}
+	}
+	return all
+}
+
+// at follows a path with dots. In a list, a step is the name of an item.
+func at(value any, path string) any {
+	for step := range strings.SplitSeq(path, ".") {
+		switch parent := value.(type) {
+		case map[string]any:
+			value = parent[step]
+		case []any:
+			value = nil
+			for _, item := range parent {
+				if at(item, "name") == step {
+					value = item
+				}
+			}
+		default:
+			return nil
+		}
+	}
+	return value
+}
+
+// missing returns the path of a part of old that current lacks.
+func missing(old, current any, path string) string {
+	switch old := old.(type) {
+	case map[string]any:
+		fields, _ := current.(map[string]any)
+		for key, value := range old {
+			if found := missing(value, fields[key], path+"."+key); found != "" {
+				return found
+			}
+		}
+		return ""
+	case []any:
+		if _, named := at(old[0], "name").(string); named {
+			for _, item := range old {
+				if name := at(item, "name").(string); name != "ETCD_INITIAL_CLUSTER" {
+					if found := missing(item, at(current, name), path+"."+name); found != "" {
+						return found
+					}
+				}
+			}
+			return ""
+		}
+	}
+	if reflect.DeepEqual(old, current) {
+		return ""
+	}
+	return path
+}
+
+const (
+	set       = "StatefulSet/store-mainstay"
+	container = "spec.template.spec.containers.etcd"
+)
+
+func TestLint(t *testing.T) {
+	for _, version := range helms {
+		for _, values := range []string{"", firstValues, secured, unusual} {
+			if out, err := helm(t, version, values, "lint", "--strict", node.Path(t, "packaging/chart")); err != nil {
+				t.Errorf("%s with %s: %s", version, values, out)
+			}
+		}
+	}
+}
+
+func TestWrongValuesAreRefusedByName(t *testing.T) {
+	for values, name := range map[string]string{
+		"replicas: three":                 "replicas",
+		"replicas: 0":                     "replicas",
+		"replicas: 2":                     "replicas",
+		"replica: 3":                      "replica",
+		"image: {pullPolicy: never}":      "pullPolicy",
+		"image: {tag: 1.10}":              "tag",
+		"storage: {size: 8GB}":            "size",
+		"env: {ETCD_UI: [yes]}":           "ETCD_UI",
+		"env: {KEY: {secretKeyRef: {}}}":  "KEY",
+		"extraVolumes: [{emptyDir: {}}]":  "extraVolumes",
+		"resources: {limit: {cpu: 1}}":    "limit",
+		"ui: 'false'":                     "ui",
+		"auth: {enable: true}":            "enable",
+		"auth: {enabled: true}":           "auth.enabled",
+		"tls: {users: [ann]}":             "tls.users",
+		"tls: {secret: My_Secret}":        "secret",
+		"backup: {to: bucket/folder}":     "to",
+		"backup: {to: /backups}":          "backup.to",
+		"backup: {schedule: '0 * * * *'}": "schedule",
+		"backup: {encryptTo: age1}":       "backup.to",
+		"restore: {at: 1h ago}":           "restore.from",
+
+		"autoMaintenance: {retention: 1d}":                                      "retention",
+		"tls: {generate: true, peerSecret: own}":                                "tls.generate",
+		"tls: {certManager: {issuerRef: {kind: Issuer}}}":                       "issuerRef.name",
+		"{existingCluster: true, tls: {generate: true}}":                        "existingCluster",
+		"{restore: {from: /ab}, extraVolumeMounts: [{name: a, mountPath: /a}]}": "restore.from",
+	} {
+		for _, version := range helms {
+			if out, err := helm(t, version, values, "template", "store", node.Path(t, "packaging/chart")); err == nil || !strings.Contains(out, name) {
+				t.Errorf("%s does not refuse %s for %s: %.300s", version, values, name, out)
+			}
+		}
+	}
+}
+
+func TestFirstValuesKeepTheirEffect(t *testing.T) {
+	for _, values := range []string{"", "replicas: 1", firstValues} {
+		current := render(t, values)
+		for name, old := range renderChart(t, "testdata/first-chart", values) {
+			if path := missing(old, current[name], name); path != "" {
+				t.Errorf("%s has changed with %q", path, values)
+			}
+		}
+	}
+}
+
+func TestVariables(t *testing.T) {
+	env := at(render(t, `env: {BYTES: 8589934592, RATE: 0.5, FLAG: false, ETCD_DATA_DIR: /var/lib/etcd/x,
+  KEY: {valueFrom: {secretKeyRef: {name: s, key: k}}}}`)[set], container+".env")
+	for path, value := range map[string]string{
+		"BYTES.value": "8589934592", "RATE.value": "0.5", "FLAG.value": "false",
+		"ETCD_DATA_DIR.value": "/var/lib/etcd/x", "KEY.valueFrom.secretKeyRef.key": "k",
+	} {
+		if found := at(env, path); found != value {
+			t.Errorf("%s is %v", path, found)
+		}
+	}
+	if count := strings.Count(fmt.Sprint(env), "ETCD_DATA_DIR"); count != 1 {
+		t.Errorf("a variable is given %d times", count)
+	}
+}
+
+func TestOnlyAnInstallationMayMakeACluster(t *testing.T) {
+	for _, c := range []struct {
+		values, flag     string
+		founds, restores bool
+	}{
+		{"", "--is-upgrade=false", true, false},
+		{"", "--is-upgrade", false, false},
+		{"existingCluster: true", "--is-upgrade=false", false, false},
+		{"restore: {from: 's3://a/b'}", "--is-upgrade=false", false, true},
+		{"restore: {from: 's3://a/b'}", "--is-upgrade", false, false},
+		{"{existingCluster: true, restore: {from: 's3://a/b'}}", "--is-upgrade=false", false, false},
+	} {
+		all := render(t, c.values, c.flag)
+		founds, restores := strings.Contains(fmt.Sprint(all), "ETCD_INITIAL_CLUSTER:"), all["Job/store-mainstay-restore"] != nil
+		if founds != c.founds || restores != c.restores {
+			t.Errorf("%q with %s: founds %t, restores %t", c.values, c.flag, founds, restores)
+		}
+	}
+}
+
+func TestNetworkPolicyAllowsOnlyWhomItNames(t *testing.T) {
+	// For each port, the number of peers. Members and jobs are two of them.
+	for lists, expected := range map[string]map[float64]int{
+		"": {2379: 2, 2380: 1},
+		"clients: [{podSelector: {}}], metrics: [{namespaceSelector: {}}]": {2379: 3, 2380: 1, 2381: 1},
+	} {
+		policy := render(t, "networkPolicy: {enabled: true, "+lists+"}")["NetworkPolicy/store-mainstay"]
+		peers := map[float64]int{}
+		for _, rule := range at(policy, "spec.ingress").([]any) {
+			for _, port := range at(rule, "ports").([]any) {
+				peers[at(port, "port").(float64)] += len(at(rule, "from").([]any))
+			}
+		}
+		if !reflect.DeepEqual(peers, expected) {
+			t.Errorf("%q: %v", lists, peers)
+		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

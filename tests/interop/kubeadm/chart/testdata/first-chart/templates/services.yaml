@@ -1,0 +1,36 @@
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "mainstay.name" . }}
+  labels:
+    {{- include "mainstay.labels" . | nindent 4 }}
+spec:
+  selector:
+    {{- include "mainstay.selector" . | nindent 4 }}
+  ports:
+    - name: client
+      port: 2379
+      targetPort: client
+---
+# Gives each pod a name. Members find each other by it before they are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "mainstay.name" . }}-members
+  labels:
+    {{- include "mainstay.labels" . | nindent 4 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "mainstay.selector" . | nindent 4 }}
+  ports:
+    - name: client
+      port: 2379
+      targetPort: client
+    - name: peer
+      port: 2380
+      targetPort: peer
+    - name: metrics
+      port: 2381
+      targetPort: metrics

@@ -1,0 +1,176 @@
+package chart
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+)
+
+const (
+	// prefix begins each key that the test writes.
+	prefix = "written-by-the-test/"
+	// podsMax is the size of the largest cluster in these tests.
+	podsMax = 5
+	// callLimit is how long a client waits before it tries another member.
+	callLimit = 10 * time.Second
+)
+
+func dial(config *tls.Config, host string) (*grpc.ClientConn, error) {
+	security := insecure.NewCredentials()
+	if config != nil {
+		security = credentials.NewTLS(config)
+	}
+	return grpc.NewClient("passthrough:///"+host+":2379", grpc.WithTransportCredentials(security), grpc.WithNoProxy())
+}
+
+// call makes one call on a connection of its own.
+func call[Client, Request, Reply any](
+	config *tls.Config, host string, client func(grpc.ClientConnInterface) Client,
+	method func(Client, context.Context, Request, ...grpc.CallOption) (Reply, error), request Request,
+) (reply Reply, err error) {
+	connection, err := dial(config, host)
+	if err != nil {
+		return reply, err
+	}
+	defer connection.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), callLimit)
+	defer cancel()
+	return method(client(connection), ctx, request)
+}
+
+// writes puts new keys through the service, and asks every pod for its cluster, until it is stopped.
+type writes struct {
+	*release
+	stop func()
+
+	mutex sync.Mutex
+	// revisions has the revision of each acknowledged key.
+	revisions map[string]int64
+	// clusters has the last host that has answered for each cluster id.
+	clusters map[uint64]string
+	// newest is the revision of the last acknowledged put, and failed counts the other puts.
+	newest, failed int64
+}
+
+func (r *release) startWrites() *writes {
+	w := &writes{release: r, revisions: map[string]int64{}}
+	w.resume()
+	return w
+}
+
+// resume continues with a cluster that may have another id.
+func (w *writes) resume() {
+	w.clusters = map[uint64]string{}
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	repeat := func(pause time.Duration, step func()) {
+		running.Go(func() {
+			for ctx.Err() == nil {
+				step()
+				time.Sleep(pause)
+			}
+		})
+	}
+	repeat(50*time.Millisecond, w.putSome)
+	for i := range podsMax {
+		repeat(time.Second, func() {
+			if status, err := call(w.tls, w.host(i), pb.NewMaintenanceClient, pb.MaintenanceClient.Status, &pb.StatusRequest{}); err == nil {
+				w.mutex.Lock()
+				defer w.mutex.Unlock()
+				w.clusters[status.Header.ClusterId] = pod(i)
+			}
+		})
+	}
+	w.stop = func() {
+		cancel()
+		running.Wait()
+	}
+	w.t.Cleanup(w.stop)
+}
+
+// putSome uses a new connection, which the service may lead to another member.
+func (w *writes) putSome() {
+	connection, err := dial(w.tls, w.service())
+	if err != nil {
+		w.t.Error(err)
+		return
+	}
+	defer connection.Close()
+	for range 20 {
+		// Only this goroutine changes both.
+		key := fmt.Sprintf("%s%d", prefix, int64(len(w.revisions))+w.failed)
+		ctx, cancel := context.WithTimeout(context.Background(), callLimit)
+		reply, err := pb.NewKVClient(connection).Put(ctx, &pb.PutRequest{Key: []byte(key), Value: []byte(key)})
+		cancel()
+		w.record(key, reply.GetHeader())
+		if err != nil {
+			return
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
+}
+
+func (w *writes) record(key string, header *pb.ResponseHeader) {
+	w.mutex.Lock()
+	defer w.mutex.Unlock()
+	if header == nil {
+		w.failed++
+		return
+	}
+	// A cluster that is made again from the same flags has the same id, but not the same revisions.
+	if header.Revision <= w.newest {
+		w.t.Errorf("%s has the revision %d, after %d", key, header.Revision, w.newest)
+	}
+	w.revisions[key], w.newest, w.clusters[header.ClusterId] = header.Revision, header.Revision, "the service"
+}
+
+func (w *writes) acknowledged() map[string]int64 {
+	w.mutex.Lock()
+	defer w.mutex.Unlock()
+	return maps.Clone(w.revisions)
+}
+
+// check waits for the members and for further writes. Then each member must have every acknowledged write, and only
+// one cluster may have answered.
+func (w *writes) check(replicas int) {
+	w.t.Helper()
+	w.settle(replicas)
+	before := len(w.acknowledged())
+	w.Await("writes", func() error {
+		if count := len(w.acknowledged()) - before; count < 20 {
+			return fmt.Errorf("only %d have succeeded", count)
+		}
+		return nil
+	})
+	expected := w.acknowledged()
+	for i := range replicas {
+		var found *pb.RangeResponse
+		w.Await("the keys", func() (err error) {
+			found, err = call(w.tls, w.host(i), pb.NewKVClient, pb.KVClient.Range, &pb.RangeRequest{Key: []byte(prefix), RangeEnd: []byte(prefix + "~")})
+			return err
+		})
+		lost := maps.Clone(expected)
+		for _, pair := range found.Kvs {
+			if key := string(pair.Key); string(pair.Value) == key && pair.ModRevision == lost[key] {
+				delete(lost, key)
+			}
+		}
+		if len(lost) > 0 {
+			w.t.Fatalf("%s lacks %d of %d acknowledged writes", pod(i), len(lost), len(expected))
+		}
+	}
+	w.mutex.Lock()
+	defer w.mutex.Unlock()
+	if len(w.clusters) != 1 {
+		w.t.Fatalf("several clusters have answered: %v", w.clusters)
+	}
+	w.t.Logf("%d members have all %d acknowledged writes; %d puts have failed", replicas, len(expected), w.failed)
+}

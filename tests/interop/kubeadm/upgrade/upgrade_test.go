@@ -1,0 +1,49 @@
+// Package upgrade tests that `kubeadm upgrade` replaces etcd by the image with the tag that the manual prescribes.
+package upgrade
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"mainstay.dev/tests/interop/kubeadm/node"
+)
+
+// etcdTag is the tag of kubeadm's own etcd. kubeadm knows the running version only by it.
+const etcdTag = "3.6.5-0"
+
+func TestKubeadmAcceptsTheDocumentedTag(t *testing.T) {
+	if !node.Inside(t) {
+		return
+	}
+	manual, err := os.ReadFile(node.Path(t, "docs/install.md"))
+	documented := regexp.MustCompile(`imageTag: (\S+)`).FindStringSubmatch(string(manual))
+	if documented == nil {
+		t.Fatalf("the manual has no imageTag: %v", err)
+	}
+	n := node.Start(t, etcdTag)
+	n.Run("kubectl", "create", "configmap", "before")
+	settings, err := os.ReadFile("/run/node/kubeadm.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	// upgrade returns the image that etcd's pod has after an upgrade to this tag.
+	upgrade := func(tag string) string {
+		n.Tag(node.Image, "node.test/etcd:"+tag)
+		if _, err := n.Try(strings.Replace(string(settings), etcdTag, tag, 1), "kubeadm", "init", "phase", "upload-config", "kubeadm", "--config=/dev/stdin"); err != nil {
+			t.Fatal(err)
+		}
+		// The first checks the machine and pulls images; the node has no add-ons.
+		t.Log(n.Run("kubeadm", "upgrade", "apply", node.Version, "--yes", "--certificate-renewal=false", "--skip-phases=addon",
+			"--ignore-preflight-errors=all"))
+		return n.Run("kubectl", "get", "pod", "etcd-node", "--namespace=kube-system", "--output=jsonpath={.spec.containers[0].image}")
+	}
+	if image := upgrade("0.1.0"); image != "node.test/etcd:"+etcdTag {
+		t.Errorf("kubeadm takes Mainstay's own version for a newer etcd: %s", image)
+	}
+	if image := upgrade(documented[1]); image != "node.test/etcd:"+documented[1] {
+		t.Errorf("etcd's image is %s", image)
+	}
+	n.Run("kubectl", "get", "configmap", "before")
+}
