@@ -91,6 +91,31 @@ func TestDebian(t *testing.T) {
 	system.run("dpkg -P mainstay-etcd mainstay && ! test -e /var/lib/etcd && ! getent passwd etcd")
 }
 
+// TestDebianOverEtcd installs both packages while those of Debian's etcd are installed and its service runs.
+func TestDebianOverEtcd(t *testing.T) {
+	base := os.Getenv(debianEnv)
+	if base == "" {
+		t.Skip("skipped: " + debianEnv + " is not set (docs/testing-interop.md)")
+	}
+	needsRoot(t)
+	package1, names := release(t, "mainstay_*.deb"), release(t, "mainstay-etcd_*.deb")
+	for name, install := range map[string]string{"dpkg": "dpkg -i", "apt": "apt-get install --yes"} {
+		t.Run(name, func(t *testing.T) {
+			if !harness.Inside(t) {
+				return
+			}
+			system := startDebian(t, base)
+			system.add(package1, "mainstay.deb")
+			system.add(names, "names.deb")
+			system.run("dpkg -i etcd-server_*.deb etcd-client_*.deb && systemctl is-active etcd && etcdctl put k v")
+			system.run(install + " ./mainstay.deb ./names.deb")
+			system.run("systemctl is-enabled etcd && systemctl cat etcd | grep Mainstay && systemctl is-active etcd")
+			system.run("systemctl restart etcd && etcdctl get k | grep -x v && etcdctl put k w && etcd --version | grep Mainstay")
+			system.run("dpkg -r mainstay-etcd && ! test -e /usr/lib/systemd/system/etcd.service")
+		})
+	}
+}
+
 // startDebian starts the system. Its changes are written to a temporary directory.
 func startDebian(t *testing.T, base string) *debian {
 	t.Helper()
@@ -106,6 +131,9 @@ func startDebian(t *testing.T, base string) *debian {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(d.root, syscall.MNT_DETACH) })
+	// debootstrap makes no hosts file, and copies the name servers of the machine.
+	write(t, filepath.Join(d.root, "etc/hosts"), "127.0.0.1 localhost\n")
+	write(t, filepath.Join(d.root, "etc/resolv.conf"), "")
 	init := exec.Command("sh", "-c", boot, "sh", d.root)
 	// The system shares the network namespace of the test.
 	const own = syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWUTS | syscall.CLONE_NEWIPC | syscall.CLONE_NEWCGROUP
