@@ -71,6 +71,11 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- max (int $noted) (dig "spec" "replicas" 0 $set) -}}
 {{- end -}}
 
+{{/* Not empty if Helm talks to Kubernetes, and does not only render. Even an empty list is an answer. */}}
+{{- define "mainstay.isLive" -}}
+{{ if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}true{{ end }}
+{{- end -}}
+
 {{/* Not empty if this is the first start of the cluster. */}}
 {{- define "mainstay.isFirstStart" -}}
 {{ if and .Release.IsInstall (not .Values.existingCluster) }}true{{ end }}

@@ -45,7 +45,7 @@ securityContext:
 
 {{/* A value as text. Helm reads all numbers as floats, and would print a large one as 8.589934592e+09. */}}
 {{- define "mainstay.text" -}}
-{{ if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
+{{ if kindIs "string" . }}{{ . }}{{ else if not (kindIs "invalid" .) }}{{ toJson . }}{{ end }}
 {{- end -}}
 
 {{/* The items of `env` for a dictionary of variables. */}}
@@ -67,7 +67,7 @@ storageClassName: {{ quote . }}
 {{- end }}
 resources:
   requests:
-    storage: {{ quote .Values.storage.size }}
+    storage: {{ include "mainstay.text" .Values.storage.size | quote }}
 {{- end -}}
 
 {{/* A job up to its containers. Takes the root context, a name, the hooks that run it, and `retries`. */}}

@@ -45,4 +45,10 @@
 {{- if and (include "mainstay.isUnfinished" .) $before (ne $before (int .Values.replicas)) }}
 {{- fail (printf "replicas cannot change before the installation has succeeded: upgrade with replicas=%d first, or uninstall" $before) }}
 {{- end }}
+{{- range untilStep $before (int .Values.replicas) 1 }}
+{{- $claim := printf "data-%s-%d" $name . }}
+{{- if and $before (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim) }}
+{{- fail (printf "replicas: the claim %s is left from an earlier member, and a removed member cannot start with its data. If `mainstay member list` does not show %s-%d, delete the claim: kubectl delete pvc --namespace %s %s. If it does, or the cluster has no quorum, start that member again with `kubectl scale`" $claim $name . $.Release.Namespace $claim) }}
+{{- end }}
+{{- end }}
 {{- end }}

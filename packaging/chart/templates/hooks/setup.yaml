@@ -1,6 +1,6 @@
 {{- /* Waits until the cluster answers, and enables authentication. The image has no shell, so each step is a container. */ -}}
 {{- $wait := list "etcdctl" "member" "list" "--dial-timeout=1m" "--command-timeout=1m" | toJson }}
-{{- if or .Release.IsInstall (include "mainstay.isUnfinished" .) (.Values.auth).enabled }}
+{{- if or (and .Release.IsInstall (include "mainstay.isLive" .)) (include "mainstay.isUnfinished" .) (.Values.auth).enabled }}
 {{ include "mainstay.job" (dict "root" . "name" "setup" "hooks" "post-install,post-upgrade" "retries" 10) }}
       {{- if (.Values.auth).enabled }}
       initContainers:

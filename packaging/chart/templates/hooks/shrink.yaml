@@ -6,7 +6,7 @@
       initContainers:
         {{- range reverse $leaving }}
         - name: remove-{{ . }}
-          command: [mainstay, member, remove, {{ $name }}-{{ . }}, --yes, --timeout=30s]
+          command: [mainstay, member, remove, {{ $name }}-{{ . }}, --yes, --if-exists, --timeout=30s]
           {{- include "mainstay.client" $ | nindent 10 }}
         {{- end }}
       containers:
@@ -14,22 +14,4 @@
           command: [mainstay, member, list, --timeout=30s]
           {{- include "mainstay.client" . | nindent 10 }}
       {{- include "mainstay.clientVolumes" . | nindent 6 }}
-{{- range $leaving }}
----
-# A removed member can never start with its data again, so its claim would block a later member of this name. Helm
-# deletes it to make room for this one, which no volume matches, and then deletes this one.
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  name: data-{{ $name }}-{{ . }}
-  annotations:
-    helm.sh/hook: post-upgrade
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-spec:
-  accessModes: [ReadWriteOnce]
-  storageClassName: mainstay-removed
-  resources:
-    requests:
-      storage: 1Mi
-{{- end }}
 {{- end }}

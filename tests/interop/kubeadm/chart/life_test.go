@@ -1,19 +1,13 @@
 package chart
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
-	"io/fs"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"mainstay.dev/tests/interop/kubeadm/node"
 )
@@ -54,6 +48,7 @@ func TestOnKubernetes(t *testing.T) {
 	t.Run("life", func(t *testing.T) { life(newRelease(t, n)) })
 	t.Run("first-chart", func(t *testing.T) { upgradeFirstChart(newRelease(t, n)) })
 	t.Run("cert-manager", func(t *testing.T) { useCertManager(newRelease(t, n)) })
+	t.Run("rendered", func(t *testing.T) { applyRendered(newRelease(t, n)) })
 	t.Run("alone", func(t *testing.T) { stayAlone(newRelease(t, n)) })
 }
 
@@ -96,16 +91,7 @@ func life(r *release) {
 	}
 
 	// What a bucket has not received yet would be lost with the volumes.
-	w.stop()
-	r.Await("the backup", func() error {
-		metrics := r.get("http://" + r.host(0) + ":2381/metrics")
-		var revision float64
-		_, line, _ := strings.Cut(metrics, "\nmainstay_backup_newest_revision ")
-		if _, err := fmt.Sscan(line, &revision); err != nil || int64(revision) < w.newest {
-			return fmt.Errorf("it has the revision %v of %d", revision, w.newest)
-		}
-		return nil
-	})
+	r.awaitBackup(w)
 	for _, dir := range []string{bucket, r.volume(0), r.volume(1), r.volume(2)} {
 		if r.hasWritesInClear(dir) {
 			r.t.Errorf("%s is not encrypted", dir)
@@ -119,6 +105,7 @@ func life(r *release) {
 	r.install(secured, encrypted, restore)
 	w.check(3)
 	r.checkAccess()
+	r.awaitBackup(w)
 }
 
 // upgradeFirstChart upgrades a release of the first chart with Helm 3, and scales it.
@@ -143,11 +130,13 @@ func upgradeFirstChart(r *release) {
 	r.upgrade(`image: {repository: mainstay, tag: ""}`)
 	w.check(3)
 	r.replace(0, 3)
+	r.upgrade("replicas: 1")
+	w.check(1)
 	// The names of removed members are used again.
-	for _, replicas := range []int{1, 3} {
-		r.upgrade(fmt.Sprint("replicas: ", replicas))
-		w.check(replicas)
-	}
+	r.refuses("kubectl delete pvc --namespace first-chart data-"+pod(1), "upgrade", "replicas: 3", "--reuse-values")
+	r.kubectl("delete", "pvc", "data-"+pod(1), "data-"+pod(2))
+	r.upgrade("replicas: 3")
+	w.check(3)
 }
 
 // useCertManager makes a cluster of three with certificates as the chart asks cert-manager for them.
@@ -184,6 +173,36 @@ func useCertManager(r *release) {
 	w.check(3)
 }
 
+// applyRendered does without Helm's releases and hooks, and without TLS.
+func applyRendered(r *release) {
+	apply := func(values string) {
+		objects := r.Run("helm", "template", "store", r.chart, "--namespace="+r.namespace, "--set="+values)
+		_, err := r.Try(objects, "kubectl", "apply", "--namespace="+r.namespace, "--filename=-")
+		must(r.t, err)
+	}
+	apply("replicas=1")
+	w := r.startWrites()
+	w.check(1)
+	// The two new pods are a majority of the cluster that their flags describe.
+	apply("replicas=3")
+	for _, ordinal := range []int{1, 2} {
+		r.awaitLog(ordinal, "answers for cluster", 1)
+	}
+	apply("replicas=3,existingCluster=true")
+	w.check(3)
+
+	r.newKey("encryption", "volume-key")
+	apply("replicas=3,existingCluster=true,encryption.keySecret=volume-key")
+	for _, ordinal := range []int{2, 1, 0} {
+		r.awaitLog(ordinal, "mainstay encryption enable", 1)
+		r.loseVolume(ordinal)
+	}
+	w.check(3)
+	if r.hasWritesInClear(r.volume(0)) {
+		r.t.Error("the new volume is not encrypted")
+	}
+}
+
 // stayAlone mends a failed installation of one member without TLS. When its volume is lost, it must not start empty.
 func stayAlone(r *release) {
 	r.refuses("", "install", "{replicas: 1, image: {tag: missing, pullPolicy: Never}}", "--timeout=10s")
@@ -194,94 +213,17 @@ func stayAlone(r *release) {
 	if !r.hasWritesInClear(r.volume(0)) {
 		r.t.Error("keys in clear are not found")
 	}
+	// Members that never got a volume can be taken back.
+	r.kubectl("create", "quota", "one", "--hard=persistentvolumeclaims=1")
+	r.upgrade("replicas: 3")
+	r.upgrade("replicas: 1")
+	r.kubectl("delete", "quota", "one")
+	w.check(1)
+
 	r.loseVolume(0)
 	count := len(w.acknowledged())
-	r.Await("the member's complaint", func() error {
-		log, err := r.Try("", "kubectl", "logs", "--namespace="+r.namespace, pod(0))
-		if strings.Count(log, "cannot join the cluster yet") < 3 {
-			return fmt.Errorf("%v: %s", err, log)
-		}
-		return nil
-	})
+	r.awaitLog(0, "cannot join the cluster yet", 3)
 	if len(w.acknowledged()) != count {
 		r.t.Error("a member without data has accepted writes")
 	}
-}
-
-// checkAccess checks that a user needs a certificate, and a permission.
-func (r *release) checkAccess() {
-	r.t.Helper()
-	anonymous := r.tls.Clone()
-	anonymous.Certificates = nil
-	if _, err := call(anonymous, r.service(), pb.NewKVClient, pb.KVClient.Range, &pb.RangeRequest{Key: []byte("shop/a")}); err == nil {
-		r.t.Error("a client without a certificate can read")
-	}
-	etcdctl := func(line string) string {
-		return r.kubectl(append([]string{"exec", pod(0), "--container=etcd", "--", "mainstay", "etcdctl"}, strings.Fields(line)...)...)
-	}
-	// A restore brings the user back.
-	if !strings.Contains(etcdctl("user list"), "shop") {
-		etcdctl("role add shop")
-		etcdctl("role grant-permission shop readwrite --prefix shop/")
-		etcdctl("user add shop --no-password")
-		etcdctl("user grant-role shop shop")
-	}
-	shop := r.identity("store-mainstay-user-shop")
-	r.Await("the user's own key", func() error {
-		_, err := call(shop, r.service(), pb.NewKVClient, pb.KVClient.Put, &pb.PutRequest{Key: []byte("shop/a")})
-		return err
-	})
-	_, err := call(shop, r.service(), pb.NewKVClient, pb.KVClient.Put, &pb.PutRequest{Key: []byte("other")})
-	if err == nil || !strings.Contains(err.Error(), "permission denied") {
-		r.t.Errorf("a put without a permission: %v", err)
-	}
-}
-
-// startBucket serves the bucket "backups" on the node, and returns its directory. The Secret "bucket" has its keys.
-func (r *release) startBucket() string {
-	r.t.Helper()
-	const key, secret, address = "the-key", "the-secret", node.Address + ":9000"
-	dir := r.t.TempDir()
-	must(r.t, os.Mkdir(dir+"/backups", 0o755))
-	r.Serve([]string{"S3_KEY=" + key, "S3_SECRET=" + secret}, node.Path(r.t, "tests/interop/bin/s3"), address, dir, r.t.TempDir())
-	r.addSecret("bucket", map[string]string{"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_ENDPOINT_URL": "http://" + address})
-	return dir
-}
-
-// volume returns the directory of a member's volume.
-func (r *release) volume(ordinal int) string {
-	r.t.Helper()
-	name := r.kubectl("get", "pvc", "data-"+pod(ordinal), "--output=jsonpath={.spec.volumeName}")
-	return r.kubectl("get", "pv", name, "--output=jsonpath={.spec.local.path}")
-}
-
-func (r *release) hasWritesInClear(dir string) (found bool) {
-	r.t.Helper()
-	size := 0
-	must(r.t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
-		// Files come and go.
-		content, _ := os.ReadFile(path)
-		found, size = found || bytes.Contains(content, []byte(prefix)), size+len(content)
-		return nil
-	}))
-	if size == 0 {
-		r.t.Fatalf("%s is empty", dir)
-	}
-	return found
-}
-
-func (r *release) get(url string) string {
-	r.t.Helper()
-	client := http.Client{Timeout: callLimit, Transport: &http.Transport{TLSClientConfig: r.tls.Clone(), DisableKeepAlives: true}}
-	var body []byte
-	r.Await(url, func() error {
-		reply, err := client.Get(url)
-		if err != nil {
-			return err
-		}
-		defer reply.Body.Close()
-		body, err = io.ReadAll(reply.Body)
-		return err
-	})
-	return string(body)
 }

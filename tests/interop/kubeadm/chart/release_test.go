@@ -48,6 +48,7 @@ func (r *release) kubectl(args ...string) string {
 
 // try runs `helm install` or `helm upgrade`.
 func (r *release) try(verb, values string, flags ...string) error {
+	r.t.Helper()
 	began := time.Now()
 	_, err := r.Try(values, r.helm, append([]string{
 		verb, "store", r.chart, "--namespace=" + r.namespace, "--values=-", "--timeout=" + node.Patience.String(),

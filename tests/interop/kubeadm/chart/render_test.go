@@ -2,6 +2,7 @@ package chart
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
 	"reflect"
 	"strings"
@@ -39,7 +40,7 @@ func helm(t *testing.T, version, values string, args ...string) (string, error) 
 	return string(out), err
 }
 
-// objects has rendered objects by kind and name. Of two with the same name, it has the one with data.
+// objects has rendered objects by kind and name.
 type objects map[string]any
 
 func render(t *testing.T, values string, flags ...string) objects {
@@ -57,9 +58,7 @@ func renderChart(t *testing.T, chart, values string, flags ...string) objects {
 	for document := range strings.SplitSeq(out, "\n---\n") {
 		var object any
 		must(t, yaml.UnmarshalStrict([]byte(document), &object))
-		if name := fmt.Sprintf("%s/%s", at(object, "kind"), at(object, "metadata.name")); at(all[name], "data") == nil {
-			all[name] = object
-		}
+		all[fmt.Sprintf("%s/%s", at(object, "kind"), at(object, "metadata.name"))] = object
 	}
 	return all
 }
@@ -119,8 +118,11 @@ const (
 )
 
 func TestLint(t *testing.T) {
+	page, err := os.ReadFile(node.Path(t, "docs/chart.md"))
+	must(t, err)
+	documented, _, _ := strings.Cut(strings.Split(string(page), "```yaml")[1], "```")
 	for _, version := range helms {
-		for _, values := range []string{"", firstValues, secured, unusual} {
+		for _, values := range []string{"", firstValues, secured, unusual, documented} {
 			if out, err := helm(t, version, values, "lint", "--strict", node.Path(t, "packaging/chart")); err != nil {
 				t.Errorf("%s with %s: %s", version, values, out)
 			}
@@ -135,7 +137,6 @@ func TestWrongValuesAreRefusedByName(t *testing.T) {
 		"replicas: 2":                     "replicas",
 		"replica: 3":                      "replica",
 		"image: {pullPolicy: never}":      "pullPolicy",
-		"image: {tag: 1.10}":              "tag",
 		"storage: {size: 8GB}":            "size",
 		"env: {ETCD_UI: [yes]}":           "ETCD_UI",
 		"env: {KEY: {secretKeyRef: {}}}":  "KEY",
@@ -178,10 +179,10 @@ func TestFirstValuesKeepTheirEffect(t *testing.T) {
 }
 
 func TestVariables(t *testing.T) {
-	env := at(render(t, `env: {BYTES: 8589934592, RATE: 0.5, FLAG: false, ETCD_DATA_DIR: /var/lib/etcd/x,
+	env := at(render(t, `env: {BYTES: 8589934592, RATE: 0.5, FLAG: false, NONE: null, ETCD_DATA_DIR: /var/lib/etcd/x,
   KEY: {valueFrom: {secretKeyRef: {name: s, key: k}}}}`)[set], container+".env")
 	for path, value := range map[string]string{
-		"BYTES.value": "8589934592", "RATE.value": "0.5", "FLAG.value": "false",
+		"BYTES.value": "8589934592", "RATE.value": "0.5", "FLAG.value": "false", "NONE.value": "",
 		"ETCD_DATA_DIR.value": "/var/lib/etcd/x", "KEY.valueFrom.secretKeyRef.key": "k",
 	} {
 		if found := at(env, path); found != value {

@@ -34,7 +34,7 @@ func TestKubeadmAcceptsTheDocumentedTag(t *testing.T) {
 		if _, err := n.Try(strings.Replace(string(settings), etcdTag, tag, 1), "kubeadm", "init", "phase", "upload-config", "kubeadm", "--config=/dev/stdin"); err != nil {
 			t.Fatal(err)
 		}
-		// The first checks the machine and pulls images; the node has no add-ons.
+		// The node has no add-ons, and no registry to pull images from.
 		t.Log(n.Run("kubeadm", "upgrade", "apply", node.Version, "--yes", "--certificate-renewal=false", "--skip-phases=addon",
 			"--ignore-preflight-errors=all"))
 		return n.Run("kubectl", "get", "pod", "etcd-node", "--namespace=kube-system", "--output=jsonpath={.spec.containers[0].image}")

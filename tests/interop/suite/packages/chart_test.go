@@ -15,8 +15,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/client-go/kubernetes/scheme"
 	"sigs.k8s.io/yaml"
-
-	"mainstay.dev/tests/interop/suite/harness"
 )
 
 // everything changes every value of the chart.
@@ -131,22 +129,4 @@ func decode(t *testing.T, name, document string) runtime.Object {
 		t.Fatalf("%s: %v\n%s", name, err, document)
 	}
 	return object
-}
-
-// TestChartFormsACluster starts the members of the chart like Kubernetes: with a read-only image,
-// the user of the pod, a separate network and volume for each member, and DNS names.
-func TestChartFormsACluster(t *testing.T) {
-	needsRoot(t)
-	image, _ := release(t, "mainstay-*.image.tar"), release(t, "mainstay-chart-*.tgz")
-	if !harness.Inside(t) {
-		return
-	}
-	set, _ := objects(t, "")
-	pods := startPods(t, set, read(t, image))
-	ctx := harness.Context(t, limit)
-	for i, pod := range pods {
-		putAndGet(ctx, t, dial(t, pod.address), dial(t, pods[(i+1)%len(pods)].address), pod.name)
-	}
-	pods[0].stop()
-	putAndGet(ctx, t, dial(t, pods[1].address), dial(t, pods[2].address), "without the first")
 }

@@ -95,3 +95,12 @@ func dial(t *testing.T, host string) *harness.Client {
 	t.Cleanup(func() { _ = client.Close() })
 	return client
 }
+
+// needsRoot skips a test unless it runs as root, which is necessary to run processes as different
+// users.
+func needsRoot(t *testing.T) {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("skipped: this needs root")
+	}
+}
