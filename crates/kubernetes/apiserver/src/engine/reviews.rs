@@ -5,7 +5,8 @@ use kube_model::{
     api::{
         authentication_v1::TokenReview,
         authorization_v1::{
-            ResourceAttributes, SelfSubjectRulesReview, SubjectAccessReview, SubjectAccessReviewMut,
+            ResourceAttributes, SelfSubjectRulesReview, SelfSubjectRulesReviewMut, SubjectAccessReview,
+            SubjectAccessReviewMut,
         },
     },
     clock::Moment,
@@ -50,6 +51,10 @@ pub(super) async fn review(call: &Call<'_>, mut review: Value) -> Result<Value> 
     if kind_of(&review).ends_with("AccessReview") {
         let ignored = ignored_selectors(SubjectAccessReview::of(&review).spec().resource_attributes());
         SubjectAccessReviewMut::of(&mut review).status().evaluation_error().set(&ignored);
+    }
+    // Kubernetes does not repeat this question in its answer.
+    if kind_of(&review) == "SelfSubjectRulesReview" {
+        SelfSubjectRulesReviewMut::of(&mut review).spec().namespace().clear();
     }
     meta_mut(&mut review).ensure();
     Ok(review)
