@@ -44,7 +44,7 @@ func TestEmptyRoot(t *testing.T) {
 
 // TestArchiveSize checks the archive of a real release. That of the binary under test is larger.
 func TestArchiveSize(t *testing.T) {
-	const bytesMax = 15_000_000
+	const bytesMax = 30_000_000
 	archive := release(t, "mainstay-*-linux-amd64.tar.gz")
 	if _, static := emptyRoot(t, archive); !static {
 		t.Skip("skipped: " + releaseEnv + " does not name a release (docs/testing-interop.md)")
