@@ -198,10 +198,16 @@ fn modules_in_cycles(src: &Path) -> Vec<String> {
     rust_files(src, &mut files);
     let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for file in files.iter().filter(|file| !is_test(file) && !file.ends_with("testing.rs")) {
-        let inner = file.strip_prefix(src).unwrap();
-        let module = inner.iter().next().unwrap().to_string_lossy().trim_end_matches(".rs").to_owned();
+        let inner = file.strip_prefix(src).expect("the sources are readable");
+        let module = inner
+            .iter()
+            .next()
+            .expect("the sources are readable")
+            .to_string_lossy()
+            .trim_end_matches(".rs")
+            .to_owned();
         let starts: &[&str] = if inner.iter().count() == 1 { &["crate::", "super::"] } else { &["crate::"] };
-        let text = fs::read_to_string(file).unwrap();
+        let text = fs::read_to_string(file).expect("the sources are readable");
         let text = code(&text).map(|(_, line)| line).collect::<Vec<_>>().join(" ");
         let others = modules_used(&text, starts).into_iter().filter(|other| *other != module);
         uses.entry(module.clone()).or_default().extend(others);

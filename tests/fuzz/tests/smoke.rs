@@ -36,7 +36,7 @@ fn findings(target: &Target) -> Vec<String> {
     for seed in &seeds {
         judge(seed);
     }
-    for number in 0..env::var("FUZZ_RUNS").map_or(RUNS, |runs| runs.parse().unwrap()) {
+    for number in 0..env::var("FUZZ_RUNS").map_or(RUNS, |runs| runs.parse().expect("FUZZ_RUNS is a number")) {
         if !judge(&mutated(&seeds, &mut Random::new(number + 1), target.len_max)) {
             break;
         }

@@ -206,7 +206,7 @@ fn addresses_here(host: &str) -> Vec<IpAddr> {
 /// The host in a certificate under which others find this machine, and the address to listen on.
 fn own_host(names: &Names, here: &dyn Fn(&str) -> Vec<IpAddr>) -> Result<(String, IpAddr), String> {
     let is_own = |host: &String| !LOCAL_HOSTS.contains(&host.as_str()) && !host.starts_with('*');
-    let hosts: Vec<String> = names.hosts.iter().cloned().filter(is_own).collect();
+    let hosts: Vec<String> = names.hosts.iter().filter(|host| is_own(host)).cloned().collect();
     let addresses: Vec<String> = names.addresses.iter().map(ToString::to_string).filter(is_own).collect();
     let everywhere =
         |ip: IpAddr| if ip.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };

@@ -53,13 +53,13 @@ impl<'r> ListWriter<'r> {
         }
         match &resource.schema {
             Schema::BuiltIn(id) if self.copies && self.form.media == Media::Protobuf => {
-                put_bytes(&mut self.out, ITEMS, &codec::message(resource, *id, bytes, revision)?)
+                put_bytes(&mut self.out, ITEMS, &codec::message(resource, *id, bytes, revision)?);
             }
             Schema::Custom(_) if self.copies => {
-                codec::put_whole_json(resource, bytes, revision, &mut self.out)?
+                codec::put_whole_json(resource, bytes, revision, &mut self.out)?;
             }
             Schema::BuiltIn(id) if self.copies => {
-                codec::put_json(resource, *id, bytes, revision, false, &mut self.out)?
+                codec::put_json(resource, *id, bytes, revision, false, &mut self.out)?;
             }
             _ => {
                 let object = converted.map_or_else(|| codec::load(resource, bytes, revision), Ok)?;
@@ -80,7 +80,7 @@ impl<'r> ListWriter<'r> {
         match self.form.media {
             // JSON has no line breaks inside of its strings.
             Media::Json if self.form.pretty => {
-                self.out.extend(format!("\n{item:#}").replace('\n', "\n    ").bytes())
+                self.out.extend(format!("\n{item:#}").replace('\n', "\n    ").bytes());
             }
             Media::Json => serde_json::to_writer(&mut self.out, item).map_err(Status::internal)?,
             Media::Yaml => {

@@ -303,7 +303,7 @@ impl Binding {
                 ("User", _) => users.push(name.to_owned()),
                 ("Group", _) => groups.push(name.to_owned()),
                 ("ServiceAccount", namespace) if !namespace.is_empty() => {
-                    users.push(account_name(namespace, name))
+                    users.push(account_name(namespace, name));
                 }
                 // Earlier releases could store other subjects. They are nobody.
                 _ => {}

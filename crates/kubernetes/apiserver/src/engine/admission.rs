@@ -173,7 +173,7 @@ pub(crate) async fn connect(call: &Call<'_>) -> Result<()> {
     let Some(id) = TYPES.of_kind("", "v1", kind).filter(|_| kind.ends_with("Options")) else { return Ok(()) };
     let mut object = json!({"kind": kind, "apiVersion": "v1"});
     for field in &TYPES.get(id).fields {
-        let name: &str = &field.name;
+        let name: &str = field.name;
         let values = || call.query.all(name);
         object[name] = match &field.kind {
             _ if !call.query.has(name) || object.get(name).is_some() => continue,

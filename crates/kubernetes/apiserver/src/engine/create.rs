@@ -56,7 +56,7 @@ pub(super) async fn insert(call: &Call<'_>, mut object: Value) -> Result<Value> 
         match pipeline::store(call, &strategy, attempt, None, reads).await? {
             Stored::Written(object) => return Ok(object),
             Stored::Changed if prefix.is_some() => {
-                failure = Some(Status::already_exists(call.named(), &name))
+                failure = Some(Status::already_exists(call.named(), &name));
             }
             Stored::Changed => return Err(already_exists(call, &name).await),
             Stored::Outdated => (reads, failure) = (Reads::Store, None),

@@ -167,7 +167,8 @@ pub(super) fn to_v1(tree: &mut Value) {
         .current_metrics()
         .iter()
         .filter(|metric| metric.r#type() == "Resource" && metric.resource().name() == "cpu");
-    let current = of_cpu.filter_map(|metric| metric.resource().current().average_utilization().opt()).last();
+    let current =
+        of_cpu.filter_map(|metric| metric.resource().current().average_utilization().opt()).next_back();
     let others = spec.metrics().iter().filter(|other| cpu_target(*other).is_none());
     let behavior = spec.behavior().given();
     let annotations = [

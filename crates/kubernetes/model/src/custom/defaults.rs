@@ -44,7 +44,8 @@ fn fill_fields(
 ) -> Option<()> {
     for (name, property) in schema.properties() {
         let default = property.default().json();
-        if !default.is_null() && !map.contains_key(name) && !(is_root && name == "metadata") {
+        let is_metadata = is_root && name == "metadata";
+        if !default.is_null() && !map.contains_key(name) && !is_metadata {
             let first = if map.is_empty() { MAP_BYTES } else { 0 };
             *left = left.checked_sub(first + name.len() + memory_of(default))?;
             map.insert(name.to_owned(), default.clone());

@@ -101,7 +101,7 @@ impl Merge {
             },
             (Some(Value::Array(list)), Value::Array(changes)) => match field_of(owner, name)? {
                 field if field.strategy.contains("merge") => {
-                    List::of(field, self).merge(list, changes, None)?
+                    List::of(field, self).merge(list, changes, None)?;
                 }
                 _ => list.clone_from(changes),
             },

@@ -7,8 +7,11 @@ use regex::Regex;
 
 use crate::{prelude::*, url::Url};
 
+/// Whether a text has a format.
+type Fits = fn(&str) -> bool;
+
 /// The names have no dashes: `date-time` is `datetime`.
-const FORMATS: [(&str, fn(&str) -> bool); 26] = [
+const FORMATS: [(&str, Fits); 26] = [
     ("bsonobjectid", |text| is_hex(text, 24)),
     ("byte", is_base64),
     ("cidr", |text| Cidr::parse(text).is_some()),

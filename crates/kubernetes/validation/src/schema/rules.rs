@@ -137,7 +137,7 @@ impl Check {
             let inner = Values { new, old: old.and_then(|old| old.get(name)), is_same };
             match (rules.properties.get(name), &rules.others, schema.field_schema(name)) {
                 (Some(rules), _, Some(child)) => {
-                    within_field(path, name, |path| self.value(rules, child, inner, path))?
+                    within_field(path, name, |path| self.value(rules, child, inner, path))?;
                 }
                 (None, Some(rules), Some(child)) => {
                     within(path, format_args!("[{name}]"), |path| self.value(rules, child, inner, path))?;

@@ -157,7 +157,7 @@ impl<'a> Check<'a> {
         match format {
             _ if fits => {}
             Some(format) if !matches!(found, "null" | "string" | "array") => {
-                self.refuse_type(path, format, in_go)
+                self.refuse_type(path, format, in_go);
             }
             _ => self.refuse_type(path, wanted, found),
         }
@@ -378,7 +378,7 @@ impl<'a> Check<'a> {
     fn combined(&mut self, schema: Schema<'_>, value: &Value, path: &mut String) {
         let fitting = |faults: &[Vec<Cause>]| faults.iter().filter(|faults| faults.is_empty()).count();
         let refuse = |check: &mut Self, path: &str, rule: &str| {
-            check.refuse_whole(&format!("{} {rule}", quoted(check.named(path))))
+            check.refuse_whole(&format!("{} {rule}", quoted(check.named(path))));
         };
         let any = self.by_each(schema.any_of(), value, path);
         if !any.is_empty() && fitting(&any) == 0 {

@@ -13,7 +13,7 @@ pub(super) fn clear(kind: &Kind, value: &mut Value) {
             {
                 match fields.get(name.as_str()).map(|field| &field.kind) {
                     Some(Kind::List(_)) if member.as_array().is_some_and(Vec::is_empty) => {
-                        *member = Value::Null
+                        *member = Value::Null;
                     }
                     Some(kind) => clear(kind, member),
                     None => {}

@@ -71,18 +71,18 @@ pub(super) fn changed(object: &Value, input: &mut Input<'_>) -> Value {
             (1..=3, Value::Array(list)) => list.extend(list.first().cloned()),
             (_, Value::Array(list)) => drop(list.pop()),
             (1..=3, Value::Object(map)) => {
-                drop(map.insert(text(input), map.values().next().cloned().unwrap_or(other)))
+                drop(map.insert(text(input), map.values().next().cloned().unwrap_or(other)));
             }
             (_, Value::Object(map)) => map.clear(),
             (1..=3, Value::String(own)) => {
-                own.insert_str(own.floor_char_boundary(input.choice(32)), &text(input))
+                own.insert_str(own.floor_char_boundary(input.choice(32)), &text(input));
             }
             (_, value @ Value::String(_)) => *value = text(input).into(),
             (_, Value::Bool(flag)) => *flag = !*flag,
             (_, value) => {
                 *value = [0, -1, 1, 101, 65536, i32::MAX.into(), i32::MIN.into(), i64::MAX, i64::MIN]
                     [input.choice(9)]
-                .into()
+                .into();
             }
         }
     }
@@ -160,8 +160,12 @@ pub(super) fn of_schema(schema: &Value, input: &mut Input<'_>) -> Value {
                 .flatten()
                 .map(|(name, inner)| (name.as_str(), inner));
             let all = properties.chain(schema.get("additionalProperties").map(|inner| ("a", inner)));
-            all.filter_map(|(name, inner)| (input.choice(8) < 7).then(|| (name, of_schema(inner, input))))
-                .collect()
+            all.filter_map(
+                |(name, inner)| {
+                    if input.choice(8) < 7 { Some((name, of_schema(inner, input))) } else { None }
+                },
+            )
+            .collect()
         }
         Some("array") => (0..=input.choice(2)).map(|_| of_schema(&schema["items"], input)).collect(),
         Some("integer" | "number") => input.signed().into(),

@@ -153,10 +153,10 @@ impl Consumer<'_> {
             match of(name) {
                 (None, _) => faults.push(format!("{rule}.  No request is specified")),
                 (Some((request, text)), _) if *request < least.get() => {
-                    faults.push(format!("{rule}, but request is {text}"))
+                    faults.push(format!("{rule}, but request is {text}"));
                 }
                 (_, Some((limit, text))) if *limit < least.get() => {
-                    faults.push(format!("{rule}, but limit is {text}"))
+                    faults.push(format!("{rule}, but limit is {text}"));
                 }
                 _ => {}
             }
@@ -167,10 +167,10 @@ impl Consumer<'_> {
                 (_, None) if self.limits.is_some() => faults.push(format!("{rule}.  No limit is specified")),
                 (None, None) => faults.push(format!("{rule}.  No request is specified")),
                 (_, Some((limit, text))) if *limit > most.get() => {
-                    faults.push(format!("{rule}, but limit is {text}"))
+                    faults.push(format!("{rule}, but limit is {text}"));
                 }
                 (Some((request, text)), _) if *request > most.get() => {
-                    faults.push(format!("{rule}, but request is {text}"))
+                    faults.push(format!("{rule}, but request is {text}"));
                 }
                 _ => {}
             }

@@ -88,7 +88,7 @@ fn a_decision_looks_only_at_the_bindings_of_its_user() {
 fn only_changes_of_members_outdate_an_aggregated_role() {
     let rbac = Rbac::default();
     let put = |name: &str, to: &str| {
-        rbac.update(RbacKind::ClusterRole, "", name, Some(&json!({"metadata": {"labels": {"to": to}}})))
+        rbac.update(RbacKind::ClusterRole, "", name, Some(&json!({"metadata": {"labels": {"to": to}}})));
     };
     let outdated = || {
         let role = rbac.aggregation().outdated().pop()?;

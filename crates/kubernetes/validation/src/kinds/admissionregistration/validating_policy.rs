@@ -75,7 +75,7 @@ fn audit_annotations(policy: Policy<'_>, scope: Scope<'_>, e: &mut Errors) {
         match value.get().trim() {
             "" => e.required(value, "valueExpression is not specified"),
             source if source.len() > VALUE_MAX => {
-                e.required(value, format!("must not exceed {VALUE_MAX} bytes in length"))
+                e.required(value, format!("must not exceed {VALUE_MAX} bytes in length"));
             }
             source => scope.compile(value, source, &["string", "null_type"], e),
         }

@@ -47,7 +47,7 @@ fn walk(defaults: &mut Defaults, schema: Schema<'_>, place: Place<'_>, e: &mut E
     for (name, child) in schema.item_schema().map(|items| (None, items)).into_iter().chain(fields) {
         match (place, name) {
             (_, Some("apiVersion" | "kind" | "metadata")) if is_object => {
-                walk(defaults, child, Place::Metadata(&[name]), e)
+                walk(defaults, child, Place::Metadata(&[name]), e);
             }
             (Place::Metadata(way), _) => walk(defaults, child, Place::Metadata(&[way, &[name]].concat()), e),
             _ => walk(defaults, child, Place::Other, e),

@@ -163,7 +163,7 @@ fn list(schema: Schema<'_>, e: &mut Errors) {
         match items.r#type().get() {
             "array" => drop(e.check(inner).that(inner == "atomic", why)),
             "object" if items.x_kubernetes_map_type() != "atomic" => {
-                e.invalid_value(items.x_kubernetes_map_type(), inner, why)
+                e.invalid_value(items.x_kubernetes_map_type(), inner, why);
             }
             _ => {}
         }

@@ -143,7 +143,7 @@ impl Walk<'_> {
                     .map(|source| compile(source, "string", "messageExpression ", "messageExpression"))
                 {
                     Some(Ok(program)) => {
-                        self.add("estimated messageExpression cost", program.cost_max(&names, form), message)
+                        self.add("estimated messageExpression cost", program.cost_max(&names, form), message);
                     }
                     Some(Err(why)) => self.refuse(rule, message, &why),
                     None => {}

@@ -133,7 +133,7 @@ fn strategy(strategy: StatefulSetUpdateStrategy<'_>, e: &mut Errors) {
     let update = strategy.rolling_update();
     match strategy.r#type().get() {
         "OnDelete" if update.is_set() => {
-            internal::invalid(e, update, "only allowed for updateStrategy 'RollingUpdate'")
+            internal::invalid(e, update, "only allowed for updateStrategy 'RollingUpdate'");
         }
         "OnDelete" => {}
         "RollingUpdate" => {

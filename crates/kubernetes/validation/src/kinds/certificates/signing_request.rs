@@ -76,7 +76,7 @@ impl Strategy for SigningRequests {
         e.unique(spec.usages().iter());
         match spec.signer_name() == "kubernetes.io/legacy-unknown" {
             true => {
-                e.invalid(spec.signer_name(), "the legacy signerName is not allowed via this API version")
+                e.invalid(spec.signer_name(), "the legacy signerName is not allowed via this API version");
             }
             false => signer_name::validate(spec.signer_name(), e),
         }

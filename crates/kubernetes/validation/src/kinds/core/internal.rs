@@ -155,11 +155,11 @@ fn add_members(ty: &'static Type, tree: &Value, add: &mut dyn FnMut(&str, &Kind,
             _ if field.number == 0 || (is_public && given.is_null()) => {}
             Kind::Struct(id) if field.inline => add_members(TYPES.get(*id), tree, add),
             Kind::Struct(id) if TYPES.get(*id).name == "meta.v1.ObjectMeta" => {
-                add_members(TYPES.get(*id), given, add)
+                add_members(TYPES.get(*id), given, add);
             }
             kind if is_public => add(field.name, kind, given),
             kind if given.is_null() && !field.pointer => {
-                add(&go_name(ty, field.name), kind, &TYPES.zero_value(kind))
+                add(&go_name(ty, field.name), kind, &TYPES.zero_value(kind));
             }
             kind => add(&go_name(ty, field.name), kind, given),
         }

@@ -136,7 +136,7 @@ fn reported(status: NodeStatus<'_>, e: &mut Errors) {
         match previous.replace(feature.get()) {
             Some(previous) if previous == feature.get() => e.duplicate(feature),
             Some(previous) if previous > feature.get() => {
-                e.invalid(feature, "list must be sorted alphabetically")
+                e.invalid(feature, "list must be sorted alphabetically");
             }
             _ => {}
         }

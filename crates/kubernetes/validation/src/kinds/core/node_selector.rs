@@ -35,7 +35,7 @@ fn on_label(requirement: NodeSelectorRequirement<'_>, e: &mut Errors) {
             e.forbidden(values, "may not be specified when `operator` is 'Exists' or 'DoesNotExist'");
         }
         ("Gt" | "Lt", _) => {
-            e.required(values, "must be specified single value when `operator` is 'Lt' or 'Gt'")
+            e.required(values, "must be specified single value when `operator` is 'Lt' or 'Gt'");
         }
         _ => e.invalid(requirement.operator(), UNKNOWN_OPERATOR),
     }

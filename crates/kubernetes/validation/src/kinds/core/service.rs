@@ -89,10 +89,12 @@ impl Strategy for Services {
             e.invalid(spec.load_balancer_class(), SET_ONCE);
         }
         let port = spec.health_check_node_port();
-        if has_health_check(spec) && has_health_check(old) && old.health_check_node_port().is_set() {
-            if !port.same(old.health_check_node_port()) {
-                e.forbidden(port, "field is immutable");
-            }
+        if has_health_check(spec)
+            && has_health_check(old)
+            && old.health_check_node_port().is_set()
+            && !port.same(old.health_check_node_port())
+        {
+            e.forbidden(port, "field is immutable");
         }
         validate(service, e);
     }

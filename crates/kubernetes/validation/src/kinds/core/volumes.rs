@@ -87,7 +87,7 @@ fn source(volume: Volume<'_>, e: &mut Errors) {
         .member(volume.flex_volume(), disks::flex)
         .member(volume.config_map(), files::config_map)
         .member(volume.azure_file(), |share, e| {
-            disks::required(&[share.secret_name(), share.share_name()], e)
+            disks::required(&[share.secret_name(), share.share_name()], e);
         })
         .member(volume.vsphere_volume(), |disk, e| disks::required(&[disk.volume_path()], e))
         .member(volume.photon_persistent_disk(), |disk, e| disks::required(&[disk.pd_id()], e))

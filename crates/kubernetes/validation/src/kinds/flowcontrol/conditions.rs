@@ -8,5 +8,5 @@ pub(super) fn validate<'a>(types: impl Iterator<Item = Text<'a>>, e: &mut Errors
     for kind in &types {
         e.check(*kind).required();
     }
-    e.unique(types.into_iter());
+    e.unique(types);
 }

@@ -98,7 +98,7 @@ fn backend(backend: IngressBackend<'_>, e: &mut Errors) {
         (None, None) => e.invalid_value(backend, "", "resource or service backend is required"),
         (Some(_), Some(_)) => e.invalid_value(backend, "", "cannot set both resource and service backends"),
         (Some(resource), None) => {
-            reference::validate(resource.api_group(), resource.kind(), resource.name(), e)
+            reference::validate(resource.api_group(), resource.kind(), resource.name(), e);
         }
         (None, Some(service)) => {
             e.check(service.name()).required().format(Format::DnsLabel);

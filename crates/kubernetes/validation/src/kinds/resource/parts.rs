@@ -66,7 +66,7 @@ pub(super) fn selectors<'a>(list: List<'a, DeviceSelector<'a>>, e: &mut Errors) 
                 }
             }
             Ok((_, other)) => {
-                e.invalid(source, format!("must evaluate to bool or the unknown type, not {other}"))
+                e.invalid(source, format!("must evaluate to bool or the unknown type, not {other}"));
             }
         }
     }

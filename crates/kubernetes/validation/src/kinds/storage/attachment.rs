@@ -66,7 +66,7 @@ fn common(attachment: VolumeAttachment<'_>, e: &mut Errors) {
         (Some(_), Some(_)) => e.forbidden(source, ONE_SOURCE),
         (Some(inline), None) => persistent_volume::inline(inline, e),
         (None, Some("")) => {
-            e.required(source.persistent_volume_name(), "must specify non empty persistentVolumeName")
+            e.required(source.persistent_volume_name(), "must specify non empty persistentVolumeName");
         }
         (None, Some(_)) => {}
     }

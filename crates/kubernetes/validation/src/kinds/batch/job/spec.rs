@@ -86,7 +86,7 @@ fn indexed(spec: JobSpec<'_>, e: &mut Errors) {
     at_most(failed_max, INDEXES_MAX, "", e);
     if completions.get() > INDEXES_MAX && spec.backoff_limit_per_index().is_set() {
         e.check(failed_max)
-            .required_because(&format!("must be specified when completions is above {INDEXES_MAX}"));
+            .required_because(format!("must be specified when completions is above {INDEXES_MAX}"));
         let when = format!(" when completions are above {INDEXES_MAX} and used with backoff limit per index");
         at_most(parallelism, INDEXES_OF_LARGE_JOB_MAX, &when, e);
         at_most(failed_max, INDEXES_OF_LARGE_JOB_MAX, &when, e);

@@ -53,7 +53,7 @@ pub(crate) fn validate(annotations: Annotations<'_>, spec: PodSpec<'_>, e: &mut 
         match profile(value.get()) {
             Some((_, Some(file))) => e.descending_path(Text::of(&file.into()).at(&at)),
             None if value != "docker/default" => {
-                e.invalid_value(at, value, "must be a valid seccomp profile")
+                e.invalid_value(at, value, "must be a valid seccomp profile");
             }
             _ => {}
         }

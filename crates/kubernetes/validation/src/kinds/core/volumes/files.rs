@@ -196,9 +196,9 @@ fn pod_certificate(certificate: PodCertificateProjection<'_>, e: &mut Errors) {
     e.check(lifetime)
         .that(
             lifetime.get() >= HOUR_SECS,
-            &format!("if provided, maxExpirationSeconds must be >= {HOUR_SECS}"),
+            format!("if provided, maxExpirationSeconds must be >= {HOUR_SECS}"),
         )
-        .that(lifetime.get() <= longest, &format!("if provided, maxExpirationSeconds must be <= {longest}"));
+        .that(lifetime.get() <= longest, format!("if provided, maxExpirationSeconds must be <= {longest}"));
     let paths =
         [certificate.credential_bundle_path(), certificate.key_path(), certificate.certificate_chain_path()];
     for path in paths.into_iter().filter(|path| path.is_set()) {
