@@ -107,7 +107,8 @@ func (s *session) do(request cases.Request) (Reply, error) {
 	}
 	clear(s.read)
 	s.versions[uid] = version
-	if reply.Code == http.StatusCreated && version != "" {
+	// A token is not stored, whatever version its request has named.
+	if reply.Code == http.StatusCreated && version != "" && tree.String(reply.Body, "kind") != "TokenRequest" {
 		path := request.Path
 		if request.Method == "POST" {
 			path += "/" + url.PathEscape(tree.String(reply.Body, "metadata", "name"))
