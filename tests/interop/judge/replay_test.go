@@ -49,18 +49,37 @@ func TestReplay(t *testing.T) {
 			t.Errorf("%s: %s has no reason %q", key, reasonsFile, name)
 		}
 	}
-	server := start(t, loadTables(t))
-	if err := server.Prepare(recorded.Fixtures); err != nil {
-		t.Fatal(err)
+	replay := func() ([]verdicts.Difference, []string) {
+		server := start(t, loadTables(t))
+		if err := server.Prepare(recorded.Fixtures); err != nil {
+			t.Fatal(err)
+		}
+		report, err := recorded.Replay(server, 3)
+		if err != nil {
+			t.Fatalf("%v\n%s", err, server.Log())
+		}
+		if total := report.Total(); total.Blocked > 0 || total.Cases < 1000 {
+			t.Errorf("%d cases ran, and %d did not because we refuse their setup", total.Cases, total.Blocked)
+		}
+		return recording.Unexpected(known, report.Differences)
 	}
-	report, err := recorded.Replay(server, 3)
-	if err != nil {
-		t.Fatalf("%v\n%s", err, server.Log())
+	unlisted, gone := replay()
+	// Objects have times in whole seconds, so whether a write changes one can depend on when it comes. A
+	// difference between stored objects counts if it is the same in three runs; all others count at once.
+	isOfObject := func(key string) bool { return strings.HasSuffix(key, "/"+verdicts.Object) }
+	for range 2 {
+		if !slices.ContainsFunc(gone, isOfObject) &&
+			!slices.ContainsFunc(unlisted, func(d verdicts.Difference) bool { return isOfObject(recording.Key(d)) }) {
+			break
+		}
+		t.Logf("%d unlisted differences and %v gone: running again", len(unlisted), gone)
+		again, goneAgain := replay()
+		gone = slices.DeleteFunc(gone, func(key string) bool { return isOfObject(key) && !slices.Contains(goneAgain, key) })
+		unlisted = slices.DeleteFunc(unlisted, func(d verdicts.Difference) bool {
+			key := recording.Key(d)
+			return isOfObject(key) && !slices.ContainsFunc(again, func(other verdicts.Difference) bool { return recording.Key(other) == key })
+		})
 	}
-	if total := report.Total(); total.Blocked > 0 || total.Cases < 1000 {
-		t.Errorf("%d cases ran, and %d did not because we refuse their setup", total.Cases, total.Blocked)
-	}
-	unlisted, gone := recording.Unexpected(known, report.Differences)
 	for _, d := range unlisted[:min(len(unlisted), 20)] {
 		var text strings.Builder
 		d.Write(&text, 3000)
@@ -69,7 +88,7 @@ func TestReplay(t *testing.T) {
 	if len(unlisted) > 20 {
 		t.Errorf("and %d more", len(unlisted)-20)
 	}
-	if gone != nil {
+	if len(gone) > 0 {
 		t.Errorf("these differences are gone; remove them from %s: %s", knownFile, strings.Join(gone, " "))
 	}
 }
