@@ -155,7 +155,7 @@ pub(crate) fn withdraw(config: &node::Config, settings: &Settings) {
             Err(Trouble::Now(why)) => why,
             Err(Trouble::Forever(error)) => error.to_string(),
         };
-    log!(Warn, "this member remains a learner: start it again, or use `mainstay member remove`", "error" => why);
+    log!(Warn, "this member remains a learner: start it again, or remove it; `mainstay member list` shows it", "error" => why);
 }
 
 /// Executes the next step. Returns the members when this one can start.

@@ -118,7 +118,7 @@ fn a_purge_leaves_the_data_of_another_etcd() {
 fn the_names_of_etcd_do_not_stop_a_running_member() {
     // Functions replace all programs that would change the machine. `systemctl` prints its arguments.
     const PROGRAMS: &str = r#"
-        getent() { :; }; mkdir() { :; }; chown() { :; }; chmod() { :; }
+        getent() { :; }; mkdir() { :; }; chown() { :; }; chmod() { :; }; install() { :; }
         timeout() { shift; "$@"; }
         systemctl() { echo "$*"; case "$*" in "is-active --quiet $RUNS") ;; is-*) return 1 ;; esac; }
     "#;
