@@ -238,22 +238,20 @@ impl Model {
 
     /// The pair of `key` at `revision`.
     pub(crate) fn current(&self, key: &[u8], revision: i64) -> Option<&KeyValue> {
-        let versions = self.keys.get(key)?;
-        let at = versions.partition_point(|version| version.main <= revision).checked_sub(1)?;
-        Some(&versions[at]).filter(|version| !version.deleted).map(|version| &version.kv)
+        pair_at(self.keys.get(key)?, revision)
     }
 
     /// The pairs of a range at `revision`.
-    pub(crate) fn pairs(&self, key: &Bytes, range_end: &Bytes, revision: i64) -> Vec<KeyValue> {
+    pub(crate) fn pairs(&self, key: &Bytes, range_end: &Bytes, revision: i64) -> Vec<&KeyValue> {
         if range_end.is_empty() {
-            return self.current(key, revision).cloned().into_iter().collect();
+            return self.current(key, revision).into_iter().collect();
         }
         let (from, to) = range::bounds(key, range_end);
         if matches!(&to, Bound::Excluded(end) if *end <= *key) {
             return Vec::new();
         }
         let inside = self.keys.range::<Bytes, _>((from, to));
-        inside.filter_map(|(key, _)| self.current(key, revision).cloned()).collect()
+        inside.filter_map(|(_, versions)| pair_at(versions, revision)).collect()
     }
 
     /// The correct answer to a range when the store is at `revision`.
@@ -303,4 +301,10 @@ impl Model {
         }
         pairs.iter().all(|kv| holds_for(compare, kv))
     }
+}
+
+/// The pair of a key with these versions at `revision`.
+fn pair_at(versions: &[Version], revision: i64) -> Option<&KeyValue> {
+    let at = versions.partition_point(|version| version.main <= revision).checked_sub(1)?;
+    Some(&versions[at]).filter(|version| !version.deleted).map(|version| &version.kv)
 }

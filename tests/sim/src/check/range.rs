@@ -27,7 +27,7 @@ pub(crate) fn contains(key: &Bytes, range_end: &Bytes, wanted: &[u8]) -> bool {
 }
 
 /// The answer to `request`, derived from the pairs of its range in key order.
-pub(crate) fn answer(request: &RangeRequest, mut pairs: Vec<KeyValue>) -> RangeResponse {
+pub(crate) fn answer(request: &RangeRequest, mut pairs: Vec<&KeyValue>) -> RangeResponse {
     let count = pairs.len() as i64;
     if request.count_only {
         return RangeResponse { count, ..RangeResponse::default() };
@@ -44,6 +44,7 @@ pub(crate) fn answer(request: &RangeRequest, mut pairs: Vec<KeyValue>) -> RangeR
     if request.limit > 0 {
         pairs.truncate(request.limit as usize);
     }
+    let mut pairs: Vec<KeyValue> = pairs.into_iter().cloned().collect();
     if request.keys_only {
         // Since etcd 3.7 these come from the key index, which has no leases.
         pairs.iter_mut().for_each(|kv| (kv.value, kv.lease) = (Bytes::new(), 0));

@@ -57,8 +57,7 @@ pub(super) struct Markers {
 impl Markers {
     fn search(&mut self, data: &[u8]) {
         for marker in self.wanted.iter().filter(|marker| !marker.is_empty()) {
-            let is_at = |bytes: &[u8]| bytes[0] == marker[0] && bytes == *marker;
-            if !self.found.contains(marker) && data.windows(marker.len()).any(is_at) {
+            if !self.found.contains(marker) && memchr::memmem::find(data, marker).is_some() {
                 self.found.push(marker);
             }
         }

@@ -119,7 +119,8 @@ impl Txn<'_> {
 
     pub(super) fn delete(&mut self, request: &pb::DeleteRangeRequest) -> pb::DeleteRangeResponse {
         let pairs = self.model.pairs(&request.key, &request.range_end, self.seen());
-        let deleted: Vec<KeyValue> = pairs.iter().filter_map(|kv| self.delete_key(&kv.key)).collect();
+        let keys: Vec<Bytes> = pairs.iter().map(|kv| kv.key.clone()).collect();
+        let deleted: Vec<KeyValue> = keys.iter().filter_map(|key| self.delete_key(key)).collect();
         let count = deleted.len() as i64;
         let prev_kvs = if request.prev_kv { deleted } else { Vec::new() };
         pb::DeleteRangeResponse { header: None, deleted: count, prev_kvs }
