@@ -38,12 +38,8 @@ const DEMO_PROCESS: &str = "MAINSTAY_DEMO_PROCESS";
 /// # Errors
 /// Fails if the demonstration has ended already.
 pub(crate) fn end_with_demo() -> Result<()> {
-    #[cfg(target_os = "linux")]
     if let Ok(demo) = std::env::var(DEMO_PROCESS) {
-        use rustix::process::{Signal, getppid, set_parent_process_death_signal};
-        set_parent_process_death_signal(Some(Signal::KILL))?;
-        let parent = getppid().map(|id| id.as_raw_nonzero().to_string());
-        ensure!(parent == Some(demo), "the demonstration has ended");
+        ensure!(os::process::end_with_parent()?.to_string() == demo, "the demonstration has ended");
     }
     Ok(())
 }

@@ -7,6 +7,6 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     mainstay::allocator::return_memory_soon();
-    mainstay::names::use_files_and_dns();
+    os::names::use_files_and_dns();
     cli::run(std::env::args_os(), mainstay::server::run_server)
 }

@@ -8,7 +8,6 @@ use node::Release;
 use rustix::process::{Resource, getrlimit};
 
 use crate::{
-    cgroup,
     corruption::Checks,
     peers,
     server::{Network, Plan},
@@ -108,7 +107,7 @@ fn node(settings: &Settings) -> node::Config {
         backend_batch_interval: storage.backend_batch_interval,
         backend_batch_limit: size(storage.backend_batch_limit),
         request_bytes_max: size(limits.request_bytes_max),
-        work_limits: work_limits(cgroup::memory_limit()),
+        work_limits: work_limits(os::memory::limit()),
         compaction_batch_limit: size(compaction.batch_limit),
         compaction_sleep: compaction.sleep,
         auto_compaction: match compaction.auto {
@@ -192,7 +191,7 @@ fn network(settings: &Settings) -> Network {
             txn_ops_max: size(settings.limits.txn_ops_max),
             streams_max: settings.limits.streams_max,
             connections_max: connections_max(),
-            bytes_in_flight_max: bytes_in_flight_max(cgroup::memory_limit()),
+            bytes_in_flight_max: bytes_in_flight_max(os::memory::limit()),
             peer_write_timeout: settings.raft.write_timeout,
             ..rpc::Limits::default()
         },

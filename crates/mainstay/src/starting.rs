@@ -10,7 +10,11 @@ use telemetry::{
 };
 use vfs::RealDisk;
 
-use crate::cgroup;
+/// Minimum memory of a member with few keys under load, in bytes.
+const MEMBER_BYTES: u64 = 256 << 20;
+/// A member has the keys and recently used pages of the database in memory, which is about this part of the
+/// file.
+const FILE_PART: u64 = 4;
 
 /// Logs all settings. `config` contains the members that discovery has found.
 pub(crate) fn announce(settings: &Settings, config: &node::Config) {
@@ -36,9 +40,9 @@ pub(crate) fn announce(settings: &Settings, config: &node::Config) {
 
 /// Warns if the memory limit of the process is low for its database.
 fn look_at_memory(config: &node::Config) {
-    let Some(limit) = cgroup::memory_limit() else { return };
+    let Some(limit) = os::memory::limit() else { return };
     let file_len = std::fs::metadata(config.snap_dir().join("db")).map_or(0, |facts| facts.len());
-    let needed = cgroup::memory_needed(file_len);
+    let needed = MEMBER_BYTES + file_len / FILE_PART;
     if limit < needed {
         log!(Warn, "the memory limit is low for this member, which may be killed under load; raise it",
             "memory-limit" => log::size(limit), "memory-needed" => log::size(needed));

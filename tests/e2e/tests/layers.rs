@@ -10,7 +10,10 @@ use std::{
 /// The folders from the lowest to the highest, with their crates. A crate may depend on earlier crates of its
 /// own folder, and on all crates of lower folders.
 const FLOORS: [(&str, &[&str]); 10] = [
-    ("crates/base", &["types", "prefetch", "vfs", "telemetry", "http2", "tls", "proto", "config", "cmdline"]),
+    (
+        "crates/base",
+        &["types", "prefetch", "os", "vfs", "telemetry", "http2", "tls", "proto", "config", "cmdline"],
+    ),
     ("crates/storage", &["cipher", "wal", "bolt"]),
     ("crates/core", &["mvcc", "lease", "auth", "cluster", "consensus", "watch", "state"]),
     (

@@ -6,16 +6,17 @@
 
 mod format;
 
-use std::{collections::BTreeMap, fs, time::Duration, time::Instant};
+use std::{collections::BTreeMap, time::Duration, time::Instant};
 
 use format::{Profile, Unit};
+use os::usage::{TICKS_PER_SECOND, Thread, memory, threads};
 
 /// Default duration of `/debug/pprof/profile`, in seconds.
 const SECONDS_DEFAULT: u64 = 30;
 /// Maximum duration, in seconds.
 const SECONDS_MAX: u64 = 600;
 /// Nanoseconds per kernel clock tick.
-const TICK_NANOS: i64 = 10_000_000;
+const TICK_NANOS: i64 = 1_000_000_000 / TICKS_PER_SECOND as i64;
 
 /// A page.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,16 +43,6 @@ pub enum Answer {
 pub struct Measurement {
     begun: Instant,
     before: BTreeMap<u64, Thread>,
-}
-
-/// A thread of this process, according to the kernel.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Thread {
-    name: String,
-    /// The state as a letter: `R` is running, `S` is sleeping, `D` waits for a disk.
-    state: String,
-    /// Clock ticks in user mode and in the kernel.
-    ticks: [i64; 2],
 }
 
 /// Answers a request for a path below `/debug/pprof/`. `parameter` returns the parameters of the query, and
@@ -119,26 +110,6 @@ impl Measurement {
     }
 }
 
-/// The threads of this process by id. Empty on systems without `/proc`.
-fn threads() -> BTreeMap<u64, Thread> {
-    let entries = fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
-    let read = |entry: fs::DirEntry| {
-        let id = entry.file_name().to_str()?.parse().ok()?;
-        // A thread may end at any time.
-        Some((id, thread(&fs::read_to_string(entry.path().join("stat")).ok()?)?))
-    };
-    entries.filter_map(read).collect()
-}
-
-/// Parses a line of `/proc/*/stat`.
-fn thread(stat: &str) -> Option<Thread> {
-    let (start, rest) = stat.rsplit_once(") ")?;
-    let (_, name) = start.split_once('(')?;
-    let fields: Vec<&str> = rest.split_whitespace().collect();
-    let ticks = |index: usize| fields.get(index)?.parse().ok();
-    Some(Thread { name: name.into(), state: (*fields.first()?).into(), ticks: [ticks(11)?, ticks(12)?] })
-}
-
 fn thread_profile(path: &str) -> Page {
     let mut profile = Profile::new(&[Unit::new(path, "count")]);
     threads().values().for_each(|thread| profile.add(&[&thread.name], &[1]));
@@ -155,17 +126,5 @@ fn thread_list(path: &str) -> String {
     list
 }
 
-/// The kinds of used memory with their sizes in bytes.
-fn memory() -> impl Iterator<Item = (&'static str, i64)> {
-    const KINDS: [(&str, &str); 3] =
-        [("RssAnon:", "heap and stacks"), ("RssFile:", "mapped files"), ("RssShmem:", "shared memory")];
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    KINDS.into_iter().filter_map(move |(key, name)| {
-        let line = status.lines().find_map(|line| line.strip_prefix(key))?;
-        let kib: i64 = line.trim().trim_end_matches(" kB").parse().ok()?;
-        Some((name, kib << 10))
-    })
-}
-
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux"))]
 mod tests;

@@ -1,6 +1,6 @@
 //! Files of the operating system.
 //!
-//! Of the lower crates, only this module uses the kernel. Each `open` creates a new open file description,
+//! The lower crates reach files only through this module. Each `open` creates a new open file description,
 //! because both kinds of locks belong to it: with a shared one, two owners could have the same lock.
 
 use std::{
@@ -11,9 +11,7 @@ use std::{
     sync::Arc,
 };
 
-use rustix::{buffer::spare_capacity, fs::FlockOperation, io::Errno};
-#[cfg(target_os = "linux")]
-use {rustix::io::retry_on_intr, std::io::IoSlice};
+use rustix::{buffer::spare_capacity, io::Errno};
 
 use crate::{DirEntry, Disk, File, LockKind, OpenMode};
 
@@ -21,10 +19,6 @@ use crate::{DirEntry, Disk, File, LockKind, OpenMode};
 const FILE_MODE: u32 = 0o600;
 /// Permissions of new directories, before the umask.
 const DIR_MODE: u32 = 0o700;
-
-/// Maximum number of parts in one call (`IOV_MAX`).
-#[cfg(target_os = "linux")]
-const PARTS_MAX: usize = 1024;
 
 /// The file system of the operating system, without state.
 #[derive(Clone, Copy, Debug, Default)]
@@ -137,36 +131,12 @@ impl File for RealFile {
         self.file.write_all_at(buf, offset)
     }
 
-    #[cfg(target_os = "linux")]
-    fn write_parts_at(&self, parts: &[&[u8]], mut offset: u64) -> io::Result<()> {
-        let mut slices: Vec<IoSlice<'_>> = parts.iter().map(|part| IoSlice::new(part)).collect();
-        let mut left = &mut slices[..];
-        IoSlice::advance_slices(&mut left, 0);
-        while !left.is_empty() {
-            let some = &left[..left.len().min(PARTS_MAX)];
-            let written = retry_on_intr(|| rustix::io::pwritev(&self.file, some, offset))?;
-            if written == 0 {
-                return Err(io::ErrorKind::WriteZero.into());
-            }
-            offset += written as u64;
-            IoSlice::advance_slices(&mut left, written);
-        }
-        Ok(())
+    fn write_parts_at(&self, parts: &[&[u8]], offset: u64) -> io::Result<()> {
+        os::file::write_parts_at(&self.file, parts, offset)
     }
 
-    #[cfg(target_os = "linux")]
     fn allocate(&self, offset: u64, len: u64) -> io::Result<bool> {
-        use std::os::unix::fs::MetadataExt;
-
-        use rustix::fs::{FallocateFlags, fallocate};
-
-        match retry_on_intr(|| fallocate(&self.file, FallocateFlags::empty(), offset, len)) {
-            Ok(()) => {}
-            Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => return Ok(false),
-            Err(error) => return Err(error.into()),
-        }
-        // Some file systems, such as ZFS, only extend the file. Its blocks are counted in units of 512 bytes.
-        Ok(self.file.metadata()?.blocks() * 512 >= offset + len)
+        os::file::allocate(&self.file, offset, len)
     }
 
     fn len(&self) -> io::Result<u64> {
@@ -183,48 +153,11 @@ impl File for RealFile {
 
     fn try_lock(&self, kind: LockKind) -> io::Result<bool> {
         match kind {
-            LockKind::Flock => lock_flock(&self.file, FlockOperation::NonBlockingLockExclusive),
-            LockKind::SharedFlock => lock_flock(&self.file, FlockOperation::NonBlockingLockShared),
-            LockKind::OpenFileDescription => lock_description(&self.file),
+            LockKind::Flock => os::file::try_flock(&self.file, false),
+            LockKind::SharedFlock => os::file::try_flock(&self.file, true),
+            LockKind::OpenFileDescription => os::file::try_lock_description(&self.file),
         }
     }
-}
-
-fn lock_flock(file: &fs::File, operation: FlockOperation) -> io::Result<bool> {
-    match rustix::fs::flock(file, operation) {
-        Ok(()) => Ok(true),
-        Err(Errno::WOULDBLOCK) => Ok(false),
-        Err(e) => Err(e.into()),
-    }
-}
-
-/// Takes a write lock on the whole file that belongs to the description, not to the process. Classic POSIX
-/// locks are released as soon as any descriptor of the file is closed.
-#[cfg(target_os = "linux")]
-fn lock_description(file: &fs::File) -> io::Result<bool> {
-    use nix::{errno::Errno, fcntl, libc};
-
-    let whole_file = libc::flock {
-        l_type: libc::F_WRLCK as libc::c_short,
-        l_whence: libc::SEEK_SET as libc::c_short,
-        l_start: 0,
-        l_len: 0,
-        l_pid: 0,
-    };
-    match fcntl::fcntl(file, fcntl::FcntlArg::F_OFD_SETLK(&whole_file)) {
-        Ok(_) => Ok(true),
-        Err(Errno::EAGAIN | Errno::EACCES) => Ok(false),
-        // If the kernel or the file system does not support it, flock is used, as in etcd
-        // (contract/semantics.md 14.21).
-        Err(Errno::EINVAL) => lock_flock(file, FlockOperation::NonBlockingLockExclusive),
-        Err(e) => Err(e.into()),
-    }
-}
-
-/// Without open-file-description locks, flock is used, as in etcd (contract/semantics.md 14.21).
-#[cfg(not(target_os = "linux"))]
-fn lock_description(file: &fs::File) -> io::Result<bool> {
-    lock_flock(file, FlockOperation::NonBlockingLockExclusive)
 }
 
 #[cfg(test)]

@@ -10,7 +10,6 @@ use anyhow::{Context, Result, anyhow};
 use client::{Endpoint, with_usual_port};
 use config::{Settings, Url};
 use proto::etcdserverpb as pb;
-use rustix::system::uname;
 use serde_json::{Value, json};
 use telemetry::log;
 use vfs::{Disk, OpenMode, RealDisk};
@@ -84,7 +83,7 @@ pub(crate) fn settle(settings: &mut Settings) -> Result<Held> {
 
 /// The host name of this machine, without its domain.
 fn host() -> String {
-    let name = uname().nodename().to_string_lossy().into_owned();
+    let name = os::net::host_name();
     name.split('.').next().filter(|name| !name.is_empty()).unwrap_or("member").to_owned()
 }
 

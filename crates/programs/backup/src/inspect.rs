@@ -305,7 +305,7 @@ impl Inspector {
             return;
         }
         let work = move || {
-            crate::run::yield_processor();
+            os::process::lower_thread_priority();
             let read = |(name, object)| match read::object(&archive, &name, Depth::Needed) {
                 Ok(Reading::Done(finding)) => Some((name, object, finding)),
                 // It is tried again after the next look.

@@ -29,8 +29,6 @@ const LOCK_SECS: i64 = 10;
 /// Minimum and maximum pause before a failed writer starts again. The pause doubles after each failure.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
-/// Niceness of the threads that take fulls.
-const NICENESS: i32 = 10;
 
 /// The settings of a backup.
 #[derive(Clone, Debug)]
@@ -290,12 +288,6 @@ pub async fn now(settings: Settings, report: Report) -> Result<Full> {
     in_background("full-backup", move || full::take(&settings.client, &target, order, &report)).await
 }
 
-/// Lets this thread only have the processor time that others leave, such as a member on the same machine.
-pub(crate) fn yield_processor() {
-    // A failure makes no difference.
-    let _ = rustix::process::setpriority_process(None, NICENESS);
-}
-
 /// Runs long work on a thread with this name and a low priority. If it hangs, the process can still end.
 async fn in_background<T: Send + 'static>(
     name: &str,
@@ -303,7 +295,7 @@ async fn in_background<T: Send + 'static>(
 ) -> Result<T> {
     let (ends, ended) = oneshot::channel();
     let body = move || {
-        yield_processor();
+        os::process::lower_thread_priority();
         // The receiver is gone if the backup was stopped.
         let _ = ends.send(work());
     };

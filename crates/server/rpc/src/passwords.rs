@@ -28,8 +28,6 @@ const PASSWORD_BYTES_MAX: usize = 72;
 const QUEUE_MAX: usize = 1024;
 /// Maximum number of remembered combinations.
 const VERIFIED_MAX: usize = 16 << 10;
-/// Increase of the threads' nice value.
-const NICENESS: i32 = 10;
 
 type Job = Box<dyn FnOnce() + Send>;
 
@@ -126,8 +124,7 @@ fn start() -> SyncSender<Job> {
 }
 
 fn work(jobs: &Mutex<Receiver<Job>>) {
-    // For this thread only. A failure makes no difference.
-    let _ = rustix::process::setpriority_process(None, NICENESS);
+    os::process::lower_thread_priority();
     loop {
         let job = jobs.lock().unwrap_or_else(PoisonError::into_inner).recv();
         match job {

@@ -10,7 +10,6 @@ use std::{
 
 use bytes::Bytes;
 use rustix::net::{RecvFlags, recv};
-use socket2::SockRef;
 use tokio::{
     io::{AsyncRead, AsyncWrite, Interest, ReadBuf},
     net::{TcpStream, UnixStream},
@@ -53,7 +52,7 @@ impl Socket {
         };
         if !keepalive.interval.is_zero() {
             // A socket that refuses options still works.
-            let _ = SockRef::from(tcp).set_tcp_user_timeout(Some(keepalive.timeout));
+            let _ = os::net::limit_unacknowledged(tcp, keepalive.timeout);
         }
     }
 }

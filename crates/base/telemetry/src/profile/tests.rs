@@ -58,10 +58,3 @@ fn unavailable_profiles_give_the_reason() {
     assert!(String::from_utf8(page("trace", &[]).body).unwrap().contains("no such profile"));
     assert_eq!(page("", &[]).status, 200);
 }
-
-#[test]
-fn names_of_threads_may_have_brackets() {
-    let fields = "S 1 2 3 4 5 6 7 8 9 10 11 12 13 14";
-    let thread = thread(&format!("77 (a) (b)) {fields}")).unwrap();
-    assert_eq!((thread.name.as_str(), thread.ticks), ("a) (b)", [11, 12]));
-}

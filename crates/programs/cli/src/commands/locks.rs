@@ -297,7 +297,7 @@ mod tests {
         });
         assert!(done.is_none());
         let child: i32 = std::fs::read_to_string(&file).unwrap().trim().parse().unwrap();
-        assert!(ending::processes().iter().all(|process| process.id != child), "it was left alone");
+        assert!(os::process::all().iter().all(|process| process.id != child), "it was left alone");
     }
 
     #[test]

@@ -38,7 +38,6 @@ const DIAL_PATIENCE: Duration = Duration::from_secs(10);
 const KEEPALIVE: Duration = Duration::from_secs(15);
 /// How long data sent to an endpoint may stay unacknowledged. Otherwise the kernel would repeat it for a
 /// quarter of an hour after the loss of a machine, and the client would wait as long.
-#[cfg(target_os = "linux")]
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(20);
 /// How long one side can continue to send after the other has closed its direction. etcd closes both at once.
 const LAST_WORDS: Duration = Duration::from_secs(10);
@@ -233,9 +232,7 @@ fn prepare(client: &TcpStream, server: &TcpStream) -> io::Result<()> {
         SockRef::from(socket)
             .set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE))?;
     }
-    #[cfg(target_os = "linux")]
-    SockRef::from(server).set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX))?;
-    Ok(())
+    os::net::limit_unacknowledged(server, UNACKNOWLEDGED_MAX)
 }
 
 /// Copies bytes in both directions until both sides have ended. If only one side ends, the other has

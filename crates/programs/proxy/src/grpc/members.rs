@@ -65,7 +65,7 @@ impl Members {
         let registered = self.registered.lock().unwrap_or_else(PoisonError::into_inner);
         let mut members: Vec<Member> = registered.values().cloned().collect();
         if members.is_empty() {
-            members.push(member(host_name(), self.advertised.clone()));
+            members.push(member(os::net::host_name(), self.advertised.clone()));
         }
         Some(MemberListResponse { members, ..Default::default() }.encode_to_vec().into())
     }
@@ -105,10 +105,6 @@ fn registration(name: String, url: &str) -> serde_json::Result<Vec<u8>> {
     serde_json::to_vec(&Update { op: 0, addr: url.to_owned(), metadata })
 }
 
-fn host_name() -> String {
-    std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned()
-}
-
 /// Registers this proxy below `--resolver-prefix` while it runs, with a lease of `ttl` seconds. Revokes the
 /// lease when `stopped` is set.
 pub(crate) async fn register(proxy: Arc<Proxy>, ttl: i64, mut stopped: Receiver<bool>) {
@@ -146,8 +142,8 @@ async fn stops(stopped: &mut Receiver<bool>) {
 async fn register_once(proxy: &Proxy, client: &Client, ttl: i64) -> Result<Session, client::Error> {
     let session = Session::open(client, ttl).await?;
     let Members { advertised, prefix, .. } = &proxy.members;
-    let value =
-        registration(host_name(), advertised).map_err(|error| client::Error::Tls(error.to_string()))?;
+    let value = registration(os::net::host_name(), advertised)
+        .map_err(|error| client::Error::Tls(error.to_string()))?;
     let put = PutRequest {
         key: proxy.store.namespace.key(format!("{prefix}/{advertised}").as_bytes()),
         value: value.into(),

@@ -4,11 +4,12 @@
 //! the terminal nor be interrupted there.
 
 use std::{
-    fs, io,
+    io,
     process::ExitStatus,
     time::{Duration, Instant},
 };
 
+use os::process::{Process, all as processes};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::{
     task::JoinHandle,
@@ -21,14 +22,6 @@ use crate::output;
 const GRACE: Duration = Duration::from_secs(5);
 /// Interval between checks whether processes have ended.
 const MOMENT: Duration = Duration::from_millis(20);
-
-/// A process. Its start time distinguishes it from later ones with the same id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Process {
-    pub(super) id: i32,
-    parent: i32,
-    started: u64,
-}
 
 /// Ends a command for which another thread waits. Processes whose parents had ended before are not found.
 pub(super) async fn end(command: Pid, waited: JoinHandle<io::Result<ExitStatus>>) {
@@ -80,28 +73,6 @@ fn grow(family: &mut Vec<Process>, running: &[Process]) {
     }
 }
 
-/// All running processes; none on systems without `/proc`.
-pub(super) fn processes() -> Vec<Process> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let read = |entry: fs::DirEntry| {
-        let id = entry.file_name().to_str()?.parse().ok()?;
-        let stat = fs::read(entry.path().join("stat")).ok()?;
-        parse(id, &String::from_utf8_lossy(&stat))
-    };
-    entries.filter_map(read).collect()
-}
-
-/// Reads the file `stat` of a process (`man 5 proc_pid_stat`); `None` if the process has ended.
-fn parse(id: i32, stat: &str) -> Option<Process> {
-    // The name in brackets may contain brackets and spaces.
-    let (_, rest) = stat.rsplit_once(')')?;
-    let fields: Vec<&str> = rest.split_whitespace().collect();
-    if matches!(*fields.first()?, "Z" | "X") {
-        return None;
-    }
-    Some(Process { id, parent: fields.get(1)?.parse().ok()?, started: fields.get(19)?.parse().ok()? })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -117,13 +88,5 @@ mod tests {
         let later = Process { started: 8, ..process(4, 1) };
         grow(&mut family, &[later, process(5, 1), process(6, 5), process(7, 4)]);
         assert_eq!(family, [process(5, 4), process(6, 5)]);
-    }
-
-    #[test]
-    fn names_of_processes_may_contain_anything() {
-        let rest = "S 12 0 0 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 345 0 0";
-        let process = Process { id: 9, parent: 12, started: 345 };
-        assert_eq!(parse(9, &format!("9 (a) Z 1 (b) {rest}")), Some(process));
-        assert_eq!(parse(9, "9 (sh) Z 12 0"), None);
     }
 }

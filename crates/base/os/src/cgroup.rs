@@ -2,29 +2,19 @@
 
 use std::{fs, path::Path};
 
-/// Minimum memory of a member with few keys under load, in bytes.
-const MEMBER_BYTES: u64 = 256 << 20;
-/// A member has the keys and recently used pages of the database in memory, which is about this part of the
-/// file.
-const FILE_PART: u64 = 4;
 /// Limits from this value on mean that there is no limit. Version 1 of control groups has no other way to
 /// express that.
 const UNLIMITED: u64 = 1 << 60;
 
 /// The memory limit of this process in bytes; `None` if there is none.
-pub(crate) fn memory_limit() -> Option<u64> {
+pub fn limit() -> Option<u64> {
     let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
-    limit(&groups, Path::new("/sys/fs/cgroup"))
-}
-
-/// The memory that a member needs for a database file of this length, in bytes.
-pub(crate) fn memory_needed(file_len: u64) -> u64 {
-    MEMBER_BYTES + file_len / FILE_PART
+    lowest(&groups, Path::new("/sys/fs/cgroup"))
 }
 
 /// The lowest limit of the process's groups (`groups`, in the format of `/proc/self/cgroup`) and their
 /// parents.
-fn limit(groups: &str, root: &Path) -> Option<u64> {
+fn lowest(groups: &str, root: &Path) -> Option<u64> {
     let limits = groups.lines().filter_map(|line| {
         let mut parts = line.splitn(3, ':').skip(1);
         let (controllers, path) = (parts.next()?, parts.next()?);
@@ -67,7 +57,7 @@ mod tests {
             ("5:memory:/\n", None),
             ("nonsense", None),
         ] {
-            assert_eq!(limit(groups, root.path()), bytes, "{groups}");
+            assert_eq!(lowest(groups, root.path()), bytes, "{groups}");
         }
     }
 }

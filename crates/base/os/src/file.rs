@@ -1,0 +1,116 @@
+//! Writing, reserving and locking files.
+
+use std::{fs::File, io};
+
+use rustix::{fs::FlockOperation, io::Errno};
+
+/// Writes `parts` one after the other, beginning at `offset`.
+///
+/// # Errors
+/// Like a single write. Some of the parts may be written then.
+#[cfg(target_os = "linux")]
+pub fn write_parts_at(file: &File, parts: &[&[u8]], mut offset: u64) -> io::Result<()> {
+    use std::io::IoSlice;
+    /// Maximum number of parts in one call (`IOV_MAX`).
+    const PARTS_MAX: usize = 1024;
+
+    let mut slices: Vec<IoSlice<'_>> = parts.iter().map(|part| IoSlice::new(part)).collect();
+    let mut left = &mut slices[..];
+    IoSlice::advance_slices(&mut left, 0);
+    while !left.is_empty() {
+        let some = &left[..left.len().min(PARTS_MAX)];
+        let written = rustix::io::retry_on_intr(|| rustix::io::pwritev(file, some, offset))?;
+        if written == 0 {
+            return Err(io::ErrorKind::WriteZero.into());
+        }
+        offset += written as u64;
+        IoSlice::advance_slices(&mut left, written);
+    }
+    Ok(())
+}
+
+/// Writes `parts` one after the other, beginning at `offset`.
+///
+/// # Errors
+/// Like a single write. Some of the parts may be written then.
+#[cfg(not(target_os = "linux"))]
+pub fn write_parts_at(file: &File, parts: &[&[u8]], mut offset: u64) -> io::Result<()> {
+    for part in parts {
+        std::os::unix::fs::FileExt::write_all_at(file, part, offset)?;
+        offset += part.len() as u64;
+    }
+    Ok(())
+}
+
+/// Reserves disk space for a part of a file, and extends the file to its end. Returns whether the space is reserved.
+///
+/// # Errors
+/// Fails if the disk is full.
+#[cfg(target_os = "linux")]
+pub fn allocate(file: &File, offset: u64, len: u64) -> io::Result<bool> {
+    use std::os::unix::fs::MetadataExt;
+
+    use rustix::fs::{FallocateFlags, fallocate};
+
+    match rustix::io::retry_on_intr(|| fallocate(file, FallocateFlags::empty(), offset, len)) {
+        Ok(()) => {}
+        Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => return Ok(false),
+        Err(error) => return Err(error.into()),
+    }
+    // Some file systems, such as ZFS, only extend the file. Its blocks are counted in units of 512 bytes.
+    Ok(file.metadata()?.blocks() * 512 >= offset + len)
+}
+
+/// Returns `false`: space can only be reserved by writing to it.
+///
+/// # Errors
+/// Never fails.
+#[cfg(not(target_os = "linux"))]
+pub fn allocate(_: &File, _offset: u64, _len: u64) -> io::Result<bool> {
+    Ok(false)
+}
+
+/// Locks a file with `flock`. Returns `false` if somebody else has a lock that forbids it.
+///
+/// # Errors
+/// Fails if the file system has no locks.
+pub fn try_flock(file: &File, is_shared: bool) -> io::Result<bool> {
+    let operation = match is_shared {
+        true => FlockOperation::NonBlockingLockShared,
+        false => FlockOperation::NonBlockingLockExclusive,
+    };
+    match rustix::fs::flock(file, operation) {
+        Ok(()) => Ok(true),
+        Err(Errno::WOULDBLOCK) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Takes a write lock on the whole file that belongs to its open file description, not to the process. Classic POSIX
+/// locks are released as soon as any descriptor of the file is closed. Without such locks, `flock` is used, as in etcd
+/// (contract/semantics.md 14.21).
+///
+/// # Errors
+/// Like [`try_flock`].
+pub fn try_lock_description(file: &File) -> io::Result<bool> {
+    #[cfg(target_os = "linux")]
+    {
+        use nix::{errno::Errno, fcntl, libc};
+
+        let whole_file = libc::flock {
+            l_type: libc::F_WRLCK as libc::c_short,
+            l_whence: libc::SEEK_SET as libc::c_short,
+            l_start: 0,
+            l_len: 0,
+            l_pid: 0,
+        };
+        match fcntl::fcntl(file, fcntl::FcntlArg::F_OFD_SETLK(&whole_file)) {
+            Ok(_) => return Ok(true),
+            Err(Errno::EAGAIN | Errno::EACCES) => return Ok(false),
+            // The kernel or the file system does not have them.
+            Err(Errno::EINVAL) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    try_flock(file, false)
+}
