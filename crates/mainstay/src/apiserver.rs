@@ -8,14 +8,13 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 use apiserver::{Settings, StartError};
+use mainstay_server::program::{Program, Running, new_dir};
 
 use crate::{
-    corruption::Checks,
-    memory, plan,
-    server::{Network, Plan, Running, use_all_files},
+    memory,
+    server::{program, use_all_files},
     signals::StopSignal,
     systemd,
-    temporary::new_dir,
 };
 
 /// Maximum length of a socket path, in bytes. The limit of most systems is slightly higher.
@@ -80,12 +79,8 @@ fn endpoints(settings: &Settings) -> mainstay_client::Settings {
 fn start_store(dir: &Path, stop: &StopSignal) -> Result<Option<(Running, Socket)>> {
     let socket = Socket::new(dir)?;
     let url = format!("unix://{}", socket.path.display());
-    let node = node::Config { advertise_client_urls: vec![url.clone()], ..node::Config::new("default", dir) };
-    let listeners = vec![rpc::Listener::parse(&url, rpc::Traffic::All)?];
-    let listen = rpc::Listen { listeners, ..rpc::Listen::default() };
-    let network = Network { listen, ..plan::network_defaults() };
-    let plan = Plan { node, peers: None, checks: Checks::default(), network };
-    let running = Running::start(plan, &crate::storage::Storage::clear(), &|| stop.came().is_some())
+    let node = node::Config { advertise_client_urls: vec![url], ..node::Config::new("default", dir) };
+    let running = Running::alone(node, Program { doctor: None, ..program() }, &stop.stop)
         .context("the store does not start")?;
     Ok(running.map(|running| (running, socket)))
 }

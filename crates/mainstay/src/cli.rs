@@ -11,6 +11,7 @@ use std::{
 use apiserver::{Program, Settings};
 use cmdline::words;
 use config::{Command, LoadError, Notice, Sources, golang};
+use mainstay_server::program::{certificate_for_proxy, log_notices, text_of};
 
 use crate::logging;
 
@@ -86,7 +87,7 @@ fn demo(args: &[String]) -> ExitCode {
         Ok(code) => code,
         Err(error) if is_closed_pipe(&error) => ExitCode::from(CLOSED_PIPE),
         Err(error) => {
-            complain(&format!("Error: {}\n", mainstay::causes::text_of(&error)));
+            complain(&format!("Error: {}\n", text_of(&error)));
             ExitCode::from(FAILED)
         }
     }
@@ -117,7 +118,7 @@ fn apiserver(program: Program, words: &[String]) -> ExitCode {
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            complain(&format!("Error: {}\n", mainstay::causes::text_of(&error)));
+            complain(&format!("Error: {}\n", text_of(&error)));
             ExitCode::from(FAILED)
         }
     }
@@ -189,10 +190,7 @@ fn proxy(args: &[String]) -> ExitCode {
     mainstay::server::use_all_files();
     proxy::run(
         args,
-        proxy::Process {
-            ready: mainstay::systemd::notify_ready,
-            certificate: mainstay::self_signed::for_proxy,
-        },
+        proxy::Process { ready: mainstay::systemd::notify_ready, certificate: certificate_for_proxy },
     )
 }
 
@@ -202,14 +200,14 @@ fn start(mut settings: config::Settings, run_server: RunServer) -> ExitCode {
         let told = Notice::warn("failed to verify flags").with("error", format!("log-outputs: {error}"));
         return fail(&[notices, vec![told]].concat(), None);
     }
-    logging::write(&notices);
+    log_notices(&notices);
     match run_server(settings) {
         Ok(code) => {
             telemetry::log::flush();
             code
         }
         Err(error) => {
-            let error = mainstay::causes::text_of(&error);
+            let error = text_of(&error);
             let told = Notice::fatal("discovery failed").with("error", error.as_str());
             let told = match mainstay::advice::about(&error) {
                 Some(advice) => told.with("advice", advice),
@@ -226,7 +224,7 @@ fn fail(notices: &[Notice], log: Option<&config::Log>) -> ExitCode {
     if let Err(error) = started.or_else(|_| logging::start_default()) {
         complain(&format!("{error}\n"));
     }
-    logging::write(notices);
+    log_notices(notices);
     telemetry::log::flush();
     ExitCode::from(FAILED)
 }

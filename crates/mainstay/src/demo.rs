@@ -16,18 +16,14 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use client::{Client, Settings, Watches};
 use cmdline::Flags;
+use mainstay_server::program::{Running, Stop, new_dir};
 use proto::{
     etcdserverpb::{PutRequest, RangeRequest, ResponseHeader, WatchCreateRequest},
     mvccpb::event::EventType,
 };
 use tokio::runtime;
 
-use crate::{
-    corruption::Checks,
-    plan,
-    server::{Network, Plan, Running},
-    temporary::new_dir,
-};
+use crate::{server::program, signals::StopSignal};
 
 /// The variable that gives members of a demonstration its process id.
 const DEMO_PROCESS: &str = "MAINSTAY_DEMO_PROCESS";
@@ -86,20 +82,7 @@ fn one(stay: bool) -> Result<ExitCode> {
         advertise_client_urls: vec![client_url.clone()],
         ..node::Config::new("demo", &dir.0)
     };
-    let network = Network {
-        listen: rpc::Listen {
-            listeners: vec![rpc::Listener::parse(&client_url, rpc::Traffic::All)?],
-            ..rpc::Listen::default()
-        },
-        ui: true,
-        ..plan::network_defaults()
-    };
-    let checks = Checks::default();
-    let running = Running::start(
-        Plan { node, peers: None, checks, network },
-        &crate::storage::Storage::clear(),
-        &|| false,
-    )?;
+    let running = Running::alone(node, program(), &Stop::default())?;
     let running = running.context("the member was stopped while it started")?;
     say(format_args!("a member serves {client_url} from {}", dir.0.display()))?;
     // Dropping the runtime closes its connections. Otherwise the member would wait for them when it stops.
@@ -108,7 +91,7 @@ fn one(stay: bool) -> Result<ExitCode> {
         say(format_args!("see it at {client_url}/ui/"))?;
         say(format_args!("it keeps running until you press Ctrl-C; try for example:"))?;
         say(format_args!("  etcdctl --endpoints={client_url} get --prefix greeting"))?;
-        crate::server::wait_for_signal()?;
+        StopSignal::catch()?.wait(|| false);
     }
     running.stop()?;
     say(format_args!("stopped"))?;

@@ -1,35 +1,11 @@
-//! The parts of the binary. They run a member with its network servers.
+//! The parts of the binary that concern its process: signals, memory, systemd. `mainstay-server` runs the member.
 
 pub mod advice;
 pub mod allocator;
 pub mod apiserver;
-mod backups;
-pub mod causes;
-pub mod corruption;
+mod checks;
 pub mod demo;
-mod directory;
-mod discover;
-mod donor;
-mod encryption;
-mod founding;
-mod join;
-mod lookout;
-mod maintenance;
 mod memory;
-mod network;
-mod others;
-mod peers;
-mod plan;
-mod replace;
-mod running;
-mod scrape;
-pub mod self_signed;
 pub mod server;
 mod signals;
-mod site;
-mod spelling;
-mod starting;
-mod storage;
 pub mod systemd;
-mod temporary;
-mod tokens;

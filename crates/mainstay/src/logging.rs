@@ -2,7 +2,7 @@
 
 use std::io;
 
-use config::{LogFormat, LogLevel, LogOutput, Notice, Severity};
+use config::{LogFormat, LogLevel, LogOutput};
 use telemetry::log::{self, Format, Level, Output, Rotation};
 
 /// Starts the log. Only the first call in a process has an effect.
@@ -48,18 +48,4 @@ fn output(output: &LogOutput, rotation: Option<config::Rotation>) -> Output {
 fn rotated(rotation: config::Rotation) -> Rotation {
     let config::Rotation { megabytes_max, days_max, backups_max, local_time, compress } = rotation;
     Rotation { megabytes_max, days_max, backups_max, local_time, compress }
-}
-
-/// Logs notices in order.
-pub(crate) fn write(notices: &[Notice]) {
-    for notice in notices {
-        let level = match notice.severity {
-            Severity::Info => Level::Info,
-            Severity::Warn => Level::Warn,
-            Severity::Fatal => Level::Fatal,
-        };
-        if log::enabled(level) {
-            log::write(level, notice.caller.file(), notice.caller.line(), &notice.message, &notice.fields);
-        }
-    }
 }

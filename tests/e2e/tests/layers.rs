@@ -26,7 +26,7 @@ const FLOORS: [(&str, &[&str]); 10] = [
         "crates/kubernetes",
         &["kube-model", "kube-cel", "kube-validation", "kube-storage", "kube-access", "apiserver"],
     ),
-    ("crates", &["mainstay"]),
+    ("crates", &["mainstay-server", "mainstay"]),
     ("tests", &["sim", "e2e", "compat"]),
     ("", &["xtask"]),
 ];

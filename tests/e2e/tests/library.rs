@@ -33,8 +33,9 @@ mod tls;
 #[path = "library/watches.rs"]
 mod watches;
 
-use e2e::{PATIENCE, cluster::Cluster, server::Server};
+use e2e::PATIENCE;
 use mainstay_client::{Client, Settings};
+use mainstay_server::{Config, TestCluster};
 
 /// A client whose timeouts are long enough for a slow machine.
 async fn connect(endpoints: &str) -> Client {
@@ -52,13 +53,16 @@ fn has_clusters() -> bool {
 
 /// Runs a test with a server.
 fn with_server<F: Future<Output = ()>>(flags: &[&str], test: impl FnOnce(String) -> F) {
-    if has_clusters() {
-        let cluster = Cluster::start(3, flags);
-        let follower = cluster.leader().1[0];
-        return run(test(cluster.members[follower].address().to_string()));
-    }
-    let server = Server::start(flags);
-    run(test(server.address().to_string()));
+    let with_flags = |_, config: Config| {
+        flags.iter().fold(config, |config, flag| {
+            let (name, value) = flag.split_once('=').expect("a flag has its value after =");
+            config.flag(name, value)
+        })
+    };
+    let members = if has_clusters() { 3 } else { 1 };
+    let cluster = TestCluster::start_with(members, with_flags).unwrap();
+    let follower = (cluster.leader().unwrap() + 1) % members;
+    run(test(cluster.endpoints()[follower].trim_start_matches("http://").to_owned()));
 }
 
 fn run(test: impl Future<Output = ()>) {

@@ -91,7 +91,7 @@ pub fn command_line() -> Vec<String> {
 }
 
 /// The arguments as the log shows them.
-pub(crate) fn without_passwords(args: &[String]) -> Vec<String> {
+pub fn without_passwords(args: &[String]) -> Vec<String> {
     let before = once("").chain(args.iter().map(String::as_str));
     args.iter()
         .zip(before)

@@ -29,7 +29,7 @@ mod table;
 pub mod url;
 mod values;
 
-pub use argv::command_line;
+pub use argv::{command_line, without_passwords};
 pub use env::value_of;
 pub use file::read_document;
 pub use flag::{Effect, Flag, Kind};

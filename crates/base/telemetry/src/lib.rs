@@ -3,6 +3,7 @@
 //! Metrics are atomic numbers in [`metrics()`]. One table contains their names, types, labels and buckets,
 //! and a test compares it with contract/metrics.tsv. Logs are lines of JSON (`level, ts, caller, msg, ...`),
 //! written by a separate thread, so that requests never wait for them.
+//! Members that share a process have a [`scope`] each.
 //!
 //! The spans of traces have their own queue ([`span`]), and the crate `traces` sends them.
 
@@ -12,8 +13,9 @@ mod metrics;
 mod process;
 pub mod profile;
 mod render;
+pub mod scope;
 pub mod span;
 
 pub use metric::{Counter, Family, Gauge, Histogram};
-pub use metrics::{Described, Metrics, metrics, page};
+pub use metrics::{Described, Metrics, ThreadMetrics, metrics, page};
 pub use process::{fd_limit, open_fds};

@@ -29,6 +29,7 @@ pub use self::{
     text::{duration, size, timestamp},
     zone::local_timestamp,
 };
+use crate::scope::Scope;
 
 /// Maximum number of queued lines.
 const QUEUE_LINES: usize = 8192;
@@ -228,7 +229,10 @@ fn write_lines(lines: &Receiver<Message>, waiting: &AtomicUsize, sinks: &mut [Bo
 
 /// Whether lines of this level are written.
 pub fn enabled(level: Level) -> bool {
-    level as u8 >= LEVEL.load(Ordering::Relaxed)
+    match Scope::current() {
+        Some(scope) => scope.sink(level).is_some(),
+        None => level as u8 >= LEVEL.load(Ordering::Relaxed),
+    }
 }
 
 /// Waits until all lines so far are written, at most for ten seconds. Must be called before the process ends.
@@ -241,7 +245,11 @@ pub fn flush() {
 /// Writes a line. Use the macro [`crate::log!`], which adds the caller and checks the level first. Fields
 /// with null are omitted, as zap does for missing errors.
 pub fn write(level: Level, file: &str, line: u32, message: &str, fields: &[(&str, Value)]) {
-    if let Some(logger) = LOGGER.get() {
+    if let Some(scope) = Scope::current() {
+        if let Some(sink) = scope.sink(level) {
+            sink(json(level, &caller(file, line), message, fields).trim_end());
+        }
+    } else if let Some(logger) = LOGGER.get() {
         logger.write(level, &caller(file, line), message, fields);
     }
 }

@@ -1,11 +1,12 @@
 //! All metrics of a member: field, type, name, help text, labels and buckets (contract/metrics.tsv).
 
-use std::sync::OnceLock;
+use std::{ops::Deref, sync::OnceLock};
 
 use crate::{
     metric::{Counter, Family, Gauge, Histogram},
     process,
     render::{Render, render},
+    scope::Scope,
 };
 
 const BUCKETS_0_1_TO_51_2: &[f64] = &[0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 6.4, 12.8, 25.6, 51.2];
@@ -83,14 +84,14 @@ pub struct Described {
 
 macro_rules! metrics {
     ($($field:ident: $kind:ty = $name:literal, $help:literal, [$($label:literal),*], $bounds:expr;)*) => {
-        /// The metrics of this process. The fields have the names of the metrics without `etcd_`.
+        /// The metrics of a member. The fields have the names of the metrics without `etcd_`.
         #[derive(Debug)]
         pub struct Metrics {
             $(#[doc = $help] pub $field: $kind,)*
         }
 
         impl Metrics {
-            fn new() -> Metrics {
+            pub(crate) fn new() -> Metrics {
                 Metrics { $($field: Make::make($bounds),)* }
             }
 
@@ -251,10 +252,22 @@ metrics! {
     promhttp_metric_handler_requests_in_flight: Gauge = "promhttp_metric_handler_requests_in_flight", "Scrapes in flight.", [], &[];
 }
 
-/// The metrics of this process.
-pub fn metrics() -> &'static Metrics {
-    static METRICS: OnceLock<Metrics> = OnceLock::new();
-    METRICS.get_or_init(Metrics::new)
+/// The metrics of this thread's scope, or those of the process if it has none.
+pub fn metrics() -> ThreadMetrics {
+    ThreadMetrics(Scope::current())
+}
+
+/// See [`metrics()`].
+#[derive(Debug)]
+pub struct ThreadMetrics(Option<Scope>);
+
+impl Deref for ThreadMetrics {
+    type Target = Metrics;
+
+    fn deref(&self) -> &Metrics {
+        static PROCESS: OnceLock<Metrics> = OnceLock::new();
+        self.0.as_ref().map_or_else(|| PROCESS.get_or_init(Metrics::new), Scope::metrics)
+    }
 }
 
 /// The whole page of `/metrics`: Mainstay's metrics and those of the process, sorted by name.

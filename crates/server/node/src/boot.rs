@@ -244,10 +244,20 @@ impl RunningMember {
     /// # Errors
     /// Why the member could not continue, now or earlier. After a failure such as a full disk, the next start
     /// restores missing data from the log.
-    pub fn stop(mut self) -> Result<(), String> {
+    pub fn stop(self) -> Result<(), String> {
+        self.end(Input::Stop)
+    }
+
+    /// Ends the member as if its process was killed: the others are not told, and the next start applies the log again.
+    pub fn kill(self) {
+        // The result says that it was killed.
+        let _ = self.end(Input::Kill);
+    }
+
+    fn end(mut self, how: Input) -> Result<(), String> {
         self.space.stop();
         // Fails only when the member has stopped already.
-        let _ = self.handle.inbox.send(Input::Stop);
+        let _ = self.handle.inbox.send(how);
         match self.core.take().map(JoinHandle::join) {
             Some(Ok(result)) => result,
             Some(Err(_)) => Err("the core thread has panicked".into()),
@@ -694,7 +704,7 @@ fn start_threads(ready: Ready) -> Result<RunningMember, BootError> {
     let core = std::thread::Builder::new()
         .name("core".into())
         .stack_size(proto::STACK_BYTES)
-        .spawn(body)
+        .spawn(telemetry::scope::inherit(body))
         .map_err(failed)?;
     Ok(RunningMember { handle, core: Some(core), space, published })
 }

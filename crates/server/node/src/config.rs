@@ -43,6 +43,9 @@ pub struct Config {
     /// Shorten the first election timeout once the other members can be reached, so that the first leader is
     /// elected sooner.
     pub initial_election_tick_advance: bool,
+    /// Whether the member campaigns as soon as it reaches all others after its start. A program that starts all members
+    /// of a cluster sets this for one of them.
+    pub campaigns_first: bool,
     /// The release that this member reports to others.
     pub release: Release,
     /// Peer URLs that this member announces.
@@ -189,6 +192,7 @@ impl Config {
             strict_reconfig_check: true,
             pre_vote: true,
             initial_election_tick_advance: true,
+            campaigns_first: false,
             release: Release::default(),
             advertise_peer_urls: vec!["http://localhost:2380".into()],
             advertise_client_urls: vec!["http://localhost:2379".into()],

@@ -247,6 +247,8 @@ impl Core {
             Input::Read(done) => self.read_done(done),
             Input::Peer(input) => self.peer_input(input),
             Input::Removed => self.membership.leave(self.local.now),
+            Input::Kill => self.stopping = Some(Stop::Fault("the member was killed".into())),
+            Input::Pause(gate) => while gate.send(()).is_ok() {},
             Input::Stop => {
                 let contact = Contact::new(&self.local, &self.state, &*self.peers);
                 if self.stopping.is_none() && self.leadership.transfers.stop_asked(&mut self.raft, contact) {

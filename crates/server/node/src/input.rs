@@ -1,6 +1,6 @@
 //! All inputs of the core thread.
 
-use std::time::Duration;
+use std::{sync::mpsc::SyncSender, time::Duration};
 
 use bolt::Snapshot;
 use bytes::Bytes;
@@ -62,6 +62,10 @@ pub(crate) enum Input {
     Removed,
     /// Stop gracefully.
     Stop,
+    /// Stop at once, without handing over the leadership and without a last commit.
+    Kill,
+    /// Do nothing; see [`crate::NodeHandle::pause`].
+    Pause(SyncSender<()>),
 }
 
 impl Input {

@@ -46,7 +46,8 @@ impl<J: Send + 'static> Worker<J> {
     ) -> io::Result<()> {
         let jobs = Arc::clone(&self.jobs);
         let body = move || run(&jobs, handler);
-        self.thread = Some(thread::Builder::new().name(name.to_string()).spawn(body)?);
+        self.thread =
+            Some(thread::Builder::new().name(name.to_string()).spawn(telemetry::scope::inherit(body))?);
         Ok(())
     }
 

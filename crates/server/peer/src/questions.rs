@@ -65,6 +65,11 @@ impl Questions {
         Questions { shared, rare: Arc::new(Lane::new(RARE_MAX)), leases: Arc::new(Lane::new(LEASES_MAX)) }
     }
 
+    /// The runtime of the transport's thread.
+    pub fn runtime(&self) -> tokio::runtime::Handle {
+        self.shared.runtime.clone()
+    }
+
     /// The servers of other clusters that currently answer at the addresses of members.
     pub fn strangers(&self) -> Vec<Stranger> {
         self.shared.peer_ids().into_iter().filter_map(|id| self.shared.peer(id.0)?.stranger()).collect()

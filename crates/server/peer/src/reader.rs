@@ -73,7 +73,8 @@ enum Ended {
 pub(crate) async fn run(shared: Arc<Shared>, peer: Arc<Peer>, stream: Stream) {
     log!(Info, "started stream reader with remote peer", "stream-reader-type" => stream.name(),
         "local-member-id" => shared.config.id.to_string(), "remote-peer-id" => peer.id.to_string());
-    let mut pause = DIAL_INTERVAL;
+    // Members that start together do not all listen at the same moment.
+    let mut pause = REDIAL_INTERVAL;
     // The URLs that have refused connections since the last other outcome.
     let mut refusing = Vec::new();
     loop {
@@ -226,7 +227,7 @@ async fn read(shared: &Shared, peer: &Peer, stream: Stream, mut body: Incoming) 
         };
         let Some(bytes) = frame.data_ref() else { continue };
         // A request to an old address can fail long after the streams were opened, and these never open again.
-        if stream == Stream::Message && peer.queue(stream).is_open() {
+        if stream == Stream::Message && !peer.status.is_active() && peer.queue(stream).is_open() {
             peer.status.activate();
         }
         decoder.push(bytes);

@@ -19,6 +19,8 @@ pub(crate) struct Status {
     local: String,
     remote: String,
     since: Mutex<Option<Instant>>,
+    /// Whether `since` is set, for those who ask with each frame.
+    is_active: AtomicBool,
     /// The last version that its server reported.
     version: Mutex<Option<String>>,
     fails_over: AtomicBool,
@@ -32,6 +34,7 @@ impl Status {
             local: local.to_string(),
             remote: remote.to_string(),
             since: Mutex::new(None),
+            is_active: AtomicBool::new(false),
             version: Mutex::default(),
             fails_over: AtomicBool::new(false),
             streams: AtomicU8::new(0),
@@ -44,6 +47,10 @@ impl Status {
 
     pub(crate) fn active_since(&self) -> Option<Instant> {
         *self.since()
+    }
+
+    pub(crate) fn is_active(&self) -> bool {
+        self.is_active.load(Ordering::Relaxed)
     }
 
     /// The version of its server; `None` while it does not respond.
@@ -78,6 +85,7 @@ impl Status {
         if since.is_none() {
             log!(Info, "peer became active", "peer-id" => self.remote.clone());
             *since = Some(Instant::now());
+            self.is_active.store(true, Ordering::Relaxed);
             metrics().network_active_peers.with(&[&self.local, &self.remote]).add(1);
         }
     }
@@ -86,6 +94,7 @@ impl Status {
     pub(crate) fn deactivate(&self, action: &str, what: &str, reason: &dyn fmt::Display) {
         let error = || format!("failed to {action} {} on {what} ({reason})", self.remote);
         let mut since = self.since();
+        self.is_active.store(false, Ordering::Relaxed);
         if since.take().is_none() {
             return log!(Debug, "peer deactivated again", "peer-id" => self.remote.clone(), "error" => error());
         }

@@ -43,6 +43,7 @@ impl Transport {
         let runtime = runtime::Builder::new_current_thread()
             .enable_all()
             .max_blocking_threads(BLOCKING_THREADS_MAX)
+            .on_thread_start(telemetry::scope::handed_on())
             .build()?;
         let shared = Arc::new(Shared::new(config, runtime.handle().clone(), tasks::start));
         let (stop, stopped) = oneshot::channel();
@@ -51,8 +52,10 @@ impl Transport {
             let _ = runtime.block_on(stopped);
             runtime.shutdown_timeout(STOP_TIMEOUT);
         };
-        let thread =
-            std::thread::Builder::new().name("peers".into()).stack_size(proto::STACK_BYTES).spawn(body)?;
+        let thread = std::thread::Builder::new()
+            .name("peers".into())
+            .stack_size(proto::STACK_BYTES)
+            .spawn(telemetry::scope::inherit(body))?;
         Ok(Transport { shared, stop: Some(stop), thread: Some(thread) })
     }
 

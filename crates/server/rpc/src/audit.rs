@@ -82,7 +82,7 @@ impl AuditLog {
         let shared = Arc::new(Shared::default());
         let of_writer = Arc::clone(&shared);
         let work = move || writer::write(&lines, sink, &of_writer);
-        let writer = thread::Builder::new().name("audit".into()).spawn(work)?;
+        let writer = thread::Builder::new().name("audit".into()).spawn(telemetry::scope::inherit(work))?;
         Ok(AuditLog { queue, shared, salt, writer: Mutex::new(Some(writer)) })
     }
 

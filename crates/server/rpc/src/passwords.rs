@@ -118,7 +118,9 @@ fn start() -> SyncSender<Job> {
     for _ in 0..processors.div_ceil(2) {
         let jobs = Arc::clone(&jobs);
         // Without any thread the queue is closed, and requests fail.
-        let _ = thread::Builder::new().name("passwords".into()).spawn(move || work(&jobs));
+        let _ = thread::Builder::new()
+            .name("passwords".into())
+            .spawn(telemetry::scope::inherit(move || work(&jobs)));
     }
     sender
 }

@@ -17,7 +17,7 @@ use tokio::{
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
 mod credential;
-mod origin;
+pub(crate) mod origin;
 
 pub use credential::Credential;
 use origin::OriginError;

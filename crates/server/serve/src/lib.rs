@@ -68,6 +68,7 @@ mod timeout;
 mod wire;
 
 pub use acceptor::Credential;
+pub use acceptor::origin::{OriginError, check as check_origin};
 pub use app::{Answer, App, Gone, RequestBody, Streamed, Upgrade, whole};
 pub use config::{Address, Config, Keepalive, Limits, Listen, Listener, Notice, Traffic, UrlError};
 pub use deadline::Deadline;

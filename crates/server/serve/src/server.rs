@@ -124,6 +124,7 @@ impl Server {
             let runtime = runtime::Builder::new_current_thread()
                 .enable_all()
                 .max_blocking_threads(BLOCKING_THREADS_MAX)
+                .on_thread_start(telemetry::scope::handed_on())
                 .build()
                 .map_err(StartError::Thread)?;
             let (shared, queues, make_app) = (shared.clone(), queues.clone(), make_app.clone());
@@ -135,8 +136,10 @@ impl Server {
                 runtime.shutdown_background();
                 drop(ended);
             };
-            let thread =
-                std::thread::Builder::new().name(format!("net-{index}")).stack_size(stack_bytes).spawn(body);
+            let thread = std::thread::Builder::new()
+                .name(format!("net-{index}"))
+                .stack_size(stack_bytes)
+                .spawn(telemetry::scope::inherit(body));
             self.threads.push(thread.map_err(StartError::Thread)?);
         }
         Ok(())

@@ -89,7 +89,7 @@ impl Exporter {
                 .run(&finished);
             drop(ends);
         };
-        thread::Builder::new().name("traces".into()).spawn(work)?;
+        thread::Builder::new().name("traces".into()).spawn(telemetry::scope::inherit(work))?;
         Ok(Exporter { closing, ended })
     }
 

@@ -154,7 +154,7 @@ impl History {
                 turn();
             }
         };
-        let thread = thread::Builder::new().name("history".into()).spawn(work)?;
+        let thread = thread::Builder::new().name("history".into()).spawn(telemetry::scope::inherit(work))?;
         Ok(History { ring, over, thread: Some(thread) })
     }
 

@@ -223,6 +223,13 @@ impl NodeHandle {
         let _ = self.inbox.send(Input::Removed);
     }
 
+    /// Blocks the core thread in sending to `gate`, until the receiver is dropped. This is for tests, in which it stands
+    /// for a frozen process.
+    pub fn pause(&self, gate: std::sync::mpsc::SyncSender<()>) {
+        // Fails when it has stopped already, which drops the gate.
+        let _ = self.inbox.send(Input::Pause(gate));
+    }
+
     /// Figures that can be read without asking the core.
     pub fn summary(&self) -> Arc<Summary> {
         Arc::clone(&self.summary)

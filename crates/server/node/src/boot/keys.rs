@@ -76,7 +76,9 @@ pub(super) fn decrypting_ahead<T>(config: &Config, db: &Db, read_rows: impl FnOn
         // Dropped before the scope waits for the thread, which ends that.
         let _feed = feed;
         // Without the thread, this one loads the pages.
-        let _ = thread::Builder::new().name("decrypt".into()).spawn_scoped(scope, || feeder.run());
+        let _ = thread::Builder::new()
+            .name("decrypt".into())
+            .spawn_scoped(scope, telemetry::scope::inherit(|| feeder.run()));
         read_rows()
     })
 }

@@ -9,11 +9,14 @@ use telemetry::log;
 use types::Moment;
 
 use super::{Raft, contact::Contact};
+use crate::Config;
 
 /// How long a start waits for connections to other members. Afterwards it skips nothing.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Pause between two checks.
 const INTERVAL: Duration = Duration::from_millis(50);
+/// The same for a member that campaigns first.
+const SHORT_INTERVAL: Duration = Duration::from_millis(1);
 /// Number of other members that must be connected.
 const OTHERS: usize = 2;
 /// Ticks that remain, in which an existing leader can contact this member.
@@ -24,12 +27,15 @@ const TICKS_LEFT: u32 = 2;
 pub(super) struct FirstElection {
     /// The time of the next check; `None` once ticks were skipped or time is up.
     look_at: Option<Moment>,
+    interval: Duration,
     until: Moment,
 }
 
 impl FirstElection {
-    pub(super) fn new(now: Moment, skips: bool) -> FirstElection {
-        FirstElection { look_at: skips.then_some(now + INTERVAL), until: now + PATIENCE }
+    pub(super) fn new(now: Moment, config: &Config) -> FirstElection {
+        let interval = if config.campaigns_first { SHORT_INTERVAL } else { INTERVAL };
+        let look_at = config.initial_election_tick_advance.then_some(now + interval);
+        FirstElection { look_at, interval, until: now + PATIENCE }
     }
 
     /// When [`FirstElection::hasten`] must be called next.
@@ -43,14 +49,20 @@ impl FirstElection {
         if self.look_at.is_none_or(|at| local.now < at) {
             return;
         }
-        self.look_at = Some(local.now + INTERVAL).filter(|at| *at <= self.until);
+        self.look_at = Some(local.now + self.interval).filter(|at| *at <= self.until);
         if raft.leader() != 0 {
             self.look_at = None;
             return;
         }
         let others = contact.cluster.members().map(|member| member.id).filter(|id| *id != local.member_id);
         let active = others.filter(|id| contact.is_connected(*id)).count();
-        if active < OTHERS {
+        if local.config.campaigns_first && active + 1 == contact.cluster.members().count() {
+            self.look_at = None;
+            // A failure of raft's store is reported by its next input, too.
+            let _ = raft.campaign();
+            return;
+        }
+        if active < OTHERS || local.config.campaigns_first {
             return;
         }
         self.look_at = None;

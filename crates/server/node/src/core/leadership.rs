@@ -35,7 +35,7 @@ impl Leadership {
     pub(super) fn new(config: &Config, now: Moment) -> Leadership {
         Leadership {
             timers: Timers::new(now, config),
-            first_election: FirstElection::new(now, config.initial_election_tick_advance),
+            first_election: FirstElection::new(now, config),
             silence: Silence::default(),
             succession: Succession::default(),
             stall: Stall::default(),

@@ -29,7 +29,7 @@ impl Keeper {
                 kept.tend(&clock, &mut grown_at);
             }
         };
-        let thread = thread::Builder::new().name("space".into()).spawn(body);
+        let thread = thread::Builder::new().name("space".into()).spawn(telemetry::scope::inherit(body));
         if let Err(error) = &thread {
             log!(Warn, "cannot start the thread that watches the free space", "error" => error.to_string());
         }

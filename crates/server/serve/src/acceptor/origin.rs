@@ -18,7 +18,8 @@ const NAMES_MAX: usize = 64;
 
 /// Why a certificate is refused.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum OriginError {
+#[expect(missing_docs, reason = "the texts say it")]
+pub enum OriginError {
     #[error("address {0}: missing port in address")]
     NoAddress(String),
     #[error("tls: certificate is not readable")]
@@ -37,7 +38,7 @@ fn join(addresses: &[IpAddr]) -> String {
 ///
 /// # Errors
 /// Fails if the certificate names hosts or addresses, and none of them matches.
-pub(super) async fn check(certificate: &[u8], remote: &str) -> Result<(), OriginError> {
+pub async fn check(certificate: &[u8], remote: &str) -> Result<(), OriginError> {
     let named = der::names(certificate).ok_or(OriginError::Unreadable)?;
     if named.addresses.is_empty() && named.hosts.is_empty() {
         return Ok(());

@@ -206,16 +206,12 @@ impl Others {
     /// Why the member at `url` may refuse this one's certificate. It only closes the connection.
     fn certificate_fault(&self, url: &str) -> Option<String> {
         let path = self.peer_certificate.as_ref()?;
-        let names = tls::der::names(tls::certificates(path).ok()?.first()?)?;
+        let certificates = tls::certificates(path).ok()?;
         let url = config::Url::parse(url).ok()?;
         let address = (url.host(), url.port().parse().ok()?).to_socket_addrs().ok()?.next()?;
         let source = self.way.source.or_else(|| config::source_address(address).ok())?;
-        let resolves = |host: &String| {
-            (host.as_str(), 0).to_socket_addrs().is_ok_and(|mut all| all.any(|one| one.ip() == source))
-        };
-        let is_open = names.addresses.is_empty() && names.hosts.is_empty();
-        let is_named = names.addresses.contains(&source) || names.hosts.iter().any(resolves);
-        (!is_open && !is_named).then(|| {
+        let from = std::net::SocketAddr::new(source, 0).to_string();
+        self.runtime.block_on(serve::check_origin(certificates.first()?, &from)).err().map(|_| {
             format!(
                 "This machine connects from {source}, which {} does not name: make a certificate with that address",
                 path.display()
@@ -226,9 +222,8 @@ impl Others {
     /// Removes this member from the cluster, if it is a learner that has never started.
     pub(crate) fn withdraw(&self) -> Result<(), Trouble> {
         let (client, members) = self.members()?;
-        let is_own =
-            |member: &&pb::Member| member.peer_ur_ls.iter().any(|url| self.own_peer_urls.contains(url));
-        if let Some(own) = members.iter().find(is_own).filter(|own| own.is_learner && own.name.is_empty()) {
+        let own = member_at(&members, &self.own_peer_urls);
+        if let Some(own) = own.filter(|own| own.is_learner && own.name.is_empty()) {
             self.wait(client.member_remove(pb::MemberRemoveRequest { id: own.id }))?;
         }
         Ok(())
@@ -311,6 +306,11 @@ pub(crate) fn joining(members: &[pb::Member], config: &node::Config) -> node::Co
     });
     let initial_cluster = pairs.collect::<Vec<_>>().join(",");
     node::Config { initial_cluster, join_existing: true, ..config.clone() }
+}
+
+/// The member that has one of these peer URLs.
+pub(crate) fn member_at<'a>(members: &'a [pb::Member], urls: &[String]) -> Option<&'a pb::Member> {
+    members.iter().find(|member| member.peer_ur_ls.iter().any(|url| urls.contains(url)))
 }
 
 #[cfg(test)]

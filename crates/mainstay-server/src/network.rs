@@ -9,40 +9,40 @@ use anyhow::{Context, Result};
 use serve::Routes;
 use telemetry::log;
 
-use crate::scrape::Scraper;
+use crate::{pause::Threads, scrape::Scraper};
 
 /// The part of the servers' configuration that depends on the settings.
-pub struct Network {
+pub(crate) struct Network {
     /// The listeners with their protocols and certificates.
-    pub listen: rpc::Listen,
+    pub(crate) listen: rpc::Listen,
     /// The limits.
-    pub limits: rpc::Limits,
+    pub(crate) limits: rpc::Limits,
     /// Number of threads for clients.
-    pub network_threads: usize,
+    pub(crate) network_threads: usize,
     /// `--grpc-keepalive-*`.
-    pub keepalive: rpc::Keepalive,
+    pub(crate) keepalive: rpc::Keepalive,
     /// `--bcrypt-cost`.
-    pub bcrypt_cost: u32,
+    pub(crate) bcrypt_cost: u32,
     /// `--auth-token`. The member's configuration contains the same kind.
-    pub tokens: Arc<rpc::Tokens>,
+    pub(crate) tokens: Arc<rpc::Tokens>,
     /// `--metrics=extensive`.
-    pub extensive_metrics: bool,
+    pub(crate) extensive_metrics: bool,
     /// `--enable-pprof`.
-    pub profiles: bool,
+    pub(crate) profiles: bool,
     /// `--cors`.
-    pub cors: Vec<String>,
+    pub(crate) cors: Vec<String>,
     /// `--host-whitelist`.
-    pub host_whitelist: Vec<String>,
+    pub(crate) host_whitelist: Vec<String>,
     /// `--enable-grpc-gateway`.
-    pub gateway: bool,
+    pub(crate) gateway: bool,
     /// `--mainstay-audit-log`.
-    pub audit: Option<config::Audit>,
+    pub(crate) audit: Option<config::Audit>,
     /// `--enable-distributed-tracing`.
-    pub tracing: Option<config::Tracing>,
+    pub(crate) tracing: Option<config::Tracing>,
     /// `--warning-unary-request-duration`, and `--warning-apply-duration` for reads.
-    pub slow: rpc::Slow,
+    pub(crate) slow: rpc::Slow,
     /// `--ui`.
-    pub ui: bool,
+    pub(crate) ui: bool,
 }
 
 /// Starts a server. As in etcd, an error is logged with the id of the member.
@@ -51,7 +51,13 @@ pub(crate) fn serve(
     sockets: rpc::Sockets,
     doors: impl Fn() -> rpc::MemberClient + Send + Sync + 'static,
     member: &node::RunningMember,
+    threads: &Threads,
 ) -> Result<rpc::Server> {
+    let threads = threads.clone();
+    let doors = move || {
+        threads.add_current();
+        doors()
+    };
     let served = rpc::serve(config, sockets, doors).context("the network threads do not start");
     if served.is_err() {
         log!(Error, "stopping", "local-member-id" => member.handle().summary().member_id.to_string());
@@ -83,12 +89,13 @@ pub(crate) fn announce(listener: &rpc::Listener, bound: &rpc::Bound) {
 /// The configuration of a server. The caller adds its routes, the audit log and traces.
 pub(crate) fn rpc_config(
     network: &Network,
+    command_line: &[String],
     election_timeout: Duration,
     handle: &node::NodeHandle,
     counters: Arc<OnceLock<Arc<rpc::Metrics>>>,
 ) -> rpc::Config {
     let scraper = Scraper::new(counters, network.extensive_metrics);
-    let (versions, vars) = (handle.summary(), handle.summary());
+    let (versions, vars, arguments) = (handle.summary(), handle.summary(), command_line.to_vec());
     rpc::Config {
         limits: network.limits.clone(),
         network_threads: network.network_threads,
@@ -104,9 +111,9 @@ pub(crate) fn rpc_config(
                 cluster: versions.cluster_version(),
                 storage: versions.storage_version(),
             }),
-            debug_vars: Arc::new(move || debug_vars(&vars)),
+            debug_vars: Arc::new(move || debug_vars(&vars, &arguments)),
             profiles: network.profiles,
-            command_line: config::command_line(),
+            command_line: command_line.to_vec(),
             cors: network.cors.clone(),
             host_whitelist: network.host_whitelist.clone(),
             gateway: network.gateway,
@@ -122,9 +129,8 @@ pub(crate) fn rpc_config(
 }
 
 /// The variables of `/debug/vars` by name.
-fn debug_vars(summary: &node::Summary) -> Vec<(String, String)> {
-    let cmdline: Vec<String> =
-        config::command_line().iter().map(|text| types::go_json::quote(text)).collect();
+fn debug_vars(summary: &node::Summary, command_line: &[String]) -> Vec<(String, String)> {
+    let cmdline: Vec<String> = command_line.iter().map(|text| types::go_json::quote(text)).collect();
     let status = format!(
         "{{\"id\":\"{}\",\"term\":{},\"commit\":{},\"applied\":{},\"lead\":\"{}\"}}",
         summary.member_id,

@@ -29,13 +29,13 @@ use judge::{Asked, Own, Verdict};
 
 /// The enabled checks.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Checks {
+pub(crate) struct Checks {
     /// Whether to compare before clients are served after a restart.
-    pub initial: bool,
+    pub(crate) initial: bool,
     /// Interval of complete comparisons; `None` for never.
-    pub periodic: Option<Duration>,
+    pub(crate) periodic: Option<Duration>,
     /// Interval of comparisons of the hashes that compactions have stored; `None` for never.
-    pub compaction: Option<Duration>,
+    pub(crate) compaction: Option<Duration>,
 }
 
 /// Requests hashes from this member, and through it from the others.
@@ -94,7 +94,7 @@ pub(crate) fn start(
             }
         });
     };
-    Ok(Some(thread::Builder::new().name("checks".into()).spawn(work)?))
+    Ok(Some(thread::Builder::new().name("checks".into()).spawn(telemetry::scope::inherit(work))?))
 }
 
 fn runtime() -> io::Result<runtime::Runtime> {

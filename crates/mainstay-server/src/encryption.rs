@@ -93,7 +93,7 @@ impl Handle {
                 }
             }
         };
-        thread::Builder::new().name("keys".into()).spawn(body)?;
+        thread::Builder::new().name("keys".into()).spawn(telemetry::scope::inherit(body))?;
         Ok(Some(KeyThread(stopped)))
     }
 

@@ -27,7 +27,7 @@ impl Scraper {
     /// The current page.
     pub(crate) fn page(&self) -> MetricsPage {
         if let Some(server) = self.server.get() {
-            server.publish(metrics(), self.extensive);
+            server.publish(&metrics(), self.extensive);
         }
         // The page shows its own request as running. The total includes it only afterwards.
         let in_flight = &metrics().promhttp_metric_handler_requests_in_flight;

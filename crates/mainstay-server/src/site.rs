@@ -6,12 +6,11 @@ use std::{
     time::Duration,
 };
 
-use proto::etcdserverpb::{ResponseHeader, StatusResponse};
 use serde_json::json;
 use types::MemberId;
 use ui::{Asked, Backups, MethodTotals, Names, Seen, Site, Sources};
 
-use crate::{backups::Known, encryption};
+use crate::{encryption, setup::Setup};
 
 /// Timeout for the state of another member. Users of the page see a member that is slower as unavailable.
 const PATIENCE: Duration = Duration::from_millis(800);
@@ -45,12 +44,14 @@ pub(crate) fn start(
     questions: Option<peer::Questions>,
     names: Names,
     counters: Arc<OnceLock<Arc<rpc::Metrics>>>,
-    backups: Option<Arc<Known>>,
+    setup: &Setup,
     keys: encryption::Handle,
 ) -> io::Result<Site> {
     let others = questions.map(|questions| Box::new(Others(questions)) as Box<dyn ui::Others>);
-    let summary = handle.summary();
-    let doctor = Box::new(move |seen: &[Seen]| examine(seen, &summary));
+    let (summary, examine, backups) = (handle.summary(), setup.program.doctor, setup.backup.clone());
+    let doctor = Box::new(move |seen: &[Seen]| {
+        examine.map(|examine| examine(seen, &summary, backup_answer(seen).as_ref())).unwrap_or_default()
+    });
     let methods = Box::new(move || counters.get().map_or_else(Vec::new, |counters| totals(counters)));
     let backups = Backups {
         own_answer: {
@@ -108,42 +109,6 @@ pub(crate) fn insight(site: Site) -> rpc::Insight {
         guarded: ui::BACKUPS,
         for_root: keysource::Report::ROTATE_PATH,
     }
-}
-
-/// The findings of `mainstay doctor` for these members.
-fn examine(seen: &[Seen], summary: &node::Summary) -> serde_json::Value {
-    let id = |text: &str| u64::from_str_radix(text, 16).unwrap_or_default();
-    let known = seen.iter().filter_map(|one| {
-        let status = match (&one.facts, &one.error) {
-            (Some(facts), _) => Ok(StatusResponse {
-                header: Some(ResponseHeader { revision: facts.revision, ..ResponseHeader::default() }),
-                version: facts.version.clone(),
-                db_size: facts.db_bytes,
-                db_size_in_use: facts.db_bytes_in_use,
-                db_size_quota: facts.quota_bytes,
-                leader: id(&facts.leader),
-                raft_index: facts.committed,
-                raft_applied_index: facts.applied,
-                raft_term: facts.term,
-                is_learner: facts.learner,
-                ..StatusResponse::default()
-            }),
-            (None, Some(error)) => Err(error.clone()),
-            // The member answers, but nothing else is known about it yet.
-            (None, None) => return None,
-        };
-        let learner = one.facts.as_ref().is_some_and(|facts| facts.learner);
-        let report =
-            one.facts.as_ref().and_then(|facts| serde_json::from_value(facts.encryption.clone()?).ok());
-        Some(cli::Known { id: id(&one.id), learner, status, encryption: report.unwrap_or_default() })
-    });
-    cli::findings(
-        known.collect(),
-        &summary.alarms(),
-        summary.member_id.0,
-        &telemetry::page(),
-        backup_answer(seen).as_ref(),
-    )
 }
 
 /// The calls that the page makes itself.

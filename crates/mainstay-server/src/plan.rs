@@ -1,6 +1,10 @@
 //! Converts settings to the configuration of the member and its network servers.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{
+    hash::{BuildHasher, RandomState},
+    path::PathBuf,
+    sync::Arc,
+};
 
 use anyhow::{Result, anyhow};
 use config::{ClusterState, Emulate, Gate, Settings, TlsVersion, Url};
@@ -9,8 +13,8 @@ use rustix::process::{Resource, getrlimit};
 
 use crate::{
     corruption::Checks,
-    peers,
-    server::{Network, Plan},
+    network::Network,
+    peers::{self, PeerPlan},
     tokens,
 };
 
@@ -23,6 +27,18 @@ const BYTES_IN_FLIGHT_MIN: usize = 32 << 20;
 
 /// Number of files that are reserved for the member itself (contract/semantics.md 9.14).
 const OWN_FILES: usize = 150;
+
+/// Everything that is needed to start a server.
+pub(crate) struct Plan {
+    /// The configuration of the member.
+    pub(crate) node: node::Config,
+    /// The connections to other members; `None` if there are none.
+    pub(crate) peers: Option<PeerPlan>,
+    /// The comparisons with other members.
+    pub(crate) checks: Checks,
+    /// The configuration of the network servers, without their pages and log messages.
+    pub(crate) network: Network,
+}
 
 /// Creates the plan of a server with these settings.
 ///
@@ -139,10 +155,9 @@ fn size(number: u64) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
 
-/// A different number in each process. It distributes election timeouts, and makes names unique.
+/// A different number for each start. It distributes election timeouts, and makes names unique.
 fn seed() -> u64 {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    since.as_nanos() as u64 ^ (u64::from(std::process::id()) << 32)
+    RandomState::new().hash_one(std::time::SystemTime::now())
 }
 
 fn listener(url: &Url, traffic: rpc::Traffic) -> rpc::Listener {

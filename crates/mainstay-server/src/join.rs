@@ -18,7 +18,7 @@ use proto::etcdserverpb as pb;
 use telemetry::log;
 
 pub(crate) use self::place::{Held, NOTE, settle};
-use crate::others::{Others, Trouble, joining};
+use crate::others::{Others, Trouble, joining, member_at};
 
 /// Pause between two attempts.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -45,12 +45,11 @@ fn next_step(
     is_remote: impl Fn(&str) -> bool,
 ) -> Step {
     let own = &config.advertise_peer_urls;
-    let is_ours = |member: &&pb::Member| member.peer_ur_ls.iter().any(|url| own.contains(url));
     let label = |member: &pb::Member| match member.name.as_str() {
         "" => format!("{:x}", member.id),
         name => name.to_owned(),
     };
-    if let Some(member) = members.iter().find(is_ours) {
+    if let Some(member) = member_at(members, own) {
         // A member that has started had a log here, which is now lost.
         return match member.name.is_empty() || may_replace {
             true => Step::Start,

@@ -3,7 +3,7 @@
 
 use std::thread::available_parallelism;
 
-use config::Settings;
+use config::{Notice, Settings, Severity};
 use telemetry::{
     log,
     log::{Field, Level},
@@ -63,5 +63,19 @@ pub(crate) fn closes(settings: &Settings, message: &str) {
             ("advertise-client-urls", texts(&settings.cluster.advertise_client)),
         ];
         log::write(Level::Info, file!(), line!(), message, &fields);
+    }
+}
+
+/// Logs notices in order.
+pub fn log_notices(notices: &[Notice]) {
+    for notice in notices {
+        let level = match notice.severity {
+            Severity::Info => Level::Info,
+            Severity::Warn => Level::Warn,
+            Severity::Fatal => Level::Fatal,
+        };
+        if log::enabled(level) {
+            log::write(level, notice.caller.file(), notice.caller.line(), &notice.message, &notice.fields);
+        }
     }
 }

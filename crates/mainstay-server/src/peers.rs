@@ -29,11 +29,11 @@ const DIAL_SLACK: Duration = Duration::from_secs(1);
 const REPAIR_PATIENCE: Duration = Duration::from_secs(60);
 
 /// The settings for connections to other members.
-pub struct PeerPlan {
+pub(crate) struct PeerPlan {
     /// How to connect.
-    pub way: peer::Way,
+    pub(crate) way: peer::Way,
     /// `--raft-read-timeout`.
-    pub read_timeout: Duration,
+    pub(crate) read_timeout: Duration,
 }
 
 /// The TLS settings for a member that is a client of its own cluster.

@@ -5,7 +5,7 @@ mod known;
 use std::{
     path::Path,
     sync::{
-        Arc, Mutex, OnceLock, PoisonError,
+        Arc, Mutex, PoisonError,
         mpsc::{Receiver, channel},
     },
     thread,
@@ -15,7 +15,10 @@ use std::{
 use anyhow::{Context, Result, anyhow};
 use backup::{Access, Coverage, Event, Inspection, Packing, Retention, Schedule, Target};
 use config::Settings;
-use telemetry::{log, metrics};
+use telemetry::{
+    log, metrics,
+    scope::{self, Scope},
+};
 use tokio::{runtime, sync::oneshot};
 
 pub(crate) use self::known::Known;
@@ -33,14 +36,6 @@ const AGAIN: Duration = Duration::from_secs(60);
 /// Maximum size of a file with a login, in bytes.
 const LOGIN_BYTES_MAX: u64 = 4096;
 
-/// Like the metrics it is global: a process keeps at most one backup, however often its member starts again.
-static KNOWN: OnceLock<Arc<Known>> = OnceLock::new();
-
-/// The state of the backup; `None` unless [`plan`] has found one in the settings.
-pub(crate) fn known() -> Option<Arc<Known>> {
-    KNOWN.get().cloned()
-}
-
 /// The thread that writes backups.
 pub(crate) struct Backup {
     stop: oneshot::Sender<()>,
@@ -53,6 +48,12 @@ pub(crate) struct Backup {
 pub(crate) struct Plan {
     settings: backup::Settings,
     known: Arc<Known>,
+}
+
+impl Plan {
+    pub(crate) fn known(&self) -> Arc<Known> {
+        Arc::clone(&self.known)
+    }
 }
 
 /// Converts the settings. Returns `None` if backups are disabled.
@@ -80,7 +81,7 @@ pub(crate) fn plan(settings: &Settings) -> Result<Option<Plan>> {
         check_every: CHECK_EVERY,
     };
     planned.check()?;
-    let known = KNOWN.get_or_init(|| Known::new(planned.target.url(), wanted)).clone();
+    let known = Known::new(planned.target.url(), wanted);
     Ok(Some(Plan { settings: planned, known }))
 }
 
@@ -115,9 +116,10 @@ impl Backup {
                 // An error means that the sender was dropped, which also requests a stop.
                 let _ = stopped.await;
             };
-            let hears = Arc::clone(&known);
-            let ended =
-                runtime.block_on(backup::run(settings, Arc::new(move |event| hear(&hears, event)), stopped));
+            // Events also come from the threads of the backup.
+            let (hears, scope, logged) = (Arc::clone(&known), Scope::current(), Logged::default());
+            let report = move |event| scope::within(scope.clone(), || hear(&hears, &logged, event));
+            let ended = runtime.block_on(backup::run(settings, Arc::new(report), stopped));
             let error = ended.err().map(|error| error.to_string());
             if let Some(error) = &error {
                 log!(Error, "no backups are kept", "error" => error.as_str());
@@ -129,7 +131,7 @@ impl Backup {
             // A full backup that is still being written is abandoned. Incomplete backups are never listed.
             runtime.shutdown_background();
         };
-        thread::Builder::new().name("backup".into()).spawn(body)?;
+        thread::Builder::new().name("backup".into()).spawn(scope::inherit(body))?;
         Ok(Backup { stop, ended })
     }
 
@@ -142,11 +144,13 @@ impl Backup {
     }
 }
 
+/// The last error that was logged, and when.
+type Logged = Mutex<Option<(String, Instant)>>;
+
 /// Whether an error should be logged: it differs from the last one, or the last one was logged long enough
 /// ago. Without this limit, a full disk would be logged every second.
-fn is_news(error: &str) -> bool {
-    static LAST: Mutex<Option<(String, Instant)>> = Mutex::new(None);
-    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+fn is_news(logged: &Logged, error: &str) -> bool {
+    let mut last = logged.lock().unwrap_or_else(PoisonError::into_inner);
     let is_known = last.as_ref().is_some_and(|(told, at)| told == error && at.elapsed() < AGAIN);
     if !is_known {
         *last = Some((error.to_owned(), Instant::now()));
@@ -154,7 +158,7 @@ fn is_news(error: &str) -> bool {
     !is_known
 }
 
-fn hear(known: &Known, event: Event) {
+fn hear(known: &Known, logged: &Logged, event: Event) {
     let metrics = metrics();
     match event {
         Event::Waits => log!(Info, "another member writes the backup"),
@@ -177,7 +181,7 @@ fn hear(known: &Known, event: Event) {
         Event::Trouble(error) => {
             metrics.backup_failures_total.inc();
             known.note(&error, backup::clock());
-            if is_news(&error) {
+            if is_news(logged, &error) {
                 log!(Warn, "the backup has failed; trying again", "error" => error.as_str());
             }
         }

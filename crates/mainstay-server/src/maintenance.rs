@@ -86,7 +86,9 @@ impl Maintenance {
             // A name may still be being resolved.
             runtime.shutdown_background();
         };
-        Ok(Some(Maintenance(thread::Builder::new().name("maintenance".into()).spawn(work)?)))
+        Ok(Some(Maintenance(
+            thread::Builder::new().name("maintenance".into()).spawn(telemetry::scope::inherit(work))?,
+        )))
     }
 
     /// Waits for the thread, after the member has stopped.

@@ -10,7 +10,10 @@ use std::{
 use anyhow::{Context, Result};
 
 /// Creates a directory in `parent` that only this user may enter. `purpose` becomes a part of its name.
-pub(crate) fn new_dir(parent: &Path, purpose: &str) -> Result<PathBuf> {
+///
+/// # Errors
+/// Fails if it cannot be created.
+pub fn new_dir(parent: &Path, purpose: &str) -> Result<PathBuf> {
     // The name is random: another user could create a directory with a known one first, and a killed process
     // leaves its own.
     let dir = parent.join(format!("mainstay-{purpose}-{:016x}", RandomState::new().hash_one(0_u8)));

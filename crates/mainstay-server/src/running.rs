@@ -14,12 +14,14 @@ use crate::{
     corruption,
     encryption::{self, KeyThread},
     lookout::{Lookout, Phase},
-    network::{announce, rpc_config, serve},
+    network::{Network, announce, rpc_config, serve},
+    pause::Threads,
     peers::{self, ToLeader},
+    plan::{self, Plan},
     replace,
-    server::Plan,
-    signals::WATCH_INTERVAL,
+    setup::{Program, Setup},
     site,
+    stop::{Stop, WATCH_INTERVAL},
     storage::Storage,
 };
 
@@ -39,8 +41,7 @@ pub struct Running {
     clients: rpc::Server,
     /// The server for `--listen-metrics-urls`, if there is one.
     metrics: Option<rpc::Server>,
-    /// The addresses of the listeners, in the order of the plan.
-    addresses: Vec<rpc::Bound>,
+    pub(crate) threads: Threads,
     /// See [`GRACE`].
     grace: Duration,
     /// Compares this member with the others.
@@ -53,13 +54,30 @@ pub struct Running {
 }
 
 impl Running {
+    /// Starts a cluster of one member that has no listener for other members, with default settings and data in clear. It
+    /// serves the web page if the program can. Returns `None` if a stop was requested meanwhile.
+    ///
+    /// # Errors
+    /// Fails if the directory is unusable, or if a listener cannot be opened.
+    pub fn alone(config: node::Config, program: Program, stop: &Stop) -> Result<Option<Running>> {
+        let listeners =
+            config.advertise_client_urls.iter().map(|url| rpc::Listener::parse(url, rpc::Traffic::All));
+        let listen =
+            rpc::Listen { listeners: listeners.collect::<Result<_, _>>()?, ..rpc::Listen::default() };
+        let network = Network { listen, ui: program.doctor.is_some(), ..plan::network_defaults() };
+        let plan = Plan { node: config, peers: None, checks: corruption::Checks::default(), network };
+        let setup = Setup { program, storage: Storage::clear(), backup: None, campaigns_first: false };
+        Running::from_plan(plan, &setup, stop)
+    }
+
     /// Starts the member. When it has published itself, opens the listeners for clients. Without a quorum
-    /// this may never happen. Returns `None` if `stop` returns `true` meanwhile, after the member was
+    /// this may never happen. Returns `None` if a stop is requested meanwhile, after the member was
     /// stopped.
     ///
     /// # Errors
     /// Fails if the directory is unusable, or if a listener cannot be opened.
-    pub fn start(plan: Plan, storage: &Storage, stop: &dyn Fn() -> bool) -> Result<Option<Running>> {
+    pub(crate) fn from_plan(plan: Plan, setup: &Setup, stop: &Stop) -> Result<Option<Running>> {
+        let storage = &setup.storage;
         let Plan { node: mut config, peers, checks, network } = plan;
         // Members that start together would wait for each other if their listeners were open already.
         if let Some(plan) = peers.as_ref().filter(|_| !config.join_existing) {
@@ -89,24 +107,23 @@ impl Running {
         };
         let handle = member.handle();
         let counters = Arc::new(OnceLock::new());
+        let threads = Threads::new(handle.clone(), questions.as_ref().map(peer::Questions::runtime));
+        let own = handle.clone();
+        let server_config = || {
+            rpc_config(&network, &setup.program.command_line, election_timeout, &own, Arc::clone(&counters))
+        };
         let (encryption, key_requests) = encryption::Handle::new(storage.clone());
-        let site = site::start(
-            &handle,
-            questions.clone(),
-            names,
-            Arc::clone(&counters),
-            crate::backups::known(),
-            encryption.clone(),
-        )?;
+        let site =
+            site::start(&handle, questions.clone(), names, Arc::clone(&counters), setup, encryption.clone())?;
         let routes = site.mount_for_members(routes);
-        let mut config = rpc_config(&network, election_timeout, &handle, Arc::clone(&counters));
+        let mut config = server_config();
         config.routes = routes;
         config.network_threads = 1;
         // Requests from other members are not forwarded, because they concern this member.
         let for_members = handle.clone();
         let doors = move || rpc::MemberClient::new(&for_members);
         // The connections between members are necessary to elect a leader, which publishing needs.
-        let peers = serve(config, peer_sockets, doors, &member)?;
+        let peers = serve(config, peer_sockets, doors, &member, &threads)?;
         for (listener, bound) in for_peers.listeners.iter().zip(peers.addresses()) {
             announce(listener, bound);
         }
@@ -121,10 +138,16 @@ impl Running {
         let metrics = if for_metrics.listeners.is_empty() {
             None
         } else {
-            let mut config = rpc_config(&network, election_timeout, &handle, Arc::clone(&counters));
+            let mut config = server_config();
             config.network_threads = 1;
             let for_pages = handle.clone();
-            Some(serve(config, metrics_sockets, move || rpc::MemberClient::new(&for_pages), &member)?)
+            Some(serve(
+                config,
+                metrics_sockets,
+                move || rpc::MemberClient::new(&for_pages),
+                &member,
+                &threads,
+            )?)
         };
         for (listener, bound) in
             for_metrics.listeners.iter().zip(metrics.iter().flat_map(rpc::Server::addresses))
@@ -152,7 +175,7 @@ impl Running {
                     Ok(()) => replace::Removed.into(),
                 });
             }
-            if stop() {
+            if stop.came() {
                 let stopped = member.stop();
                 metrics.into_iter().chain([peers]).for_each(|server| server.shutdown(Duration::ZERO));
                 return stopped.map(|()| None).map_err(anyhow::Error::msg);
@@ -162,7 +185,7 @@ impl Running {
                 patience_ends += PUBLISH_PATIENCE;
             }
         }
-        let mut config = rpc_config(&network, election_timeout, &member.handle(), Arc::clone(&counters));
+        let mut config = server_config();
         config.audit = audit.clone();
         config.tracer = tracer;
         // For `mainstay top`. The metrics page contains these times only if they are enabled.
@@ -186,15 +209,13 @@ impl Running {
             None => rpc::MemberClient::new(&handle),
         };
         let keys = encryption.start(key_requests)?;
-        let clients = serve(config, sockets, doors, &member)?;
+        let clients = serve(config, sockets, doors, &member, &threads)?;
         // Set only once, because this call creates only one server for clients.
         let _ = counters.set(Arc::clone(clients.metrics()));
         for (listener, bound) in for_clients.listeners.iter().zip(clients.addresses()) {
             announce(listener, bound);
         }
         log!(Info, "ready to serve client requests");
-        let servers = [&peers, &clients].into_iter().chain(&metrics);
-        let addresses = servers.flat_map(rpc::Server::addresses).cloned().collect();
         let grace = GRACE + 2 * election_timeout;
         Ok(Some(Running {
             member,
@@ -202,7 +223,7 @@ impl Running {
             peers,
             clients,
             metrics,
-            addresses,
+            threads,
             grace,
             checks,
             lookout,
@@ -231,26 +252,36 @@ impl Running {
         self.member.handle().summary().is_damaged()
     }
 
-    /// The addresses of the listeners, in the order of the plan.
-    pub fn addresses(&self) -> &[rpc::Bound] {
-        &self.addresses
-    }
-
     /// Stops the servers for clients, then the member, which transfers its leadership and makes everything
     /// durable.
     ///
     /// # Errors
     /// Returns the reason if the member or a server has failed.
     pub fn stop(self) -> Result<()> {
+        self.end(false)
+    }
+
+    /// Ends everything at once, as the end of a process would. Fails like [`Running::stop`] if something had ended before.
+    pub(crate) fn kill(self) -> Result<()> {
+        let is_running = !self.has_ended();
+        self.end(is_running)
+    }
+
+    fn end(self, is_kill: bool) -> Result<()> {
         let has_lost_server = self.has_lost_server();
-        self.clients.shutdown(self.grace);
+        self.clients.shutdown(if is_kill { Duration::ZERO } else { self.grace });
         self.metrics.into_iter().for_each(|metrics| metrics.shutdown(Duration::ZERO));
         if let Some(audit) = &self.audit {
             audit.close();
         }
         drop(self.keys);
         let summary = self.member.handle().summary();
-        let stopped = self.member.stop();
+        let stopped = if is_kill {
+            self.member.kill();
+            Ok(())
+        } else {
+            self.member.stop()
+        };
         // The thread ends with the member. A panic was already logged.
         let _ = self.checks.map(JoinHandle::join);
         self.peers.shutdown(Duration::ZERO);

@@ -196,7 +196,8 @@ impl Promotion {
                 }
             }
         };
-        let thread = thread::Builder::new().name("promotion".into()).spawn(body)?;
+        let thread =
+            thread::Builder::new().name("promotion".into()).spawn(telemetry::scope::inherit(body))?;
         Ok(Some(Promotion { _goes_on: goes_on, thread }))
     }
 

@@ -25,7 +25,7 @@ const AGAIN: Duration = Duration::from_secs(30);
 
 /// The disk of a member. It stays valid when the member starts again in this process, so that needs no key source.
 #[derive(Clone)]
-pub struct Storage {
+pub(crate) struct Storage {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) encryption: Option<Encryption>,
     /// Whether the member keeps a backup that is not encrypted.

@@ -1,0 +1,111 @@
+//! Keeps the metrics and logs of several members in one process apart.
+//!
+//! A member does all its work on threads of its own, so a thread can say whose work it does, and no call needs an
+//! argument for that. Code that starts a thread passes the scope on with [`inherit`]. A thread without a scope uses the
+//! metrics and the log of the process.
+
+use std::{cell::RefCell, fmt, sync::Arc};
+
+use crate::{Metrics, log::Level};
+
+/// Receives lines of JSON, on the thread that logs them.
+pub type Sink = Arc<dyn Fn(&str) + Send + Sync>;
+
+/// The metrics and the log of one member.
+#[derive(Clone)]
+pub struct Scope(Arc<Parts>);
+
+struct Parts {
+    metrics: Metrics,
+    log: Option<(Level, Sink)>,
+}
+
+thread_local! {
+    static CURRENT: RefCell<Option<Scope>> = const { RefCell::new(None) };
+}
+
+impl Scope {
+    /// A scope with new metrics. `log` gets its lines from that level on; without it, nothing is logged.
+    pub fn new(log: Option<(Level, Sink)>) -> Scope {
+        Scope(Arc::new(Parts { metrics: Metrics::new(), log }))
+    }
+
+    /// The scope of this thread.
+    pub fn current() -> Option<Scope> {
+        CURRENT.try_with(|current| current.borrow().clone()).ok().flatten()
+    }
+
+    pub(crate) fn metrics(&self) -> &Metrics {
+        &self.0.metrics
+    }
+
+    /// Where lines of this level go.
+    pub(crate) fn sink(&self, level: Level) -> Option<&Sink> {
+        self.0.log.as_ref().filter(|(least, _)| level >= *least).map(|(_, sink)| sink)
+    }
+}
+
+impl fmt::Debug for Scope {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Scope").finish_non_exhaustive()
+    }
+}
+
+/// Runs `work` in a scope, and then returns to the one before.
+pub fn within<T>(scope: Option<Scope>, work: impl FnOnce() -> T) -> T {
+    struct Restore(Option<Scope>);
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            CURRENT.set(self.0.take());
+        }
+    }
+    let _before = Restore(CURRENT.replace(scope));
+    work()
+}
+
+/// The body of a new thread, which has the scope of this one.
+pub fn inherit<T>(body: impl FnOnce() -> T) -> impl FnOnce() -> T {
+    let scope = Scope::current();
+    move || {
+        // For good: what is dropped when the thread ends belongs to the scope, too.
+        CURRENT.set(scope);
+        body()
+    }
+}
+
+/// A function that gives the scope of this thread to the thread that calls it, for the pools of a runtime.
+pub fn handed_on() -> impl Fn() + Send + Sync + 'static {
+    let scope = Scope::current();
+    move || CURRENT.set(scope.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{sync::Mutex, thread};
+
+    use super::*;
+    use crate::{log, metrics};
+
+    #[test]
+    fn only_threads_that_inherit_a_scope_count_and_log_in_it() {
+        let lines = Arc::new(Mutex::new(Vec::new()));
+        let kept = Arc::clone(&lines);
+        let sink: Sink = Arc::new(move |line| kept.lock().unwrap().push(line.to_owned()));
+        let (one, other) = (Scope::new(Some((Level::Warn, sink))), Scope::new(None));
+        let work = || {
+            metrics().mvcc_put_total.inc();
+            log!(Info, "below the level");
+            log!(Warn, "a word");
+        };
+        within(Some(one.clone()), || {
+            thread::spawn(inherit(work)).join().unwrap();
+            thread::spawn(work).join().unwrap();
+            within(Some(other.clone()), work);
+            work();
+        });
+        work();
+        assert_eq!([one, other].map(|scope| scope.metrics().mvcc_put_total.value()), [2, 1]);
+        let lines = lines.lock().unwrap();
+        assert!(lines.len() == 2 && lines.iter().all(|line| line.contains("a word")), "{lines:?}");
+    }
+}

@@ -1,0 +1,165 @@
+//! The configuration of an embedded member. It consists of the server's flags, so both have the same rules.
+
+use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
+
+use config::{Command, LoadError, Notice, Settings, Sources};
+use telemetry::{log, scope::Sink};
+
+use crate::{Error, port::Port};
+
+/// Flags that concern the whole process or need the binary, by the beginning of their names, and what to do instead.
+const REFUSED: [(&str, &str); 6] = [
+    ("log-", "use Config::log"),
+    ("logger", "use Config::log"),
+    ("enable-log-rotation", "use Config::log"),
+    ("memory-mlock", "lock the memory of your process yourself"),
+    ("ui", "only the program `mainstay` serves the web page"),
+    ("config-file", "it would replace all other settings; give them by Config::flag"),
+];
+
+/// Flags with which the caller, or `--join`, decides where the member listens.
+const PLACING: [&str; 9] = [
+    "listen-client-urls",
+    "listen-peer-urls",
+    "advertise-client-urls",
+    "initial-advertise-peer-urls",
+    "initial-cluster",
+    "join",
+    "certs-dir",
+    "discovery-srv",
+    "discovery-token",
+];
+
+/// The least important lines that are logged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Level {
+    /// Details for debugging.
+    Debug,
+    /// Normal events.
+    Info,
+    /// Events that may need attention.
+    Warn,
+    /// Failed operations.
+    Error,
+}
+
+/// How a [`Member`](crate::Member) runs.
+#[derive(Clone)]
+#[must_use]
+pub struct Config {
+    data_dir: PathBuf,
+    flags: Vec<(String, String)>,
+    pub(crate) log: Option<(log::Level, Sink)>,
+    pub(crate) start_timeout: Duration,
+    pub(crate) campaigns_first: bool,
+}
+
+impl Config {
+    /// A cluster of one member, with its data in this directory, which is created if necessary.
+    ///
+    /// It listens on free ports of the loopback address, which other users of the machine can reach. With a flag for its
+    /// addresses, such as `listen-client-urls` or `join`, the server's defaults apply instead: 2379 and 2380.
+    pub fn new(data_dir: impl Into<PathBuf>) -> Config {
+        Config {
+            data_dir: data_dir.into(),
+            flags: Vec::new(),
+            log: None,
+            start_timeout: Duration::from_secs(60),
+            campaigns_first: false,
+        }
+    }
+
+    /// Sets a flag of `mainstay server`, such as `.flag("quota-backend-bytes", 8_u64 << 30)`. Flags for the log, the web
+    /// page, locked memory and a configuration file are refused at the start.
+    pub fn flag(mut self, name: &str, value: impl fmt::Display) -> Config {
+        self.flags.push((name.trim_start_matches('-').to_owned(), value.to_string()));
+        self
+    }
+
+    /// Passes the member's log to `write`, as lines of JSON. It is called on the member's threads, which wait for it.
+    /// Without this, nothing is logged.
+    pub fn log(mut self, level: Level, write: impl Fn(&str) + Send + Sync + 'static) -> Config {
+        let level = match level {
+            Level::Debug => log::Level::Debug,
+            Level::Info => log::Level::Info,
+            Level::Warn => log::Level::Warn,
+            Level::Error => log::Level::Error,
+        };
+        self.log = Some((level, Arc::new(write)));
+        self
+    }
+
+    /// How long the start may take; a minute unless it is set.
+    pub fn start_timeout(mut self, timeout: Duration) -> Config {
+        self.start_timeout = timeout;
+        self
+    }
+
+    /// Has the member listen at these ports.
+    pub(crate) fn at(self, client: &Port, peer: &Port) -> Config {
+        self.flag("listen-client-urls", &client.url)
+            .flag("advertise-client-urls", &client.url)
+            .flag("listen-peer-urls", &peer.url)
+            .flag("initial-advertise-peer-urls", &peer.url)
+            .flag(Port::FLAG, true)
+    }
+
+    /// Like [`Config::at`], for a cluster of one.
+    pub(crate) fn alone_at(self, client: &Port, peer: &Port) -> Config {
+        let name = self.flags.iter().rfind(|(flag, _)| flag == "name").map_or("default", |(_, name)| name);
+        let initial = format!("{name}={}", peer.url);
+        self.at(client, peer).flag("initial-cluster", initial)
+    }
+
+    /// Whether flags say where the member listens.
+    pub(crate) fn is_placed(&self) -> bool {
+        self.flags.iter().any(|(name, _)| PLACING.contains(&name.as_str()))
+    }
+
+    /// The flags as a command line, and the settings that follow from them.
+    pub(crate) fn load(&self) -> Result<(Vec<String>, Settings), Error> {
+        let Some(data_dir) = self.data_dir.to_str().filter(|dir| !dir.is_empty()) else {
+            return Err(Error::Config(format!(
+                "the data directory {:?} is empty or not UTF-8",
+                self.data_dir
+            )));
+        };
+        let mut args = vec!["mainstay".to_owned(), format!("--data-dir={data_dir}")];
+        for (name, value) in &self.flags {
+            if let Some((_, advice)) = REFUSED.iter().find(|(start, _)| name.starts_with(start)) {
+                return Err(Error::Config(format!("--{name} is not for an embedded member: {advice}")));
+            }
+            args.push(format!("--{name}={value}"));
+        }
+        let sources = Sources {
+            args: &args,
+            variables: &[],
+            read: &config::read_file,
+            default_host: &config::default_host,
+        };
+        match config::load(&sources) {
+            Ok(Command::Start(settings)) => Ok((config::without_passwords(&args), *settings)),
+            Ok(Command::Help | Command::Version) => Err(Error::Config("these flags start no member".into())),
+            Err(LoadError::Logged { notices, .. }) => Err(Error::Config(reason(&notices))),
+            Err(error) => Err(Error::Config(error.to_string())),
+        }
+    }
+}
+
+/// The reason for a refusal, which is in the last of its notices that has an error.
+fn reason(notices: &[Notice]) -> String {
+    let error = |notice: &Notice| {
+        let (_, text) = notice.fields.iter().find(|(name, _)| *name == "error")?;
+        text.as_str().map(str::to_owned)
+    };
+    let last = notices.last().map(|notice| notice.message.clone());
+    notices.iter().rev().find_map(error).or(last).unwrap_or_default()
+}
+
+impl fmt::Debug for Config {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Values may be secret.
+        let flags: Vec<&String> = self.flags.iter().map(|(name, _)| name).collect();
+        formatter.debug_struct("Config").field("data_dir", &self.data_dir).field("flags", &flags).finish()
+    }
+}

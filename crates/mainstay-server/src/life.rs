@@ -1,0 +1,274 @@
+//! The life of a member: its starts, its repairs and its replacement, until it is stopped.
+
+use std::{cell::OnceCell, sync::Arc, time::Duration};
+
+use anyhow::Result;
+use config::Settings;
+use telemetry::log;
+
+use crate::{
+    backups::{self, Backup},
+    causes, directory, discover,
+    founding::{self, Confirmed, Doubt},
+    join,
+    maintenance::Maintenance,
+    plan::{self, Plan},
+    replace::{self, Promotion, Replaced},
+    running::Running,
+    self_signed,
+    setup::{Program, Setup},
+    starting,
+    stop::Stop,
+    storage::Storage,
+};
+
+/// Maximum number of restarts within a process because of a damaged database.
+const REPAIRS_MAX: u32 = 3;
+/// Pause between two starts that wait for other members.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// The program in which a member runs.
+pub trait Host {
+    /// The member serves clients, after each of its starts.
+    ///
+    /// # Errors
+    /// An error stops the member.
+    fn ready(&mut self, running: &Running, settings: &Settings) -> Result<()>;
+
+    /// Is called twice a second while the member runs.
+    fn idle(&mut self) {}
+}
+
+/// A member that knows its addresses and its first peers.
+pub struct Prepared {
+    settings: Settings,
+    program: Program,
+    plan: Plan,
+    backup: Option<backups::Plan>,
+    held: join::Held,
+    pub(crate) campaigns_first: bool,
+}
+
+impl Prepared {
+    /// Checks the settings. With discovery, this waits for the other members, which can take forever.
+    ///
+    /// # Errors
+    /// Fails if the member cannot start with these settings.
+    pub fn new(mut settings: Settings, program: Program) -> Result<Prepared> {
+        let held = join::settle(&mut settings)?;
+        self_signed::make(&mut settings)?;
+        let mut plan = plan::plan(&settings)?;
+        let backup = backups::plan(&settings)?;
+        directory::look(&plan.node);
+        discover::find_members(&mut plan.node, &settings)?;
+        starting::announce(&settings, &plan.node);
+        Ok(Prepared { settings, program, plan, backup, held, campaigns_first: false })
+    }
+
+    /// Runs the member until it ends or is stopped. Returns whether it was stopped.
+    ///
+    /// # Errors
+    /// Fails if the member does not start or cannot continue.
+    pub fn run(self, stop: &Stop, host: &mut dyn Host) -> Result<bool> {
+        let Prepared { mut settings, program, mut plan, backup, mut held, campaigns_first } = self;
+        let Some(storage) = Storage::open(&plan.node, &settings, |pause| stop.comes_within(pause))? else {
+            return Ok(true);
+        };
+        let setup =
+            Setup { program, storage, backup: backup.as_ref().map(backups::Plan::known), campaigns_first };
+        let mut repairs = 0;
+        let mut lost = None;
+        loop {
+            let node = plan.node.clone();
+            let Some(running) = start(plan, &setup, &settings, std::mem::take(&mut held), lost.take(), stop)?
+            else {
+                return Ok(true);
+            };
+            let helpers = host
+                .ready(&running, &settings)
+                .and_then(|()| Helpers::start(&running, &node, &settings, backup.clone()));
+            let Helpers { promotion, backup, maintenance } = match helpers {
+                Ok(helpers) => helpers,
+                Err(error) => {
+                    // The first error is more important.
+                    let _ = running.stop();
+                    return Err(error);
+                }
+            };
+            let superseded = OnceCell::new();
+            let is_stopped = stop.wait(|| {
+                host.idle();
+                running.has_ended() || running.superseded().is_some_and(|why| superseded.set(why).is_ok())
+            });
+            // The backup is a client, so it must end before the server does.
+            backup.into_iter().for_each(Backup::stop);
+            let damaged = running.is_damaged();
+            starting::closes(&settings, "closing etcd server");
+            let stopped = if stop.is_kill() { running.kill() } else { running.stop() };
+            starting::closes(&settings, "closed etcd server");
+            maintenance.into_iter().for_each(Maintenance::join);
+            promotion.into_iter().for_each(Promotion::stop);
+            let stopped = superseded.into_inner().map_or(stopped, |why| Err(why.into()));
+            let replaces = !is_stopped && settings.cluster.replace_lost_member;
+            if replaces && stopped.as_ref().is_err_and(replace::would_help) {
+                lost = stopped.err();
+            } else if is_stopped || !damaged || repairs == REPAIRS_MAX {
+                return stopped.map(|()| is_stopped);
+            } else {
+                // The log is intact, so nothing is lost. The next start receives a valid database from another
+                // member.
+                repairs += 1;
+                log!(Warn, "starting again, to repair the database from other members", "starts" => repairs);
+            }
+            plan = plan::plan_again(&mut settings)?;
+        }
+    }
+}
+
+/// The threads that work for a running member.
+struct Helpers {
+    promotion: Option<Promotion>,
+    backup: Option<Backup>,
+    maintenance: Option<Maintenance>,
+}
+
+impl Helpers {
+    fn start(
+        running: &Running,
+        node: &node::Config,
+        settings: &Settings,
+        backup: Option<backups::Plan>,
+    ) -> Result<Helpers> {
+        let summary = running.member.handle().summary();
+        let joins = !settings.cluster.join.is_empty();
+        let promotion = match joins || settings.cluster.replace_lost_member {
+            true => Promotion::start(node, settings, summary.member_id, joins && summary.is_learner())?,
+            false => None,
+        };
+        let backup = backup.map(Backup::start).transpose()?;
+        Ok(Helpers { promotion, backup, maintenance: Maintenance::start(running, settings)? })
+    }
+}
+
+/// Starts a server. If the settings allow it, a new member first adds itself to a cluster, and one that has lost its log
+/// is replaced. `lost` is the error of the last run, if that has revealed a loss. Returns `None` if a stop was requested
+/// before.
+fn start(
+    mut plan: Plan,
+    setup: &Setup,
+    settings: &Settings,
+    held: join::Held,
+    lost: Option<anyhow::Error>,
+    stop: &Stop,
+) -> Result<Option<Running>> {
+    let joins = !settings.cluster.join.is_empty()
+        && node::is_new(&plan.node, &*setup.storage.disk)?
+        && !replace::is_unfinished(&plan.node)?;
+    if joins {
+        match join::join(&plan.node, settings, |pause| stop.comes_within(pause))? {
+            Some(node) => plan.node = node,
+            None => return Ok(None),
+        }
+    }
+    // The member itself listens there now.
+    drop(held);
+    let node = plan.node.clone();
+    let started = start_as_member(plan, setup, settings, lost, stop);
+    // With a log, the next start continues.
+    if joins && started.is_err() && node::is_new(&node, &*setup.storage.disk).is_ok_and(|is_new| is_new) {
+        join::withdraw(&node, settings);
+    }
+    started
+}
+
+/// Like [`start`], for a server that need not add itself to a cluster.
+fn start_as_member(
+    plan: Plan,
+    setup: &Setup,
+    settings: &Settings,
+    lost: Option<anyhow::Error>,
+    stop: &Stop,
+) -> Result<Option<Running>> {
+    if settings.cluster.replace_lost_member {
+        return begin_or_replace(plan, setup, settings, lost, stop);
+    }
+    let node = plan.node.clone();
+    let started = match begin(plan, setup, stop) {
+        Err(error) if Doubt::of(&error, settings) == Some(Doubt::Takeover) => {
+            match founding::confirm(&node, settings, Doubt::Takeover, |pause| stop.comes_within(pause))? {
+                Confirmed::New => begin(Plan { node: node.clone(), ..plan::plan(settings)? }, setup, stop),
+                Confirmed::NotNew => Err(error),
+                Confirmed::Stopped => Ok(None),
+            }
+        }
+        started => started,
+    };
+    started.map_err(|error| match replace::would_help(&error) {
+        true => replace::advise(error, &node, settings),
+        false => error,
+    })
+}
+
+/// Starts a member with `--replace-lost-member`. It creates a cluster only if no other member has data.
+fn begin_or_replace(
+    plan: Plan,
+    setup: &Setup,
+    settings: &Settings,
+    mut lost: Option<anyhow::Error>,
+    stop: &Stop,
+) -> Result<Option<Running>> {
+    let pause = |pause| stop.comes_within(pause);
+    let node = plan.node.clone();
+    let mut first = Some(plan);
+    let mut plan_of =
+        |node| anyhow::Ok(Plan { node, ..first.take().map_or_else(|| plan::plan(settings), Ok)? });
+    let (mut may_found, mut was_lost) = (false, false);
+    loop {
+        if lost.is_none() && !replace::is_unfinished(&node)? {
+            let may_found_now = std::mem::take(&mut may_found);
+            match begin(plan_of(node::Config { may_found: may_found_now, ..node.clone() })?, setup, stop) {
+                // The members that know of the loss have stopped. The replacement waits for them.
+                Err(error) if was_lost && Doubt::of(&error, settings).is_some() => {}
+                Err(error) if Doubt::of(&error, settings).is_some() => {
+                    match founding::confirm(&node, settings, Doubt::MayBeLost, pause)? {
+                        Confirmed::New => may_found = true,
+                        Confirmed::NotNew if !pause(PAUSE) => {}
+                        Confirmed::NotNew | Confirmed::Stopped => return Ok(None),
+                    }
+                    continue;
+                }
+                Err(error) if replace::would_help(&error) => lost = Some(error),
+                started => return started,
+            }
+        }
+        was_lost = true;
+        if let Some(error) = &lost {
+            log!(Warn, "the member cannot continue, and will be replaced", "error" => causes::text_of(error));
+        }
+        let lost = lost.take();
+        // The original error tells the operator what to do.
+        let replaced = replace::replace(&node, settings, pause).map_err(|why| match lost {
+            Some(lost) => lost.context(format!("the member cannot be replaced: {}", causes::text_of(&why))),
+            None => why.context("the member cannot be replaced"),
+        });
+        match replaced? {
+            Replaced::Joins(node) => return begin(plan_of(*node)?, setup, stop),
+            Replaced::NotYet => {}
+            Replaced::Stopped => return Ok(None),
+        }
+    }
+}
+
+/// Like [`Running::from_plan`]. If another process still has the database open, this waits for it, as in etcd.
+fn begin(mut plan: Plan, setup: &Setup, stop: &Stop) -> Result<Option<Running>> {
+    plan.node.start_ends = Some(Arc::clone(&stop.flag));
+    plan.node.campaigns_first = setup.campaigns_first;
+    let started = Running::from_plan(plan, setup, stop);
+    let is_locked = |error: &anyhow::Error| {
+        error.downcast_ref::<node::BootError>().is_some_and(node::BootError::is_locked)
+    };
+    match started {
+        Err(error) if is_locked(&error) && stop.came() => Ok(None),
+        started => started,
+    }
+}

@@ -1,0 +1,49 @@
+//! Freezes a member, as SIGSTOP would freeze its process.
+
+use std::sync::{
+    Arc, Mutex, PoisonError,
+    mpsc::{Receiver, sync_channel},
+};
+
+use tokio::runtime::Handle;
+
+/// The threads with which a member decides and talks. The others only do what these tell them.
+#[derive(Clone, Debug)]
+pub(crate) struct Threads {
+    core: node::NodeHandle,
+    /// Each of them has one thread.
+    runtimes: Arc<Mutex<Vec<Handle>>>,
+}
+
+/// The threads continue when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Paused {
+    _gates: Mutex<Vec<Receiver<()>>>,
+}
+
+impl Threads {
+    pub(crate) fn new(core: node::NodeHandle, transport: Option<Handle>) -> Threads {
+        Threads { core, runtimes: Arc::new(Mutex::new(transport.into_iter().collect())) }
+    }
+
+    /// Adds the network thread that calls this.
+    pub(crate) fn add_current(&self) {
+        self.runtimes.lock().unwrap_or_else(PoisonError::into_inner).push(Handle::current());
+    }
+
+    /// Returns when all threads stand still.
+    pub(crate) fn pause(&self) -> Paused {
+        // A channel without room blocks its sender: the first message is taken, and the second one is not.
+        let (gate, core) = sync_channel(0);
+        self.core.pause(gate);
+        let mut gates = vec![core];
+        for runtime in self.runtimes.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+            let (gate, thread) = sync_channel(0);
+            runtime.spawn(async move { while gate.send(()).is_ok() {} });
+            gates.push(thread);
+        }
+        // A thread that has ended has dropped its sender.
+        gates.retain(|gate| gate.recv().is_ok());
+        Paused { _gates: Mutex::new(gates) }
+    }
+}

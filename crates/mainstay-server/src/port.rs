@@ -1,0 +1,29 @@
+//! Free ports of the loopback address.
+
+use std::{
+    io,
+    net::{Ipv4Addr, SocketAddr},
+};
+
+use socket2::{Domain, Socket, Type};
+
+/// A port that the system gives to nobody else, also while its member is down. Connections are refused then, because
+/// this socket is bound and does not listen.
+#[derive(Debug)]
+pub(crate) struct Port {
+    _socket: Socket,
+    pub(crate) url: String,
+}
+
+impl Port {
+    /// The flag with which a member can listen at such a port.
+    pub(crate) const FLAG: &str = "socket-reuse-port";
+
+    pub(crate) fn new() -> io::Result<Port> {
+        let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+        socket.set_reuse_port(true)?;
+        socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into())?;
+        let address = socket.local_addr()?.as_socket().ok_or(io::ErrorKind::AddrNotAvailable)?;
+        Ok(Port { _socket: socket, url: format!("http://{address}") })
+    }
+}

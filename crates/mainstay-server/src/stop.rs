@@ -1,0 +1,62 @@
+//! The request to stop a member, which any thread can make.
+
+use std::{
+    sync::{
+        Arc, Condvar, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+/// Interval at which a member is checked for having ended.
+pub(crate) const WATCH_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Clones share the request.
+#[derive(Clone, Debug, Default)]
+pub struct Stop {
+    /// Whether it is a kill; `None` until it is requested.
+    state: Arc<(Mutex<Option<bool>>, Condvar)>,
+    /// Set with the request, for code that cannot wait.
+    pub(crate) flag: Arc<AtomicBool>,
+}
+
+impl Stop {
+    /// Requests a graceful stop.
+    pub fn request(&self) {
+        self.set(false);
+    }
+
+    /// Requests an end like that of a killed process.
+    pub(crate) fn kill(&self) {
+        self.set(true);
+    }
+
+    fn set(&self, is_kill: bool) {
+        self.state.0.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(is_kill);
+        self.flag.store(true, Ordering::Relaxed);
+        self.state.1.notify_all();
+    }
+
+    /// Whether a stop was requested.
+    pub fn came(&self) -> bool {
+        self.comes_within(Duration::ZERO)
+    }
+
+    pub(crate) fn is_kill(&self) -> bool {
+        *self.state.0.lock().unwrap_or_else(PoisonError::into_inner) == Some(true)
+    }
+
+    /// Waits for the request, at most for this time. Returns whether it was made.
+    pub(crate) fn comes_within(&self, time: Duration) -> bool {
+        let state = self.state.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let waited = self.state.1.wait_timeout_while(state, time, |state| state.is_none());
+        waited.unwrap_or_else(PoisonError::into_inner).0.is_some()
+    }
+
+    /// Waits for the request, or until `ended` returns `true`, which is called twice a second. Returns whether the request
+    /// was made.
+    pub fn wait(&self, mut ended: impl FnMut() -> bool) -> bool {
+        while !self.comes_within(WATCH_INTERVAL) && !ended() {}
+        self.came()
+    }
+}

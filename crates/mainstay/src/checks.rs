@@ -1,0 +1,38 @@
+//! Lets the web page show the doctor's findings.
+
+use proto::etcdserverpb::{ResponseHeader, StatusResponse};
+use ui::Seen;
+
+/// The findings of `mainstay doctor` for these members.
+pub(crate) fn examine(
+    seen: &[Seen],
+    summary: &node::Summary,
+    backup: Option<&backup::Summary>,
+) -> serde_json::Value {
+    let id = |text: &str| u64::from_str_radix(text, 16).unwrap_or_default();
+    let known = seen.iter().filter_map(|one| {
+        let status = match (&one.facts, &one.error) {
+            (Some(facts), _) => Ok(StatusResponse {
+                header: Some(ResponseHeader { revision: facts.revision, ..ResponseHeader::default() }),
+                version: facts.version.clone(),
+                db_size: facts.db_bytes,
+                db_size_in_use: facts.db_bytes_in_use,
+                db_size_quota: facts.quota_bytes,
+                leader: id(&facts.leader),
+                raft_index: facts.committed,
+                raft_applied_index: facts.applied,
+                raft_term: facts.term,
+                is_learner: facts.learner,
+                ..StatusResponse::default()
+            }),
+            (None, Some(error)) => Err(error.clone()),
+            // The member answers, but nothing else is known about it yet.
+            (None, None) => return None,
+        };
+        let learner = one.facts.as_ref().is_some_and(|facts| facts.learner);
+        let report =
+            one.facts.as_ref().and_then(|facts| serde_json::from_value(facts.encryption.clone()?).ok());
+        Some(cli::Known { id: id(&one.id), learner, status, encryption: report.unwrap_or_default() })
+    });
+    cli::findings(known.collect(), &summary.alarms(), summary.member_id.0, &telemetry::page(), backup)
+}
