@@ -64,7 +64,12 @@ impl Questions {
                     return Some(LeaseTimeToLiveResponse { id, ttl: -1, ..Default::default() });
                 }
                 Some(Answer::Found(body)) => {
-                    let reply = proto::decode::<LeaseInternalResponse>(body).ok();
+                    let decode = move || proto::decode::<LeaseInternalResponse>(body).ok();
+                    // A lease can have millions of keys, and the caller's thread serves other clients, too.
+                    let reply = match request.keys {
+                        true => self.shared.runtime.spawn_blocking(decode).await.ok()?,
+                        false => decode(),
+                    };
                     let reply = reply.and_then(|reply| reply.lease_time_to_live_response);
                     if let Some(reply) = reply.filter(|reply| reply.id == id) {
                         return Some(reply);

@@ -45,12 +45,18 @@ pub(super) async fn time_to_live(thread: &Thread, request: &Parts, body: PeerBod
     match thread.member.lease_time_to_live(Caller::internal(), asked).await {
         // An existing lease never has a TTL of 0.
         Ok(reply) if reply.granted_ttl == 0 => lease_not_found(),
-        Ok(reply) => protobuf(&LeaseInternalResponse {
-            lease_time_to_live_response: Some(LeaseTimeToLiveResponse {
-                header: Some(ResponseHeader::default()),
-                ..reply
-            }),
-        }),
+        Ok(reply) => {
+            let reply = LeaseTimeToLiveResponse { header: Some(ResponseHeader::default()), ..reply };
+            let reply = LeaseInternalResponse { lease_time_to_live_response: Some(reply) };
+            if !keys {
+                return protobuf(&reply);
+            }
+            // A lease can have millions of keys, and this thread also sends the messages of raft.
+            match tokio::task::spawn_blocking(move || reply.encode_to_vec()).await {
+                Ok(bytes) => page(StatusCode::OK, Some(PROTOBUF), Bytes::from(bytes)),
+                Err(error) => error_page(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string()),
+            }
+        }
         Err(reason) => refuse(StatusCode::INTERNAL_SERVER_ERROR, &reason),
     }
 }
