@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"log"
 	"os"
 	"regexp"
 	"slices"
@@ -26,6 +27,14 @@ import (
 )
 
 const probeLease, dataLease = 1, 2
+
+func TestMain(m *testing.M) {
+	if task := os.Getenv(ProbeVariable); task == "" {
+		m.Run()
+	} else if err := RunProbe(task); err != nil {
+		log.Fatal(err)
+	}
+}
 
 func TestManyKeys(t *testing.T) {
 	keys, measured := size(t, "COSTLY_KEYS", 4500)
@@ -100,11 +109,11 @@ type run struct {
 	t       *testing.T
 	ctx     context.Context
 	cluster *harness.Cluster
-	leader  *harness.Server
-	// ours is a client of the leader. etcd is nil in a measurement.
-	ours, probes, etcd *harness.Client
-	capMiB             int
-	waitMax            time.Duration
+	probes  Task
+	// ours is a client of the member that is probed. etcd is nil in a measurement.
+	ours, etcd *harness.Client
+	capMiB     int
+	waitMax    time.Duration
 }
 
 func start(t *testing.T, measured bool) *run {
@@ -119,8 +128,11 @@ func start(t *testing.T, measured bool) *run {
 	r.cluster = harness.StartPlacedCluster(t, args, slices.Repeat(places, members), slices.Repeat(bins, members)...)
 	leader, err := r.cluster.Leader(r.ctx)
 	r.check(err)
-	r.leader = r.cluster.Members[leader]
-	r.ours, r.probes = r.leader.Client(t), r.leader.Client(t)
+	if os.Getenv("COSTLY_FOLLOWER") != "" {
+		leader = (leader + 1) % members
+	}
+	member := r.cluster.Members[leader]
+	r.ours, r.probes = member.Client(t), Task{Address: member.Addr, Lease: probeLease}
 	if !measured {
 		r.etcd = harness.Start(t, harness.MustEtcd(t, "3.7"), harness.Options{}).Client(t)
 	}
@@ -184,6 +196,7 @@ func (r *run) logIn(data Data, ranges int) {
 	login, err := auth.Authenticate(r.ctx, &pb.AuthenticateRequest{Name: "user", Password: "user"})
 	r.check(err)
 	r.ctx = metadata.AppendToOutgoingContext(r.ctx, rpctypes.TokenFieldNameGRPC, login.Token)
+	r.probes.Token = login.Token
 }
 
 // send makes each request while the probes run. Each watch must receive one revision of it.
@@ -196,7 +209,7 @@ func (r *run) send(requests []Request, watches []*pb.WatchCreateRequest) {
 		}
 		var ours answer
 		term, begun := r.term(), time.Now()
-		waits, err := Probe(r.ctx, r.probes, probeLease, func() { ours = r.call(r.ours, request, watches) })
+		waits, err := Probe(r.ctx, r.probes, func() { ours = r.call(r.ours, request, watches) })
 		took := time.Since(begun)
 		if err != nil {
 			r.t.Fatalf("%s: a probe has failed: %v", request.Name, err)
@@ -225,7 +238,7 @@ func (r *run) send(requests []Request, watches []*pb.WatchCreateRequest) {
 }
 
 func (r *run) term() uint64 {
-	reply, err := r.probes.Maintenance.Status(r.ctx, &pb.StatusRequest{})
+	reply, err := r.ours.Maintenance.Status(r.ctx, &pb.StatusRequest{})
 	r.check(err)
 	return reply.RaftTerm
 }

@@ -10,7 +10,7 @@ import (
 // smallBytes is the size of messages that are always kept.
 const smallBytes = 4 << 10
 
-// Raw is a reply that is not decoded. Decoding millions of pairs would delay the probes, which run in this process.
+// Raw is a reply that is not decoded. Decoding millions of pairs would take processor time from the member.
 type Raw struct {
 	// Keep is set if Bytes must be the whole message. Otherwise it is only its beginning.
 	Keep  bool
