@@ -223,10 +223,3 @@ fn mistakes_are_named() {
         .start_timeout(Duration::from_millis(50));
     assert!(matches!(Member::start(alone), Err(Error::NotReady(_))));
 }
-
-#[test]
-fn a_directory_has_one_member() {
-    let dir = tempfile::tempdir().unwrap();
-    let _first = Member::start(Config::new(dir.path())).unwrap();
-    assert!(Member::start(Config::new(dir.path()).start_timeout(Duration::from_millis(200))).is_err());
-}

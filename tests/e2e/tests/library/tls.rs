@@ -4,12 +4,14 @@ use std::fs;
 
 use e2e::{PATIENCE, server::Server};
 use mainstay_client::{Client, Error, Settings, Tls};
+use mainstay_server::{Config, Member, TestCluster};
 use rcgen::{BasicConstraints, IsCa};
 
 use crate::{
     authority::{Identity, leaf, root, self_signed},
     relay::Relay,
     run,
+    sessions::enable_users,
 };
 
 struct Files(tempfile::TempDir);
@@ -86,4 +88,48 @@ fn the_next_connection_reads_the_files_again() {
         files.write("own", &leaf(&trusted, |_| {}));
         client.get("a").await.unwrap();
     });
+}
+
+#[test]
+fn a_members_certificate_is_root_only_with_a_directory_of_certificates() {
+    let (files, trusted) = (Files(tempfile::tempdir().unwrap()), root("root"));
+    let own = leaf(&trusted, |params| {
+        params.distinguished_name.push(rcgen::DnType::OrganizationName, "mainstay:members");
+    });
+    for (name, text) in [("ca.crt", trusted.pem()), ("m0.crt", own.pem().0), ("m0.key", own.pem().1)] {
+        fs::write(files.path(name), text).unwrap();
+    }
+    // The ports of a member that is down stay reserved.
+    let mut holder = TestCluster::start(1).unwrap();
+    holder.kill(0).unwrap();
+    let plain = holder.endpoints().remove(0);
+    let config = |url: &str| {
+        Config::new(files.path("data"))
+            .flag("name", "m0")
+            .flag("listen-client-urls", url)
+            .flag("advertise-client-urls", url)
+            .flag("socket-reuse-port", true)
+            .flag("bcrypt-cost", 4)
+    };
+    let open = Member::start(config(&plain).flag("listen-peer-urls", "http://127.0.0.1:0")).unwrap();
+    enable_users(plain.trim_start_matches("http://"), "root", "secret");
+    open.stop().unwrap();
+
+    let secure = config(&plain.replace("http:", "https:"));
+    let put = |config: Config| {
+        let (member, mut result) = (Member::start(config).unwrap(), None);
+        run(async {
+            let client = Client::connect(member.client_settings().timeout(PATIENCE)).await.unwrap();
+            result = Some(client.put("a", "1").await);
+        });
+        result.unwrap()
+    };
+    let by_files = (secure.clone().flag("listen-peer-urls", "http://127.0.0.1:0"))
+        .flag("cert-file", files.path("m0.crt"))
+        .flag("key-file", files.path("m0.key"))
+        .flag("trusted-ca-file", files.path("ca.crt"))
+        .flag("client-cert-auth", true);
+    let refusal = put(by_files).unwrap_err().to_string();
+    assert!(refusal.contains("permission denied"), "{refusal}");
+    put(secure.flag("listen-peer-urls", "https://127.0.0.1:0").flag("certs-dir", files.path(""))).unwrap();
 }

@@ -141,6 +141,25 @@ fn a_late_failure_of_a_request_is_forgotten_while_the_streams_work() {
 }
 
 #[test]
+fn a_member_that_cannot_be_sent_to_stays_inactive_although_it_sends() {
+    let (mut a, mut b) = (TestMember::start(0xa), TestMember::start(0xb));
+    // It cannot connect to `a`, so only the streams that `a` has opened carry messages.
+    b.transport.set_peers(vec![PeerAddress { id: a.id, urls: vec!["http://127.0.0.1:1".into()] }]);
+    a.knows(&[&b]);
+    b.wait_streams(&a);
+    let mut beat = |a: &TestMember, term| {
+        b.transport.send(vec![plain(MessageKind::Heartbeat, &b, a, term)]);
+        b.transport.send(vec![append(&b, a, 10, &[1])]);
+        assert_eq!(a.messages(2).len(), 2);
+    };
+    // Both streams are open then, and opening one activates the member.
+    beat(&a, 1);
+    a.transport.shared.peer(0xb).unwrap().status.deactivate("write", "pipeline", &"timed out");
+    beat(&a, 2);
+    assert!(a.transport.active_since(MemberId(0xb)).is_none());
+}
+
+#[test]
 fn a_member_whose_process_has_ended_is_reported() {
     let (mut a, mut b) = (TestMember::start(0xa), TestMember::start(0xb));
     assert!(!a.transport.fails_over(b.id));
