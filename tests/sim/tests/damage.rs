@@ -2,7 +2,6 @@
 //! members, in clusters of 1, 3 and 5 members. All checkers are active: there must be no wrong answer, and no
 //! acknowledged data may be lost. In clusters, damage is repaired automatically if the side file still lists
 //! the lost records. `MAINSTAY_EXHAUSTIVE=1` runs a hundred times as many cases.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
 use std::{collections::BTreeMap, env, ops::RangeInclusive, time::Duration};
 

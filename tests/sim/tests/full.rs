@@ -1,6 +1,5 @@
 //! Disks that become full and free again repeatedly, while a cluster is in use: no member stops, no data is
 //! lost, and writes resume by themselves. `MAINSTAY_EXHAUSTIVE=1` repeats this a thousand times.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
 use std::{env, time::Duration};
 

@@ -1,5 +1,4 @@
 //! Runs the simulator for every change: equal seeds must give equal events, and some known seeds must pass.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -1,9 +1,4 @@
 //! Clusters of several members, with real threads and an in-memory network.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
-
-#[path = "support/members.rs"]
-mod members;
-mod support;
 
 use std::{
     future::Future,
@@ -13,13 +8,14 @@ use std::{
     thread,
 };
 
-use members::{
-    Network, TestMember, assert_equal_hashes, join, leader, member_config, start_cluster, url, wait_for,
-};
 use node::{BootError, Caller, ClusterRejection, Error, NodeHandle, PeerAddress, Rejection};
 use proto::etcdserverpb::{PutRequest, RangeRequest};
-use support::{get, put, range, run};
 use types::MemberId;
+
+use crate::members::{
+    Network, TestMember, assert_equal_hashes, join, leader, member_config, start_cluster, url, wait_for,
+};
+use crate::support::{get, put, range, run};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 

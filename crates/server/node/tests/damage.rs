@@ -2,9 +2,6 @@
 //! answer correctly, but never give a wrong answer.
 //!
 //! The normal run takes a sample; `MAINSTAY_EXHAUSTIVE=1` tries 10,000 positions in each file.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
-
-mod support;
 
 use std::{
     collections::BTreeMap,
@@ -15,8 +12,9 @@ use std::{
 
 use node::Port;
 use proto::etcdserverpb::RangeRequest;
-use support::{compact, put, range, start, try_start};
 use vfs::{CrashPlan, SimDisk};
+
+use crate::support::{compact, put, range, start, try_start};
 
 const DIR: &str = "/data";
 
@@ -95,7 +93,7 @@ fn a_flipped_bit_in_the_wal_is_never_served() {
 
 #[test]
 fn a_flipped_bit_in_encrypted_files_is_never_served() {
-    support::encrypt(true);
+    crate::support::encrypt(true);
     let db = flip_everywhere(30, |path| path.ends_with("member/snap/db"));
     let wal = flip_everywhere(30, |path| path.extension().is_some_and(|e| e == "wal"));
     assert!(db.refused_to_start + db.refused_to_answer > 0 && wal.refused_to_start > 0, "{db:?} {wal:?}");

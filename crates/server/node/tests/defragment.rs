@@ -1,15 +1,13 @@
 //! A defragmentation returns the space that the preceding compaction frees. This is how an operator recovers
 //! from a full quota.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
-
-mod support;
 
 use std::{path::Path, sync::Arc, time::Duration};
 
 use node::{Caller, Config, Port};
 use proto::etcdserverpb::{DefragmentRequest, StatusRequest};
-use support::{compact, config, get, put, run, start_with};
 use vfs::SimDisk;
+
+use crate::support::{compact, config, get, put, run, start_with};
 
 fn db_size(port: &Port) -> i64 {
     run(port, port.status(Caller::default(), StatusRequest {})).unwrap().db_size

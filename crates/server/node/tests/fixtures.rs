@@ -1,17 +1,15 @@
 //! Directories written by real etcd: a member starts on a copy of each and returns the same hashes as etcd.
 //!
 //! `MAINSTAY_FIXTURES` names a folder created by `tests/interop/suite/cmd/fixtures`.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
-
-mod support;
 
 use std::{env, fs, path::Path, sync::Arc};
 
 use node::{Caller, Config, Port};
 use proto::etcdserverpb::{HashKvRequest, LeaseLeasesRequest, MemberListRequest, RangeRequest};
 use serde_json::Value;
-use support::{config, put, run, start_with};
 use vfs::RealDisk;
+
+use crate::support::{config, put, run, start_with};
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();

@@ -1,19 +1,15 @@
 //! `--force-new-cluster`: the remaining member of a cluster continues alone.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
-
-#[path = "support/members.rs"]
-mod members;
-mod support;
 
 use std::{
     pin::pin,
     task::{Context, Waker},
 };
 
-use members::{Network, TestMember, join, leader, start_cluster, url, wait_for};
 use node::Caller;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
-use support::{get, put, range};
+
+use crate::members::{Network, TestMember, join, leader, start_cluster, url, wait_for};
+use crate::support::{get, put, range};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 

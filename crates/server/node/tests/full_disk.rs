@@ -5,9 +5,6 @@
 //! `MAINSTAY_SMALL_DISK` names a folder on a small file system (about 100 MB) that may be filled; the same is
 //! then tested there. `MAINSTAY_EXHAUSTIVE=1` cuts the power at twenty times as many points, and fills the
 //! disk far more often.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
-
-mod support;
 
 use std::{
     collections::BTreeMap,
@@ -25,8 +22,9 @@ use proto::etcdserverpb::{
     LeaseRevokeRequest, PutRequest, RequestOp, TxnRequest, alarm_request::AlarmAction,
     request_op::Request as Op,
 };
-use support::{compact, get, put, run, start_with};
 use vfs::{CrashPlan, DirEntry, Disk, Fault, File, OpenMode, RealDisk, SimDisk};
+
+use crate::support::{compact, get, put, run, start_with};
 
 const DIR: &str = "/data";
 /// A file of another process that fills the disk.
@@ -40,7 +38,7 @@ const SEGMENT_BYTES: u64 = 64_000_000;
 const NO_SPACE: Error = Error::Rejected(Rejection::NoSpace);
 
 fn config() -> Config {
-    Config { reserve_bytes: RESERVE, ..support::config(Path::new(DIR)) }
+    Config { reserve_bytes: RESERVE, ..crate::support::config(Path::new(DIR)) }
 }
 
 /// A small disk with a member, and what its clients know.
@@ -182,7 +180,7 @@ impl Rig {
 
     fn revision(&self) -> i64 {
         let request = proto::etcdserverpb::RangeRequest { key: "x".into(), ..Default::default() };
-        support::range(&self.port, request).unwrap().header.unwrap().revision
+        crate::support::range(&self.port, request).unwrap().header.unwrap().revision
     }
 
     fn writes_come_back(&mut self) {
@@ -636,7 +634,7 @@ fn a_real_file_system_can_be_filled() {
     let (data, hog): (PathBuf, PathBuf) = (dir.path().join("data"), dir.path().join("hog"));
     let free = RealDisk.free_bytes(dir.path()).unwrap();
     assert!(free < 4 << 30, "{free} bytes are too many to fill");
-    let config = Config { reserve_bytes: 8 * MIB, ..support::config(&data) };
+    let config = Config { reserve_bytes: 8 * MIB, ..crate::support::config(&data) };
     let mut keys = Vec::new();
     for round in 0..3 {
         let member = start_with(config.clone(), Arc::new(RealDisk));
@@ -683,7 +681,7 @@ fn a_real_file_system_can_be_filled() {
             until("a delete is taken", || delete(&port, &key).is_ok());
         }
         let request = proto::etcdserverpb::RangeRequest { key: "x".into(), ..Default::default() };
-        let revision = support::range(&port, request).unwrap().header.unwrap().revision;
+        let revision = crate::support::range(&port, request).unwrap().header.unwrap().revision;
         compact(&port, revision, true).unwrap();
         run(&port, port.defragment(Caller::default(), DefragmentRequest {})).unwrap();
         until("a put is taken", || put(&port, "a", "b").is_ok());

@@ -1,21 +1,17 @@
 //! A member that was disconnected for long gets the leader's database.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
-
-#[path = "support/members.rs"]
-mod members;
-mod support;
 
 use std::{path::Path, sync::Arc};
 
 use bytes::Bytes;
-use members::{Network, TestMember, leader, member_config, start_cluster_with, wait_for};
 use node::{Caller, Config, Port, WatchInput, WatchOutput};
 use proto::etcdserverpb::{
     HashKvRequest, RangeRequest, SnapshotRequest, WatchCreateRequest, WatchRequest, WatchResponse,
     watch_request::RequestUnion,
 };
-use support::{compact, put, range, run, stall::StallingDisk};
 use vfs::{CrashPlan, Disk, Fault, OpenMode, SimDisk};
+
+use crate::members::{Network, TestMember, leader, member_config, start_cluster_with, wait_for};
+use crate::support::{compact, put, range, run, stall::StallingDisk};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 

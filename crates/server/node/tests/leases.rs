@@ -1,7 +1,4 @@
 //! Leases whose renewal must wait for the log.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
-
-mod support;
 
 use std::{
     future::Future,
@@ -23,15 +20,16 @@ use proto::{
     },
     leasepb,
 };
-use support::{run, stall::StallingDisk, start_with};
 use types::bucket;
 use vfs::{CrashPlan, SimDisk};
+
+use crate::support::{run, stall::StallingDisk, start_with};
 
 const ID: i64 = 7;
 const TTL: i64 = 3600;
 
 fn config() -> Config {
-    Config { lease_checkpoint: true, ..support::config(Path::new("/data")) }
+    Config { lease_checkpoint: true, ..crate::support::config(Path::new("/data")) }
 }
 
 fn left(port: &Port) -> LeaseTimeToLiveResponse {

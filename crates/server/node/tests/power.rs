@@ -1,9 +1,6 @@
 //! Power loss at every I/O of a running member, where unsynced data is lost, kept, torn or mixed.
 //!
 //! The normal run takes a sample; `MAINSTAY_EXHAUSTIVE=1` covers every single I/O.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
-
-mod support;
 
 use std::{
     env,
@@ -13,11 +10,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use support::{
+use vfs::{CrashPlan, Disk, Fault, SimDisk};
+
+use crate::support::{
     life::{self, Life},
     put, range, start, try_start,
 };
-use vfs::{CrashPlan, Disk, Fault, SimDisk};
 
 /// Steps of one run; 640 of them cause more than 2,000 I/Os.
 fn steps() -> usize {
@@ -74,7 +72,7 @@ fn the_power_fails_at_any_io_of_an_encrypted_member() {
 }
 
 fn fail_at_any_io(encrypts: bool) {
-    support::encrypt(encrypts);
+    crate::support::encrypt(encrypts);
     let total = count();
     assert!(total > 200, "only {total} I/Os");
     let exhaustive = env::var_os("MAINSTAY_EXHAUSTIVE").is_some();
@@ -83,7 +81,7 @@ fn fail_at_any_io(encrypts: bool) {
     let images: usize = std::thread::scope(|scope| {
         let halves = [0, step as u64].map(|offset| {
             scope.spawn(move || {
-                support::encrypt(encrypts);
+                crate::support::encrypt(encrypts);
                 (1 + offset..=total).step_by(2 * step).map(|number| crash_at(number, total)).sum::<usize>()
             })
         });

@@ -1,8 +1,5 @@
 //! Reads that are too large for one turn of the core, or whose rows are not in memory. They are processed in
 //! parts and by other threads, but the result is the same as that of a single read.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
-
-mod support;
 
 use std::{path::Path, sync::Arc};
 
@@ -18,8 +15,9 @@ use proto::{
     },
     mvccpb::KeyValue,
 };
-use support::{config, put, range, run, start_with};
 use vfs::SimDisk;
+
+use crate::support::{config, put, range, run, start_with};
 
 /// More keys than one turn lists.
 const KEYS: usize = 9_000;

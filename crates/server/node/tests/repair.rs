@@ -1,13 +1,6 @@
 //! A member with damaged files gets the lost data from the others, and then has the same content as before.
 //! Damage that cannot be repaired is refused. The normal run takes a sample; `MAINSTAY_EXHAUSTIVE=1` damages
 //! hundreds of positions.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
-
-#[path = "support/donors.rs"]
-mod donors;
-#[path = "support/members.rs"]
-mod members;
-mod support;
 
 use std::{
     collections::BTreeMap,
@@ -16,12 +9,13 @@ use std::{
     sync::Arc,
 };
 
-use donors::Givers;
-use members::{Network, TestMember, leader, member_config, start_cluster_with, wait_for};
 use node::Config;
 use proto::etcdserverpb::RangeRequest;
-use support::{compact, put, range};
 use vfs::{CrashPlan, SimDisk};
+
+use crate::donors::Givers;
+use crate::members::{Network, TestMember, leader, member_config, start_cluster_with, wait_for};
+use crate::support::{compact, put, range};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 const SECTOR: usize = 512;
@@ -81,7 +75,7 @@ impl Hurt {
             self.victim.disk = sound;
             return Err(error.to_string());
         }
-        if !self.victim.running().wait_published(members::PATIENCE) {
+        if !self.victim.running().wait_published(crate::members::PATIENCE) {
             return Err(self.victim.running.take().unwrap().stop().unwrap_err());
         }
         caught_up(&self.victim, &self.pairs);
@@ -139,7 +133,7 @@ fn used(disk: &SimDisk, path: &Path) -> usize {
 fn a_damaged_database_is_replaced_and_the_log_goes_on_from_it() {
     let clear = [(false, false, false), (true, true, false), (true, false, false), (false, true, false)];
     for (snapshots, behind, encrypts) in clear.into_iter().chain([(true, true, true)]) {
-        support::encrypt(encrypts);
+        crate::support::encrypt(encrypts);
         let mut hurt = Hurt::new(snapshots, behind);
         let db = hurt.file("snap/db");
         let len = used(&hurt.victim.disk, &db);
@@ -170,7 +164,7 @@ fn a_damaged_database_is_replaced_and_the_log_goes_on_from_it() {
 #[test]
 fn a_damaged_log_is_mended_to_the_byte() {
     for (snapshots, behind, encrypts) in [(false, false, false), (true, true, false), (true, true, true)] {
-        support::encrypt(encrypts);
+        crate::support::encrypt(encrypts);
         let mut hurt = Hurt::new(snapshots, behind);
         let log = hurt.file(".wal");
         let len = used(&hurt.victim.disk, &log);

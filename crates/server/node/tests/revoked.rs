@@ -1,7 +1,4 @@
 //! The effect of a revoked permission on open watches.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
-
-mod support;
 
 use std::{path::Path, sync::Arc};
 
@@ -20,8 +17,9 @@ use proto::{
     },
 };
 use state::Rejection;
-use support::{run, start_with};
 use vfs::SimDisk;
+
+use crate::support::{run, start_with};
 
 const DENIED: &str = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
 
@@ -63,7 +61,7 @@ fn put(port: &Port, key: &str) -> i64 {
 
 /// A member with authentication enabled, the user root, and a user whose role may read `a` to `c` and `x`.
 fn world(end_revoked_watches: bool) -> node::RunningMember {
-    let config = Config { end_revoked_watches, ..support::config(Path::new("/data")) };
+    let config = Config { end_revoked_watches, ..crate::support::config(Path::new("/data")) };
     let member = start_with(config, Arc::new(SimDisk::new()));
     let port = member.handle().port();
     for role in ["root", "reader"] {

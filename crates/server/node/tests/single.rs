@@ -1,7 +1,4 @@
 //! A cluster of one member, with real threads, on a real and on a simulated disk.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
-
-mod support;
 
 use std::{
     future::Future,
@@ -19,8 +16,9 @@ use proto::etcdserverpb::{
     RequestOp, StatusRequest, TxnRequest, WatchCreateRequest, WatchRequest, WatchResponse,
     request_op::Request, watch_request::RequestUnion,
 };
-use support::{compact, get, put, range, run, stall::StallingDisk, start, start_with};
 use vfs::{RealDisk, SimDisk};
+
+use crate::support::{compact, get, put, range, run, stall::StallingDisk, start, start_with};
 
 #[test]
 fn put_get_restart_get() {
@@ -49,7 +47,7 @@ fn put_get_restart_get() {
 fn the_file_is_locked_while_a_member_runs() {
     let dir = tempfile::tempdir().unwrap();
     let member = start(dir.path(), Arc::new(RealDisk));
-    let second = node::start(support::config(dir.path()), Arc::new(RealDisk));
+    let second = node::start(crate::support::config(dir.path()), Arc::new(RealDisk));
     assert!(second.is_err(), "two members on one directory");
     member.stop().unwrap();
 }
@@ -134,7 +132,7 @@ fn a_physical_compaction_is_answered_on_an_idle_member() {
     let disk = SimDisk::new();
     // Commits at once, so that the end of a compaction is durable before the next request.
     let config =
-        node::Config { backend_batch_interval: Duration::ZERO, ..support::config(Path::new("/data")) };
+        node::Config { backend_batch_interval: Duration::ZERO, ..crate::support::config(Path::new("/data")) };
     let member = start_with(config, Arc::new(disk));
     let port = member.handle().port();
     for round in 1..20 {
@@ -293,7 +291,7 @@ fn a_large_range_comes_in_slices_at_its_revision() {
 #[test]
 fn a_stalled_log_holds_a_bounded_number_of_bytes() {
     let stalling = StallingDisk::new(SimDisk::new());
-    let config = node::Config { log_queue_bytes_max: 1 << 20, ..support::config(Path::new("/data")) };
+    let config = node::Config { log_queue_bytes_max: 1 << 20, ..crate::support::config(Path::new("/data")) };
     let member = start_with(config, Arc::new(stalling.clone()));
     let port = member.handle().port();
     stalling.stall(true);
@@ -330,7 +328,7 @@ fn a_short_raft_log_loses_nothing() {
         snapshot_catchup_entries: 3,
         snapshot_count: 300,
         backend_batch_interval: Duration::ZERO,
-        ..support::config(Path::new("/data"))
+        ..crate::support::config(Path::new("/data"))
     };
     let member = start_with(config.clone(), Arc::new(disk.clone()));
     let port = member.handle().port();

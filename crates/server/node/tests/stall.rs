@@ -1,9 +1,4 @@
 //! Stalled disks: leadership moves to a member whose disk works, and stays if there is none.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
-
-#[path = "support/members.rs"]
-mod members;
-mod support;
 
 use std::{
     pin::{Pin, pin},
@@ -13,11 +8,12 @@ use std::{
 };
 
 use consensus::MessageKind;
-use members::{Network, TestMember, assert_equal_hashes, leader, member_config, wait_for};
 use node::{Caller, Config, Error};
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest};
-use support::{get, put, run, stall::StallingDisk};
 use vfs::SimDisk;
+
+use crate::members::{Network, TestMember, assert_equal_hashes, leader, member_config, wait_for};
+use crate::support::{get, put, run, stall::StallingDisk};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 /// Long enough that a busy machine does not cause an election.

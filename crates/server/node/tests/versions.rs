@@ -1,16 +1,12 @@
 //! Upgrades and downgrades of members, clusters and files, and the time until a new cluster has a leader.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
-
-#[path = "support/members.rs"]
-mod members;
-mod support;
 
 use std::time::{Duration, Instant};
 
-use members::{Network, TestMember, leader, member_config, start_cluster_with, wait_for};
 use node::{Caller, Config, Release};
 use proto::etcdserverpb::{DowngradeRequest, downgrade_request::DowngradeAction};
-use support::{get, put, run};
+
+use crate::members::{Network, TestMember, leader, member_config, start_cluster_with, wait_for};
+use crate::support::{get, put, run};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 

@@ -1,9 +1,5 @@
 //! Power loss, failed calls and lost writes at every single I/O of a run.
 
-#![allow(clippy::unwrap_used, reason = "a failed test panics")]
-
-mod common;
-#[path = "crash/encrypted.rs"]
 mod encrypted;
 
 use std::{
@@ -17,8 +13,9 @@ use std::{
 
 use bolt::{BoltError, Db, Op, Options};
 use bytes::Bytes;
-use common::*;
 use vfs::{CrashPlan, DirEntry, Disk, Fault, File, LockKind, OpenMode, SimDisk};
+
+use crate::common::*;
 
 /// The progress of a run before it was stopped.
 struct Outcome {

@@ -1,15 +1,12 @@
 //! Changed bits, zeroed sectors, and restored or foreign files must never lead to wrong data.
 
-#![allow(clippy::unwrap_used, reason = "a failed test panics")]
-
-mod common;
-
 use std::{path::Path, sync::Arc};
 
 use bolt::{BoltError, Db, Options};
-use common::*;
 use proptest::prelude::*;
 use vfs::{Disk, OpenMode, SimDisk};
+
+use crate::common::*;
 
 const PAGE_SIZE: usize = 1024;
 

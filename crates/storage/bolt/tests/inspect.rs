@@ -1,15 +1,12 @@
 //! Compares the results for files written by bbolt with those of its own commands `stats`, `pages` and
 //! `inspect`.
 
-#![allow(clippy::unwrap_used, reason = "a failed test panics")]
-
-mod common;
-
 use std::{path::Path, sync::Arc};
 
 use bolt::{BucketStats, Db, Element, Lock, Options, PageKind, Pages};
-use common::*;
 use vfs::{Disk, OpenMode, RealDisk, SimDisk};
+
+use crate::common::*;
 
 fn disk_with(bytes: &[u8]) -> SimDisk {
     let disk = disk();

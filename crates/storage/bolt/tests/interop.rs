@@ -1,14 +1,11 @@
 //! Files written by bbolt (tests/bbolt) are read, changed and shrunk, and their nested buckets are preserved.
 
-#![allow(clippy::unwrap_used, reason = "a failed test panics")]
-
-mod common;
-
 use std::{fmt::Write, path::Path, sync::Arc};
 
 use bolt::{Db, Op, Options};
-use common::*;
 use vfs::{Disk, OpenMode, SimDisk};
+
+use crate::common::*;
 
 const FILES: [(&str, &[u8], &str); 6] = [
     ("freelist", include_bytes!("bbolt/freelist.db"), include_str!("bbolt/freelist.txt")),

@@ -1,13 +1,10 @@
 //! Random operations, compared with a map after every commit. Snapshots are kept across commits.
 
-#![allow(clippy::unwrap_used, reason = "a failed test panics")]
-
-mod common;
-
 use bolt::{Db, Options, Snapshot};
-use common::*;
 use proptest::prelude::*;
 use vfs::SimDisk;
+
+use crate::common::*;
 
 struct Run {
     disk: SimDisk,

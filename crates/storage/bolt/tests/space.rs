@@ -1,14 +1,11 @@
 //! Freed pages are reused or removed from the file, while readers are active.
 
-#![allow(clippy::unwrap_used, reason = "a failed test panics")]
-
-mod common;
-
 use std::{sync::mpsc, thread};
 
 use bolt::{Db, Options, Snapshot};
-use common::*;
 use vfs::{RealDisk, SimDisk};
+
+use crate::common::*;
 
 /// Shrinks the file as far as possible, with a commit after each step. Returns the number of commits.
 fn defragment(db: &mut Db, pages: u64) -> usize {

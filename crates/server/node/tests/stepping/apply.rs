@@ -12,7 +12,7 @@ use proto::etcdserverpb::{
 use types::raft::Entry;
 use vfs::SimDisk;
 
-use crate::{FakePeers, World, answer, config, poll};
+use crate::stepping::{FakePeers, World, answer, config, poll};
 
 /// Watchers that fall behind with some changes must do so before a later compaction is announced. Otherwise
 /// they wait for ever for compacted history, and so do all other watchers that read history.

@@ -15,7 +15,7 @@ use types::{
 };
 use vfs::{Disk, OpenMode, SimDisk};
 
-use crate::{FakePeers, World, answer, config, poll};
+use crate::stepping::{FakePeers, World, answer, config, poll};
 
 /// A member that is sent a database needs the entries after it next. Under load these were dropped before the
 /// database had arrived, so the member needed another one, and so on.

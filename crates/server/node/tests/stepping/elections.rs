@@ -11,7 +11,7 @@ use node::{
 use types::{ClusterId, MemberId};
 use vfs::SimDisk;
 
-use crate::{Delay, FakePeers, World, answer, config};
+use crate::stepping::{Delay, FakePeers, World, answer, config};
 
 /// Regression test: a member won a term with the votes of both others before its own vote was durable. After
 /// a power loss it won the same term again, with other entries.

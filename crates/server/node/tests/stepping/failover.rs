@@ -8,7 +8,7 @@ use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest};
 use types::{MemberId, raft::Entry};
 use vfs::SimDisk;
 
-use crate::{Delay, FakePeers, World, answer, poll};
+use crate::stepping::{Delay, FakePeers, World, answer, poll};
 
 const TERM: u64 = 5;
 

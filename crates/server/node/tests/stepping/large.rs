@@ -10,7 +10,7 @@ use proto::etcdserverpb::{
     response_op::Response,
 };
 
-use crate::{World, answer, poll};
+use crate::stepping::{World, answer, poll};
 
 /// Runs the member until a call ends.
 fn finish<T>(world: &mut World, port: &Port, call: &mut Pin<&mut impl Future<Output = T>>) -> T {

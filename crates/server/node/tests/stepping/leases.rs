@@ -7,7 +7,7 @@ use node::{Caller, Error, PeerInput};
 use proto::etcdserverpb::{LeaseKeepAliveRequest, MoveLeaderRequest};
 use types::Moment;
 
-use crate::{World, answer, poll};
+use crate::stepping::{World, answer, poll};
 
 /// Regression test: after a pause, a leader may receive all missed messages in one turn: first one from a new
 /// leader, and then a renewal. It must not renew the lease, even though its lease store still considers it

@@ -7,7 +7,7 @@ use node::{Caller, Config, stepping::Part};
 use proto::etcdserverpb::{MemberAddRequest, PutRequest};
 use vfs::{Disk, SimDisk};
 
-use crate::{FakePeers, World, answer, config, poll};
+use crate::stepping::{FakePeers, World, answer, config, poll};
 
 /// They must be at the same indexes as in other releases, however long the database takes to write a batch.
 #[test]

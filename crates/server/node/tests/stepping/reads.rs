@@ -7,7 +7,7 @@ use node::{Caller, PeerInput};
 use proto::etcdserverpb::RangeRequest;
 use vfs::SimDisk;
 
-use crate::{World, poll};
+use crate::stepping::{World, poll};
 
 /// From distant members, an answer takes longer than the interval after which the request is repeated.
 #[test]

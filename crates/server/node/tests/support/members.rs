@@ -1,5 +1,4 @@
 //! Several members in one process, with an in-memory network.
-#![allow(dead_code, reason = "each test file uses its part")]
 
 use std::{
     collections::{BTreeMap, BTreeSet},

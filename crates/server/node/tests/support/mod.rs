@@ -1,5 +1,5 @@
 //! A member on a disk, and functions that call it without an async runtime.
-#![allow(dead_code, reason = "each test file uses its part")]
+#![allow(dead_code, reason = "the tests of the binary use only a part")]
 
 pub(crate) mod life;
 pub(crate) mod stall;

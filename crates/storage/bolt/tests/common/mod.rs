@@ -1,6 +1,6 @@
 //! A map as the model of a database, and random operations on both.
 
-#![allow(dead_code, unreachable_pub, reason = "each test binary uses its part")]
+#![allow(unreachable_pub, reason = "it is a library for the tests")]
 
 use std::{cell::RefCell, collections::BTreeMap, path::Path, sync::Arc};
 

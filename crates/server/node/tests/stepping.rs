@@ -1,6 +1,5 @@
 //! One member that runs in steps, while the test plays the other members. For behaviour that depends on the
 //! order of events within one turn.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
 mod apply;
 mod databases;

@@ -1,0 +1,6 @@
+//! Runs of fixed seeds. They are one program, because each takes seconds to link.
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
+
+mod damage;
+mod full;
+mod seeds;
