@@ -223,3 +223,25 @@ fn mistakes_are_named() {
         .start_timeout(Duration::from_millis(50));
     assert!(matches!(Member::start(alone), Err(Error::NotReady(_))));
 }
+
+#[tokio::test]
+async fn a_write_survives_its_leader() -> Result<(), Box<dyn std::error::Error>> {
+    let mut cluster = mainstay_server::TestCluster::start(3)?;
+    cluster.client().await?.put("key", "value").await?;
+    let leader = cluster.leader()?;
+    cluster.kill(leader)?;
+    let next = cluster.leader()?;
+    assert!(cluster.client_of(next).await?.get("key").await?.is_some());
+    Ok(())
+}
+
+#[test]
+fn the_manual_shows_code_that_is_compiled() {
+    let sources = [include_str!("../examples/embedded.rs"), include_str!("embedded.rs")];
+    let blocks = include_str!("../../../docs/embed.md").split("```rust\n").skip(1);
+    let blocks: Vec<&str> = blocks.filter_map(|rest| rest.split("```").next()).collect();
+    assert_eq!(blocks.len(), sources.len());
+    for (block, source) in blocks.iter().zip(sources) {
+        assert!(source.contains(block), "{block}");
+    }
+}
