@@ -61,7 +61,7 @@ test('every page is accessible, at any width, dark and light', async () => {
       await page.evaluate((hash) => { window.location.hash = hash; }, `#/${name}`);
       await page.locator(`#nav a[href="#/${name.split('/')[0]}"][aria-current="page"]`).waitFor({ state: 'attached' });
       await page.locator('main h1, main h2').first().waitFor({ state: 'attached' });
-      await page.locator('#main > p.empty').waitFor({ state: 'detached' });
+      await page.locator('#page > p.empty').waitFor({ state: 'detached' });
       await isAccessible(page, `#/${name} at ${how.width} ${how.colorScheme ?? 'light'}`);
     }
     await done(page);
@@ -77,7 +77,7 @@ test('the first page is there at once', async (t) => {
   const times = [];
   for (let round = 0; round < 5; round += 1) {
     await page.goto(`${cluster.members[0].url}/ui/?${round}`);
-    await page.getByRole('heading', { name: '1 member may fail' }).waitFor();
+    await page.getByRole('heading', { name: 'All 3 members are up' }).waitFor();
     times.push(await page.evaluate(() => window.shownAt));
   }
   t.diagnostic(`shown after ${times.map((time) => time.toFixed(0)).join(', ')} ms`);
@@ -86,17 +86,42 @@ test('the first page is there at once', async (t) => {
     .filter(({ name }) => !name.includes('/data/') && !name.includes('/api/')).reduce((sum, entry) => sum + entry.encodedBodySize, 0));
   assert.ok(weight < 150_000, `${weight} bytes`);
   await page.getByRole('row', { name: /m1/ }).getByText(/Leader|Follower/).waitFor();
+  const where = `m0 in cluster ${BigInt((await cluster.call('maintenance/status')).header.cluster_id).toString(16)}`;
+  await page.getByRole('banner').getByText(where).waitFor();
+  await until('the tab names the cluster', async () => await page.title() === `${where} · Overview · Mainstay`);
+  await page.getByRole('region', { name: 'What to do' }).waitFor({ state: 'detached' });
   await done(page);
 });
 
 test('a key is found and its versions are compared', async () => {
   const page = await open('keys');
-  await page.getByLabel('Key or prefix').fill('/registry/pods/shop/web-1');
+  await page.getByRole('searchbox').fill('/registry/pods/shop/web-1');
   await page.getByRole('button', { name: 'Find' }).click();
   await page.getByText('Pod web-1 in shop').waitFor();
   await page.getByText(/^Revision/).first().click();
   assert.match(await page.locator('.diff del').innerText(), /"image": "web:1\.4\.0"/);
   assert.match(await page.locator('.diff ins').innerText(), /"image": "web:1\.5\.0"/);
+  await done(page);
+});
+
+test('a key is found by a part of its name', async () => {
+  const page = await open('keys');
+  const find = async (text) => {
+    await page.getByRole('searchbox').fill(text);
+    await page.getByRole('button', { name: 'Find' }).click();
+  };
+  await find('WEB');
+  await page.getByText('1 key contains WEB.').waitFor();
+  await page.getByRole('link', { name: '/registry/pods/shop/web-1' }).waitFor();
+  await find('wob');
+  await page.getByText('No key contains wob.').waitFor();
+  await find('onerror');
+  await page.getByRole('link', { name: MARKUP }).waitFor();
+  assert.equal(await page.locator('main img, main script').count(), 0);
+  await find('many/0001');
+  await page.getByRole('button', { name: 'Search inside all keys' }).click();
+  await page.getByRole('button', { name: 'Search further' }).click();
+  await page.getByText('100 keys contain many/0001.').waitFor();
   await done(page);
 });
 
@@ -143,13 +168,14 @@ test('changes and leases are seen live', async () => {
     await cluster.put('live/a', 'one', { lease: ID });
     return (await page.getByRole('cell', { name: 'live/a' }).count()) > 0;
   });
+  assert.match(await page.getByRole('cell').first().innerText(), /^\d\d:\d\d:\d\d UTC$/);
   await page.goto(`${cluster.members[0].url}/ui/#/leases/${BigInt(ID).toString(16)}`);
   await page.getByRole('link', { name: 'live/a' }).waitFor();
   await page.getByText(/^10 min$/).first().waitFor();
   await done(page);
 });
 
-test('a watch goes on where it was when the page was hidden', async () => {
+test('a watch resumes where it was when the page was hidden', async () => {
   const page = await open(`watch/${link('live/hidden')}`);
   await page.getByText('Waiting for changes').waitFor();
   const see = (hidden) => page.evaluate((is) => {
@@ -193,7 +219,7 @@ test('backups are told where the member keeps some', async () => {
 
 test('all of it works without a mouse', async () => {
   const page = await open('');
-  await page.getByRole('heading', { name: '1 member may fail' }).waitFor();
+  await page.getByRole('heading', { name: 'All 3 members are up' }).waitFor();
   const press = async (name, times = 40) => {
     for (let at = 0; at < times; at += 1) {
       await page.keyboard.press('Tab');
@@ -224,7 +250,6 @@ test('other sites are refused, and nothing is written', async () => {
   assert.equal(await ask('data/cluster', { ...page, origin: 'http://other.example' }, 'GET'), 403);
 });
 
-// This test must be the last one, because it stops a member.
 test('the overview names the key of an encrypted member', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'mainstay-key-'));
   const key = join(directory, 'key');
@@ -241,6 +266,7 @@ test('the overview names the key of an encrypted member', async () => {
     await isAccessible(page, 'the overview with encryption');
     await rm(key);
     await table.getByText('Key missing from its source').waitFor();
+    await page.getByRole('heading', { name: 'm0 has a problem with its encryption key' }).waitFor();
     await done(page);
   } finally {
     await encrypted.stop();
@@ -248,13 +274,17 @@ test('the overview names the key of an encrypted member', async () => {
   }
 });
 
-test('the loss of the leader is told', async (t) => {
+// The tests from here on stop members, and each begins where the one before has ended.
+/** Browsers report each failed request as an error. */
+const FAILED = /Failed to load resource/;
+
+test('the loss of the leader is reported', async (t) => {
   // On a slow machine, an election may be in progress.
   const leader = await until('a leader is known', () => cluster.leader());
   const witness = cluster.members.find((member) => member !== leader);
   const page = await tab(browser);
   await page.goto(`${witness.url}/ui/`);
-  await page.getByRole('heading', { name: '1 member may fail' }).waitFor();
+  await page.getByRole('heading', { name: 'All 3 members are up' }).waitFor();
   await page.evaluate(() => {
     const word = document.querySelector('#pulse strong').textContent;
     const look = () => { if (document.querySelector('#pulse strong').textContent !== word) window.toldAt ??= Date.now(); };
@@ -266,11 +296,67 @@ test('the loss of the leader is told', async (t) => {
   const took = await page.evaluate(() => window.toldAt) - killedAt;
   t.diagnostic(`told after ${took} ms`);
   assert.ok(took < TELLS_WITHIN, `${took} ms`);
-  await page.getByRole('row', { name: new RegExp(`^${leader.name}`) }).getByText('Down').waitFor();
-  await page.getByRole('heading', { name: 'No further member may fail' }).waitFor();
+  await page.getByRole('row', { name: new RegExp(`^${leader.name} .*Down for \\d+ (s|min), since .* UTC`) }).waitFor();
+  await page.getByRole('heading', { name: `${leader.name} does not answer`, exact: true }).waitFor();
+  await page.getByText('One more failure stops the cluster.').waitFor();
+  await page.locator('#nav .badge.bad').waitFor();
   const events = page.getByRole('region', { name: 'Recent events' });
   await events.getByText(new RegExp(`leads in term \\d+: ${leader.name} ended`)).waitFor();
   await events.getByText(`${leader.name} is down: it refuses connections`).waitFor();
   await isAccessible(page, 'the events');
+  await page.getByRole('region', { name: 'What to do' }).getByRole('link', { name: 'Checks' }).click();
+  await page.locator('.findings code').getByText('--replace-lost-member').waitFor();
+  assert.doesNotMatch(await page.locator('main').innerText(), /`/);
   await done(page);
+});
+
+test('without a quorum keys are read from the member, and marked', async () => {
+  stopLoad();
+  const [witness, other] = cluster.members.filter((member) => member.process);
+  await cluster.kill(other);
+  const page = await tab(browser, { expected: FAILED, width: 360 });
+  const go = (name) => page.locator('#nav').getByRole('link', { name }).click();
+  const notice = page.getByText('These keys may be out of date.');
+  await page.goto(`${witness.url}/ui/#/keys/${link('/registry/pods/shop/web-1')}`);
+  await page.getByText('Pod web-1 in shop').waitFor();
+  await notice.waitFor();
+  await go('Overview');
+  await page.getByRole('heading', { name: 'Nothing can be written' }).waitFor();
+  await page.getByRole('region', { name: 'What to do' }).getByText('mainstay recover plan').waitFor();
+  await page.getByRole('row', { name: new RegExp(`^${witness.name}.*No leader .*unknown`) }).waitFor();
+  assert.match(await page.title(), /^No quorum · /);
+  assert.equal(await page.getByRole('button', { name: 'Log in' }).count(), 0);
+  await isAccessible(page, 'no quorum');
+  await go('Leases');
+  await page.getByText('This page needs a quorum.').waitFor();
+
+  cluster.run(other);
+  await page.getByText(/There are no leases|A lease expires unless/).waitFor();
+  await until('keys are current again', async () => {
+    await go('Overview');
+    await go('Keys');
+    await page.getByRole('button', { name: /^many\// }).waitFor();
+    return notice.isHidden();
+  });
+  await done(page);
+});
+
+test('nothing looks well while the member of the page does not answer', async () => {
+  const [own, other] = cluster.members.filter((member) => member.process);
+  const [overview, kept] = await Promise.all(['', 'backups'].map(async (name) => {
+    const page = await tab(browser, { expected: FAILED });
+    await page.goto(`${own.url}/ui/#/${name}`);
+    await page.getByRole('banner').getByText(`${own.name} in cluster`).waitFor();
+    await page.locator('main h2').first().waitFor();
+    return page;
+  }));
+  await cluster.kill(own);
+  await overview.getByRole('heading', { name: 'This member does not answer' }).waitFor();
+  assert.equal(await overview.getByRole('link', { name: `Open the page of ${other.name}` }).getAttribute('href'), `${other.url}/ui/`);
+  assert.equal(await overview.getByRole('table').count(), 0);
+  await overview.locator('#nav').getByRole('link', { name: 'Checks' }).click();
+  await overview.getByText('The checks cannot run').waitFor();
+  assert.equal(await overview.locator('.badge').count(), 0);
+  await kept.getByRole('heading', { name: 'The state of the backup cannot be read' }).waitFor();
+  await Promise.all([overview, kept].map(done));
 });

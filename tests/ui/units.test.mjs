@@ -5,11 +5,13 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
 
 import { endOf, fromLink, fromTyped, toLink, toText } from '../../crates/server/ui/assets/bytes.js';
-import { judge } from '../../crates/server/ui/assets/cluster.js';
+import { downSince } from '../../crates/server/ui/assets/cluster.js';
 import { diff, differences } from '../../crates/server/ui/assets/diff.js';
 import { pretty } from '../../crates/server/ui/assets/json.js';
 import { common } from '../../crates/server/ui/assets/ranges.js';
 import { covers } from '../../crates/server/ui/assets/rights.js';
+import { searcher } from '../../crates/server/ui/assets/search.js';
+import { judge } from '../../crates/server/ui/assets/state.js';
 import { isSecret } from '../../crates/server/ui/assets/value.js';
 
 test('all modules are asked for at once', () => {
@@ -83,22 +85,67 @@ test('a cluster is not healthy unless its backup is current', () => {
   assert.equal(state('current').word, 'Healthy');
   assert.deepEqual(['damaged', 'drill-failed'].map((verdict) => state(verdict).tone), ['warn', 'warn']);
   for (const verdict of ['late', 'incomplete', 'empty', 'foreign', 'unknown', 'of a later release']) {
-    assert.deepEqual([state(verdict).tone, state(verdict).title], ['bad', 'It is so'], verdict);
+    assert.deepEqual([state(verdict).tone, state(verdict).title, state(verdict).next.length], ['bad', 'It is so', 1], verdict);
   }
 });
 
-test('the state of a cluster', () => {
-  const facts = (leader, alarms = []) => ({ leader, learner: false, alarms });
-  const member = (id, more = {}) => ({ id, name: `m${id}`, learner: false, urls: [], facts: facts('1'), error: null, ...more });
-  const down = { facts: null, error: 'gone' };
-  const word = (...members) => judge('2', members).word;
-  assert.equal(word(member('1'), member('2'), member('3')), 'Healthy');
-  assert.equal(word(member('1'), member('2'), member('3', down)), 'Degraded');
-  assert.equal(word(member('1', down), member('2'), member('3')), 'Leader lost');
-  assert.equal(word(member('1', down), member('2', { facts: facts('') }), member('3')), 'No leader');
-  assert.equal(word(member('1', down), member('2'), member('3', down)), 'No quorum');
-  assert.equal(word(member('1'), member('2', { facts: facts('1', [{ member: '1', kind: 'NOSPACE' }]) }), member('3')), 'Read-only');
-  assert.equal(judge('2', [member('1'), member('2'), member('3'), member('4', { ...down, learner: true })]).word, 'Healthy');
+test('the state of a cluster, with a next step unless it is healthy', () => {
+  const facts = (more) => ({ facts: { leader: '1', learner: false, alarms: [], ...more } });
+  const [up, down, leaderless] = [facts({}), { facts: null, error: 'gone' }, facts({ leader: '' })];
+  const alarm = (kind) => facts({ alarms: [{ member: '1', kind }] });
+  // The page is that of the last member. The columns: members, word, title, a part of the detail, whether there is a quorum.
+  for (const [members, word, title, detail, hasQuorum] of [
+    [[up, up, up], 'Healthy', 'All 3 members are up', 'can lose 1 member ', true],
+    [[up, up, up, up], 'Healthy', 'All 4 members are up', 'can lose 1 member ', true],
+    [[up, up, up, up, up], 'Healthy', 'All 5 members are up', 'can lose 2 members', true],
+    [[up, { facts: null }, up], 'Healthy', 'All 3 members are up', 'can lose 1 member ', true],
+    [[up, { ...down, learner: true }, up, up], 'Healthy', 'All 3 voting members are up', 'm2 is a learner and does not answer', true],
+    [[up], 'One member', 'The only member is up', 'no redundancy', true],
+    [[up, up], 'Two members', 'Both members are up', 'no redundancy', true],
+    [[up, down, up], 'Degraded', 'm2 does not answer', 'One more failure stops', true],
+    [[up, down, up, up, up], 'Degraded', 'm2 does not answer', 'can lose 1 more member', true],
+    [[up, down, down, up, up], 'Degraded', 'm2 and m3 do not answer', 'One more failure stops', true],
+    [[up, leaderless, up], 'Degraded', 'm2 does not follow the leader', 'election', true],
+    [[up, facts({ disk_stalled: true }), up], 'Degraded', 'm2 has a stalled disk', 'Writes wait', true],
+    [[up, facts({ encryption: { key: { problem: 'unavailable' } } }), up], 'Degraded', 'm2 has a problem with its encryption key', 'restart', true],
+    [[up, alarm('NOSPACE'), up], 'Read-only', 'The database is full', 'reads and deletes', true],
+    [[up, alarm('CORRUPT'), up], 'Corrupt', 'The members have different data', 'refused', true],
+    [[down, up, up], 'Leader lost', 'The leader m1 does not answer', 'Writes wait', false],
+    [[down, up, leaderless], 'No leader', 'There is no leader', 'm1 does not answer', false],
+    [[down, down, alarm('NOSPACE')], 'No quorum', 'Nothing can be written', 'A quorum is 2 of 3', false],
+    [[down, up], 'No quorum', 'Nothing can be written', 'A quorum is 2 of 2', false],
+  ]) {
+    const all = members.map((more, at) => ({ id: String(at + 1), name: `m${at + 1}`, learner: false, error: null, ...more }));
+    const state = judge(String(all.length), all);
+    assert.deepEqual([state.word, state.title, state.hasQuorum], [word, title, hasQuorum]);
+    assert.ok(state.detail.includes(detail), state.detail);
+    assert.deepEqual([state.tone === 'good', state.next.length === 0], [word === 'Healthy', word === 'Healthy'], title);
+  }
+});
+
+test('a member is down since the last time that this one lost it', () => {
+  const event = (unix_ms, kind, member = 'b', seen_by = ['a']) => ({ unix_ms, kind, member, seen_by });
+  assert.equal(downSince('b', 'a', [event(1, 'down'), event(2, 'back'), event(3, 'down'), event(4, 'down', 'c'), event(5, 'back', 'b', ['c'])]), 3);
+  assert.equal(downSince('b', 'a', [event(1, 'down'), event(2, 'back')]), null);
+  assert.equal(downSince('b', 'a', [event(1, 'down', 'b', ['c'])]), null);
+});
+
+test('a search finds each key once, in bounded steps', async () => {
+  const keys = Array.from({ length: 60_000 }, (_, at) => `k/${String(at).padStart(5, '0')}${at % 300 === 299 ? '/Web' : ''}`);
+  const read = async ({ from, end }, limit) => {
+    const inside = keys.filter((key) => (end === '' ? key === from : key >= from && (end === '\0' || key < end)));
+    return { keys: inside.slice(0, limit), more: inside.length > limit };
+  };
+  const steps = async (text, ...spans) => {
+    const [step, all] = [searcher(text, spans, read), []];
+    while (!all.at(-1)?.isDone && all.length < 10) all.push(await step());
+    return all;
+  };
+  const everything = { from: '', end: '\0' };
+  const found = await steps('wEb', { from: keys[299], end: '' }, { from: 'k/0', end: 'k/01' }, everything);
+  assert.deepEqual(found.flatMap(({ matches }) => matches), keys.filter((key) => key.endsWith('Web')));
+  assert.equal(found[0].matches.length, 100);
+  assert.deepEqual(await steps('wob', everything), [{ matches: [], searched: 50_000, isDone: false }, { matches: [], searched: 60_000, isDone: true }]);
 });
 
 test('names that speak of secrets', () => {

@@ -63,6 +63,10 @@ test('a user with few permissions sees only what they allow', async () => {
   await page.getByRole('link', { name: 'cart' }).click();
   await page.getByText('apples').first().waitFor();
   assert.equal(await page.getByText('bank').count(), 0);
+  // `bank/account` has this letter, too.
+  await page.getByRole('searchbox').fill('a');
+  await page.getByRole('button', { name: 'Find' }).click();
+  await page.getByText('2 keys contain a.').waitFor();
   await page.getByRole('link', { name: 'Access' }).click();
   await page.getByText('read all below shop/').waitFor();
   assert.equal(await page.getByText('ben').count(), 0);
@@ -87,6 +91,7 @@ test('a logout takes the keys away', async () => {
   await page.getByRole('button', { name: 'Log out' }).click();
   await page.getByLabel('User').waitFor();
   assert.equal(await page.getByText('shop/').count(), 0);
+  await page.locator('#account').getByText('Log in').waitFor();
   await done(page);
 });
 

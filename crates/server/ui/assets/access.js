@@ -5,7 +5,7 @@ import { endOf, fromTyped } from './bytes.js';
 import { empty, h, heading, show } from './dom.js';
 import { below } from './ranges.js';
 import { covers, permissionsOf, ROOT, rolesOf } from './rights.js';
-import { plain, spanText } from './text.js';
+import { plain, prose, spanText } from './text.js';
 
 /** @typedef {import('./rights.js').Permission} Permission */
 
@@ -21,9 +21,9 @@ export async function access(main, _path, signal) {
   });
   const title = (/** @type {string} */ lead) => heading('Access', lead);
   if (!status.enabled) {
-    show(main, title('There are no logins: who reaches this member may read and write everything.'),
-      empty('Users are off', 'Listeners that demand client certificates keep others out. With users, each sees what a role allows: ',
-        h('code', {}, 'mainstay etcdctl auth enable')));
+    show(main, title('Authentication is disabled: every client that can connect may read and write all keys.'),
+      empty('To restrict access', prose('Require client certificates with `--certs-dir` or `--client-cert-auth`. To limit what each client may do, '
+        + 'add users and roles, and run `mainstay etcdctl auth enable`.')));
     return;
   }
   const me = session()?.user;
@@ -65,7 +65,7 @@ function permissions(all) {
 function question(userRoles, rights) {
   const user = h('select', { id: 'may-user' }, ...[...userRoles.keys()].map((name) => h('option', {}, plain(name))));
   const verb = h('select', { id: 'may-verb', 'aria-label': 'What' }, h('option', { value: 'reads' }, 'read'), h('option', { value: 'writes' }, 'write'));
-  const typed = h('input', { id: 'may-key', 'aria-label': 'Key, or prefix with a star behind it', placeholder: '/registry/pods/*', required: true, autocapitalize: 'none', spellcheck: 'false', autocomplete: 'off' });
+  const typed = h('input', { id: 'may-key', 'aria-label': 'Key, or prefix followed by a star', placeholder: '/registry/pods/*', required: true, autocapitalize: 'none', spellcheck: 'false', autocomplete: 'off' });
   const answer = h('p', { class: 'answer', role: 'status' });
   return h('form', {
     class: 'question',
@@ -82,5 +82,5 @@ function question(userRoles, rights) {
         ? h('span', {}, by === undefined ? ', by several roles together.' : ', by the role ', by !== undefined && plain(by))
         : ', no role allows it.');
     },
-  }, h('h2', {}, 'Who may?'), h('div', { class: 'row' }, h('label', { for: 'may-user' }, 'May'), user, verb, typed, h('button', { class: 'main' }, 'Ask')), answer);
+  }, h('h2', {}, 'Test a permission'), h('div', { class: 'row' }, h('label', { for: 'may-user' }, 'May'), user, verb, typed, h('button', { class: 'main' }, 'Ask')), answer);
 }

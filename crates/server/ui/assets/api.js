@@ -5,6 +5,7 @@ const HEADERS = { 'x-mainstay-page': '1', 'content-type': 'application/json' };
 /** Status codes of gRPC. */
 const INVALID = 3;
 const DENIED = 7;
+const UNAVAILABLE = 14;
 const UNAUTHENTICATED = 16;
 
 /** A refusal of the server, or the reason why it was not reached. */
@@ -25,6 +26,11 @@ export class ApiError extends Error {
 
   get isDenied() {
     return this.code === DENIED;
+  }
+
+  /** Whether the member has no leader, or has waited in vain for the others. */
+  get isUnavailable() {
+    return this.code === UNAVAILABLE;
   }
 }
 

@@ -1,15 +1,17 @@
 // The frame of all pages: navigation, login, and the state of the cluster.
 
-import { accounts, call, login, logout, session } from './api.js';
+import { accounts, login, logout, session } from './api.js';
 import { access } from './access.js';
 import { backups } from './backups.js';
-import { checks } from './checks.js';
-import { follow, forgetNames, news, view } from './cluster.js';
-import { h, heading, part, show, trouble } from './dom.js';
+import { badge, checks, runChecks } from './checks.js';
+import { follow, forgetNames, news, view, whileQuorum } from './cluster.js';
+import { h, heading, part, repeat, show, trouble } from './dom.js';
 import { keys } from './keys.js';
 import { leases } from './leases.js';
 import { overview } from './overview.js';
+import { reads } from './ranges.js';
 import { space } from './space.js';
+import { LOST } from './state.js';
 import { plain } from './text.js';
 import { watch } from './watch.js';
 
@@ -18,14 +20,18 @@ import { watch } from './watch.js';
 /** @type {[name: string, title: string, page: Page][]} */
 const PAGES = [
   ['', 'Overview', overview],
+  ['checks', 'Checks', checks],
   ['keys', 'Keys', keys],
   ['watch', 'Watch', watch],
   ['space', 'Space', space],
   ['leases', 'Leases', leases],
   ['access', 'Access', access],
   ['backups', 'Backups', backups],
-  ['checks', 'Checks', checks],
 ];
+/** The pages whose calls a member cannot answer alone. */
+const NEED_QUORUM = ['Leases', 'Access'];
+/** The badge is also updated when the state of the cluster changes. */
+const BADGE_PERIOD = 30_000;
 
 /** @param {string} id */
 const find = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
@@ -33,16 +39,18 @@ const find = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 let shown = new AbortController();
 /** The title of the open page. Links within a page do not clear it. */
 let current = '';
+/** The names of this member and its cluster, as they were last seen. @type {{ member: string, cluster: string } | null} */
+let where = null;
 
-const links = PAGES.map(([name, title]) => h('a', { href: `#/${name}` }, title));
+const links = PAGES.map(([name, title]) => h('a', { href: `#/${name}` }, title, name === 'checks' && badge()));
 show(find('nav'), h('ul', {}, ...links.map((link) => h('li', {}, link))));
 
 /** Marks the link of the open page, and hides that of Backups if there are none. */
 function markLinks() {
   const now = view();
   const hidden = now && 'backups' in now && now.backups ? '' : 'Backups';
-  for (const link of links) {
-    const { textContent: title } = link;
+  for (const [place, link] of links.entries()) {
+    const [, title] = PAGES[place];
     if (title === current) link.setAttribute('aria-current', 'page');
     else link.removeAttribute('aria-current');
     if (link.parentElement) link.parentElement.hidden = title === hidden && title !== current;
@@ -56,33 +64,58 @@ async function open() {
   shown.abort();
   shown = new AbortController();
   const { signal } = shown;
-  const main = find('main');
-  if (title !== current) show(main, h('p', { class: 'empty' }, 'Loading'));
+  const main = find('page');
+  if (title !== current) {
+    show(main, h('p', { class: 'empty' }, 'Loading'));
+    stale.hidden = true;
+  }
   current = title;
-  document.title = `${title} · Mainstay`;
-  markLinks();
+  drawFrame();
+  // A lost quorum ends the loading at once, but leaves a page alone that is already shown.
+  const loading = new AbortController();
+  const quorum = whileQuorum();
+  const giveUp = () => { if (NEED_QUORUM.includes(title)) loading.abort(); };
+  quorum.addEventListener('abort', giveUp);
+  if (quorum.aborted) giveUp();
   try {
-    await page(main, path, signal);
+    await page(main, path, AbortSignal.any([signal, loading.signal]));
+    loading.signal.throwIfAborted();
   } catch (error) {
     if (signal.aborted) return;
-    if (/** @type {any} */ (error).needsLogin) {
-      show(main, heading(title, 'This cluster has users. Log in to see what yours may.'), h('button', { type: 'button', class: 'main', click: askWho }, 'Log in'));
+    if (loading.signal.aborted) waitForQuorum(main, signal);
+    else if (/** @type {any} */ (error).needsLogin) {
+      show(main, heading(title, 'Authentication is enabled. Log in to see this page.'), h('button', { type: 'button', class: 'main', click: askWho }, 'Log in'));
       askWho();
     } else show(main, trouble(error, open));
+  } finally {
+    quorum.removeEventListener('abort', giveUp);
   }
 }
 
-/** Shows the login button if authentication is enabled, or the current user. */
-async function drawAccount() {
-  const known = session();
-  const place = find('account');
-  if (known) {
-    show(place, h('span', { class: 'who' }, plain(known.user)), h('button', { type: 'button', class: 'quiet', click: logout }, 'Log out'));
-    return;
-  }
-  const status = await call('auth/status').catch(() => ({ enabled: true }));
-  show(place, status.enabled && h('button', { type: 'button', class: 'quiet', click: askWho }, 'Log in'));
+/** Opens the current page again, without anything that it has shown. */
+function reload() {
+  current = '';
+  open();
 }
+
+/**
+ * @param {HTMLElement} main
+ * @param {AbortSignal} signal
+ */
+function waitForQuorum(main, signal) {
+  show(main, heading(current, 'This page needs a quorum. It loads when this member has one again.'),
+    h('p', { class: 'links' }, h('a', { href: '#/' }, 'See what to do'), h('a', { href: '#/keys' }, 'Browse the keys on this member')));
+  news.addEventListener('view', () => { if (!whileQuorum().aborted) reload(); }, { signal });
+}
+
+const stale = find('stale');
+show(stale, h('p', {}, h('strong', {}, 'These keys may be out of date. '), 'They were read from the copy on this member while it had no quorum.'),
+  h('button', { type: 'button', click: reload }, 'Read again'));
+reads.addEventListener('stale', () => { stale.hidden = current !== 'Keys' && current !== 'Space'; });
+
+const drawAccount = part(find('account'), (/** @type {{ user: string | null, authEnabled: boolean }} */ { user, authEnabled }) => (user === null
+  ? [authEnabled && h('button', { type: 'button', class: 'quiet', click: askWho }, 'Log in')]
+  : [h('span', { class: 'who' }, plain(user)), h('button', { type: 'button', class: 'quiet', click: logout }, 'Log out')]));
 
 function askWho() {
   if (document.querySelector('dialog[open]')) return;
@@ -105,7 +138,7 @@ function askWho() {
     },
   },
   h('h2', { id: 'login-title' }, 'Log in'),
-  h('p', { class: 'note' }, 'Users of this cluster see here what its API shows them.'),
+  h('p', { class: 'note' }, 'Use the name and password of a user of this cluster.', whileQuorum().aborted && ' A login needs a quorum, which this member does not have now.'),
   h('label', {}, 'User', user), h('label', {}, 'Password', password), said,
   h('div', { class: 'row' }, button, h('button', { type: 'button', class: 'quiet', click: () => dialog.close() }, 'Cancel')));
   const dialog = h('dialog', { 'aria-labelledby': 'login-title', close: () => dialog.remove() }, form);
@@ -113,23 +146,42 @@ function askWho() {
   dialog.showModal();
 }
 
-const pulse = part(find('pulse'), (/** @type {{ tone: string, word: string, title: string }} */ state) => [
-  h('span', { class: `dot ${state.tone}`, 'aria-hidden': 'true' }), h('strong', {}, state.word), h('span', { class: 'pulse-more' }, plain(state.title)),
+const drawPulse = part(find('pulse'), (/** @type {{ tone: string, word: string, title: string }} */ { tone, word, title }) => [
+  h('span', { class: `dot ${tone}`, 'aria-hidden': 'true' }), h('strong', {}, word), h('span', { class: 'pulse-more' }, plain(title)),
+]);
+const drawWhere = part(find('where'), (/** @type {{ member: string, cluster: string }} */ { member, cluster }) => [
+  h('strong', {}, plain(member)), ` in cluster ${cluster}`,
 ]);
 
-news.addEventListener('view', () => {
+/** Updates the header, the navigation and the title of the tab. */
+function drawFrame() {
   const now = view();
-  if (!now) return;
-  const { tone, word, title } = 'lost' in now ? { tone: 'bad', word: 'No answer', title: 'This member does not answer' } : now.state;
-  pulse({ tone, word, title });
+  const cluster = now && 'members' in now ? now : null;
+  const state = now && (cluster?.state ?? LOST);
+  if (cluster) where = { member: cluster.members.find(({ id }) => id === cluster.self)?.name ?? cluster.self, cluster: cluster.id };
+  if (state) drawPulse({ tone: state.tone, word: state.word, title: state.title });
+  if (where) drawWhere(where);
+  drawAccount({ user: session()?.user ?? null, authEnabled: cluster?.authEnabled ?? false });
   markLinks();
+  // A narrow tab shows only the beginning.
+  const parts = [state && state.tone !== 'good' && state.word, where && `${where.member} in cluster ${where.cluster}`, current, 'Mainstay'];
+  document.title = parts.filter(Boolean).join(' · ');
+}
+
+/** The state for which the checks have last run. */
+let checked = '';
+news.addEventListener('view', () => {
+  drawFrame();
+  const now = view();
+  const state = now && 'state' in now ? `${now.state.title} ${now.state.detail}` : '';
+  if (state !== checked) runChecks();
+  checked = state;
 });
+repeat(BADGE_PERIOD, new AbortController().signal, runChecks);
 accounts.addEventListener('change', () => {
   forgetNames();
-  drawAccount();
   // Clears everything that the previous user was shown.
-  current = '';
-  open();
+  reload();
 });
 find('skip').addEventListener('click', (event) => {
   event.preventDefault();
@@ -141,6 +193,5 @@ window.addEventListener('hashchange', () => {
   window.scrollTo(0, 0);
 });
 
-drawAccount();
 follow();
 open();

@@ -1,9 +1,10 @@
 // The state of the backups: how recent they are, what can be restored, and errors.
 
 import { data } from './api.js';
-import { backupState, news, view } from './cluster.js';
-import { cards, fact, h, heading, part, repeat, show, trouble } from './dom.js';
-import { counted, number, plain, sentence, size, time, when } from './text.js';
+import { news, view } from './cluster.js';
+import { cards, fact, h, heading, part, repeat, show } from './dom.js';
+import { backupState } from './state.js';
+import { counted, number, plain, prose, sentence, size, time, when } from './text.js';
 
 /** @typedef {import('./cluster.js').Answer} Answer */
 /** Times are in milliseconds since 1970, by the clock of the member. */
@@ -31,6 +32,8 @@ import { counted, number, plain, sentence, size, time, when } from './text.js';
 const PERIOD = 5000;
 /** @type {Answer} */
 const UNREAD = { verdict: 'unknown', headline: 'the backup has not been read yet', details: [], next: '' };
+/** @type {Answer} */
+const UNKNOWN = { verdict: 'unknown', headline: 'the state of the backup cannot be read from this member', details: [], next: 'run `mainstay backup show --from LOCATION`' };
 /** Errors that last occurred longer ago, in milliseconds, are shown only until the backup has caught up. */
 const RECENT = 300_000;
 
@@ -48,14 +51,21 @@ export async function backups(main, _path, signal) {
     told = await data('backups', signal);
   } catch (error) {
     if (!/not found/i.test(String(error))) throw error;
-    show(main, heading('This member knows of no backups', 'With ', h('code', {}, '--backup-to'), ' members keep them: each change within seconds, and any moment can be restored.'));
+    show(main, heading('This member has no backup configured', prose('With `--backup-to`, members back up each change within seconds, and any point in time can be restored.')));
     return;
   }
   const drawHeadline = part(headline, drawState);
   const drawRest = part(rest, drawStock);
+  /** Why the last request has failed; empty if it has not. */
+  let failure = '';
   const draw = () => {
     const { now, safe, troubles, stock } = told;
     const cluster = view();
+    rest.hidden = failure !== '' || (cluster !== null && 'lost' in cluster);
+    if (rest.hidden) {
+      drawHeadline({ answer: UNKNOWN, troubles: [], error: failure });
+      return;
+    }
     // The writer's answer counts, as on the other pages.
     const { verdict, headline: title, details, next } = (cluster && 'backup' in cluster ? cluster.backup : null) ?? told.answer ?? UNREAD;
     drawHeadline({ answer: { verdict, headline: title, details, next }, troubles: troubles.filter(({ last }) => now - last < RECENT || safe < last), error: stock.error ?? '' });
@@ -67,10 +77,11 @@ export async function backups(main, _path, signal) {
   repeat(PERIOD, signal, async () => {
     try {
       told = await data('backups', signal);
-      draw();
+      failure = '';
     } catch (error) {
-      if (!signal.aborted) show(rest, trouble(error));
+      failure = error instanceof Error ? error.message : String(error);
     }
+    draw();
   });
 }
 
@@ -79,8 +90,8 @@ export async function backups(main, _path, signal) {
  * @param {Answer} answer
  */
 export const answerLines = ({ details, next }) => [
-  h('ul', { class: 'plain note' }, ...details.map((line) => h('li', {}, plain(sentence(line))))),
-  next !== '' && h('p', { class: 'next' }, plain(sentence(next)), '.'),
+  h('ul', { class: 'plain note' }, ...details.map((line) => h('li', {}, prose(sentence(line))))),
+  next !== '' && h('p', { class: 'next' }, h('strong', {}, 'What to do: '), prose(`${next}.`)),
 ];
 
 /** @param {{ answer: Answer, error: string, troubles: Trouble[] }} state */
@@ -98,7 +109,7 @@ function drawStock({ target, schedule, keep, writes, stock }) {
   const place = target.replace(/^file:\/\//, '');
   // The name of a bucket ends with its server, which commands take from the environment.
   const location = shellWord(place.includes('://') ? place.replace(/ on \S+$/, '') : place);
-  const facts = h('dl', { class: 'facts' }, fact('Kept at', h('code', { class: 'key' }, plain(place))), fact('Full backups', schedule), fact('Kept', keep.replaceAll('=', ' ').replaceAll(',', ', ')), fact('Written by', writes ? 'this member' : 'another member'));
+  const facts = h('dl', { class: 'facts' }, fact('Location', h('code', { class: 'key' }, plain(place))), fact('Full backups', schedule), fact('Retention', keep.replaceAll('=', ' ').replaceAll(',', ', ')), fact('Written by', writes ? 'this member' : 'another member'));
   if (stock.error) return [facts];
   const command = (/** @type {string} */ text) => h('pre', { class: 'value command', tabindex: 0 }, plain(text));
   return [
@@ -106,14 +117,14 @@ function drawStock({ target, schedule, keep, writes, stock }) {
     h('h2', {}, 'What can be restored'),
     stock.spans.length === 0 ? h('p', { class: 'note' }, 'Nothing yet.') : table('What can be restored', ['From', 'Until', 'Revisions'], stock.spans.map(({ from, until, first, last }) => [
       from === null ? '' : when(from), until === null ? '' : when(until), first === last ? number(first) : `${number(first)} to ${number(last)}`])),
-    h('p', { class: 'note' }, 'Any moment in between, into a new folder:'),
-    command(`mainstay restore --from ${location} --at "10m ago" --data-dir FOLDER`),
+    h('p', { class: 'note' }, 'To restore any time in between into a new data directory:'),
+    command(`mainstay restore --from ${location} --at "10m ago" --data-dir DIRECTORY`),
     h('h2', {}, 'The last drill'),
-    stock.drill ? drawDrill(stock.drill) : h('p', { class: 'note' }, 'There was none. A drill restores the newest state into a scratch member, compares it with the cluster, and says how long that took:'),
+    stock.drill ? drawDrill(stock.drill) : h('p', { class: 'note' }, 'No drill has run yet. A drill restores the newest state into a scratch member, compares it with the cluster, and says how long that took:'),
     command(`mainstay backup drill --to ${location}`),
     h('h2', {}, 'Full backups', h('span', { class: 'count' }, `${counted(stock.count, 'backup')}, ${size(stock.bytes)}`)),
     stock.fulls.length > 0 && table('Full backups', ['Taken', 'Revision', 'Size', 'Checked'], stock.fulls.map(({ time: taken, revision, bytes, compared }) => [
-      when(taken), number(revision), size(bytes), compared ? 'equal to the cluster' : 'whole'])),
+      when(taken), number(revision), size(bytes), compared ? 'equal to the cluster' : 'intact'])),
     ...stock.damaged.map(({ name, reason }) => h('p', { class: 'trouble' }, plain(name), ' is damaged: ', plain(reason))),
   ];
 }

@@ -68,7 +68,7 @@ export function chart(title, series, format, least = 1) {
   const area = there.length === values.length && values.length > 1 ? `${line}L${WIDTH} ${HEIGHT}L0 ${HEIGHT}Z` : '';
   const drawing = svg('svg', {
     viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: 'none', role: 'img',
-    'aria-label': `${title} over the last ${span}: highest ${format(highest)}`,
+    'aria-label': `${title} over the last ${span}: peak ${format(highest)}`,
     pointermove: (/** @type {PointerEvent} */ event) => {
       const box = drawing.getBoundingClientRect();
       const place = Math.round(((event.clientX - box.left) / box.width) * (values.length - 1));
@@ -89,5 +89,5 @@ export function chart(title, series, format, least = 1) {
   return h('figure', { class: 'chart' },
     h('figcaption', {}, h('span', {}, title), shown),
     drawing,
-    h('div', { class: 'axis', 'aria-hidden': 'true' }, h('span', {}, `${span} ago`), h('span', {}, `top ${format(top)}`)));
+    h('div', { class: 'axis', 'aria-hidden': 'true' }, h('span', {}, `${span} ago`), h('span', {}, there.length > 0 && `peak ${format(highest)}`)));
 }

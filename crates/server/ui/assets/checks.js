@@ -2,13 +2,43 @@
 
 import { data } from './api.js';
 import { named } from './cluster.js';
-import { empty, h, heading, repeat, show } from './dom.js';
-import { counted, plain, sentence } from './text.js';
+import { empty, h, heading, part, repeat, show, trouble } from './dom.js';
+import { counted, plain, prose, sentence } from './text.js';
 
 /** @typedef {{ weight: 'fail' | 'warn' | 'note', what: string, at: string[], why: string, next: string }} Finding */
+/** @typedef {{ found: Finding[] } | { error: string }} Result */
 
 const PERIOD = 10000;
+const TIMEOUT = 10000;
 const TITLES = { fail: 'Failure', warn: 'Warning', note: 'Note' };
+
+/** Fires `result` after each run of the checks. */
+const runs = new EventTarget();
+/** @type {Result} */
+let latest = { error: 'The checks have not run yet.' };
+/** The number of runs that have begun, and the number of the one that `latest` is from. */
+let [begun, ended] = [0, 0];
+
+/** Runs the checks, for the badge and for the page. */
+export async function runChecks() {
+  begun += 1;
+  const run = begun;
+  /** @type {Result} */
+  const result = await data('checks', AbortSignal.timeout(TIMEOUT))
+    .then(({ findings }) => ({ found: findings }), () => ({ error: 'The checks cannot run: this member does not answer.' }));
+  if (run < ended) return;
+  [latest, ended] = [result, run];
+  runs.dispatchEvent(new Event('result'));
+}
+
+/** The number of failures and warnings, for the navigation. It is empty if there are none. */
+export function badge() {
+  const place = h('span', {});
+  const draw = part(place, (/** @type {string[]} */ weights) => [weights.length > 0
+    && h('span', { class: `badge ${weights.includes('fail') ? 'bad' : 'warn'}` }, weights.length, h('span', { class: 'sr' }, weights.length === 1 ? ' problem' : ' problems'))]);
+  runs.addEventListener('result', () => draw('found' in latest ? latest.found.map(({ weight }) => weight).filter((weight) => weight !== 'note') : []));
+  return place;
+}
 
 /**
  * @param {HTMLElement} main
@@ -16,24 +46,32 @@ const TITLES = { fail: 'Failure', warn: 'Warning', note: 'Note' };
  * @param {AbortSignal} signal
  */
 export async function checks(main, _path, signal) {
-  let before = '';
-  const look = async () => {
-    /** @type {Finding[]} */
-    const found = (await data('checks', signal)).findings;
-    const now = JSON.stringify(found);
-    if (now === before) return;
-    before = now;
-    show(main, heading('Checks', found.length === 0 ? '' : `${counted(found.length, 'finding')}${found.length === 1 ? '' : ', the worst first'}.`),
-      found.length === 0 ? empty('Nothing is wrong', 'Members, versions, disks and space are as they should be.')
-        : h('ul', { class: 'findings' }, ...found.map(finding)),
-      h('p', { class: 'note' }, h('code', {}, 'mainstay doctor'), ' looks at more: hashes, access, and the metrics of each member.'));
-  };
-  await look();
-  repeat(PERIOD, signal, () => look().catch(() => {}));
+  const place = h('div', {});
+  const drawResult = part(place, drawFindings);
+  // Ids stay in the commands of `next`: unlike names, they are unique and safe in a shell.
+  const draw = () => drawResult('found' in latest ? { found: latest.found.map((one) => ({ ...one, what: named(one.what), at: one.at.map(named) })) } : latest);
+  await runChecks();
+  if (signal.aborted) return;
+  draw();
+  show(main, place);
+  runs.addEventListener('result', draw, { signal });
+  repeat(PERIOD, signal, runChecks);
+}
+
+/** @param {Result} result */
+function drawFindings(result) {
+  if ('error' in result) return [heading('Checks'), trouble(result.error, runChecks)];
+  const { found } = result;
+  return [
+    heading('Checks', found.length === 0 ? '' : `${counted(found.length, 'finding')}${found.length === 1 ? '' : ', the worst first'}.`),
+    found.length === 0 ? empty('No problems found', 'Members, versions, disks and space were checked.') : h('ul', { class: 'findings' }, ...found.map(finding)),
+    h('p', { class: 'note' }, prose('`mainstay doctor` also checks hashes, certificates, access, and the metrics of the other members.')),
+  ];
 }
 
 /** @param {Finding} one */
 const finding = ({ weight, what, at, why, next }) => h('li', { class: `is-${weight}` },
   h('p', { class: 'word' }, TITLES[weight]),
-  h('h2', {}, plain(sentence(named(what))), at.length > 0 && h('span', { class: 'muted' }, ' on ', plain(at.map(named).join(', ')))),
-  h('p', {}, plain(sentence(why))), h('p', { class: 'next' }, plain(sentence(named(next)))));
+  h('h2', {}, plain(sentence(what)), at.length > 0 && h('span', { class: 'muted' }, ' on ', plain(at.join(', ')))),
+  h('p', {}, prose(`${sentence(why)}.`)),
+  h('p', { class: 'next' }, h('strong', {}, 'What to do: '), prose(`${next}.`)));

@@ -1,7 +1,7 @@
-// Polls the figures of all members, and derives the state of the cluster.
+// Polls the figures of all members.
 
 import { call, data } from './api.js';
-import { counted, sentence } from './text.js';
+import { judge } from './state.js';
 
 /**
  * The figures of a member.
@@ -19,18 +19,31 @@ import { counted, sentence } from './text.js';
  * @property {number} db_bytes_in_use
  * @property {number} quota_bytes 0 if there is no limit
  * @property {number} sync_seconds 99th percentile of recent log syncs; 0 if there were none
+ * @property {boolean} [disk_stalled]
  * @property {number} up_seconds
  * @property {{ member: string, kind: string }[]} alarms
  * @property {{ key: import('./encryption.js').Key | null } | null} [encryption]
  */
 
 /** @typedef {{ id: string, facts: Facts | null, error: string | null }} Asked the answer of a member; `facts` is null if it reports none */
-/** @typedef {{ id: string, name: string, learner: boolean, urls: string[], facts: Facts | null, error: string | null }} Member */
-/** @typedef {'good' | 'warn' | 'bad'} Tone */
-/** @typedef {{ tone: Tone, word: string, title: string, detail: string, spare: number, needed: number, leader: string }} State */
+/** @typedef {Asked & { name: string, learner: boolean, urls: string[], downSince: number | null }} Member */
 /** @typedef {{ verdict: string, headline: string, details: string[], next: string }} Answer whether the backup can be restored */
 /** @typedef {{ unix_ms: number, kind: string, text: string }} Happening an event, with the names of members in its text */
-/** @typedef {{ self: string, members: Member[], events: Happening[], backups: boolean, backup: Answer | null, state: State } | { lost: string, urls: string[] }} View */
+/** @typedef {Happening & { member: string, seen_by: string[] }} Report an event as members report it, with ids */
+/**
+ * What the member that serves the page knows.
+ * @typedef {object} Cluster
+ * @property {string} id
+ * @property {string} self
+ * @property {number} now milliseconds since 1970, by the member's clock
+ * @property {boolean} authEnabled
+ * @property {Member[]} members
+ * @property {Happening[]} events
+ * @property {boolean} backups
+ * @property {Answer | null} backup
+ * @property {import('./state.js').State} state
+ */
+/** @typedef {Cluster | { lost: string, others: Member[] }} View `others` are the other members as they were last seen */
 
 const PERIOD = 1000;
 /** While the page is hidden. */
@@ -47,8 +60,14 @@ let known = new Map();
 let namesAt = -Infinity;
 /** Whether the names of some members are still unknown. */
 let strangers = true;
+/** @type {Member[]} */
+let others = [];
+let quorum = new AbortController();
 
 export const view = () => latest;
+
+/** A signal that aborts when this member is seen without a quorum. Until it has one again, the signal is aborted from the start. */
+export const whileQuorum = () => quorum.signal;
 
 /** Updates the view now, and then periodically. */
 export async function follow() {
@@ -81,13 +100,17 @@ async function look() {
     // Both run at once, so that the first view appears sooner.
     const [said] = await Promise.all([data('cluster', AbortSignal.timeout(5000)), learnNames()]);
     strangers = said.members.some((/** @type {Asked} */ one) => !known.has(one.id));
-    const members = /** @type {Asked[]} */ (said.members).map(described);
+    const members = /** @type {Asked[]} */ (said.members).map((one) => described(one, downSince(one.id, said.self, said.events)));
     members.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
     const events = /** @type {Happening[]} */ (said.events).map(({ unix_ms, kind, text }) => ({ unix_ms, kind, text: named(text) }));
-    latest = { self: said.self, members, events, backups: said.backups, backup: said.backup, state: judge(said.self, members, said.backup) };
+    const { self, backups, backup } = said;
+    const state = judge(self, members, backup);
+    latest = { id: said.cluster, self, now: said.unix_ms, authEnabled: said.auth_enabled, members, events, backups, backup, state };
+    others = members.filter(({ id }) => id !== self);
+    if (!state.hasQuorum) quorum.abort();
+    else if (quorum.signal.aborted) quorum = new AbortController();
   } catch (error) {
-    const urls = [...known.values()].flatMap((member) => member.urls);
-    latest = { lost: error instanceof Error ? error.message : String(error), urls };
+    latest = { lost: error instanceof Error ? error.message : String(error), others };
   }
   news.dispatchEvent(new Event('view'));
 }
@@ -109,78 +132,21 @@ async function learnNames() {
 
 /**
  * @param {Asked} asked
+ * @param {number | null} since
  * @returns {Member}
  */
-function described({ id, facts, error }) {
+function described({ id, facts, error }, since) {
   const names = known.get(id);
-  return { id, facts, error, name: names?.name || id, learner: facts?.learner ?? names?.learner ?? false, urls: names?.urls ?? [] };
-}
-
-/** @type {Record<string, [Tone, string]>} */
-const VERDICTS = {
-  current: ['good', 'Backup is current'],
-  'drill-failed': ['warn', 'Drill failed'],
-  damaged: ['warn', 'Backup damaged'],
-  late: ['bad', 'Backup late'],
-  incomplete: ['bad', 'Backup incomplete'],
-  empty: ['bad', 'No backup'],
-  foreign: ['bad', 'No backup'],
-};
-
-/**
- * How the answer about the backup is shown. A verdict that is not known here is bad.
- * @param {Answer} answer
- * @returns {{ tone: Tone, word: string, title: string }}
- */
-export function backupState({ verdict, headline }) {
-  const [tone, word] = VERDICTS[verdict] ?? ['bad', 'Backup unknown'];
-  return { tone, word, title: sentence(headline) };
+  return { id, facts, error, name: names?.name || id, learner: facts?.learner ?? names?.learner ?? false, urls: names?.urls ?? [], downSince: since };
 }
 
 /**
- * Derives the state of the cluster.
+ * When the member `self` lost its connections to another one; null if it has not recorded that, for example because it started later.
+ * @param {string} id
  * @param {string} self
- * @param {Member[]} members
- * @param {Answer | null} [backup]
- * @returns {State}
+ * @param {Report[]} events the oldest first
  */
-export function judge(self, members, backup) {
-  const voters = members.filter((member) => !member.learner);
-  const down = voters.filter((member) => member.error !== null);
-  const needed = Math.floor(voters.length / 2) + 1;
-  const spare = voters.length - down.length - needed;
-  const leader = members.find((member) => member.id === self)?.facts?.leader ?? '';
-  const leading = members.find((member) => member.id === leader);
-  const alarms = members.flatMap((member) => member.facts?.alarms ?? []);
-  const has = (/** @type {string} */ kind) => alarms.some((alarm) => alarm.kind === kind);
-  const names = down.map((member) => member.name).join(', ');
-  const gone = `${names} ${down.length === 1 ? 'does' : 'do'} not answer.`;
-  /** @type {(tone: Tone, word: string, title: string, detail: string) => State} */
-  const state = (tone, word, title, detail) => ({ tone, word, title, detail, spare, needed, leader });
-
-  if (spare < 0) {
-    return state('bad', 'No quorum', 'Nothing can be written', `${gone} ${needed} of ${voters.length} voting members must answer.`);
-  }
-  if (has('CORRUPT')) {
-    return state('bad', 'Corrupt', 'A member holds other data than the rest', 'Requests are refused until it is replaced. See Checks.');
-  }
-  if (leading?.error) {
-    return state('bad', 'Leader lost', `${leading.name} led and does not answer`, 'The others elect a new leader. Writes wait until then.');
-  }
-  if (leader === '') {
-    return state('bad', 'No leader', 'No member leads', `${down.length > 0 ? `${gone} ` : ''}An election is under way. Writes wait until it is over.`);
-  }
-  if (has('NOSPACE')) {
-    return state('bad', 'Read-only', 'The database is full', 'Only reads and deletes work. mainstay compact frees space and ends the alarm.');
-  }
-  const kept = backup ? backupState(backup) : null;
-  if (kept?.tone === 'bad' || (kept?.tone === 'warn' && down.length === 0)) {
-    return state(kept.tone, kept.word, kept.title, `${down.length > 0 ? `${gone} ` : ''}The cluster itself works.`);
-  }
-  const may = spare === 0 ? 'No further member may fail' : `${counted(spare, 'more member')} may fail`;
-  if (down.length > 0) return state('warn', 'Degraded', may, `${gone} Everything works.`);
-  if (voters.length === 1) {
-    return state('warn', 'One member', 'It must not fail', 'A cluster of one stops when its member does. Three members survive the loss of one.');
-  }
-  return state('good', 'Healthy', `${counted(spare, 'member')} may fail`, `All ${voters.length} voting members answer; ${needed} must.`);
+export function downSince(id, self, events) {
+  const last = events.findLast(({ member, kind, seen_by }) => member === id && ['down', 'back'].includes(kind) && seen_by.includes(self));
+  return last?.kind === 'down' ? last.unix_ms : null;
 }

@@ -6,6 +6,7 @@ import { differences, diff } from './diff.js';
 import { empty, fact, h, put, show, trouble } from './dom.js';
 import { below, common, count, get, level } from './ranges.js';
 import { readable } from './rights.js';
+import { search } from './search.js';
 import { counted, keyLabel, keyText, number, plain, size, spanText } from './text.js';
 import { about, comparable, isSecret, valueView } from './value.js';
 
@@ -73,41 +74,64 @@ async function build(signal) {
   const detail = h('section', { class: 'detail', 'aria-label': 'Key' });
   const tree = h('div', { class: 'tree' });
   const typed = h('input', { id: 'find-key', type: 'search', placeholder: '/registry/pods/', autocapitalize: 'none', spellcheck: 'false', autocomplete: 'off' });
+  let finding = new AbortController();
   const find = h('form', {
     class: 'find', role: 'search',
     submit: async (/** @type {SubmitEvent} */ event) => {
       event.preventDefault();
+      finding.abort();
+      finding = new AbortController();
+      const { signal: own } = finding;
       const wanted = fromTyped(typed.value);
-      await plant(tree, wanted).catch((error) => show(tree, trouble(error)));
-      if (wanted !== '' && await get(wanted, { keysOnly: true }).catch(() => null)) window.location.hash = `#/keys/${toLink(wanted)}`;
+      await (wanted === '' ? plant(tree) : lookFor(tree, wanted, own)).catch((error) => { if (!own.aborted) show(tree, trouble(error)); });
+      if (wanted !== '' && await get(wanted, { keysOnly: true }, own).catch(() => null)) window.location.hash = `#/keys/${toLink(wanted)}`;
     },
-  }, h('label', { for: 'find-key' }, 'Key or prefix'), h('div', { class: 'row' }, typed, h('button', {}, 'Find')));
-  await plant(tree, '', signal);
+  }, h('label', { for: 'find-key' }, 'Key, prefix or part of a key'), h('div', { class: 'row' }, typed, h('button', {}, 'Find')));
+  await plant(tree, signal);
   const root = h('div', { class: 'split' }, h('section', { 'aria-label': 'Tree of keys' }, find, tree), detail);
   return { root, detail };
 }
 
 /**
- * Shows the keys below a prefix. If the user may not read all of them, shows the ranges that the user may read.
+ * Shows the keys that begin with a text. If there are none, shows those that contain it, which takes longer.
  * @param {HTMLElement} tree
- * @param {Bytes} prefix
+ * @param {Bytes} text
+ * @param {AbortSignal} signal
+ */
+async function lookFor(tree, text, signal) {
+  const list = await branch(text, below(text), signal).catch((error) => {
+    if (!error.isDenied) throw error;
+    return null;
+  });
+  signal.throwIfAborted();
+  const inside = () => search(tree, text, signal).catch((error) => {
+    if (!signal.aborted) show(tree, error.isDenied ? partlyDenied() : trouble(error));
+  });
+  if (!list) await inside();
+  else show(tree, h('p', { class: 'note' }, 'Keys that begin with ', keyText(text)), list, h('div', { class: 'row' }, h('button', { type: 'button', click: inside }, 'Search inside all keys')));
+}
+
+/** For a user who comes from a client certificate, whose name and permissions this page does not know. */
+const partlyDenied = () => empty('You may not read all of these keys', 'Type a key or a prefix that you may read.');
+
+/**
+ * Shows the top of the tree. If the user may not read all keys, shows the ranges that the user may read.
+ * @param {HTMLElement} tree
  * @param {AbortSignal} [signal]
  */
-async function plant(tree, prefix, signal) {
+async function plant(tree, signal) {
   try {
-    const list = await branch(prefix, below(prefix), signal);
-    show(tree, list ?? empty(prefix === '' ? 'There are no keys yet' : 'No key begins like this'));
+    show(tree, await branch('', below(''), signal) ?? empty('There are no keys yet'));
   } catch (error) {
     if (!(/** @type {any} */ (error).isDenied)) throw error;
     const user = session()?.user;
     if (!user) {
-      // The user comes from a client certificate, whose name this page does not know.
-      show(tree, empty('You may not read all of these keys', 'Type a key or a prefix that you may read.'));
+      show(tree, partlyDenied());
       return;
     }
     const spans = await readable(user);
     show(tree, h('p', { class: 'note' }, 'What you may read:'),
-      spans.length === 0 ? empty('You may read no keys', 'Your roles have no permission to.') : h('ul', {}, ...spans.map(root)));
+      spans.length === 0 ? empty('You may read no keys', 'None of your roles has a read permission.') : h('ul', {}, ...spans.map(root)));
   }
 }
 
@@ -200,7 +224,7 @@ async function openKey(detail, key, signal) {
   const title = h('h2', { class: 'key-title', tabindex: -1 }, keyText(key));
   const pair = await get(key, { keysOnly: true }, signal);
   if (!pair) {
-    show(detail, back, title, empty('This key does not exist', 'It was deleted, has expired, or never was.'));
+    show(detail, back, title, empty('This key does not exist', 'It was deleted, has expired, or never existed.'));
     return;
   }
   const value = h('section', { 'aria-label': 'Value' });
@@ -220,7 +244,7 @@ async function openKey(detail, key, signal) {
     await open();
     return;
   }
-  show(value, h('div', { class: 'secret' }, h('p', {}, 'The name of this key says that it holds a secret. Its value was not loaded.'),
+  show(value, h('div', { class: 'secret' }, h('p', {}, 'The name of this key suggests a secret. Its value was not loaded.'),
     h('button', { type: 'button', click: () => open().catch((error) => show(value, trouble(error))) }, 'Show the value')));
 }
 
@@ -228,7 +252,7 @@ async function openKey(detail, key, signal) {
 function facts({ key, created, modified, version, lease }) {
   return h('dl', { class: 'facts' },
     fact('Changed at revision', number(modified)),
-    fact('Created at', number(created)),
+    fact('Created at revision', number(created)),
     fact('Written', counted(version, 'time')),
     lease !== 0n && fact('Lease', h('a', { href: `#/leases/${BigInt.asUintN(64, lease).toString(16)}` }, BigInt.asUintN(64, lease).toString(16))),
     fact('Live', h('a', { href: `#/watch/${toLink(key)}` }, 'Watch it')));
@@ -256,7 +280,7 @@ async function history(place, newest, signal) {
         before = await get(shown.key, { revision: shown.modified - 1, keysOnly: true }, signal);
       } catch (error) {
         if (signal.aborted) throw error;
-        why = /** @type {Error} */ (error).message.includes('compacted') ? 'What was before it has been compacted.' : /** @type {Error} */ (error).message;
+        why = /** @type {Error} */ (error).message.includes('compacted') ? 'Older versions have been compacted.' : /** @type {Error} */ (error).message;
       }
       put(list, versionRow(shown, before, shown === newest, why, signal));
       next = before;

@@ -9,7 +9,7 @@ import { counted, keyText, time } from './text.js';
 const PAGE = 50;
 /** Maximum number of keys that are listed for a lease. */
 const KEYS_MAX = 100;
-const HEAD = ['Lease', 'Ends in', 'Granted for', 'Keys'];
+const HEAD = ['Lease', 'Expires in', 'Granted for', 'Keys'];
 
 /** @param {string | number | bigint} id */
 const name = (id) => BigInt.asUintN(64, BigInt(id)).toString(16);
@@ -39,9 +39,9 @@ export async function leases(main, [wanted], signal) {
   await grow();
   // Another page has been opened in the meantime.
   if (signal.aborted) return;
-  show(main, heading('Leases', ids.length === 0 ? '' : `${counted(ids.length, 'lease')}. A key ends with its lease, unless its client renews it.`),
-    wanted !== undefined && place < 0 && empty('This lease has ended'),
-    ids.length === 0 ? empty('There are no leases', 'Programs take them for keys that must not outlive them, such as locks.') : cards('Leases', HEAD, rows), more);
+  show(main, heading('Leases', ids.length === 0 ? '' : `${counted(ids.length, 'lease')}. A lease expires unless its client renews it, and its keys are then deleted.`),
+    wanted !== undefined && place < 0 && empty('This lease has expired or was revoked'),
+    ids.length === 0 ? empty('There are no leases', 'Programs attach keys to a lease so that the keys are deleted when the program stops, for example for locks.') : cards('Leases', HEAD, rows), more);
 }
 
 /**
@@ -69,7 +69,7 @@ async function row(id, isWanted, signal) {
 }
 
 /** @param {number} seconds */
-const left = (seconds) => (seconds < 0 ? 'ended' : time(Math.max(seconds, 0.9)));
+const left = (seconds) => (seconds < 0 ? 'expired' : time(Math.max(seconds, 0.9)));
 
 /**
  * Counts down the remaining time. A renewal is only seen when the page is loaded again.
@@ -81,7 +81,7 @@ function countDown(place, seconds, signal) {
   const end = performance.now() + seconds * 1000;
   const timer = window.setInterval(() => {
     const rest = (end - performance.now()) / 1000;
-    place.textContent = rest <= 0 ? 'ended, or renewed' : left(rest);
+    place.textContent = rest <= 0 ? 'expired or renewed' : left(rest);
     if (rest <= 0) window.clearInterval(timer);
   }, 1000);
   signal.addEventListener('abort', () => window.clearInterval(timer));

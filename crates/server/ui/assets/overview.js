@@ -3,15 +3,24 @@
 import { data } from './api.js';
 import { answerLines } from './backups.js';
 import { chart } from './chart.js';
-import { backupState, news, view } from './cluster.js';
-import { cards, h, heading, part, put, repeat, show, trouble } from './dom.js';
+import { news, view } from './cluster.js';
+import { cards, h, part, put, repeat, show, trouble } from './dom.js';
 import { drawKeys, keysOf } from './encryption.js';
-import { counted, number, plain, size, time, when } from './text.js';
+import { backupState, LOST } from './state.js';
+import { counted, number, plain, prose, size, time, when } from './text.js';
 
 /** @typedef {import('./cluster.js').Member} Member */
-/** @typedef {import('./cluster.js').State} State */
-/** @typedef {{ state: State, members: { id: string, name: string, learner: boolean, down: boolean }[] }} Headline */
+/** @typedef {import('./cluster.js').Cluster} Cluster */
+/** @typedef {import('./dom.js').Child} Child */
+/** @typedef {{ name: string, url: string }} Address */
+/**
+ * @typedef {object} Headline
+ * @property {import('./state.js').Summary} state
+ * @property {{ name: string, role: string }[]} seats the voting members; empty if this member does not answer
+ * @property {Address[]} others members whose pages may know more
+ */
 
+const HEAD = ['Member', 'State', 'Behind', 'Database', 'Disk sync', 'Uptime', 'Version'];
 const HISTORY_PERIOD = 5000;
 /** A member that is behind by at most this many entries counts as up to date: they are still being sent. */
 const BEHIND_SOME = 100;
@@ -30,11 +39,13 @@ export async function overview(main, _path, signal) {
   const members = h('section', { 'aria-label': 'Members' });
   const backup = h('section', { class: 'sections', 'aria-label': 'Backup' });
   const encryption = h('section', { class: 'sections', 'aria-label': 'Encryption at rest' });
-  const charts = h('section', { class: 'charts', 'aria-label': 'The last half hour' });
+  const charts = h('div', { class: 'charts' });
   const events = h('section', { class: 'sections', 'aria-label': 'Recent events' });
-  show(main, headline, members, backup, encryption, charts, events);
+  const load = h('section', { class: 'sections', 'aria-label': 'History' }, h('h2', {}, 'History of this member'), charts);
+  const figures = h('div', { hidden: true }, members, backup, encryption, load, events);
+  show(main, headline, figures);
 
-  const drawHeadline = part(headline, (/** @type {Headline | { urls: string[] }} */ model) => ('urls' in model ? drawLost(model.urls) : drawState(model)));
+  const drawHeadline = part(headline, drawState);
   const drawMembers = part(members, drawTable);
   const drawBackup = part(backup, drawAnswer);
   const drawEvents = part(events, drawHappenings);
@@ -42,11 +53,15 @@ export async function overview(main, _path, signal) {
   const draw = () => {
     const now = view();
     if (!now) return;
+    // Old figures would look like current ones.
+    figures.hidden = 'lost' in now;
     if ('lost' in now) {
-      drawHeadline({ urls: now.urls });
+      drawHeadline({ state: LOST, seats: [], others: addresses(now.others) });
       return;
     }
-    drawHeadline({ state: now.state, members: now.members.map(({ id, name, learner, error }) => ({ id, name, learner, down: error !== null })) });
+    const { state, self } = now;
+    const seats = now.members.filter(({ learner }) => !learner).map(({ id, name, error }) => ({ name, role: error !== null ? 'down' : id === state.leader ? 'leader' : 'follower' }));
+    drawHeadline({ state, seats, others: state.hasQuorum ? [] : addresses(now.members.filter(({ id }) => id !== self)) });
     drawMembers(now);
     drawEvents(now.events.slice(-EVENTS_MAX).reverse());
     drawEncryption(keysOf(now.members));
@@ -62,7 +77,7 @@ export async function overview(main, _path, signal) {
       show(charts,
         chart('Writes', { step, values: series.writes }, rate),
         chart('Reads', { step, values: series.reads }, rate),
-        chart('Disk sync, 99 %', { step, values: series.sync_seconds }, time, 0.001),
+        chart('Disk sync, p99', { step, values: series.sync_seconds }, time, 0.001),
         chart('Database', { step, values: series.db_bytes }, size, 1 << 20));
     } catch (error) {
       if (!signal.aborted) show(charts, trouble(error));
@@ -73,33 +88,27 @@ export async function overview(main, _path, signal) {
 }
 
 /**
- * A link to the page of another member, or only text if it has no HTTP URL.
- * @param {string} url
+ * The members that have a client URL at which a browser can open the page.
+ * @param {Member[]} members
+ * @returns {Address[]}
  */
-function elsewhere(url) {
-  return /^https?:\/\/[^/]+$/.test(url) ? h('a', { href: `${url}/ui/`, rel: 'noreferrer' }, plain(url)) : plain(url);
-}
-
-/** @param {string[]} urls the known client URLs of all members */
-function drawLost(urls) {
-  return [
-    heading('This member does not answer', urls.length > 0 ? 'Others may:' : 'It is asked again each second.'),
-    urls.length > 0 && h('ul', { class: 'plain' }, ...urls.map((url) => h('li', {}, elsewhere(url)))),
-  ];
-}
+const addresses = (members) => members.flatMap(({ name, urls }) => urls.filter((url) => /^https?:\/\/[^/]+$/.test(url)).slice(0, 1).map((url) => ({ name, url })));
 
 /** @param {Headline} model */
-function drawState({ state, members }) {
-  const seats = members.filter((member) => !member.learner).map((member) => {
-    const role = member.down ? 'down' : member.id === state.leader ? 'leader' : 'follower';
-    return h('li', { class: `seat ${role}` }, h('span', { class: 'dot', 'aria-hidden': 'true' }), plain(member.name),
-      h('span', { class: 'sr' }, `, ${role}`));
-  });
+function drawState({ state, seats, others }) {
+  const seat = (/** @type {{ name: string, role: string }} */ { name, role }) =>
+    h('li', { class: `seat ${role}` }, h('span', { class: 'dot', 'aria-hidden': 'true' }), plain(name), h('span', { class: 'sr' }, `, ${role}`));
+  const links = [
+    seats.length > 0 && h('a', { href: '#/checks' }, 'See all findings in Checks'),
+    ...others.map(({ name, url }) => h('a', { href: `${url}/ui/`, rel: 'noreferrer' }, 'Open the page of ', plain(name))),
+  ];
   return [
     h('p', { class: `word ${state.tone}` }, state.word),
     h('h1', {}, plain(state.title)),
     h('p', { class: 'lead' }, plain(state.detail)),
-    h('ul', { class: 'seats', 'aria-label': 'Voting members' }, ...seats),
+    seats.length > 0 && h('ul', { class: 'seats', 'aria-label': 'Voting members' }, ...seats.map(seat)),
+    state.next.length > 0 && h('section', { class: `advice is-${state.tone}`, 'aria-label': 'What to do' },
+      h('h2', {}, 'What to do'), h('ul', {}, ...state.next.map((step) => h('li', {}, prose(step)))), h('p', { class: 'links' }, ...links)),
   ];
 }
 
@@ -120,11 +129,10 @@ function drawHappenings(events) {
   ];
 }
 
-/** @param {{ self: string, members: Member[], state: State }} model */
-function drawTable({ self, members, state }) {
-  const newest = Math.max(...members.map((member) => member.facts?.committed ?? 0));
-  const head = ['Member', 'State', 'Behind', 'Database', 'Disk sync', 'Running for', 'Version'];
-  const table = cards('Members', head, h('tbody', {}, ...members.map((member) => row(member, self, state.leader, newest, head))));
+/** @param {Cluster} cluster */
+function drawTable(cluster) {
+  const { self, members } = cluster;
+  const table = cards('Members', HEAD, h('tbody', {}, ...members.map((member) => row(member, cluster))));
   const facts = members.find((member) => member.id === self)?.facts;
   const sum = h('p', { class: 'note' });
   if (facts) put(sum, `${counted(facts.keys, 'key')}, revision ${number(facts.revision)}, term ${number(facts.term)}`);
@@ -133,34 +141,41 @@ function drawTable({ self, members, state }) {
 
 /**
  * @param {Member} member
- * @param {string} self
- * @param {string} leader
- * @param {number} newest
- * @param {string[]} head
+ * @param {Cluster} cluster
  */
-function row(member, self, leader, newest, head) {
-  const { facts } = member;
-  const role = member.error !== null ? 'Down' : member.id === leader ? 'Leader' : member.learner ? 'Learner' : 'Follower';
-  const name = h('span', {}, h('strong', {}, plain(member.name)), member.id === self && h('span', { class: 'tag' }, 'this one'));
-  /** @type {(import('./dom.js').Child)[]} */
-  let cells = ['', '', '', '', ''];
+function row(member, { self, members, state, now }) {
+  const { facts, error, downSince } = member;
+  const role = roleOf(member, state.leader);
+  /** @type {(cells: Child[]) => HTMLElement[]} */
+  const columns = (cells) => cells.map((cell, place) => h('td', { 'data-head': HEAD[place + 2] }, cell));
+  /** @type {(...text: Child[]) => HTMLElement[]} */
+  const remark = (...text) => [h('td', { class: 'muted wide', colspan: HEAD.length - 2 }, ...text)];
+  let cells;
   if (facts) {
-    const behind = Math.max(newest - facts.applied, 0);
-    cells = [
-      behind <= BEHIND_SOME ? 'no' : h('span', { class: 'warn' }, counted(behind, 'entry', 'entries')),
+    const behind = Math.max(...members.map((one) => one.facts?.committed ?? 0)) - facts.applied;
+    cells = columns([
+      behind > BEHIND_SOME ? h('span', { class: 'warn' }, counted(behind, 'entry', 'entries')) : state.hasQuorum ? 'no' : 'unknown',
       usage(facts.db_bytes, facts.quota_bytes),
-      facts.sync_seconds > 0 ? time(facts.sync_seconds) : 'idle',
+      facts.disk_stalled ? h('span', { class: 'bad' }, 'stalled') : facts.sync_seconds > 0 ? time(facts.sync_seconds) : 'idle',
       time(facts.up_seconds),
       facts.version,
-    ];
-  } else if (member.error !== null) {
-    cells[0] = h('span', { class: 'muted' }, plain(member.error));
-  } else {
-    cells[0] = h('span', { class: 'muted' }, 'answers; it is another server and tells no figures');
-  }
-  const state = h('span', { class: `role ${role.toLowerCase()}` }, role);
-  return h('tr', {}, h('th', { scope: 'row' }, name),
-    ...[state, ...cells].map((cell, place) => h('td', { 'data-head': head[place + 1], class: cell === '' ? 'none' : null }, cell)));
+    ]);
+  } else if (error === null) cells = remark('It answers, but reports no figures, as with etcd.');
+  else if (downSince === null) cells = remark(plain(error));
+  else cells = remark(`for ${time(Math.max((now - downSince) / 1000, 1))}, since `, when(downSince), ': ', plain(error));
+  return h('tr', {}, h('th', { scope: 'row' }, h('strong', {}, plain(member.name)), member.id === self && h('span', { class: 'tag' }, 'this one')),
+    h('td', { 'data-head': HEAD[1] }, h('span', { class: `role ${role.toLowerCase().replace(' ', '-')}` }, role)), ...cells);
+}
+
+/**
+ * @param {Member} member
+ * @param {string} leader
+ */
+function roleOf({ id, learner, facts, error }, leader) {
+  if (error !== null) return 'Down';
+  if (id === leader) return 'Leader';
+  if (learner) return 'Learner';
+  return facts?.leader === '' ? 'No leader' : 'Follower';
 }
 
 /**

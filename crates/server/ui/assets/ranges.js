@@ -2,6 +2,7 @@
 
 import { call, weight } from './api.js';
 import { endOf, fromBase64, toBase64, toLink } from './bytes.js';
+import { whileQuorum } from './cluster.js';
 
 /** @typedef {import('./bytes.js').Bytes} Bytes */
 /** @typedef {{ key: Bytes, value: Bytes, created: number, modified: number, version: number, lease: bigint }} Pair */
@@ -39,6 +40,39 @@ export function common(a, b) {
 /** @param {Span} span */
 export const asked = ({ from, end }) => ({ key: toBase64(from === '' ? '\0' : from), range_end: toBase64(end) });
 
+/** Fires `stale` after each read that no quorum has confirmed. */
+export const reads = new EventTarget();
+
+/**
+ * A linearizable read. Without a quorum it is a serializable one, which the member answers from its own copy.
+ * @param {object} request
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<any>}
+ */
+async function range(request, signal) {
+  const quorum = whileQuorum();
+  try {
+    return await call('kv/range', request, signal ? AbortSignal.any([signal, quorum]) : quorum);
+  } catch (error) {
+    if (signal?.aborted || !(quorum.aborted || /** @type {any} */ (error).isUnavailable)) throw error;
+  }
+  const reply = await call('kv/range', { ...request, serializable: true }, signal);
+  reads.dispatchEvent(new Event('stale'));
+  return reply;
+}
+
+/**
+ * The first keys of a span, without their values.
+ * @param {Span} span
+ * @param {number} limit
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<{ keys: Bytes[], more: boolean }>}
+ */
+export async function names(span, limit, signal) {
+  const reply = await range({ ...asked(span), limit, keys_only: true }, signal);
+  return { keys: (reply.kvs ?? []).map((/** @type {any} */ kv) => fromBase64(kv.key)), more: reply.more ?? false };
+}
+
 /**
  * Reads a key, at a revision or the newest one.
  * @param {Bytes} key
@@ -47,7 +81,7 @@ export const asked = ({ from, end }) => ({ key: toBase64(from === '' ? '\0' : fr
  * @returns {Promise<Pair | null>}
  */
 export async function get(key, { revision = 0, keysOnly = false } = {}, signal) {
-  const reply = await call('kv/range', { key: toBase64(key), revision, keys_only: keysOnly }, signal);
+  const reply = await range({ key: toBase64(key), revision, keys_only: keysOnly }, signal);
   return reply.kvs ? pairOf(reply.kvs[0]) : null;
 }
 
@@ -57,7 +91,7 @@ export async function get(key, { revision = 0, keysOnly = false } = {}, signal) 
  * @param {AbortSignal} [signal]
  */
 export async function count(span, signal) {
-  const reply = await call('kv/range', { ...asked(span), count_only: true }, signal);
+  const reply = await range({ ...asked(span), count_only: true }, signal);
   return Number(reply.count ?? 0);
 }
 
@@ -82,8 +116,7 @@ export async function level(prefix, { from, end }, signal) {
   /** @type {Bytes | null} */
   let next = from;
   while (next !== null && entries.length < LEVEL_MAX) {
-    const reply = await call('kv/range', { ...asked({ from: next, end }), limit: LEVEL_MAX, keys_only: true }, signal);
-    const keys = (reply.kvs ?? []).map((/** @type {any} */ kv) => fromBase64(kv.key));
+    const { keys, more } = await names({ from: next, end }, LEVEL_MAX, signal);
     for (const key of keys) {
       const cut = key.indexOf(SLASH, prefix.length + 1);
       const entry = cut < 0 ? { bytes: key, folder: false } : { bytes: key.slice(0, cut + 1), folder: true };
@@ -91,7 +124,7 @@ export async function level(prefix, { from, end }, signal) {
       if (!(entry.folder && last?.folder && last.bytes === entry.bytes)) entries.push(entry);
     }
     const last = entries[entries.length - 1];
-    if (!reply.more || !last) next = null;
+    if (!more || !last) next = null;
     else next = last.folder ? endOf(last.bytes) : `${last.bytes}\0`;
     // The last folder may extend beyond the span.
     if (next !== null && (next === '\0' || (end !== '\0' && next >= end))) next = null;

@@ -73,7 +73,7 @@ async function permitted(user, signal) {
   const all = weights.reduce((sum, { keys, bytes }) => ({ keys: sum.keys + keys, bytes: sum.bytes + bytes }), { keys: 0, bytes: 0 });
   return [
     heading('Space', 'Of the keys that you may read.'),
-    spans.length === 0 ? empty('You may read no keys', 'Your roles have no permission to.') : h('ul', { class: 'bars' }, ...spans.map((span, place) =>
+    spans.length === 0 ? empty('You may read no keys', 'None of your roles has a read permission.') : h('ul', { class: 'bars' }, ...spans.map((span, place) =>
       bar(spanText(span), weights[place], all, span.end === endOf(span.from) ? `#/space/${toLink(span.from)}` : null))),
   ];
 }
@@ -96,19 +96,20 @@ async function weighAll(spans, signal) {
  * @param {AbortSignal} signal
  */
 function inUse(signal) {
-  const place = h('section', { 'aria-label': 'In use now' });
-  const list = (/** @type {string} */ title, /** @type {[Node, string][]} */ rows) => h('div', {}, h('h2', {}, title),
+  const place = h('section', { class: 'sections', 'aria-label': 'Requests to this member' });
+  const list = (/** @type {string} */ title, /** @type {[Node, string][]} */ rows) => h('div', {}, h('h3', {}, title),
     rows.length === 0 ? h('p', { class: 'note' }, 'none in the last seconds') : h('ul', { class: 'pairs' }, ...rows.slice(0, BUSY_MAX).map(([name, what]) =>
       h('li', {}, name, h('span', { class: 'count' }, what)))));
   const rate = (/** @type {import('./api.js').Rate} */ { per_second: all, writes_per_second: writes }) =>
-    (writes === 0 ? `${number(all)}/s` : writes >= all ? `${number(all)}/s written` : `${number(all)}/s, ${number(writes)} written`);
+    (writes === 0 ? `${number(all)} requests/s` : writes >= all ? `${number(all)} writes/s` : `${number(all)} requests/s, ${number(writes)} writes/s`);
   const look = async () => {
     const { prefixes, clients, watchers } = await busy(signal);
     if (!prefixes || !clients) return;
     const slow = watchers.slowest ?? [];
-    show(place, h('div', { class: 'columns' },
-      list('Keys in use', prefixes.map((one) => [keyText(fromBase64(one.prefix)), rate(one)])),
-      list('Clients', clients.map((one) => [h('span', {}, plain(one.client)), rate(one)])),
+    const lead = 'Estimated from a sample of the last 5 seconds. Requests to other members are not counted.';
+    show(place, h('h2', {}, 'Requests to this member'), h('p', { class: 'lead' }, lead), h('div', { class: 'columns' },
+      list('Busiest prefixes', prefixes.map((one) => [keyText(fromBase64(one.prefix)), rate(one)])),
+      list('Busiest clients', clients.map((one) => [h('span', {}, plain(one.client)), rate(one)])),
       slow.length > 0 && list('Slow watchers', slow.map((one) => [
         h('span', {}, plain(one.client), ' of ', spanText({ from: fromBase64(one.key), end: fromBase64(one.range_end) })),
         `${counted(one.behind, 'revision')} behind`,

@@ -40,6 +40,16 @@ export function plain(text, lines = false) {
 }
 
 /**
+ * A message in which commands and flags stand in backticks.
+ * @param {string} text
+ */
+export function prose(text) {
+  const fragment = document.createDocumentFragment();
+  fragment.append(...text.split(/`([^`]+)`/).map((piece, place) => (place % 2 === 0 ? plain(piece) : h('code', { class: 'inline' }, plain(piece)))));
+  return fragment;
+}
+
+/**
  * Bytes as text. If they are not valid UTF-8, all but printable ASCII characters are escaped.
  * @param {Bytes} bytes
  */
@@ -108,6 +118,15 @@ const MOMENT = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short'
  * @param {number} millis since 1970
  */
 export const when = (millis) => h('time', { datetime: new Date(millis).toISOString() }, MOMENT.format(millis));
+
+/**
+ * The time of day in UTC.
+ * @param {number} millis since 1970
+ */
+export function clock(millis) {
+  const datetime = new Date(millis).toISOString();
+  return h('time', { datetime }, `${datetime.slice(11, 19)} UTC`);
+}
 
 /**
  * Begins a text with a capital, unless it begins with a command or a flag.

@@ -5,7 +5,7 @@ import { fromLink, fromTyped, toBase64 } from './bytes.js';
 import { view } from './cluster.js';
 import { cards, empty, h, heading, show, trouble } from './dom.js';
 import { asked, below, pairOf } from './ranges.js';
-import { counted, keyLabel, keyText, number, plain, readable } from './text.js';
+import { clock, counted, keyLabel, keyText, number, plain, readable } from './text.js';
 import { about, isSecret } from './value.js';
 
 /** Maximum number of changes that are shown. Older ones are removed. */
@@ -14,7 +14,7 @@ const KEPT_MAX = 500;
 const MISSED_MAX = 10_000;
 /** Maximum number of characters of a value. */
 const VALUE_MAX = 160;
-const HEAD = ['Revision', 'Change', 'Key', 'Value'];
+const HEAD = ['Received', 'Revision', 'Change', 'Key', 'Value'];
 
 /**
  * @param {HTMLElement} main
@@ -98,8 +98,8 @@ export function watch(main, [link], signal) {
       else start();
     },
   }, h('label', { for: 'watched' }, 'Key or prefix'), h('div', { class: 'row' }, typed, button),
-  h('label', { class: 'check', for: 'exact' }, exact, 'This key alone'));
-  show(main, heading('Watch', 'Changes to keys, as the member makes them.'), form, said, place, table);
+  h('label', { class: 'check', for: 'exact' }, exact, 'Only this key'));
+  show(main, heading('Watch', 'Changes to keys, as this member applies them.'), form, said, place, table);
   if (link !== undefined) start();
 }
 
@@ -118,8 +118,8 @@ async function row(event) {
   const deleted = event.type === 'DELETE';
   const change = deleted ? 'deleted' : pair.version === 1 ? 'created' : 'changed';
   const cells = [
-    number(pair.modified), h('span', { class: `change ${change}` }, change), keyText(pair.key),
-    deleted ? '' : isSecret(pair.key) ? h('span', { class: 'muted' }, 'hidden: its name says that it is a secret') : await summary(pair.value),
+    clock(Date.now()), number(pair.modified), h('span', { class: `change ${change}` }, change), keyText(pair.key),
+    deleted ? '' : isSecret(pair.key) ? h('span', { class: 'muted' }, 'hidden: its name suggests a secret') : await summary(pair.value),
   ];
   return h('tr', {}, ...cells.map((cell, place) => h('td', { 'data-head': HEAD[place], class: cell === '' ? 'none' : null }, cell)));
 }

@@ -15,6 +15,11 @@ use http::{
     },
 };
 
+/// The style sheet, for other pages that are to look the same.
+pub const STYLE: &str = include_str!("../assets/style.css");
+/// The icon, in SVG.
+pub const ICON: &str = include_str!("../assets/icon.svg");
+
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 const TABLE: &str = "text/tab-separated-values; charset=utf-8";
 
@@ -54,7 +59,9 @@ assets! {
     "overview.js" SCRIPT;
     "ranges.js" SCRIPT;
     "rights.js" SCRIPT;
+    "search.js" SCRIPT;
     "space.js" SCRIPT;
+    "state.js" SCRIPT;
     "text.js" SCRIPT;
     "value.js" SCRIPT;
     "watch.js" SCRIPT;

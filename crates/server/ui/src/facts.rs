@@ -40,6 +40,8 @@ pub struct Facts {
     pub quota_bytes: i64,
     /// 99th percentile of the duration of recent log syncs; 0 if there were none.
     pub sync_seconds: f64,
+    /// Whether a write to its log has been running for longer than an election timeout.
+    pub disk_stalled: bool,
     /// Seconds since it started.
     pub up_seconds: u64,
     /// The active alarms of the cluster.
@@ -83,6 +85,7 @@ impl Facts {
             db_bytes_in_use: m.mvcc_db_total_size_in_use_in_bytes.value(),
             quota_bytes: m.server_quota_backend_bytes.value().max(0),
             sync_seconds,
+            disk_stalled: summary.disk_stalled().is_some(),
             up_seconds: up.as_secs(),
             alarms: alarms.iter().map(alarm).collect(),
             backup: None,

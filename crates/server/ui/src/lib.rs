@@ -12,7 +12,7 @@
 //! - `/mainstay/events`: the recent events of all members ([`Site::mount_events`]), for `mainstay status`.
 //! - `/mainstay/space`: the number and size of the keys in a range ([`Site::space`]).
 //!
-//! `assets/cluster.js` derives the state of the cluster from the figures. The binary adds the findings of
+//! `assets/state.js` derives the state of the cluster from the figures. The binary adds the findings of
 //! `mainstay doctor`.
 
 mod assets;
@@ -25,6 +25,7 @@ mod history;
 mod site;
 mod sketch;
 
+pub use assets::{ICON, STYLE};
 pub use busy::{MethodTotals, Sample};
 pub use cluster::{Asked, Others, Seen};
 pub use events::Event;

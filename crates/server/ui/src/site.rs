@@ -4,7 +4,7 @@ use std::{
     io,
     rc::Rc,
     sync::Arc,
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
 use bytes::Bytes;
@@ -244,8 +244,13 @@ impl Inner {
                 // The page needs only the merged events, and requests this each second.
                 let mut members = seen.to_vec();
                 members.iter_mut().flat_map(|one| &mut one.facts).for_each(|facts| facts.events.clear());
+                // The clock of the browser may differ from the one that events have their times from.
+                let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
                 data(&json!({
                     "self": self.summary.member_id.to_string(),
+                    "cluster": self.summary.cluster_id.to_string(),
+                    "auth_enabled": self.summary.auth_enabled(),
+                    "unix_ms": now.as_millis() as u64,
                     "members": members,
                     "events": merge(&seen),
                     "backups": self.backups.page.is_some(),

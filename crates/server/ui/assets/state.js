@@ -1,0 +1,188 @@
+// Derives the state of the cluster from the figures of its members: what is the case, and what to do about it.
+
+import { counted, sentence } from './text.js';
+
+/** @typedef {import('./cluster.js').Answer} Answer */
+/** @typedef {import('./cluster.js').Member} Member */
+/** @typedef {'good' | 'warn' | 'bad'} Tone */
+/**
+ * @typedef {object} Summary
+ * @property {Tone} tone
+ * @property {string} word
+ * @property {string} title a fact of the present, never a prediction
+ * @property {string} detail
+ * @property {string[]} next what to do, with commands in backticks; not empty unless the tone is good
+ */
+/** @typedef {Summary & { leader: string, hasQuorum: boolean }} State `hasQuorum` is whether this member can serve writes and current reads */
+/** @typedef {{ voters: Member[], down: Member[], needed: number, spare: number }} Quorum `spare` is negative if too few voters answer */
+
+const RESTART = 'Read the log of each member that is down, and start it again.';
+const REPLACE = 'If its data directory is lost, start it with `--replace-lost-member`. If its machine is lost, run `mainstay member remove NAME` and join a new member.';
+const CHECK_NETWORK = 'If no leader is elected within a few seconds, check the network between the peer URLs of the members.';
+const ADD = 'For production, add members until there are three: `mainstay server --join ADDRESS --data-dir DIRECTORY` on other machines.';
+
+/** The state while the member that serves the page cannot be reached. @type {Summary} */
+export const LOST = {
+  tone: 'bad',
+  word: 'No answer',
+  title: 'This member does not answer',
+  detail: 'The state of the cluster is unknown. The page retries every second.',
+  next: ['Check that this member runs, and read its log.', '`mainstay status --endpoints ADDRESS` shows what another member sees.'],
+};
+
+/** @type {Record<string, [Tone, string]>} */
+const VERDICTS = {
+  current: ['good', 'Backup is current'],
+  'drill-failed': ['warn', 'Drill failed'],
+  damaged: ['warn', 'Backup damaged'],
+  late: ['bad', 'Backup late'],
+  incomplete: ['bad', 'Backup incomplete'],
+  empty: ['bad', 'No backup'],
+  foreign: ['bad', 'No backup'],
+};
+
+/**
+ * How the answer about the backup is shown. A verdict that is not known here is bad.
+ * @param {Answer} answer
+ * @returns {{ tone: Tone, word: string, title: string }}
+ */
+export function backupState({ verdict, headline }) {
+  const [tone, word] = VERDICTS[verdict] ?? ['bad', 'Backup unknown'];
+  return { tone, word, title: sentence(headline) };
+}
+
+/**
+ * The state of the cluster, as the member `self` sees it.
+ * @param {string} self
+ * @param {Member[]} members
+ * @param {Answer | null} [backup]
+ * @returns {State}
+ */
+export function judge(self, members, backup) {
+  const voters = members.filter((member) => !member.learner);
+  const down = voters.filter((member) => member.error !== null);
+  const needed = Math.floor(voters.length / 2) + 1;
+  const quorum = { voters, down, needed, spare: voters.length - down.length - needed };
+  const leader = members.find((member) => member.id === self)?.facts?.leader ?? '';
+  const lost = withoutQuorum(quorum, leader);
+  const degraded = impaired(quorum, members, leader);
+  const summary = lost ?? alarmed(members) ?? (backup && unsafe(backup, degraded)) ?? degraded ?? complete(quorum, members);
+  return { ...summary, leader, hasQuorum: lost === null };
+}
+
+const LIST = new Intl.ListFormat('en-GB');
+
+/**
+ * A sentence about some members, without its full stop.
+ * @param {Member[]} members
+ * @param {string} one the predicate for one member
+ * @param {string} many
+ */
+const about = (members, one, many) => `${LIST.format(members.map(({ name }) => name))} ${members.length === 1 ? one : many}`;
+
+/** @param {Member[]} members */
+const silent = (members) => about(members, 'does not answer', 'do not answer');
+
+/** @param {Quorum} quorum */
+const rule = ({ voters, needed }) => `A quorum is ${needed} of ${voters.length} voting members.`;
+
+/**
+ * @param {Quorum} quorum
+ * @param {string} leader
+ * @returns {Summary | null}
+ */
+function withoutQuorum(quorum, leader) {
+  const { down, spare } = quorum;
+  if (spare < 0) {
+    const next = [
+      'Start the members that are down, each with its own data directory. Nothing is lost then.',
+      'If they are running, this member is cut off from them, and they may work without it. Check the network between the peer URLs.',
+      'If they are lost for good, `mainstay recover plan` shows how to continue with the rest.',
+    ];
+    return { tone: 'bad', word: 'No quorum', title: 'Nothing can be written', detail: `${silent(down)}. ${rule(quorum)}`, next };
+  }
+  const next = down.length > 0 ? [CHECK_NETWORK, RESTART] : [CHECK_NETWORK];
+  const gone = down.find(({ id }) => id === leader);
+  if (gone) return { tone: 'bad', word: 'Leader lost', title: `The leader ${gone.name} does not answer`, detail: 'Writes wait until the others have elected a new leader.', next };
+  if (leader !== '') return null;
+  return { tone: 'bad', word: 'No leader', title: 'There is no leader', detail: `${down.length > 0 ? `${silent(down)}. ` : ''}Writes wait or fail until one is elected.`, next };
+}
+
+/**
+ * @param {Member[]} members
+ * @returns {Summary | null}
+ */
+function alarmed(members) {
+  const alarms = members.flatMap((member) => member.facts?.alarms ?? []).map(({ kind }) => kind);
+  if (alarms.includes('CORRUPT')) {
+    const next = ['`mainstay doctor` compares the members and names the one that differs.', 'Remove that member, and let it join with an empty data directory.'];
+    return { tone: 'bad', word: 'Corrupt', title: 'The members have different data', detail: 'Reads and writes are refused until the corrupt member is replaced.', next };
+  }
+  if (!alarms.includes('NOSPACE')) return null;
+  const next = [
+    '`mainstay compact` removes old revisions, frees their space and clears the alarm.',
+    'If that frees too little, delete keys or raise `--quota-backend-bytes`, and run it again.',
+  ];
+  return { tone: 'bad', word: 'Read-only', title: 'The database is full', detail: 'Only reads and deletes work.', next };
+}
+
+/**
+ * The state of the backup, if it is worse than that of the members.
+ * @param {Answer} backup
+ * @param {Summary | null} degraded
+ * @returns {Summary | null}
+ */
+function unsafe(backup, degraded) {
+  const kept = backupState(backup);
+  if (kept.tone === 'good' || (kept.tone === 'warn' && degraded)) return null;
+  const next = backup.next === '' ? '`mainstay backup verify --from LOCATION` reads the whole backup and reports what is wrong.' : `${sentence(backup.next)}.`;
+  return { ...kept, detail: degraded ? `${degraded.title}. ${degraded.detail}` : 'Reads and writes work.', next: [next, ...degraded?.next ?? []] };
+}
+
+/**
+ * The worst trouble of the members in a cluster that has a quorum.
+ * @param {Quorum} quorum
+ * @param {Member[]} members
+ * @param {string} leader
+ * @returns {Summary | null}
+ */
+function impaired(quorum, members, leader) {
+  const { voters, down, spare } = quorum;
+  /** @type {(title: string, detail: string, ...next: string[]) => Summary} */
+  const degraded = (title, detail, ...next) => ({ tone: 'warn', word: 'Degraded', title, detail, next });
+  if (down.length > 0) {
+    const margin = spare === 0 ? 'One more failure stops the cluster.' : `The cluster can lose ${counted(spare, 'more member')}.`;
+    return degraded(silent(down), `Reads and writes work. ${margin} ${rule(quorum)}`, RESTART, REPLACE);
+  }
+  const stalled = voters.filter(({ facts }) => facts?.disk_stalled);
+  if (stalled.length > 0) {
+    return degraded(about(stalled, 'has a stalled disk', 'have stalled disks'), 'Writes wait unless a quorum has disks that work.',
+      'Check the disk of the data directory, and what else uses it. `mainstay bench disk DIRECTORY` measures it.');
+  }
+  const apart = voters.filter(({ facts }) => facts && facts.leader !== leader);
+  if (apart.length > 0) {
+    return degraded(about(apart, 'does not follow the leader', 'do not follow the leader'), 'An election is in progress, or some members cannot reach each other.',
+      'If this lasts for more than a few seconds, check the network between the peer URLs of the members.');
+  }
+  const keyless = members.filter(({ facts }) => facts?.encryption?.key?.problem);
+  if (keyless.length === 0) return null;
+  return degraded(about(keyless, 'has a problem with its encryption key', 'have problems with their encryption keys'), 'Reads and writes work, but a restart may fail.',
+    'Do not restart the member before this is fixed. Its log has the reason, and `mainstay encryption status` shows the keys.');
+}
+
+/**
+ * The state of a cluster whose voters all work.
+ * @param {Quorum} quorum
+ * @param {Member[]} members
+ * @returns {Summary}
+ */
+function complete(quorum, members) {
+  const { voters, spare } = quorum;
+  const noun = voters.length < members.length ? 'voting member' : 'member';
+  const learners = members.filter((member) => member.learner && member.error !== null);
+  const also = learners.length > 0 ? ` ${about(learners, 'is a learner and does not answer', 'are learners and do not answer')}.` : '';
+  if (voters.length === 1) return { tone: 'warn', word: 'One member', title: `The only ${noun} is up`, detail: `The cluster has no redundancy: it stops if this member fails.${also}`, next: [ADD] };
+  if (spare === 0) return { tone: 'warn', word: 'Two members', title: `Both ${noun}s are up`, detail: `The cluster has no redundancy: it stops if either fails.${also}`, next: [ADD] };
+  const detail = `The cluster can lose ${counted(spare, 'member')} and keep working. ${rule(quorum)}${also}`;
+  return { tone: 'good', word: 'Healthy', title: `All ${voters.length} ${noun}s are up`, detail, next: [] };
+}
