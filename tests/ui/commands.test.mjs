@@ -76,7 +76,7 @@ test('fleet names each fault, and nothing else', async () => {
   const found = Object.fromEntries(JSON.parse(stdout).map(({ name, health, troubles }) => [name, [health, ...troubles.map(({ what }) => what)]]));
   assert.deepEqual(found, {
     well: ['green'],
-    '<b>at risk</b>': ['amber', 'm2 does not answer: the loss of one more member stops the cluster'],
+    '<b>at risk</b>': ['amber', 'member m2 does not answer: the loss of one more member stops the cluster'],
     full: ['red', 'the database is full: writes are refused'],
     stale: ['amber', 'the newest backup is too old'],
   });
@@ -90,14 +90,24 @@ test('fleet shows them on a page', async () => {
   try {
     const [url] = (await said(serving, '/discovery')).match(/http:\/\/\S+/);
     browser = await launch();
-    const page = await tab(browser, { width: 360 });
+    const page = await tab(browser, { width: 360, expected: /ERR_CONNECTION_REFUSED/ });
     await page.goto(url);
-    await page.getByRole('heading', { name: '1 red, 2 amber, 1 green' }).waitFor();
+    await page.getByRole('heading', { name: '3 of 4 clusters need attention' }).waitFor();
+    await page.getByText(/1 critical, 2 with warnings, 1 healthy\. Last checked at .* UTC/).waitFor();
     await page.getByRole('heading', { name: '<b>at risk</b>' }).waitFor();
     await isAccessible(page, 'the fleet');
-    assert.deepEqual(page.faults, []);
     const targets = await (await fetch(`${url}discovery`)).json();
     assert.equal(targets.length, 4);
+    const refresh = () => page.evaluate(() => document.dispatchEvent(new Event('visibilitychange')));
+    await page.locator('h1').evaluate((headline) => { headline.textContent = 'old'; });
+    await refresh();
+    await page.getByRole('heading', { name: 'need attention' }).waitFor();
+    assert.equal(await page.getByRole('alert').count(), 0);
+    await end(serving);
+    await refresh();
+    await page.getByRole('alert').getByText('the results below are old').waitFor();
+    assert.match(await page.title(), /^No answer/);
+    assert.deepEqual(page.faults, []);
   } finally {
     await browser?.close();
     await end(serving);

@@ -74,7 +74,7 @@ async function start(plans) {
   }));
 }
 
-/** A member whose certificate ends in a week. */
+/** A member whose certificate expires in a week. */
 async function certified() {
   const [cert, key] = ['cert.pem', 'key.pem'].map((name) => join(folder, name));
   await run('openssl', ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes', '-days', '7',
@@ -102,7 +102,7 @@ try {
     ['three', 3, []],
     ['three more', 3, []],
     ['the quota is full', 1, ['--quota-backend-bytes', String(1 << 20)], etcd('3.7')],
-    ['the certificate ends', 1, []],
+    ['the certificate expires', 1, []],
     ['the backup is old', 1, []],
     ['the release is unsafe', 1, [], await unsafe()],
   ];
@@ -112,7 +112,7 @@ try {
 
   const of = (name) => clusters.get(name);
   // Restarts the member with TLS for its clients.
-  const certificate = of('the certificate ends');
+  const certificate = of('the certificate expires');
   await certificate.kill(certificate.members[0]);
   certificate.flags = tls.flags;
   certificate.run(certificate.members[0]);
@@ -143,8 +143,8 @@ try {
   const file = {
     clusters: [...clusters].map(([name, cluster]) => ({
       name,
-      endpoints: name === 'the certificate ends' ? [tls.secure] : cluster.members.map(({ url }) => url),
-      ...(name === 'the certificate ends' ? { cacert: tls.cert } : {}),
+      endpoints: name === 'the certificate expires' ? [tls.secure] : cluster.members.map(({ url }) => url),
+      ...(name === 'the certificate expires' ? { cacert: tls.cert } : {}),
       ...(name === 'the backup is old' ? { backup: 'backups' } : {}),
     })),
   };
@@ -158,9 +158,9 @@ try {
   faults.sort(([a], [b]) => a.localeCompare(b));
   const expected = [
     ['a member lags', 'amber', new RegExp(`^member ${follower.name} is [5-9]\\d\\d\\d entries behind$`)],
-    ['one more loss', 'amber', /^m2 does not answer: the loss of one more member stops the cluster$/],
+    ['one more loss', 'amber', /^member m2 does not answer: the loss of one more member stops the cluster$/],
     ['the backup is old', 'amber', /^the newest backup is too old$/],
-    ['the certificate ends', 'amber', /^the certificate of m0 ends in [67] days$/],
+    ['the certificate expires', 'amber', /^the certificate of m0 expires in [67] days$/],
     ['the quota is full', 'red', /^the database is full: writes are refused$/],
     ['the release is unsafe', 'red', /^member m0 runs 3\.5\.2, which can corrupt data when it crashes$/],
   ];

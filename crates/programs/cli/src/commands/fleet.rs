@@ -8,6 +8,7 @@
 mod backups;
 pub(super) mod certificate;
 mod file;
+mod html;
 mod judge;
 mod look;
 mod page;

@@ -80,9 +80,9 @@ pub(super) fn report(cluster: &Cluster, look: &Look, now: SystemTime) -> Report 
         Err(why) => {
             troubles.push(Trouble::red(
                 format!("no member answers: {why}"),
-                "start its members, or check endpoints and certificates in the file",
+                "start its members, or check its endpoints and certificates in the file of clusters",
             ));
-            "unknown".to_owned()
+            "state unknown".to_owned()
         }
         Ok(seen) => {
             quorum(seen, &mut troubles);
@@ -118,11 +118,12 @@ fn quorum(seen: &[Seen], troubles: &mut Vec<Trouble>) {
     }
     let what = match quorum.spare() {
         0 => "the loss of one more member stops the cluster".to_owned(),
-        spare => format!("only {} may fail", count(spare as i64, "more member")),
+        spare => format!("the cluster can lose {}", count(spare as i64, "more member")),
     };
+    let (noun, verb) = if down.len() == 1 { ("member", "does") } else { ("members", "do") };
     troubles.push(Trouble::amber(
-        format!("{} does not answer: {what}", down.join(", ")),
-        "read its log and start it again; if its machine is lost, `mainstay member remove NAME`, and join a new one",
+        format!("{noun} {} {verb} not answer: {what}", down.join(", ")),
+        "read its log and start it again. If its machine is lost, run `mainstay member remove NAME` and join a new member",
     ));
 }
 
@@ -149,14 +150,14 @@ fn members(seen: &[Seen], troubles: &mut Vec<Trouble>) {
 fn space(seen: &[Seen], alarms: &[pb::AlarmMember], troubles: &mut Vec<Trouble>) {
     if alarms.iter().any(|alarm| alarm.alarm() == pb::AlarmType::Corrupt) {
         troubles.push(Trouble::red(
-            "a member holds other data than the rest",
-            "mainstay doctor, with its endpoints",
+            "the members have different data",
+            "run `mainstay doctor` with the endpoints of this cluster",
         ));
     }
     if alarms.iter().any(|alarm| alarm.alarm() == pb::AlarmType::Nospace) {
         troubles.push(Trouble::red(
             "the database is full: writes are refused",
-            "mainstay compact, with its endpoints",
+            "run `mainstay compact` with the endpoints of this cluster",
         ));
         return;
     }
@@ -164,8 +165,13 @@ fn space(seen: &[Seen], alarms: &[pb::AlarmMember], troubles: &mut Vec<Trouble>)
         let quota = status.db_size_quota;
         if quota > 0 && status.db_size > quota / 10 * 8 {
             troubles.push(Trouble::amber(
-                format!("the database of {} has {} of {}", one.label(), size(status.db_size), size(quota)),
-                "mainstay compact, or a larger --quota-backend-bytes",
+                format!(
+                    "the database of {} uses {} of its quota of {}",
+                    one.label(),
+                    size(status.db_size),
+                    size(quota)
+                ),
+                "run `mainstay compact`, or raise `--quota-backend-bytes`",
             ));
             return;
         }
@@ -175,12 +181,13 @@ fn space(seen: &[Seen], alarms: &[pb::AlarmMember], troubles: &mut Vec<Trouble>)
 fn certificates(all: &[(String, i64)], now: i64, troubles: &mut Vec<Trouble>) {
     for (member, end) in all {
         let days = (end - now).div_euclid(DAY);
-        let next = "a new certificate in its --cert-file; it is read without a restart";
+        let next = "renew the certificate in its `--cert-file`; the member reads it without a restart";
         if days < 0 {
-            troubles
-                .push(Trouble::red(format!("the certificate of {member} has ended"), next).since(*end, now));
+            troubles.push(
+                Trouble::red(format!("the certificate of {member} has expired"), next).since(*end, now),
+            );
         } else if days < CERTIFICATE_DAYS {
-            let what = format!("the certificate of {member} ends in {}", count(days, "day"));
+            let what = format!("the certificate of {member} expires in {}", count(days, "day"));
             troubles.push(Trouble::amber(what, next));
         }
     }
@@ -219,11 +226,11 @@ fn snapshots(
     now: i64,
     troubles: &mut Vec<Trouble>,
 ) {
-    const NEXT: &str = "check `backup` in the file, and the program that writes there; \
+    const NEXT: &str = "check `backup` in the file of clusters, and the program that writes there; \
                         `mainstay backup --help` shows how to keep a backup of every change";
     match newest {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            troubles.push(Trouble::amber(format!("its backups cannot be looked at: {error}"), NEXT));
+            troubles.push(Trouble::amber(format!("its backups cannot be read: {error}"), NEXT));
         }
         Ok(None) | Err(_) => troubles.push(Trouble::red("there is no backup", NEXT)),
         Ok(Some(at)) => {
@@ -331,8 +338,8 @@ mod tests {
         );
         let full = pb::AlarmMember { member_id: 1, alarm: pb::AlarmType::Nospace.into() };
         only(judged(|look, _| look.alarms.push(full)), Red, "full");
-        only(judged(|look, _| look.certificates.push(("m1".into(), 107 * DAY))), Amber, "ends in 7 days");
-        only(judged(|look, _| look.certificates.push(("m1".into(), 99 * DAY))), Red, "has ended");
+        only(judged(|look, _| look.certificates.push(("m1".into(), 107 * DAY))), Amber, "expires in 7 days");
+        only(judged(|look, _| look.certificates.push(("m1".into(), 99 * DAY))), Red, "has expired");
         let old = UNIX_EPOCH + Duration::from_secs(99 * DAY as u64);
         only(judged(|look, _| look.backup = Some(Found::Snapshots(Ok(Some(old))))), Amber, "too old");
         only(judged(|look, _| look.backup = Some(Found::Snapshots(Ok(None)))), Red, "no backup");

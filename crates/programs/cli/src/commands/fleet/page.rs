@@ -16,7 +16,7 @@ use http::{
 use serde_json::{Value, json};
 use serve::{Answer, Config, Listen, Listener, Peer, RequestBody, Routes, Traffic};
 
-use super::{Report, file::Cluster, judge::Health, look_at};
+use super::{Report, file::Cluster, html, look_at};
 use crate::{
     fail::{Done, Failed},
     output,
@@ -25,10 +25,9 @@ use crate::{
 /// Time between two checks of all clusters.
 const INTERVAL: Duration = Duration::from_secs(15);
 const POLICY: HeaderValue = HeaderValue::from_static(
-    "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+    "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
 );
-const MISLED: &str =
-    "Here the page is called localhost or 127.0.0.1. A proxy before it must send such a Host.";
+const MISLED: &str = "Open this page as localhost or 127.0.0.1. A proxy in front of it must send one of these as the Host header.";
 const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = include_str!("page.js");
 
@@ -36,6 +35,8 @@ const SCRIPT: &str = include_str!("page.js");
 #[derive(Default)]
 struct Latest {
     reports: Vec<Report>,
+    /// When the check ended, in milliseconds since 1970.
+    checked: u64,
     /// By cluster and problem.
     since: BTreeMap<(String, String), Instant>,
 }
@@ -55,7 +56,7 @@ impl Latest {
                 }
             }
         }
-        *self = Latest { reports, since };
+        *self = Latest { reports, checked: backup::clock().0, since };
     }
 }
 
@@ -100,27 +101,30 @@ pub(super) async fn serve(address: &str, clusters: Vec<Cluster>) -> Done {
 }
 
 /// Renders the latest reports.
-type Write = fn(&[Report]) -> String;
+type Write = fn(&Latest) -> String;
 
 fn routes(latest: &Arc<Mutex<Latest>>) -> Routes {
     let mut routes = Routes::default()
         .page(&[Traffic::Http], "/style.css", |_, _| async {
-            answer("text/css; charset=utf-8", STYLE.to_owned())
+            answer("text/css; charset=utf-8", [ui::STYLE, STYLE].concat())
         })
+        .page(&[Traffic::Http], "/icon.svg", |_, _| async { answer("image/svg+xml", ui::ICON.to_owned()) })
         .page(&[Traffic::Http], "/page.js", |_, _| async {
             answer("text/javascript; charset=utf-8", SCRIPT.to_owned())
         });
     let pages: [(&str, &'static str, Write); 3] = [
-        ("/", "text/html; charset=utf-8", html),
-        ("/fleet.json", "application/json", |reports| {
-            reports.iter().map(Report::json).collect::<Value>().to_string()
+        ("/", "text/html; charset=utf-8", |latest| {
+            html::page(&latest.reports, backup::Time(latest.checked), INTERVAL)
         }),
-        ("/discovery", "application/json", |reports| discovery(reports).to_string()),
+        ("/fleet.json", "application/json", |latest| {
+            latest.reports.iter().map(Report::json).collect::<Value>().to_string()
+        }),
+        ("/discovery", "application/json", |latest| discovery(&latest.reports).to_string()),
     ];
     for (path, kind, write) in pages {
         let latest = Arc::clone(latest);
         routes = routes.page(&[Traffic::Http], path, move |peer, request| {
-            let text = write(&latest.lock().unwrap_or_else(PoisonError::into_inner).reports);
+            let text = write(&latest.lock().unwrap_or_else(PoisonError::into_inner));
             let misled = is_misled(&peer, &request);
             async move {
                 if misled {
@@ -176,62 +180,6 @@ pub(super) fn discovery(reports: &[Report]) -> Value {
         .collect()
 }
 
-fn escaped(text: &str) -> String {
-    text.chars().fold(String::with_capacity(text.len()), |mut out, c| {
-        match c {
-            '&' => out.push_str("&amp;"),
-            '<' => out.push_str("&lt;"),
-            '>' => out.push_str("&gt;"),
-            '"' => out.push_str("&quot;"),
-            '\'' => out.push_str("&#39;"),
-            // These are invisible, or change the direction of the text around them.
-            c if c.is_control()
-                || matches!(c, '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}') =>
-            {
-                out.extend(c.escape_unicode());
-            }
-            c => out.push(c),
-        }
-        out
-    })
-}
-
-fn html(reports: &[Report]) -> String {
-    let mut sorted: Vec<&Report> = reports.iter().collect();
-    sorted.sort_by_key(|report| std::cmp::Reverse(report.health()));
-    let count = |health| reports.iter().filter(|report| report.health() == health).count();
-    let cluster = |report: &Report| {
-        let health = report.health().name();
-        let troubles: String = report
-            .troubles
-            .iter()
-            .map(|trouble| {
-                let since = trouble
-                    .since
-                    .as_ref()
-                    .map_or_else(String::new, |since| format!(" <span>{}</span>", escaped(since)));
-                format!("<dt>{}{since}</dt><dd>{}</dd>", escaped(&trouble.what), escaped(&trouble.next))
-            })
-            .collect();
-        let list = if troubles.is_empty() { String::new() } else { format!("<dl>{troubles}</dl>") };
-        format!(
-            "<li class=\"{health}\"><h2>{}</h2><p class=\"health\">{health}</p><p>{}</p>{list}</li>",
-            escaped(&report.name),
-            escaped(&report.state)
-        )
-    };
-    let all: String = sorted.into_iter().map(cluster).collect();
-    format!(
-        "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\">\
-         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
-         <title>{red} red, {amber} amber</title><link rel=\"stylesheet\" href=\"style.css\"><script src=\"page.js\" defer></script></head><body><main>\
-         <h1>{red} red, {amber} amber, {green} green</h1><ul>{all}</ul></main></body></html>",
-        red = count(Health::Red),
-        amber = count(Health::Amber),
-        green = count(Health::Green),
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use super::{super::Target, *};
@@ -239,14 +187,6 @@ mod tests {
     fn report(name: &str) -> Report {
         let targets = vec![Target { authority: "db1:2379".into(), secure: true }];
         Report { name: name.into(), state: "1 member".into(), troubles: vec![], targets, backup: None }
-    }
-
-    #[test]
-    fn names_are_escaped() {
-        let page = html(&[report("<script>alert(1)</script>\u{202e}")]);
-        assert!(
-            page.contains("&lt;script&gt;alert(1)&lt;/script&gt;\\u{202e}") && !page.contains("<script>")
-        );
     }
 
     #[test]
