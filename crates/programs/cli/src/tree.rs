@@ -49,7 +49,7 @@ pub(crate) static PROGRAM: Program<Run> = Program {
     root: &Command {
         name: "mainstay",
         short: "etcd, built again: the server and its tools",
-        long: "Mainstay is etcd, built again: the server and its tools.\n\nCalled etcd, etcdctl or etcdutl it is that, down to output and exit codes.",
+        long: "Mainstay is etcd, built again: the server and its tools.\n\nWhen its file is named etcd, etcdctl or etcdutl, it behaves like that program, including output and exit codes.",
         persistent: GLOBAL,
         plain: true,
         instead: INSTEAD,
@@ -123,9 +123,9 @@ const INSTEAD: &[(&str, &str)] = &[
     ("role", "mainstay etcdctl role"),
     ("run", "mainstay server"),
     ("set", "mainstay put KEY VALUE"),
-    ("snapshot", "mainstay backup now --to FOLDER, or mainstay etcdctl snapshot save FILE"),
+    ("snapshot", "mainstay backup now --to DIRECTORY, or mainstay etcdctl snapshot save FILE"),
     ("start", "mainstay server"),
-    ("unlock", "mainstay lock NAME gives it back when it ends"),
+    ("unlock", "mainstay lock NAME releases it when it exits"),
     ("user", "mainstay etcdctl user"),
 ];
 
@@ -134,7 +134,7 @@ const GLOBAL: &[Flag] = &[
         "endpoints",
         Kind::List,
         "127.0.0.1:2379",
-        "addresses of members, HOST:PORT or URLs, with commas between them",
+        "comma-separated addresses of members, as HOST:PORT or URLs",
     ),
     Flag::text("certs-dir", "directory with ca.crt, and the certificate of root, of --user, or the only one"),
     Flag::text("cacert", "file with the certificates of trusted authorities"),
@@ -143,7 +143,7 @@ const GLOBAL: &[Flag] = &[
     Flag::switch("insecure-skip-tls-verify", "accept any certificate; for tests only"),
     Flag::text("user", "NAME:PASSWORD to log in with"),
     Flag::text("password", "password, if it is not in --user"),
-    Flag::new("timeout", Kind::Duration, "5s", "time limit for a request"),
+    Flag::new("timeout", Kind::Duration, "5s", "timeout for a request"),
     Flag::text("output", "table, json, jsonl, yaml or name; readable text by default")
         .short('o')
         .values(Format::NAMES),

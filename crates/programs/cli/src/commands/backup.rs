@@ -202,7 +202,7 @@ fn accepting_loss(target: &Target) -> Done<(Archive, Pruning, Option<String>)> {
     let Inspection { coverage, archive } = answer::read_all(target)?;
     let archive = archive.filter(|_| ![Verdict::Empty, Verdict::Incomplete].contains(&coverage.verdict));
     let archive = archive.ok_or_else(|| {
-        Failed::new(format!("nothing is given up while {}", coverage.summary().headline))
+        Failed::new(format!("no loss is accepted while {}", coverage.summary().headline))
             .next("take a full backup first")
     })?;
     let pruning = archive.accepting_loss()?;

@@ -98,7 +98,7 @@ fn issue(context: &Context, name: &str, subject: &Subject) -> Done<(Folder, Pair
     let (folder, ends) = (folder(context), end(context)?);
     let pair = folder.pair(name)?;
     if name == AUTHORITY {
-        return Err(Failed::misused("the authority has the name ca here").next("another name"));
+        return Err(Failed::misused("the name ca is reserved for the authority").next("another name"));
     }
     let authority = Authority::open(&folder)?;
     let key = authority::new_key()?;
@@ -133,7 +133,7 @@ pub(crate) async fn user(context: Context) -> Done {
     if !roles.is_empty() {
         add_user(&context, &name, &roles).await.map_err(|failed| {
             let what = format!(
-                "the certificate {} was made, and the user was not: {}",
+                "the certificate {} was created, but the user was not: {}",
                 pair.certificate.display(),
                 failed.what
             );
@@ -202,7 +202,7 @@ pub(crate) async fn renew(context: Context) -> Done {
         rows.push(row(&pair.certificate, &read_back(certificate.der())?));
     }
     if rows.is_empty() && context.format == output::Format::Plain {
-        return output::say(format!("none ends within {} days\n", context.flags.int("within")));
+        return output::say(format!("no certificate expires within {} days\n", context.flags.int("within")));
     }
     output::rows(context.format, HEADS, rows)
 }
@@ -212,7 +212,7 @@ const HEADS: &[&str] = &["FILE", "FOR", "NAME", "HOSTS", "ENDS"];
 fn row(path: &Path, facts: &Facts) -> Row {
     let days = (facts.ends - now()).div_euclid(DAY);
     let left = match days {
-        ..0 => "has ended".to_owned(),
+        ..0 => "has expired".to_owned(),
         days => format!("in {}", output::count(days, "day")),
     };
     let name = facts.names.common_name.clone().unwrap_or_default();

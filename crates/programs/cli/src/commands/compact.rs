@@ -43,7 +43,7 @@ pub(crate) async fn run(context: Context) -> Done {
     };
     let (seen, alarms) = look(&context).await?;
     let plan = format!(
-        "this removes what keys were before revision {revision}, then defragments {}, one after the other;\n\
+        "this removes the history before revision {revision}, then defragments {}, one after the other;\n\
          a member of etcd answers no requests meanwhile",
         output::count(seen.len() as i64, "member")
     );
@@ -65,7 +65,7 @@ pub(crate) async fn run(context: Context) -> Done {
     for alarm in alarms.iter().filter(|alarm| alarm.alarm() == AlarmType::Nospace) {
         let action = AlarmAction::Deactivate.into();
         client.alarm(pb::AlarmRequest { action, member_id: alarm.member_id, alarm: alarm.alarm }).await?;
-        output::tell("ended the alarm NOSPACE\n");
+        output::tell("cleared the alarm NOSPACE\n");
     }
     let row = Row::new(
         [("revision", json!(revision)), ("bytes_freed", json!(freed))],

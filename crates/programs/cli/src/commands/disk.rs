@@ -30,7 +30,7 @@ pub(crate) async fn run(context: Context) -> Done {
     let file = Scratch(Path::new(&folder).join(format!(".mainstay-bench-{}", std::process::id())));
     let failed = |error: std::io::Error| {
         Failed::new(format!("{} cannot be written: {error}", file.0.display()))
-            .next("a folder that can be written, on the disk to be measured")
+            .next("a writable directory, on the disk to be measured")
     };
     let mut log = OpenOptions::new().write(true).create_new(true).open(&file.0).map_err(failed)?;
     // The file is allocated first, like etcd's log, so that only data is synced.

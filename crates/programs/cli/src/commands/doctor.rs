@@ -76,7 +76,7 @@ async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>, Vec<
                 what: format!("there are no metrics: {reason}"),
                 at: vec![place],
                 why: "disks and networks were not checked there",
-                next: "--metrics with the URLs of --listen-metrics-urls".into(),
+                next: "give `--metrics` the URLs of `--listen-metrics-urls`".into(),
             }),
         }
     }
@@ -112,11 +112,12 @@ fn members(seen: &[Seen], found: &mut Vec<Finding>) {
             weight: Weight::Warn,
             what: format!("there are {even} voting members, an even number"),
             at: Vec::new(),
-            why: "one member less could lose as many",
+            why: "the cluster tolerates no more failures than it would with one member fewer",
             next: "add or remove a member".into(),
         }),
         _ => {}
     }
+    let quorum = Quorum::of(seen);
     for one in seen {
         let Err(reason) = &one.status else { continue };
         if one.endpoint.is_empty() {
@@ -130,23 +131,29 @@ fn members(seen: &[Seen], found: &mut Vec<Finding>) {
                 at: Vec::new(),
                 why,
                 next: format!(
-                    "start it with the command that `mainstay member add` printed, or: mainstay member remove {:x}",
+                    "start it with the command that `mainstay member add` printed, or run: mainstay member remove {:x}",
                     one.id
                 ),
             });
             continue;
         }
-        found.push(Finding {
-            weight: Weight::Fail,
-            what: format!("{} does not answer: {reason}", one.title()),
-            at: Vec::new(),
-            why: "the cluster can lose one member less",
-            next: format!(
-                "read its log and start it again. If its data directory is lost, start it with \
-                 --replace-lost-member; if the machine is lost, `mainstay member remove {:x}`, and join a new one",
+        let why = match quorum.spare() {
+            _ if one.learner => "it is a learner, so the quorum does not depend on it",
+            _ if quorum.is_lost() => "a quorum needs more than half of the voting members",
+            0 => "one more failure stops the cluster",
+            _ => "the cluster tolerates fewer failures while it is down",
+        };
+        let mut next = "read its log and start it again".to_owned();
+        // Members can only be removed and replaced by a quorum.
+        if !quorum.is_lost() {
+            next.push_str(&format!(
+                ". If its data directory is lost, start it with `--replace-lost-member`. If its machine is lost, run \
+                 `mainstay member remove {:x}` and join a new member",
                 one.id
-            ),
-        });
+            ));
+        }
+        let what = format!("{} does not answer: {reason}", one.title());
+        found.push(Finding { weight: Weight::Fail, what, at: Vec::new(), why, next });
     }
     let is_local = |one: &&Seen| {
         let host = one.endpoint.split("://").last().unwrap_or_default();
@@ -159,8 +166,8 @@ fn members(seen: &[Seen], found: &mut Vec<Finding>) {
             weight: Weight::Warn,
             what: format!("the member advertises {} to clients", one.endpoint),
             at: vec![one.label()],
-            why: "other machines do not reach the member there",
-            next: "--advertise-client-urls with an address that clients reach".into(),
+            why: "other machines cannot reach the member at that address",
+            next: "set `--advertise-client-urls` to an address that clients can reach".into(),
         });
     }
 }
@@ -187,7 +194,7 @@ fn agreement(seen: &[Seen], found: &mut Vec<Finding>) {
             weight: Weight::Fail,
             what: "members do not agree on the leader".into(),
             at: Vec::new(),
-            why: "an election is going on, or some members cannot reach the others",
+            why: "an election is in progress, or some members cannot reach the others",
             next: "run `mainstay status` again; then check the connections between the peer URLs".into(),
         });
     }
@@ -213,7 +220,7 @@ fn agreement(seen: &[Seen], found: &mut Vec<Finding>) {
             what: format!("members run different versions: {}", versions.join(" and ")),
             at: Vec::new(),
             why: "a cluster should do so only during an upgrade",
-            next: "finish the upgrade, or go back".into(),
+            next: "finish the upgrade, or roll it back".into(),
         });
     }
 }
@@ -223,12 +230,13 @@ fn space(seen: &[Seen], alarms: &[pb::AlarmMember], found: &mut Vec<Finding>) {
         let (why, next) = match alarm.alarm() {
             pb::AlarmType::Nospace => (
                 "the database has reached its quota; writes are refused while the alarm lasts",
-                "mainstay compact; it removes old revisions, frees their space and ends the alarm".to_owned(),
+                "run `mainstay compact`; it removes old revisions, frees their space and clears the alarm"
+                    .to_owned(),
             ),
             _ => (
-                "this member holds other data than the rest; requests are refused while the alarm lasts",
+                "this member has different data than the others; requests are refused while the alarm lasts",
                 format!(
-                    "`mainstay member remove {:x}`, then let it join with an empty data directory",
+                    "run `mainstay member remove {:x}`, then let it join with an empty data directory",
                     alarm.member_id
                 ),
             ),
@@ -248,10 +256,10 @@ fn space(seen: &[Seen], alarms: &[pb::AlarmMember], found: &mut Vec<Finding>) {
         if quota > 0 && status.db_size > quota / 10 * 8 {
             found.push(Finding {
                 weight: Weight::Warn,
-                what: format!("the database has {} of {}", size(status.db_size), size(quota)),
+                what: format!("the database uses {} of its quota of {}", size(status.db_size), size(quota)),
                 at: vec![one.label()],
                 why: "when it reaches its quota, writes are refused",
-                next: "mainstay compact, or a larger --quota-backend-bytes".into(),
+                next: "run `mainstay compact`, or raise `--quota-backend-bytes`".into(),
             });
         }
         let unused = status.db_size - status.db_size_in_use;
@@ -261,7 +269,7 @@ fn space(seen: &[Seen], alarms: &[pb::AlarmMember], found: &mut Vec<Finding>) {
                 what: format!("{} of the database are free", size(unused)),
                 at: vec![one.label()],
                 why: "new keys use this space; the disk gets it back only by defragmentation",
-                next: "mainstay compact, if the disk needs it".into(),
+                next: "run `mainstay compact` if the disk needs the space".into(),
             });
         }
     }
@@ -310,7 +318,7 @@ async fn access(context: &Context, client: &Client, seen: &[Seen], found: &mut V
             what: "clients are served without TLS".into(),
             at: Vec::new(),
             why: "passwords and data can be read and changed on the network",
-            next: "--cert-file, --key-file and --trusted-ca-file with --client-cert-auth".into(),
+            next: "set `--certs-dir`, or `--cert-file`, `--key-file`, `--trusted-ca-file` and `--client-cert-auth`".into(),
         });
     }
     let asked = client.auth_status(pb::AuthStatusRequest {}).await;
@@ -322,7 +330,7 @@ async fn access(context: &Context, client: &Client, seen: &[Seen], found: &mut V
             at: Vec::new(),
             why: "every machine that reaches a member may read and write everything",
             next:
-                "--client-cert-auth; or `mainstay etcdctl user add root`, then `mainstay etcdctl auth enable`"
+                "set `--client-cert-auth`; or run `mainstay etcdctl user add root`, then `mainstay etcdctl auth enable`"
                     .into(),
         });
     }
@@ -374,8 +382,13 @@ mod tests {
         agreement(&ill, &mut found);
         space(&ill, &[pb::AlarmMember { member_id: 1, alarm: pb::AlarmType::Corrupt.into() }], &mut found);
         let whats: Vec<_> = found.iter().map(|finding| finding.what.as_str()).collect();
-        for part in ["even number", "agree on the leader", "entries behind", "alarm CORRUPT", "90 B of 100 B"]
-        {
+        for part in [
+            "even number",
+            "agree on the leader",
+            "entries behind",
+            "alarm CORRUPT",
+            "90 B of its quota of 100 B",
+        ] {
             assert!(whats.iter().any(|what| what.contains(part)), "{part} is not in {whats:?}");
         }
     }
@@ -394,7 +407,23 @@ mod tests {
         from_metrics("a", &page(2000), &mut found);
         from_metrics("b", &page(2000), &mut found);
         let titles: Vec<_> = merged(found).iter().map(Finding::title).collect();
-        assert_eq!(titles, ["one in a hundred syncs of the log takes 32 ms or more (a, b)"]);
+        assert_eq!(titles, ["the p99 latency of log syncs is 32 ms or more (a, b)"]);
+    }
+
+    #[test]
+    fn the_advice_for_a_member_that_is_down_depends_on_the_quorum() {
+        let advice = |voters: u64, down: u64| {
+            let mut all: Vec<Seen> = (1..=voters)
+                .map(|id| seen(id, pb::StatusResponse { leader: 1, ..Default::default() }))
+                .collect();
+            all.iter_mut().rev().take(down as usize).for_each(|one| one.status = Err("gone".into()));
+            let mut found = Vec::new();
+            members(&all, &mut found);
+            (found[0].why, found[0].next.contains("member remove"))
+        };
+        assert_eq!(advice(5, 1), ("the cluster tolerates fewer failures while it is down", true));
+        assert_eq!(advice(3, 1), ("one more failure stops the cluster", true));
+        assert_eq!(advice(3, 2), ("a quorum needs more than half of the voting members", false));
     }
 
     #[test]

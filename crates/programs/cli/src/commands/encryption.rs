@@ -87,7 +87,7 @@ fn convert(context: &Context, encrypt: bool) -> Done {
     for left in leftovers(&path_of(name), wal_dir.as_deref()).iter().filter(|_| encrypt) {
         let left = shown(left.as_os_str().as_encoded_bytes());
         output::tell(&format!(
-            "Warning: {left} was not converted, and may have data in clear: remove it if you can\n"
+            "Warning: {left} was not converted, and may have data in plaintext: remove it if you can\n"
         ));
     }
     let changed = !matches!(conversion, Conversion::Unchanged);

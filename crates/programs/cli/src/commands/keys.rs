@@ -108,9 +108,11 @@ pub(crate) async fn put(context: Context) -> Done {
         Some(wanted) => put_if(&client, &key, put, wanted).await,
     };
     let revision = written.map_err(|failed| match failed.is_too_large() {
-        true => {
-            failed.about(format!("{} for {} are more than the members take", size(bytes as i64), shown(&key)))
-        }
+        true => failed.about(format!(
+            "{} for {} are more than the members accept",
+            size(bytes as i64),
+            shown(&key)
+        )),
         false => failed,
     })?;
     let row = Row::new([("revision", json!(revision))], vec![revision.to_string()]);

@@ -77,8 +77,11 @@ pub(crate) async fn revoke(context: Context) -> Done {
     let id = lease_id(context.arg(0))?;
     let client = context.connect().await?;
     let keys = client.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: true }).await?.keys;
-    let plan =
-        format!("this ends lease {} and deletes {}", lease_text(id), output::count(keys.len() as i64, "key"));
+    let plan = format!(
+        "this revokes lease {} and deletes {}",
+        lease_text(id),
+        output::count(keys.len() as i64, "key")
+    );
     output::confirm(context.flags.bool("yes"), &plan)?;
     client.lease_revoke(pb::LeaseRevokeRequest { id }).await?;
     let row =

@@ -158,7 +158,7 @@ pub(crate) async fn remove(context: Context) -> Done {
             .next("add another one first, with `mainstay member add NAME PEER_URL`; or stop the server to end the cluster"));
     }
     let plan = format!(
-        "this removes member {:x} ({}); {} will remain, and {} of them may fail",
+        "this removes member {:x} ({}); {} will remain, and the cluster can then lose {}",
         member.id,
         member.name,
         output::count(left as i64, "voting member"),

@@ -148,7 +148,9 @@ impl Quorum {
     pub(super) fn problem(&self) -> String {
         let Quorum { answering, voters, needed, .. } = self;
         if answering < needed {
-            format!("there is no quorum: {answering} of {voters} voting members answer, {needed} must")
+            format!(
+                "there is no quorum: {answering} of {voters} voting members answer, but {needed} are needed"
+            )
         } else {
             format!("there is no leader, although {answering} of {voters} voting members answer")
         }

@@ -6,7 +6,7 @@ use super::{BACKUPS, Run, YES, encryption};
 use crate::commands::backup;
 
 const WHERE: &str =
-    "where the backup is: a folder, s3://BUCKET/FOLDER, az://CONTAINER/FOLDER or gs://BUCKET/FOLDER";
+    "where the backup is: a directory, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX";
 const TO: Flag = Flag::text("to", WHERE).required();
 /// Commands that only read accept either name.
 const FROM: Flag = Flag::text("from", WHERE);
@@ -19,8 +19,8 @@ const KEEP: Flag = Flag::new(
     "keep",
     Kind::Text,
     "last=5,daily=7,weekly=4",
-    "full backups to keep; any moment since the oldest of the last ones can be restored. With points=2d only the moments of two \
-     days, and one in each hour before",
+    "full backups to keep; any point in time since the oldest of the last=N can be restored. With points=2d that holds for two \
+     days, and before that for one point in each hour",
 );
 
 const COMPRESS: Flag = Flag::switch("compress", "compress what is stored; full backups are then .db.gz");
@@ -38,11 +38,11 @@ pub(super) static BACKUP: Command<Run> = Command {
     group: BACKUPS,
     commands: &[&RUN, &NOW, &LIST, &SHOW, &GET, &VERIFY, &DRILL, &PRUNE, &NEW_KEY],
     instead: &[
-        ("create", "mainstay backup now --to FOLDER"),
-        ("ls", "mainstay backup list --to FOLDER"),
-        ("restore", "mainstay restore --from FOLDER --data-dir DIRECTORY"),
-        ("save", "mainstay backup now --to FOLDER"),
-        ("start", "mainstay backup run --to FOLDER"),
+        ("create", "mainstay backup now --to DIRECTORY"),
+        ("ls", "mainstay backup list --to DIRECTORY"),
+        ("restore", "mainstay restore --from DIRECTORY --data-dir DIRECTORY"),
+        ("save", "mainstay backup now --to DIRECTORY"),
+        ("start", "mainstay backup run --to DIRECTORY"),
     ],
     ..Command::NEW
 };
@@ -144,7 +144,7 @@ static DRILL: Command<Run> = Command {
         KEY_FILE,
         Flag::text(
             "scratch-dir",
-            "an empty or missing folder for the member; the system's temporary folder without it",
+            "an empty or missing directory for the member; by default in the temporary directory",
         ),
         Flag { help: "file with a key that encrypts the scratch member", ..encryption::KEY_FILE },
         encryption::KEY_COMMAND,
@@ -158,7 +158,7 @@ static DRILL: Command<Run> = Command {
 
 static PRUNE: Command<Run> = Command {
     name: "prune",
-    short: "Remove what --keep does not keep, as `run` does after each full backup",
+    short: "Remove backups beyond the retention of --keep, as `run` does after each full backup",
     flags: &[
         TO,
         INSTANCE_CREDENTIALS,

@@ -5,15 +5,15 @@ use cmdline::{Action, Command, Flag, Kind, Positional};
 use super::{Run, TOOLS};
 use crate::commands::cert;
 
-const DIR: Flag = Flag::new("dir", Kind::Text, "certs", "folder of the certificates and their keys");
-const DAYS: Flag = Flag::new("days", Kind::Int, "365", "days for which it lasts");
+const DIR: Flag = Flag::new("dir", Kind::Text, "certs", "directory of the certificates and their keys");
+const DAYS: Flag = Flag::new("days", Kind::Int, "365", "days until it expires");
 const OVERWRITE: Flag = Flag::switch("overwrite", "replace files that exist, with new keys");
 
 pub(super) static CERT: Command<Run> = Command {
     name: "cert",
     short: "Make, renew and show certificates for members and users",
-    long: "Make, renew and show certificates for members and users, of Mainstay and of etcd. The folder is the authority: who can \
-           read ca.key in it can make certificates for everybody.",
+    long: "Make, renew and show certificates for members and users, of Mainstay and of etcd. The directory holds the certificate \
+           authority (CA): anyone who can read its ca.key can sign certificates for any name.",
     example: "  mainstay cert init\n  mainstay cert member db1 db1.example 10.0.0.1\n  mainstay cert user ann --role reader\n  mainstay cert renew",
     group: TOOLS,
     commands: &[&INIT, &MEMBER, &USER, &RENEW, &SHOW],
@@ -30,11 +30,11 @@ pub(super) static CERT: Command<Run> = Command {
 
 static INIT: Command<Run> = Command {
     name: "init",
-    short: "Make an authority: ca.crt, which all must trust, and ca.key, which only you may read",
+    short: "Make a certificate authority: ca.crt for members and clients to trust, and the secret ca.key",
     flags: &[
         DIR,
         Flag::new("name", Kind::Text, "mainstay", "name of the authority"),
-        Flag::new("days", Kind::Int, "3650", "days for which it lasts"),
+        Flag::new("days", Kind::Int, "3650", "days until it expires"),
         OVERWRITE,
     ],
     positional: Positional::Never,
@@ -46,8 +46,8 @@ static MEMBER: Command<Run> = Command {
     name: "member",
     usage: "NAME [HOST...]",
     short: "Make the certificate of a member, for clients and for other members",
-    long: "Make the certificate of a member, for clients and for other members. Hosts are the names and addresses under which it is \
-           found; without any, its name is one. localhost, 127.0.0.1 and ::1 are added.",
+    long: "Make the certificate of a member, for clients and for other members. HOST is a host name or an IP address \
+           of the member; the default is NAME. localhost, 127.0.0.1 and ::1 are added.",
     flags: &[DIR, DAYS, OVERWRITE],
     positional: Positional::AtLeast(1),
     action: run!(cert::member),
@@ -57,15 +57,10 @@ static MEMBER: Command<Run> = Command {
 static USER: Command<Run> = Command {
     name: "user",
     usage: "NAME",
-    short: "Make the certificate of a user, and with --role the user",
-    long: "Make the certificate of a user: with authentication enabled its name is the user, without a password. With --role the \
+    short: "Make the certificate of a user; with --role, also add the user to the cluster",
+    long: "Make the certificate of a user: with authentication enabled, it logs in as NAME without a password. With --role the \
            user is added to the cluster at --endpoints, and gets these roles.",
-    flags: &[
-        DIR,
-        DAYS,
-        OVERWRITE,
-        Flag::new("role", Kind::List, "", "roles for the user, with commas between them"),
-    ],
+    flags: &[DIR, DAYS, OVERWRITE, Flag::new("role", Kind::List, "", "comma-separated roles for the user")],
     positional: Positional::Exactly(1),
     action: run!(cert::user),
     ..Command::NEW
@@ -74,13 +69,13 @@ static USER: Command<Run> = Command {
 static RENEW: Command<Run> = Command {
     name: "renew",
     usage: "[NAME...]",
-    short: "Renew certificates that end soon, or those named; keys and names stay",
-    long: "Renew certificates that end soon, or those named, `ca` for the authority. Keys and names stay, so members and clients \
+    short: "Renew certificates that expire soon, or those named; keys and names stay",
+    long: "Renew certificates that expire soon, or those named, `ca` for the authority. Keys and names stay, so members and clients \
            take the new files at the next connection, and trust the same authority.",
     flags: &[
         DIR,
         DAYS,
-        Flag::new("within", Kind::Int, "30", "days to their end from which certificates are renewed"),
+        Flag::new("within", Kind::Int, "30", "renew certificates that expire within this many days"),
     ],
     positional: Positional::Any,
     action: run!(cert::renew),
@@ -90,7 +85,7 @@ static RENEW: Command<Run> = Command {
 static SHOW: Command<Run> = Command {
     name: "show",
     usage: "[FILE...]",
-    short: "Show whom certificates are for and when they end",
+    short: "Show the names in certificates, and when they expire",
     flags: &[DIR],
     positional: Positional::Any,
     action: run!(cert::show),

@@ -114,7 +114,7 @@ pub(super) static COMPACT: Command<Run> = Command {
     name: "compact",
     short: "Remove old revisions of keys and free their space",
     long: "Remove old revisions of keys and free their space: compacts the history, defragments one member after the \
-           other, and ends the alarm that stops writes when a database is full.",
+           other, and clears the alarm that stops writes when a database is full.",
     group: CLUSTER,
     flags: &[Flag::int("keep", "number of revisions to keep, for watches and reads in the past"), YES],
     positional: Positional::Never,
@@ -122,10 +122,8 @@ pub(super) static COMPACT: Command<Run> = Command {
     ..Command::NEW
 };
 
-const METRICS: Flag = Flag::text(
-    "metrics",
-    "URLs of metrics pages, with commas between them; without it those of the endpoints",
-);
+const METRICS: Flag =
+    Flag::text("metrics", "comma-separated URLs of metrics pages; by default those of the endpoints");
 
 pub(super) static DOCTOR: Command<Run> = Command {
     name: "doctor",
@@ -204,7 +202,7 @@ const BENCH_FLAGS: &[Flag] = &[
         "prefix",
         Kind::Text,
         "mainstay-bench/",
-        "prefix of the keys of the run; they are deleted in the end",
+        "prefix of the keys of the run; they are deleted at the end",
     ),
 ];
 
@@ -215,11 +213,11 @@ static BENCH_TXN: Command<Run> =
     bench!("txn", Txn, "Updates as Kubernetes makes them: if unchanged put, else get");
 static BENCH_WATCH: Command<Run> =
     bench!("watch", Watch, "Time from a put to its event, with a watcher for each connection");
-static BENCH_LEASE: Command<Run> = bench!("lease", Lease, "New leases, revoked in the end");
+static BENCH_LEASE: Command<Run> = bench!("lease", Lease, "New leases, revoked at the end");
 
 static BENCH_DISK: Command<Run> = Command {
     name: "disk",
-    usage: "[FOLDER]",
+    usage: "[DIRECTORY]",
     short: "Measure how long a disk takes to sync small writes, and judge it",
     flags: &[
         Flag::new("requests", Kind::Int, "1000", "number of writes"),

@@ -13,7 +13,7 @@ pub(super) const KEY_TIMEOUT: Flag = FLAGS[3];
 
 const HTTP_ENDPOINTS: Flag = Flag::text(
     "http-endpoints",
-    "ask these addresses, with commas between them; for members with --listen-client-http-urls",
+    "ask these comma-separated addresses; for members with --listen-client-http-urls",
 );
 const CONVERT: &[Flag] = &[
     KEY_FILE,
@@ -38,10 +38,7 @@ static NEW_KEY: Command<Run> = Command {
     usage: "FILE",
     short: "Write a random key for --encryption-key-file",
     example: "  mainstay encryption new-key /etc/mainstay/key\n  mainstay encryption new-key /etc/mainstay/key --add",
-    flags: &[Flag::switch(
-        "add",
-        "put it before the keys that the file has; a member that runs changes to it",
-    )],
+    flags: &[Flag::switch("add", "add it in front of the keys in the file; a running member switches to it")],
     positional: Positional::Exactly(1),
     action: run!(encryption::new_key),
     ..Command::NEW

@@ -7,7 +7,7 @@ use crate::commands::{keys, leases, locks, transfer, txn, watch};
 
 const PREFIX: Flag = Flag::switch("prefix", "all keys with the prefix KEY; every key if it is empty");
 const REV: Flag = Flag::int("rev", "as of this revision; 0 for now");
-const TTL: Flag = Flag::new("ttl", Kind::Int, "60", "seconds until it is free if this client fails");
+const TTL: Flag = Flag::new("ttl", Kind::Int, "60", "seconds until it is released if this client fails");
 
 pub(super) static GET: Command<Run> = Command {
     name: "get",
@@ -18,7 +18,7 @@ pub(super) static GET: Command<Run> = Command {
     flags: &[
         PREFIX,
         REV,
-        Flag::int("limit", "largest number of keys; 0 for all"),
+        Flag::int("limit", "maximum number of keys; 0 for all"),
         Flag::switch("keys-only", "keys without values"),
         Flag::switch("count", "print the number of keys only"),
         Flag::switch("stale", "read from the member itself, which may be behind the others"),
@@ -73,7 +73,7 @@ pub(super) static WATCH: Command<Run> = Command {
     name: "watch",
     usage: "KEY [END]",
     short: "Print changes as they happen",
-    long: "Print changes as they happen. When a member fails the watch goes on at another one; no change is lost or repeated.",
+    long: "Print changes as they happen. When a member fails the watch resumes at another one; no change is lost or repeated.",
     group: KEYS,
     flags: &[
         PREFIX,
@@ -176,7 +176,7 @@ static KEEP_ALIVE: Command<Run> = Command {
 static REVOKE: Command<Run> = Command {
     name: "revoke",
     usage: "LEASE",
-    short: "End a lease and delete its keys",
+    short: "Revoke a lease and delete its keys",
     flags: &[YES],
     positional: Positional::Exactly(1),
     action: run!(leases::revoke),

@@ -5,13 +5,13 @@ use cmdline::{Action, Command, Flag, Positional};
 use super::{BACKUPS, Run, encryption};
 use crate::commands::recover;
 
-const WAL_DIR: Flag = Flag::text("wal-dir", "folder of the log, if it is not in the data directory");
+const WAL_DIR: Flag = Flag::text("wal-dir", "directory of the log, if it is not in the data directory");
 
 pub(super) static RECOVER: Command<Run> = Command {
     name: "recover",
     short: "Continue after the loss of most members, with what is left",
     long: "Continue after the loss of most members, with what is left. `plan` compares what the survivors hold, says which one \
-           has the most, and prints the commands for each machine; `apply` is one of them. Works with etcd, too.",
+           has the newest data, and prints the commands for each machine; `apply` is one of them. Works with etcd, too.",
     group: BACKUPS,
     commands: &[&PLAN, &APPLY],
     ..Command::NEW
@@ -40,8 +40,8 @@ static PLAN: Command<Run> = Command {
 static APPLY: Command<Run> = Command {
     name: "apply",
     usage: "DIRECTORY",
-    short: "Make a new cluster of the survivor in a data directory",
-    long: "Make a new cluster of the survivor in a data directory, of one member with all that it held. The old files stay beside \
+    short: "Turn the survivor in a data directory into a new cluster",
+    long: "Turn the survivor in a data directory into a new cluster of one member, with all of its data. The old files stay beside \
            it, as they were. `mainstay recover plan` prints this command with its flags.",
     flags: &[
         Flag::text("state", "what the directory held when the plan was made").required(),

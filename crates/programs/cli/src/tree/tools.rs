@@ -32,8 +32,8 @@ static POWERSHELL: Command<Run> = shell!("powershell", PowerShell);
 
 pub(super) static MAN: Command<Run> = Command {
     name: "man",
-    usage: "[FOLDER]",
-    short: "Write the man pages of all commands into a folder",
+    usage: "[DIRECTORY]",
+    short: "Write the man pages of all commands into a directory",
     group: TOOLS,
     positional: Positional::Between(0, 1),
     action: run!(man::run),
@@ -64,11 +64,11 @@ pub(super) static SERVER: Command<Run> =
     elsewhere!("server", SERVE, "[flags of etcd]", "Start a member; flags are those of etcd");
 pub(super) static DEMO: Command<Run> = Command {
     flags: &[
-        Flag::switch("stay", "one member: go on serving until interrupted"),
+        Flag::switch("stay", "one member: keep serving until interrupted"),
         Flag::new("nodes", Kind::Int, "1", "number of members, 1 to 7; several of them use TLS"),
-        Flag::int("load", "puts a second"),
+        Flag::int("load", "puts per second"),
         Flag::new("kill-leader-every", Kind::Duration, "0s", "kill the leader again and again; 0 for never"),
-        Flag::new("for", Kind::Duration, "0s", "stop after this time; 0 to go on until interrupted"),
+        Flag::new("for", Kind::Duration, "0s", "stop after this time; 0 to run until interrupted"),
     ],
     example: "  mainstay demo\n  mainstay demo --nodes 3 --load 500 --kill-leader-every 30s",
     positional: Positional::Never,

@@ -7,7 +7,7 @@ use crate::commands::backup::undo;
 
 pub(super) static UNDO: Command<Run> = Command {
     name: "undo",
-    short: "Make the keys below a prefix as they were at an earlier time, from a backup",
+    short: "Roll the keys below a prefix back to an earlier time, from a backup",
     long: "Compare the keys below a prefix with an earlier state in a backup, show what differs, ask, and write it into the \
            running cluster. A key that changes after it was shown is never overwritten: it is reported, and the exit code is 4.",
     example: "  mainstay undo --from /var/backups/etcd --prefix app/ --at \"10m ago\"\n  mainstay undo --from /var/backups/etcd --prefix app/ --revision 4711 --only deleted --dry-run",
@@ -34,7 +34,7 @@ pub(super) static UNDO: Command<Run> = Command {
         Flag::switch("other-cluster", "accept the backup of another cluster"),
         Flag::switch("dry-run", "list all differences, and write nothing"),
         Flag::switch("resume", "finish an interrupted undo of this prefix, as it was confirmed"),
-        Flag::switch("restart", "forget an interrupted undo of this prefix, and compare the keys anew"),
+        Flag::switch("restart", "forget an interrupted undo of this prefix, and compare the keys again"),
         Flag {
             help: "file with a key that encrypts the names of keys in the journal",
             ..encryption::KEY_FILE

@@ -141,14 +141,19 @@ pub(super) fn check_intact(context: &Context, coverage: &Coverage) -> Done {
         output::count(lost as i64, "range")
     );
     Err(match coverage.ranges.last() {
-        None => Failed::new(format!("nothing can be restored: there is no full backup that is intact at {to}"))
-            .next("check the location; if it is the right one, take a full backup at once"),
-        Some(_) if coverage.verdict == Verdict::Incomplete => {
-            Failed::new(format!("the newest changes cannot be restored: {counts}"))
-                .next("bring the missing files back, or take a full backup at once; a running writer does that by itself")
+        None => {
+            Failed::new(format!("nothing can be restored: there is no full backup that is intact at {to}"))
+                .next("check the location; if it is the right one, take a full backup at once")
         }
-        Some(_) => Failed::new(format!("not all of the backup can be restored: {counts}"))
-            .next(format!("bring the files back, or give them up: `mainstay backup prune --to {to} --accept-loss`")),
+        Some(_) if coverage.verdict == Verdict::Incomplete => Failed::new(format!(
+            "the newest changes cannot be restored: {counts}"
+        ))
+        .next(
+            "put the missing files back, or take a full backup at once; a running writer does that by itself",
+        ),
+        Some(_) => Failed::new(format!("not all of the backup can be restored: {counts}")).next(format!(
+            "put the files back, or accept the loss: `mainstay backup prune --to {to} --accept-loss`"
+        )),
     })
 }
 

@@ -69,7 +69,7 @@ impl Told {
         match event {
             Event::Waits => self.line("another process writes this backup; waiting until it ends"),
             Event::Begins { lineage, revision, anew: None } => {
-                self.line(&format!("continues after revision {revision}, in {lineage}"));
+                self.line(&format!("resumes after revision {revision}, in {lineage}"));
             }
             Event::Begins { lineage, anew: Some(reason), .. } => {
                 self.line(&format!("begins a new lineage, {lineage}: {reason}"));

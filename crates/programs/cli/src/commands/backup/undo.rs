@@ -53,7 +53,7 @@ pub(crate) async fn run(context: Context) -> Done {
         0 => Ok(()),
         skipped => {
             let mut failed = Failed::new(format!("{} not written", listing::keys(skipped))).next(format!(
-                "the same command with --revision {revision} in place of --at compares them anew"
+                "the same command with --revision {revision} instead of --at compares them again"
             ));
             failed.code = INCOMPLETE;
             Err(failed)
@@ -73,7 +73,7 @@ fn settings(context: &Context) -> Done<Undo> {
     if until == Until::Newest && !flags.bool("resume") {
         let from = super::quoted(super::location(context)?);
         let next = format!(
-            "--at \"10m ago\", or --revision N; `mainstay backup show --from {from}` tells what the backup has"
+            "--at \"10m ago\", or --revision N; `mainstay backup show --from {from}` shows what the backup has"
         );
         return Err(Failed::misused("the state to go back to is missing").next(next));
     }
@@ -109,7 +109,7 @@ async fn prepare(context: &Context, undo: &Undo) -> Done<(Client, Changes)> {
     // "10m ago" may be after the mistake by now, so the same command must not silently begin anew.
     if !is_dry && !flags.bool("resume") && undo.is_unfinished(&client).await? && !flags.bool("restart") {
         return Err(Failed::misused("an earlier undo of this prefix is unfinished")
-            .next("--resume finishes it as it was confirmed; --restart compares the keys anew"));
+            .next("--resume finishes it as it was confirmed; --restart compares the keys again"));
     }
     let told = Told::new();
     let report = |step| match step {

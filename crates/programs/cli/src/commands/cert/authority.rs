@@ -114,7 +114,7 @@ impl Authority {
         let pair = folder.pair(AUTHORITY)?;
         if !pair.certificate.exists() {
             return Err(Failed::new(format!("there is no authority in {folder}"))
-                .next("`mainstay cert init` makes one; --dir names another folder"));
+                .next("`mainstay cert init` creates one; --dir names another directory"));
         }
         // This also detects a key that belongs to another certificate.
         tls::identity(&pair.certificate, &pair.key).map_err(|error| Failed::new(error.to_string()))?;

@@ -74,7 +74,7 @@ impl Folder {
         match names.is_empty() {
             false => Ok(names),
             true => Err(Failed::new(format!("there are no certificates in {self}"))
-                .next("--dir names another folder; `mainstay cert init` begins one")),
+                .next("--dir names another directory; `mainstay cert init` creates one")),
         }
     }
 
@@ -118,7 +118,7 @@ impl Folder {
             && let Some(path) = [&pair.certificate, &pair.key].into_iter().find(|path| path.exists())
         {
             return Err(Failed::new(format!("{} exists, and was left as it is", path.display()))
-                .next("`mainstay cert renew` lets it last longer; --overwrite replaces it with a new key"));
+                .next("`mainstay cert renew` extends its validity; --overwrite replaces it with a new key"));
         }
         put(&pair.key, key, SECRET)?;
         put(&pair.certificate, certificate, PUBLIC)

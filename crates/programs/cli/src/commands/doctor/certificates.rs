@@ -27,8 +27,8 @@ pub(super) async fn look(context: &Context, seen: &[Seen], found: &mut Vec<Findi
 /// The finding for a certificate that ends in this many seconds, if any.
 fn judge(member: String, seconds: i64) -> Option<Finding> {
     let (weight, what) = match seconds.div_euclid(DAY) {
-        ..0 => (Weight::Fail, "the certificate has ended".to_owned()),
-        days @ 0..SOON_DAYS => (Weight::Warn, format!("the certificate ends in {}", count(days, "day"))),
+        ..0 => (Weight::Fail, "the certificate has expired".to_owned()),
+        days @ 0..SOON_DAYS => (Weight::Warn, format!("the certificate expires in {}", count(days, "day"))),
         _ => return None,
     };
     Some(Finding {
@@ -36,7 +36,7 @@ fn judge(member: String, seconds: i64) -> Option<Finding> {
         what,
         at: vec![member],
         why: "clients refuse a member without a valid certificate",
-        next: "a new one in its --cert-file, such as by `mainstay cert renew`; it is read without a restart"
+        next: "renew it, for example with `mainstay cert renew`; the member reads its `--cert-file` without a restart"
             .into(),
     })
 }
@@ -50,7 +50,7 @@ mod tests {
         let told =
             |days: i64| judge("m1".into(), days * DAY + 1).map(|finding| (finding.weight, finding.what));
         assert_eq!(told(30), None);
-        assert_eq!(told(29), Some((Weight::Warn, "the certificate ends in 29 days".into())));
-        assert_eq!(told(-1), Some((Weight::Fail, "the certificate has ended".into())));
+        assert_eq!(told(29), Some((Weight::Warn, "the certificate expires in 29 days".into())));
+        assert_eq!(told(-1), Some((Weight::Fail, "the certificate has expired".into())));
     }
 }

@@ -19,16 +19,16 @@ pub(super) fn check(members: &[Member], found: &mut Vec<Finding>) {
             add(
                 Weight::Warn,
                 "the store is encrypted, but its backup is not",
-                "the backup has every key and value in clear",
-                "`mainstay backup new-key FILE`, and its output as --backup-encrypt-to; then remove the older backups",
+                "the backup has every key and value in plaintext",
+                "run `mainstay backup new-key FILE`, and set `--backup-encrypt-to` to its output; then remove the older backups",
             );
         }
         let Some(key) = &report.key else {
             add(
                 Weight::Warn,
                 "some members are not encrypted",
-                "their disks have every key and value in clear",
-                "one at a time: stop it, `mainstay encryption enable DIRECTORY --encryption-key-file FILE`, and start it with that flag",
+                "their disks have every key and value in plaintext",
+                "one at a time: stop it, run `mainstay encryption enable DIRECTORY --encryption-key-file FILE`, and start it with that flag",
             );
             continue;
         };

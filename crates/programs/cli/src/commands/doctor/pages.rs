@@ -37,8 +37,8 @@ pub(super) async fn pages(context: &Context, seen: &[Seen]) -> Done<Vec<Page>> {
 /// Checks disks, file descriptors, leader changes and old revisions.
 pub(super) fn from_metrics(place: &str, page: &Metrics, found: &mut Vec<Finding>) {
     for (name, what, warn, fail) in [
-        ("etcd_disk_wal_fsync_duration_seconds", "syncs of the log", 0.010, 0.025),
-        ("etcd_disk_backend_commit_duration_seconds", "commits of the database", 0.025, 0.25),
+        ("etcd_disk_wal_fsync_duration_seconds", "log syncs", 0.010, 0.025),
+        ("etcd_disk_backend_commit_duration_seconds", "database commits", 0.025, 0.25),
     ] {
         if page.count(name) < SAMPLES_MIN {
             continue;
@@ -46,11 +46,11 @@ pub(super) fn from_metrics(place: &str, page: &Metrics, found: &mut Vec<Finding>
         let Some(p99) = page.quantile(name, 0.99).filter(|p99| *p99 > warn) else { continue };
         found.push(Finding {
             weight: if p99 > fail { Weight::Fail } else { Weight::Warn },
-            what: format!("one in a hundred {what} takes {:.0} ms or more", p99 * 1e3),
+            what: format!("the p99 latency of {what} is {:.0} ms or more", p99 * 1e3),
             at: vec![place.to_owned()],
-            why: "writes wait for the disk, and a slow one costs the leader its term",
+            why: "writes wait for the disk, and a leader with a slow disk loses its leadership",
             next:
-                "a local SSD that nothing else uses; `mainstay bench disk` in the data directory measures it"
+                "use a local SSD that nothing else uses; `mainstay bench disk` in the data directory measures it"
                     .into(),
         });
     }
@@ -62,7 +62,7 @@ pub(super) fn from_metrics(place: &str, page: &Metrics, found: &mut Vec<Finding>
             what: format!("{used} of {most} file descriptors are in use"),
             at: vec![place.to_owned()],
             why: "at the limit no connection is accepted",
-            next: "a higher limit (LimitNOFILE in systemd)".into(),
+            next: "raise the limit (`LimitNOFILE` in systemd)".into(),
         });
     }
     if page.value("etcd_server_leader_changes_seen_total").is_some_and(|changes| changes > 10.0) {
@@ -71,8 +71,7 @@ pub(super) fn from_metrics(place: &str, page: &Metrics, found: &mut Vec<Finding>
             what: "the leader has changed more than ten times since the start".into(),
             at: vec![place.to_owned()],
             why: "each change stops writes for about an election timeout",
-            next: "check disks and networks; else a longer --heartbeat-interval and --election-timeout"
-                .into(),
+            next: "check disks and networks, or raise `--heartbeat-interval` and `--election-timeout`".into(),
         });
     }
     let now = page.value("etcd_debugging_mvcc_current_revision");
@@ -85,7 +84,7 @@ pub(super) fn from_metrics(place: &str, page: &Metrics, found: &mut Vec<Finding>
             what: format!("{:.0} old revisions are kept", now - compacted.max(0.0)),
             at: vec![place.to_owned()],
             why: "they fill the database until they are compacted",
-            next: "--auto-compaction-retention on the members, or mainstay compact".into(),
+            next: "set `--auto-compaction-retention` on the members, or run `mainstay compact`".into(),
         });
     }
 }

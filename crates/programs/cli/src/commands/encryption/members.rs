@@ -91,14 +91,14 @@ pub(in crate::commands) fn explain(problem: Problem) -> (&'static str, &'static 
     match problem {
         Problem::Unavailable => (
             "the source of the encryption key does not answer",
-            "the member's log has the reason; do not restart it before that is mended",
+            "the member's log has the reason; do not restart it before that is fixed",
         ),
         Problem::WrongKey => (
             "the source of the encryption key no longer has the key in use",
             "do not restart the member: put the key back, or adopt the source's key with `mainstay encryption rotate`",
         ),
         Problem::RotationFailed => {
-            ("a change of the encryption keys has failed", "the member's log has the reason")
+            ("a rotation of the encryption keys has failed", "the member's log has the reason")
         }
     }
 }

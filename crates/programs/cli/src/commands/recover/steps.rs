@@ -19,9 +19,9 @@ pub(super) fn text(verdict: &Verdict, left: &[Survivor], live: &[Live], key_flag
             "{here}, which is a majority. Start them as before, each with its own data directory: nothing is lost.\n"
         ),
         Verdict::Stop => format!(
-            "{here}, and {} must run. Members that run do not tell where their logs end: stop them, and compare their data\n\
-             directories. On another machine, `mainstay recover plan DIRECTORY -o json > m2.json` prints what this command\n\
-             needs to know; copy the file here, and name it in the place of the directory.\n",
+            "{here}, and {} must run. The logs of running members cannot be compared: stop them, and run this command with\n\
+             their data directories. On another machine, `mainstay recover plan DIRECTORY -o json > m2.json` prints what this\n\
+             command needs to know; copy the file here, and name it instead of the directory.\n",
             all.len() / 2 + 1
         ),
         Verdict::Renew { chosen } => {
@@ -74,13 +74,13 @@ fn choice(left: &[Survivor], chosen: usize) -> String {
     let best = &left[chosen];
     let name = label(&best.name, &best.id);
     let others = left.iter().enumerate().filter(|(at, _)| *at != chosen).map(|(_, other)| other);
-    let mut said = vec![format!("{name} has the most.")];
+    let mut said = vec![format!("{name} has the newest data.")];
     for other in others {
         let other_name = label(&other.name, &other.id);
         said.push(match other.surplus(best) {
             0 => format!("{other_name} has nothing that {name} lacks."),
             surplus => format!(
-                "{other_name} has entries of the log that {name} lacks ({surplus}); the cluster went on without them, so no \
+                "{other_name} has entries of the log that {name} lacks ({surplus}); the cluster continued without them, so no \
                  client was told that they were written."
             ),
         });
@@ -180,7 +180,7 @@ mod tests {
         left[0].members[3].client_urls = vec!["https://db4.example:2379".into()];
         let text = text(&Verdict::Renew { chosen: 0 }, &left, &[], "");
         for part in [
-            "2 of 5 voting members are left, and 3 must run. m1 has the most.",
+            "2 of 5 voting members are left, and 3 must run. m1 has the newest data.",
             "m2 has entries of the log that m1 lacks (27);",
             "Writes that only m3, m4, m5 had are lost.",
             "\n  mainstay recover apply /data/1 --state 5-20-abc\n",
