@@ -13,7 +13,7 @@ import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 
 import { fromTree, launch, link } from './browser.mjs';
-import { Cluster, program } from './cluster.mjs';
+import { Cluster, program, until } from './cluster.mjs';
 import { pod, stored } from './objects.mjs';
 
 /** So much history shows that there is some. */
@@ -106,7 +106,7 @@ try {
   await new Promise((done) => { setTimeout(done, LOAD_MS); });
 
   const at = (path) => `${cluster.members[0].url}/ui/#/${path}`;
-  await take('overview', at(''), undefined, { height: 860 });
+  await take('overview', at(''), undefined, { height: 960 });
   await take('keys', at(`keys/${link('/registry/pods/shop/db-0')}`), async (page) => {
     await page.getByText(/^Revision/).first().click();
     await page.locator('.diff').waitFor();
@@ -126,6 +126,12 @@ try {
   const lost = cluster.members.find((member) => member !== leader && member !== cluster.members[0]);
   await cluster.kill(lost);
   await take('checks', at('checks'), async (page) => { await page.locator('.findings li').first().waitFor({ timeout: 20_000 }); });
+
+  const third = cluster.members.find((member) => member !== lost && member !== cluster.members[0]);
+  await cluster.kill(third);
+  await take('no-quorum', at(''), async (page) => { await page.getByText('No leader', { exact: true }).waitFor(); });
+  cluster.run(third);
+  await until('the quorum is back', () => cluster.put('config/feature-2', 'on'));
 
   // Creates several clusters: this one, and some healthy ones.
   for (const count of [1, 1, 1]) ended.push(await Cluster.start(count));
