@@ -476,7 +476,7 @@ mod tests {
                 && line.starts_with("1/3 members \u{b7} 1 more needed \u{b7} no leader"),
             "{line}"
         );
-        assert!(Quorum::of(&one).problem().contains("1 of 3 voting members answer, 2 must"));
+        assert!(Quorum::of(&one).problem().contains("1 of 3 voting members answer, but 2 are needed"));
     }
 
     #[test]
