@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -38,6 +39,8 @@ var (
 	width     = flag.Int("width", 300, "most characters of a line of an example")
 	byMistake = flag.Bool("by-mistake", false, "group by kind, field and type of mistake, instead of by cause")
 	only      = flag.String("case", "", "run only the case with this ID, and print its requests and verdicts; give the flags that made it")
+	keep      = flag.String("keep", "", "write the cases that have listed differences into this file")
+	from      = flag.String("from", "", "run the cases in this file, which -keep has written, instead of generated ones")
 	explained = flag.Bool("explained", false, "also list the differences that testdata/reasons.tsv explains")
 	record    = flag.Bool("record", false, "write the cases, the real server's verdicts and the known differences into testdata")
 	documents = flag.Bool("openapi", false, "compare the OpenAPI documents instead of running cases")
@@ -52,10 +55,14 @@ const (
 	recordedFile = "testdata/recorded.json.gz"
 	knownFile    = "testdata/known.tsv"
 	reasonsFile  = "testdata/reasons.tsv"
+	// regressionsFile has cases that once differed. Every recording includes them.
+	regressionsFile = "testdata/regressions.jsonl"
 )
 
 func main() {
 	flag.Parse()
+	// The judge allocates much and keeps little.
+	debug.SetGCPercent(400)
 	if err := run(); err != nil {
 		fmt.Fprintln(os.Stderr, "judge:", err)
 		os.Exit(1)
@@ -93,7 +100,10 @@ func run() error {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	suites := corpus.Generate(selection)
+	suites, err := suitesToRun(root, corpus, selection)
+	if err != nil {
+		return err
+	}
 	theirs, err := realServer(codec)
 	if err != nil {
 		return err
@@ -126,6 +136,9 @@ func run() error {
 	if !*explained {
 		listing.Hidden = reasons
 	}
+	if *keep != "" {
+		err = errors.Join(err, recording.SaveSuites(*keep, report.Listed(listing)))
+	}
 	report.WriteDifferences(os.Stdout, listing)
 	fmt.Println()
 	reasons.Write(os.Stdout, report.Differences)
@@ -140,6 +153,18 @@ func run() error {
 		err = errors.Join(err, errors.New("the figures are outside of the limits"))
 	}
 	return errors.Join(err, withoutExamples(corpus, selection))
+}
+
+func suitesToRun(root string, corpus *cases.Corpus, selection cases.Selection) ([]*cases.Suite, error) {
+	if *from != "" {
+		return recording.LoadSuites(*from)
+	}
+	suites := corpus.Generate(selection)
+	if !*record {
+		return suites, nil
+	}
+	regressions, err := recording.LoadSuites(filepath.Join(root, here, regressionsFile))
+	return append(suites, regressions...), err
 }
 
 func realServer(codec *protobuf.Codec) (theirs servers.Cached, err error) {

@@ -53,7 +53,7 @@ func (c *Corpus) Generate(selection Selection) []*Suite {
 			suites = append(suites, c.ofKind(kind, selection, count)...)
 		}
 	}
-	return merged(suites)
+	return Merged(suites)
 }
 
 // size is a kind's share of the cases. It grows more slowly than the number of its fields, so that
@@ -241,8 +241,8 @@ func (c *Corpus) plausible(random *rand.Rand, s *site) []tree.Edit {
 	return []tree.Edit{set(pick(random, donors), s.path...)}
 }
 
-// merged joins suites with the same setup.
-func merged(suites []*Suite) (result []*Suite) {
+// Merged joins suites with the same setup.
+func Merged(suites []*Suite) (result []*Suite) {
 	bySetup := map[string]*Suite{}
 	digests := map[*Request]map[int]string{}
 	for _, suite := range suites {

@@ -107,16 +107,29 @@ func (s *session) do(request cases.Request) (Reply, error) {
 	}
 	clear(s.read)
 	s.versions[uid] = version
-	// A token is not stored, whatever version its request has named.
-	if reply.Code == http.StatusCreated && version != "" && tree.String(reply.Body, "kind") != "TokenRequest" {
-		path := request.Path
-		if request.Method == "POST" {
-			path += "/" + url.PathEscape(tree.String(reply.Body, "metadata", "name"))
-		}
+	if path := createdBy(request, reply); path != "" {
 		s.created = append(s.created, path)
 		err = s.settle(path, reply.Body)
 	}
 	return reply, err
+}
+
+// createdBy returns the path of the object that a write has created; "" if there is none.
+func createdBy(request cases.Request, reply Reply) string {
+	// Tokens and reviews are not stored, whatever metadata their replies repeat from the request.
+	kind := tree.String(reply.Body, "kind")
+	if reply.Code != http.StatusCreated || kind == "Status" || kind == "TokenRequest" || strings.HasSuffix(kind, "Review") {
+		return ""
+	}
+	name := "/" + url.PathEscape(tree.String(reply.Body, "metadata", "name"))
+	if request.Method == "POST" {
+		return request.Path + name
+	}
+	// An update of a subresource can create its object.
+	if strings.HasSuffix(request.Path, name) {
+		return request.Path
+	}
+	return request.Path[:strings.LastIndex(request.Path, "/")]
 }
 
 // attempt makes the body and sends it. A conflict with the server's own controllers is retried.

@@ -101,6 +101,18 @@ type Listing struct {
 	Groups, Width int
 }
 
+// Listed returns the cases that have a difference which the listing shows, each in a suite of its own.
+func (r *Report) Listed(listing Listing) (suites []*cases.Suite) {
+	seen := map[*cases.Case]bool{}
+	for _, d := range r.Differences {
+		if !seen[d.Case] && slices.Contains(listing.Aspects, d.Aspect) && listing.Hidden.Of(d) == Open {
+			seen[d.Case] = true
+			suites = append(suites, &cases.Suite{Resource: d.Suite.Resource, Setup: d.Suite.Setup, Cases: []*cases.Case{d.Case}})
+		}
+	}
+	return suites
+}
+
 // WriteDifferences writes groups of differences with one example each, the most frequent first.
 func (r *Report) WriteDifferences(out io.Writer, listing Listing) {
 	for _, aspect := range listing.Aspects {

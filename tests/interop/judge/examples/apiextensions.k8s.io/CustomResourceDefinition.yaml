@@ -25,9 +25,10 @@ spec:
               count: {type: integer}
 status:
   storedVersions: [v1]
+  observedGeneration: 1
   acceptedNames: {plural: gears, singular: gear, kind: Gear, listKind: GearList, shortNames: [gr], categories: [parts]}
   conditions:
-  - {type: NamesAccepted, status: "True", reason: NoConflicts, message: no conflicts found, lastTransitionTime: "2025-01-02T03:04:05Z"}
+  - {type: NamesAccepted, status: "True", observedGeneration: 1, reason: NoConflicts, message: no conflicts found, lastTransitionTime: "2025-01-02T03:04:05Z"}
   - {type: Established, status: "True", reason: InitialNamesAccepted, message: the initial names have been accepted, lastTransitionTime: "2025-01-02T03:04:05Z"}
 ---
 apiVersion: apiextensions.k8s.io/v1
@@ -70,7 +71,7 @@ spec:
     strategy: Webhook
     webhook:
       conversionReviewVersions: [v1]
-      clientConfig: {url: "https://127.0.0.1:1/convert"}
+      clientConfig: {url: "https://127.0.0.1:1/convert", caBundle: LS0tLS1CRUdJTiBDRVJUSUZJQ0FURS0tLS0tCk1JSGhNSUdVb0FNQ0FRSUNBUUV3QlFZREsyVndNQkF4RGpBTUJnTlZCQU1NQlhKdmIzUnpNQjRYRFRJMk1ERXcKTVRBd01EQXdNRm9YRFRRMk1ERXdNVEF3TURBd01Gb3dFREVPTUF3R0ExVUVBd3dGY205dmRITXdLakFGQmdNcgpaWEFESVFES2MwdWdBOWFRTjU5RWFUZ3JadlJoZEVZQ0NhaVpIUk52TGpDSzZIMkhuYU1UTUJFd0R3WURWUjBUCkFRSC9CQVV3QXdFQi96QUZCZ01yWlhBRFFRRFhYQnJTZzlUdFJQUlNOWG9MUStTNGhiOE1oUjVGeTZxMWs2cFYKcnJqd1pVT2ZLT2lKL014aDlCZ3NGU2pGekFzRDVCMEN2Ny84ZkhsVmprMVRzbmdQCi0tLS0tRU5EIENFUlRJRklDQVRFLS0tLS0K}
   versions:
   - name: v1
     served: true
@@ -97,6 +98,7 @@ spec:
   scope: Namespaced
   names: {plural: gears, kind: Gear}
   conversion: {strategy: None}
+  preserveUnknownFields: false
   versions:
   - name: v1
     served: true
@@ -110,7 +112,7 @@ spec:
             properties:
               name: {type: string, maxLength: 20}
           template: {type: object, x-kubernetes-embedded-resource: true, x-kubernetes-preserve-unknown-fields: true}
-          tags: {type: array, minItems: 1, maxItems: 5, x-kubernetes-list-type: set, items: {type: string}}
+          tags: {type: array, minItems: 1, maxItems: 5, uniqueItems: false, x-kubernetes-list-type: set, items: {type: string}}
           parts:
             type: array
             maxItems: 10

@@ -8,3 +8,9 @@ apiVersion: authorization.k8s.io/v1
 kind: SelfSubjectAccessReview
 spec:
   nonResourceAttributes: {path: /metrics, verb: get}
+---
+apiVersion: authorization.k8s.io/v1
+kind: SelfSubjectAccessReview
+metadata: {}
+spec: {resourceAttributes: {verb: get, resource: nodes}}
+status: {allowed: true, denied: true, reason: chosen, evaluationError: none}

@@ -14,3 +14,9 @@ kind: SubjectAccessReview
 spec:
   groups: [sales]
   nonResourceAttributes: {path: /metrics, verb: get}
+---
+apiVersion: authorization.k8s.io/v1
+kind: SubjectAccessReview
+metadata: {}
+spec: {groups: ["system:authenticated"], nonResourceAttributes: {path: /version, verb: get}}
+status: {allowed: true, denied: true, reason: chosen, evaluationError: none}

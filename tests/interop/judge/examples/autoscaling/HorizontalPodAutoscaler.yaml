@@ -23,7 +23,7 @@ status:
   - {type: Pods, pods: {metric: {name: requests}, current: {averageValue: "900"}}}
   - {type: Object, object: {describedObject: {kind: Ingress, name: shop}, metric: {name: hits}, current: {value: 9k}}}
   - {type: External, external: {metric: {name: queue}, current: {value: "20"}}}
-  conditions: [{type: AbleToScale, status: "True", lastTransitionTime: "2026-01-01T00:00:00Z", reason: ReadyForNewScale, message: ready}]
+  conditions: [{type: AbleToScale, status: "True", observedGeneration: 1, lastTransitionTime: "2026-01-01T00:00:00Z", reason: ReadyForNewScale, message: ready}]
 ---
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
@@ -52,3 +52,13 @@ spec:
   maxReplicas: 10
   targetCPUUtilizationPercentage: 60
 status: {observedGeneration: 1, lastScaleTime: "2026-01-01T00:00:00Z", currentReplicas: 3, desiredReplicas: 4, currentCPUUtilizationPercentage: 70}
+---
+apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata: {name: to-zero}
+spec:
+  scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: shop}
+  minReplicas: 0
+  maxReplicas: 5
+  metrics:
+  - {type: External, external: {metric: {name: queue, selector: {matchLabels: {topic: orders}}}, target: {type: AverageValue, averageValue: "30"}}}

@@ -13,6 +13,7 @@ spec:
     metadata: {labels: {app: report}, annotations: {note: nightly}}
     spec:
       backoffLimit: 2
+      scheduling: {schedulingPolicy: {basic: {}}, disruptionMode: {single: {}}}
       activeDeadlineSeconds: 600
       template:
         spec: {restartPolicy: Never, containers: [{name: main, image: "main:1"}]}

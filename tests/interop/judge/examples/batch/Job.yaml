@@ -80,3 +80,16 @@ status:
   startTime: "2026-01-01T00:00:00Z"
   failed: 7
   conditions: [{type: FailureTarget, status: "True"}, {type: Failed, status: "True", reason: BackoffLimitExceeded}]
+---
+# Kubernetes drops most of these fields, because their feature gates are off by default.
+apiVersion: batch/v1
+kind: Job
+metadata: {name: feature-gates}
+spec:
+  scheduling:
+    schedulingPolicy: {gang: {minCount: 1}}
+    disruptionMode: {all: {}}
+    schedulingConstraints: {topology: [{key: rack}]}
+    resourceClaims: [{name: gpu, resourceClaimName: shared-gpu}, {name: nic, resourceClaimTemplateName: nic}]
+  template:
+    spec: {restartPolicy: Never, containers: [{name: main, image: "main:1"}]}

@@ -15,6 +15,10 @@ metadata: {name: custom}
 spec:
   request: LS0tLS1CRUdJTiBDRVJUSUZJQ0FURSBSRVFVRVNULS0tLS0KTUlHTk1FRUNBUUF3RGpFTU1Bb0dBMVVFQXd3RGQyVmlNQ293QlFZREsyVndBeUVBeW5OTG9BUFdrRGVmUkdrNApLMmIwWVhSR0FnbW9tUjBUYnk0d2l1aDloNTJnQURBRkJnTXJaWEFEUVFCcnJlUEJINmpSSER5ZHNBNXpLZTg3Cll1MUpjYW56RmpDTlE4VDNDNVhmZTJtNE93bTBqRThNbUJUaWI0cmlhbk05UzEwOXFDQXpOUDkrVFJJQjV1OEYKLS0tLS1FTkQgQ0VSVElGSUNBVEUgUkVRVUVTVC0tLS0tCg==
   signerName: example.com/signer
+  username: other
+  uid: "1"
+  groups: [sales]
+  extra: {example.com/scopes: [read]}
   usages: [signing, content commitment, key agreement, data encipherment, cert sign, crl sign, encipher only, decipher only, any, server auth, code signing,
     email protection, s/mime, ipsec end system, ipsec tunnel, ipsec user, timestamping, ocsp signing, microsoft sgc, netscape sgc]
 status:

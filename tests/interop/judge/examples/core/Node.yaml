@@ -55,3 +55,10 @@ status:
     active: {configMap: {namespace: kube-system, name: kubelet, kubeletConfigKey: config, uid: u1, resourceVersion: "5"}}
     lastKnownGood: {configMap: {namespace: kube-system, name: kubelet, kubeletConfigKey: config, uid: u1, resourceVersion: "4"}}
     error: not loaded
+---
+# Kubernetes drops most of these fields, because their feature gates are off by default.
+apiVersion: v1
+kind: Node
+metadata: {name: feature-gates}
+spec: {podPreemptionPolicy: {disableResizePreemption: [example.com/scaler]}}
+status: {nodeInfo: {runningInUserNamespace: true}}

@@ -60,7 +60,7 @@ metadata: {name: iscsi}
 spec:
   capacity: {storage: 1Gi}
   accessModes: [ReadWriteOnce]
-  iscsi: {targetPortal: "192.0.2.9:3260", portals: ["192.0.2.10:3260"], iqn: eui.02004567A425678D, initiatorName: naa.52004567BA64678D52004567BA64678D, lun: 1, chapAuthDiscovery: true, chapAuthSession: true, secretRef: {name: chap, namespace: storage}}
+  iscsi: {targetPortal: "192.0.2.9:3260", portals: ["192.0.2.10:3260"], iqn: eui.02004567A425678D, initiatorName: naa.52004567BA64678D52004567BA64678D, lun: 1, iscsiInterface: eth0, fsType: ext4, readOnly: true, chapAuthDiscovery: true, chapAuthSession: true, secretRef: {name: chap, namespace: storage}}
 ---
 apiVersion: v1
 kind: PersistentVolume
@@ -84,7 +84,7 @@ metadata: {name: rbd}
 spec:
   capacity: {storage: 1Gi}
   accessModes: [ReadWriteOnce]
-  rbd: {monitors: ["192.0.2.11:6789"], image: disk, secretRef: {name: ceph, namespace: storage}}
+  rbd: {monitors: ["192.0.2.11:6789"], image: disk, pool: kube, user: kube, keyring: /etc/keyring, fsType: ext4, readOnly: true, secretRef: {name: ceph, namespace: storage}}
 ---
 apiVersion: v1
 kind: PersistentVolume
@@ -92,7 +92,7 @@ metadata: {name: ceph}
 spec:
   capacity: {storage: 1Gi}
   accessModes: [ReadWriteOnce]
-  cephfs: {monitors: ["192.0.2.11:6789"], path: /shop, user: kube, secretRef: {name: ceph, namespace: storage}}
+  cephfs: {monitors: ["192.0.2.11:6789"], path: /shop, user: kube, secretFile: /etc/ceph.secret, readOnly: true, secretRef: {name: ceph, namespace: storage}}
 ---
 apiVersion: v1
 kind: PersistentVolume
@@ -100,7 +100,7 @@ metadata: {name: flex}
 spec:
   capacity: {storage: 1Gi}
   accessModes: [ReadWriteOnce]
-  flexVolume: {driver: example.com/lvm, options: {size: 1g}, secretRef: {name: lvm, namespace: storage}}
+  flexVolume: {driver: example.com/lvm, fsType: ext4, readOnly: true, options: {size: 1g}, secretRef: {name: lvm, namespace: storage}}
 ---
 apiVersion: v1
 kind: PersistentVolume
@@ -124,7 +124,7 @@ metadata: {name: cinder}
 spec:
   capacity: {storage: 1Gi}
   accessModes: [ReadWriteOnce]
-  cinder: {volumeID: vol-2, secretRef: {name: cinder, namespace: storage}}
+  cinder: {volumeID: vol-2, fsType: ext4, readOnly: true, secretRef: {name: cinder, namespace: storage}}
 ---
 apiVersion: v1
 kind: PersistentVolume
@@ -140,7 +140,7 @@ metadata: {name: share}
 spec:
   capacity: {storage: 1Gi}
   accessModes: [ReadWriteOnce]
-  azureFile: {secretName: azure, secretNamespace: storage, shareName: shop}
+  azureFile: {secretName: azure, secretNamespace: storage, shareName: shop, readOnly: true}
 ---
 apiVersion: v1
 kind: PersistentVolume
@@ -188,7 +188,8 @@ metadata: {name: scaleio}
 spec:
   capacity: {storage: 1Gi}
   accessModes: [ReadWriteOnce]
-  scaleIO: {gateway: "https://example.com/api", system: scaleio, volumeName: disk, secretRef: {name: scaleio, namespace: storage}}
+  scaleIO: {gateway: "https://example.com/api", system: scaleio, volumeName: disk, sslEnabled: true, protectionDomain: a, storagePool: b, storageMode: ThickProvisioned,
+    fsType: ext4, readOnly: true, secretRef: {name: scaleio, namespace: storage}}
 ---
 apiVersion: v1
 kind: PersistentVolume
@@ -196,4 +197,4 @@ metadata: {name: storageos}
 spec:
   capacity: {storage: 1Gi}
   accessModes: [ReadWriteOnce]
-  storageos: {volumeName: disk, volumeNamespace: shop, secretRef: {name: storageos, namespace: storage}}
+  storageos: {volumeName: disk, volumeNamespace: shop, fsType: ext4, readOnly: true, secretRef: {name: storageos, namespace: storage}}

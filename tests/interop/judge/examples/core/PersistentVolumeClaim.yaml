@@ -46,3 +46,15 @@ spec:
   accessModes: [ReadWriteOnce]
   resources: {requests: {storage: 500M}}
   dataSourceRef: {apiGroup: example.com, kind: Archive, name: monday}
+---
+# Kubernetes drops most of these fields, because their feature gates are off by default.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: feature-gates}
+spec:
+  accessModes: [ReadWriteOnce]
+  resources: {requests: {storage: 1Gi}}
+  dataSourceRef: {apiGroup: example.com, kind: Archive, name: monday, namespace: shop}
+status:
+  phase: Pending
+  healthStatus: {lastTransitionTime: "2026-01-01T00:00:00Z", healthConditions: [{status: Degraded, reason: Slow, message: slow}]}

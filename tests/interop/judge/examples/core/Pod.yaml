@@ -347,6 +347,10 @@ spec:
   ephemeralContainers:
   - name: shell
     image: "shell:1"
+    imagePullPolicy: Never
+    terminationMessagePath: /tmp/end
+    terminationMessagePolicy: FallbackToLogsOnError
+    resources: {}
     targetContainerName: main
     command: [sh]
     args: [-i]
@@ -476,3 +480,46 @@ spec:
     scaleIO: {gateway: "https://example.com/api", system: scaleio, volumeName: disk, secretRef: {name: scaleio}, sslEnabled: true, protectionDomain: a, storagePool: b, storageMode: ThickProvisioned, fsType: ext4, readOnly: true}
   - {name: storageos, storageos: {volumeName: disk, volumeNamespace: shop, fsType: ext4, readOnly: true, secretRef: {name: storageos}}}
   containers: [{name: main, image: "main:1"}]
+---
+# Kubernetes drops most of these fields, because their feature gates are off by default.
+apiVersion: v1
+kind: Pod
+metadata: {name: feature-gates}
+spec:
+  os: {name: linux}
+  serviceAccountName: default
+  schedulingGroup: {podGroupName: workers}
+  evictionResponders: [{name: example.com/migrator, priority: 10}]
+  volumes:
+  - {name: scratch, emptyDir: {mode: 448}}
+  - {name: tls, secret: {secretName: tls, defaultUser: 1000, items: [{key: tls.crt, path: tls.crt, user: 1001}]}}
+  - {name: settings, configMap: {name: settings, defaultUser: 1000}}
+  - {name: about, downwardAPI: {defaultUser: 1000, items: [{path: name, fieldRef: {fieldPath: metadata.name}, user: 1001}]}}
+  - name: all
+    projected:
+      defaultUser: 1000
+      sources:
+      - serviceAccountToken: {path: token, user: 1001}
+      - clusterTrustBundle: {name: roots, path: roots.pem, user: 1001}
+      - podCertificate: {signerName: example.com/web, keyType: ED25519, credentialBundlePath: bundle.pem, user: 1001}
+  containers:
+  - name: main
+    image: "main:1"
+    lifecycle: {stopSignal: SIGINT}
+    livenessProbe: {httpGet: {port: 8080, protocol: HTTP2}}
+    readinessProbe: {grpc: {port: 9000, mode: TLS}}
+    volumeMounts: [{name: scratch, mountPath: /tmp, bindMountOptions: [noexec]}]
+status:
+  resize: InProgress
+  nodeAllocatableResourceClaimStatuses:
+  - {resourceClaimName: cores, containers: [main], mapping: [{name: cpu, quantity: "2"}], overhead: [{name: memory, perPod: 1Mi, perContainer: 1Mi}]}
+  volumeHealth:
+  - {name: scratch, lastTransitionTime: "2026-01-01T00:00:00Z", healthConditions: [{status: Degraded, reason: Slow, message: slow}]}
+  containerStatuses:
+  - name: main
+    image: "main:1"
+    imageID: main@sha256:05
+    ready: true
+    restartCount: 0
+    stopSignal: SIGINT
+    volumeMounts: [{name: scratch, mountPath: /tmp, volumeStatus: {image: {imageRef: "models/small@sha256:06"}}}]

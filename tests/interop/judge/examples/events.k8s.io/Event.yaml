@@ -18,6 +18,8 @@ metadata: {name: web.17d}
 regarding: {kind: Pod, namespace: judge, name: web}
 eventTime: "2026-01-02T03:04:05.000006Z"
 action: Pulling
+deprecatedCount: 0
+deprecatedSource: {}
 reason: Failed
 type: Warning
 reportingController: kubelet

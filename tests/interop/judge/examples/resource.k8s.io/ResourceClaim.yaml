@@ -57,3 +57,17 @@ status:
     conditions: [{type: Ready, status: "True", reason: Prepared, message: ready, lastTransitionTime: "2026-01-02T03:04:05Z"}]
     data: {slot: 3}
     networkData: {interfaceName: net1, ips: [192.0.2.5/24, "2001:db8::5/64"], hardwareAddress: "02:00:00:00:00:01"}
+---
+# Kubernetes drops most of these fields, because their feature gates are off by default.
+apiVersion: resource.k8s.io/v1
+kind: ResourceClaim
+metadata: {name: feature-gates}
+spec:
+  devices:
+    requests:
+    - {name: main, exactly: {deviceClassName: gpu.example.com, derivedAttributes: [{name: example.com/owner, expression: device.driver}]}}
+    - {name: spare, firstAvailable: [{name: any, deviceClassName: gpu.example.com, derivedAttributes: [{name: example.com/owner, expression: device.driver}]}]}
+status:
+  allocation:
+    devices:
+      results: [{request: main, driver: gpu.example.com, pool: node-a, device: gpu-0, skipNodeOperations: [NodePrepareResources]}]

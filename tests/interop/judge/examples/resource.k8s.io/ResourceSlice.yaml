@@ -54,3 +54,24 @@ spec:
   - {name: local, nodeName: node-a}
   - {name: everywhere, allNodes: true}
   - {name: rack, nodeSelector: {nodeSelectorTerms: [{matchExpressions: [{key: rack, operator: Exists}]}]}}
+---
+# Kubernetes drops most of these fields, because their feature gates are off by default.
+apiVersion: resource.k8s.io/v1
+kind: ResourceSlice
+metadata: {name: feature-gates}
+spec:
+  driver: cpu.example.com
+  pool: {name: node-a, generation: 1, resourceSliceCount: 1}
+  nodeName: node-a
+  partitionTypeAttribute: cpu.example.com/profile
+  skipNodeOperations: [NodePrepareResources]
+  devices:
+  - name: socket-0
+    attributes:
+      cores: {int: 2, ints: [0, 1]}
+      model: {string: large, strings: [large, fast]}
+      online: {bool: true, bools: [true, false]}
+      firmware: {version: 1.0.0, versions: [1.0.0, 2.0.0]}
+    consumesCounters: [{counterSet: board, counters: {memory: {value: 1Gi}}, compatibilityGroups: [small]}]
+    nodeAllocatableResources:
+      cpu: {mapping: {capacityKey: cores, capacityMultiplier: "1", deviceMultiplier: "2"}, overhead: {perPod: 1m, perContainer: 1m}}
