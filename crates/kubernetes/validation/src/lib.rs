@@ -13,7 +13,6 @@ mod schema;
 mod strategy;
 #[cfg(test)]
 mod testing;
-mod url;
 mod write;
 mod x509;
 

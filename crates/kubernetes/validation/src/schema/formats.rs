@@ -3,9 +3,10 @@
 
 use std::{net::Ipv6Addr, sync::LazyLock};
 
+use kube_model::url::Url;
 use regex::Regex;
 
-use crate::{prelude::*, url::Url};
+use crate::prelude::*;
 
 /// Whether a text has a format.
 type Fits = fn(&str) -> bool;

@@ -2,12 +2,13 @@
 
 use std::collections::HashSet;
 
+use kube_model::url::Url;
 use kube_model::{
     api::admissionregistration_v1::{ServiceReference, WebhookClientConfig},
     webhook::REVIEWS,
 };
 
-use crate::{prelude::*, url::Url};
+use crate::prelude::*;
 
 const FORM: &str = "desired format: https://host[/path]";
 

@@ -4,10 +4,11 @@ use kube_model::api::apiextensions_v1::{
     CustomResourceDefinition as Definition, CustomResourceDefinitionMut as DefinitionMut,
     CustomResourceDefinitionNames as Names, CustomResourceDefinitionStatusMut,
 };
+use kube_model::url::Url;
 use serde_json::Value;
 
 use super::{conversion, keywords, versions};
-use crate::{definitions::stored_version, errors::kind_problem, prelude::*, url::Url};
+use crate::{definitions::stored_version, errors::kind_problem, prelude::*};
 
 /// Keeps a definition until its objects are gone. It gets this finalizer when it is deleted.
 pub const FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";

@@ -1,21 +1,21 @@
 //! Splits URLs as Go does, with its errors. It accepts much that RFC 3986 does not, such as spaces in a path.
 
-use kube_model::status::quoted;
+use crate::status::quoted;
 
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Url<'a> {
+pub struct Url<'a> {
     /// In lower case.
-    pub(crate) scheme: String,
-    pub(crate) user: Option<&'a str>,
+    pub scheme: String,
+    pub user: Option<&'a str>,
     /// With the port.
-    pub(crate) host: &'a str,
-    pub(crate) query: &'a str,
-    pub(crate) fragment: &'a str,
+    pub host: &'a str,
+    pub query: &'a str,
+    pub fragment: &'a str,
 }
 
 impl<'a> Url<'a> {
     /// Parses an absolute or a relative URL.
-    pub(crate) fn parse(text: &'a str) -> Result<Url<'a>, String> {
+    pub fn parse(text: &'a str) -> Result<Url<'a>, String> {
         let (rest, fragment) = text.split_once('#').unwrap_or((text, ""));
         let url = Url::split(rest).map_err(|why| format!("parse {}: {why}", quoted(rest)))?;
         check_escapes(fragment).map_err(|why| format!("parse {}: {why}", quoted(text)))?;
@@ -23,7 +23,7 @@ impl<'a> Url<'a> {
     }
 
     /// Whether a text can be the target of an HTTP request: an absolute URL, an absolute path, or `*`.
-    pub(crate) fn is_request_target(text: &str) -> bool {
+    pub fn is_request_target(text: &str) -> bool {
         text == "*" || Url::split(text).is_ok_and(|url| !url.scheme.is_empty() || text.starts_with('/'))
     }
 
