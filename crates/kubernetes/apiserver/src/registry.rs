@@ -2,12 +2,7 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
-use kube_model::{
-    catalog::{Catalog, Resource},
-    object::{list, name, text},
-    status::{Cause, Result, Status},
-};
-use serde_json::{Value, json};
+use kube_model::catalog::{Catalog, Resource};
 use telemetry::log;
 
 use crate::{encryption::Encryption, runtime_config::RuntimeConfig};
@@ -57,61 +52,5 @@ impl Registry {
     /// Sets the encryption of custom resources.
     pub(crate) fn encrypt(&self, custom: &mut [Resource]) {
         custom.iter_mut().for_each(|resource| self.encryption.apply(resource));
-    }
-
-    /// Checks that no other definition in the group uses the names of a new one.
-    ///
-    /// # Errors
-    /// `Invalid`, with the names that are in use.
-    pub(crate) fn names_are_free(&self, definition: &Value) -> Result<()> {
-        let catalog = self.catalog();
-        let group = text(definition, "spec.group");
-        let others: Vec<&Arc<Resource>> = catalog
-            .preferred()
-            .filter(|other| other.group == group && format!("{}.{group}", other.plural) != name(definition))
-            .collect();
-        let taken = |wanted: &str| {
-            !wanted.is_empty()
-                && others.iter().any(|other| {
-                    other.plural == wanted
-                        || other.singular == wanted
-                        || other.short_names.iter().any(|name| name == wanted)
-                })
-        };
-        let kind =
-            |wanted: &str| others.iter().any(|other| other.kind == wanted || other.list_kind == wanted);
-        let mut causes = Vec::new();
-        for part in ["plural", "singular"] {
-            let path = format!("spec.names.{part}");
-            if taken(text(definition, &path)) {
-                causes.push(Cause::invalid(
-                    path.clone(),
-                    &text(definition, &path).into(),
-                    "is already in use",
-                ));
-            }
-        }
-        for part in ["kind", "listKind"] {
-            let path = format!("spec.names.{part}");
-            if kind(text(definition, &path)) {
-                causes.push(Cause::invalid(
-                    path.clone(),
-                    &text(definition, &path).into(),
-                    "is already in use",
-                ));
-            }
-        }
-        for short in list(definition, "spec.names.shortNames")
-            .iter()
-            .filter(|short| taken(short.as_str().unwrap_or_default()))
-        {
-            causes.push(Cause::invalid("spec.names.shortNames", &json!(short), "is already in use"));
-        }
-        if causes.is_empty() {
-            return Ok(());
-        }
-        let definitions =
-            kube_model::status::Named { group: "apiextensions.k8s.io", kind: "CustomResourceDefinition" };
-        Err(Status::invalid(definitions, name(definition), causes))
     }
 }

@@ -91,6 +91,7 @@ fn number<'v>(name: &str, value: &Val<'v>) -> Outcome<'v> {
         Val::Double(number) if name == "uint" && *number < 0.0 => Some(-1),
         Val::Double(number) if number.abs() < 1e20 => Some(*number as i128),
         Val::Time(time) if name == "int" => Some(i128::from(time.seconds)),
+        Val::Span(nanos) if name == "int" => Some(i128::from(*nanos)),
         Val::Text(text) if name != "double" => text.parse().ok(),
         _ => None,
     };
@@ -119,12 +120,13 @@ fn amounts<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
         Val::Int(number) => Some(i128::from(*number) * ONE),
         _ => None,
     };
+    let read = |text: &str| quantity::billionths(text).filter(|_| text.trim() == text);
     Some(match (name, args) {
-        ("quantity", [Val::Text(text)]) => quantity::billionths(text).map(Val::Quantity).ok_or_else(|| {
+        ("quantity", [Val::Text(text)]) => read(text).map(Val::Quantity).ok_or_else(|| {
             "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
                 .into()
         }),
-        ("isQuantity", [Val::Text(text)]) => Ok(Val::Bool(quantity::billionths(text).is_some())),
+        ("isQuantity", [Val::Text(text)]) => Ok(Val::Bool(read(text).is_some())),
         ("sign", [Val::Quantity(amount)]) => Ok(Val::Int(amount.signum() as i64)),
         ("isInteger", [Val::Quantity(amount)]) => Ok(Val::Bool(amount % ONE == 0)),
         ("asInteger", [Val::Quantity(amount)]) => match i64::try_from(amount / ONE) {

@@ -14,6 +14,7 @@ use super::{
 
 /// Most parts of a type. A larger one counts as `dyn`.
 const PARTS_MAX: usize = 128;
+const NO_RANGE: &str = "cannot be range of a comprehension (must be list, map, or dynamic)";
 
 /// The kinds of the parts of an expression by their addresses, as far as they are known.
 pub(super) type Kinds = BTreeMap<usize, Option<&'static str>>;
@@ -181,6 +182,13 @@ impl<'n, 's> Checker<'n, 's> {
         Ok(made)
     }
 
+    /// Whether a checked part is the attribute of a device, which has any type but that of a list or a map.
+    fn is_attribute(&self, node: &Node, found: &Type<'s>) -> bool {
+        let (Expr::Select { of, .. } | Expr::Index { of, .. }) = &node.expr else { return false };
+        let is_entry = self.kinds.get(&std::ptr::from_ref::<Node>(of).addr()) == Some(&Some("map"));
+        is_entry && matches!(found, Type::Dyn) && self.variable(BINDINGS.0).is_some()
+    }
+
     fn each(
         &mut self,
         node: &Node,
@@ -193,6 +201,9 @@ impl<'n, 's> Checker<'n, 's> {
             return Err(undeclared(node, "cel"));
         }
         let range = self.of(of)?;
+        if kind != Each::Bind && self.is_attribute(of, &range) {
+            return Err(Fault::new(of.at, format!("expression of type 'any' {NO_RANGE}")));
+        }
         // The types of two variables, and of a single one.
         let (key, value, single) = match (kind, &range) {
             (Each::Bind, _) => (Type::Dyn, Type::Dyn, range.clone()),
@@ -203,8 +214,10 @@ impl<'n, 's> Checker<'n, 's> {
             (_, Type::List(element)) => (INT, (**element).clone(), (**element).clone()),
             (_, Type::Map(key, value)) => ((**key).clone(), (**value).clone(), (**key).clone()),
             _ => {
-                let why = "cannot be range of a comprehension (must be list, map, or dynamic)";
-                return Err(Fault::new(of.at, format!("expression of type '{}' {why}", range.operand())));
+                return Err(Fault::new(
+                    of.at,
+                    format!("expression of type '{}' {NO_RANGE}", range.operand()),
+                ));
             }
         };
         let depth = self.names.len();

@@ -34,7 +34,7 @@ mod versions;
 
 pub use json::{config, operations};
 pub use meter::{Patterns, Trouble};
-pub use patterns::{compiled, problem_of_pattern};
+pub use patterns::{Pattern, compiled, problem_of_pattern};
 pub use types::{BINDINGS, Fields, Form, MUTATING, Type};
 pub use value::{ANY, Authority, Judge, Val, span};
 
@@ -101,6 +101,11 @@ impl Program {
     /// Whether the expression uses a variable.
     pub fn uses(&self, name: &str) -> bool {
         self.root.uses(name)
+    }
+
+    /// Whether the expression calls a function.
+    pub fn calls(&self, function: &str) -> bool {
+        self.root.calls(function)
     }
 
     /// Evaluates the expression, and subtracts the cost from `budget`.

@@ -1,28 +1,35 @@
 //! URLs.
 
-use http::Uri;
+use kube_model::{
+    query::{Query, decode},
+    url::Url,
+};
 
 use super::{
     meter::{Outcome, Trouble},
     value::{Link, Val, count},
 };
-use kube_model::query::Query;
 
 /// Parses an absolute URL or an absolute path.
 fn link(text: &str) -> Option<Link> {
-    let uri: Uri = text.parse().ok()?;
-    if !text.starts_with('/') && uri.scheme().is_none() {
-        return None;
-    }
-    let host = uri.authority().map(|authority| authority.as_str()).unwrap_or_default();
-    let path = if text.starts_with('/') || text.splitn(4, '/').count() > 3 { uri.path() } else { "" };
+    let url = Url::parse(text).ok().filter(|_| Url::is_request_target(text))?;
     Some(Link {
         text: text.to_owned(),
-        scheme: uri.scheme_str().unwrap_or_default().to_owned(),
-        host: host.rsplit('@').next().unwrap_or_default().to_owned(),
-        path: path.to_owned(),
-        query: uri.query().unwrap_or_default().to_owned(),
+        scheme: url.scheme,
+        host: url.host.to_owned(),
+        path: escaped(url.path),
+        query: url.query.to_owned(),
     })
+}
+
+/// A path keeps its escapes, unless it lacks some.
+fn escaped(path: &str) -> String {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.~$&+,/:;=@".contains(&byte);
+    if path.bytes().all(|byte| is_plain(byte) || b"%!'()*[]".contains(&byte)) {
+        return path.to_owned();
+    }
+    let written = |byte| if is_plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") };
+    decode(path, false).bytes().map(written).collect()
 }
 
 pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {

@@ -2,10 +2,8 @@
 
 use std::{collections::BTreeMap, rc::Rc};
 
-use regex::Regex;
-
 use super::{
-    patterns::compiled,
+    patterns::{Pattern, compiled},
     value::{Entries, Val, compared},
 };
 
@@ -45,7 +43,7 @@ impl From<&str> for Trouble {
 }
 
 /// Compiled regular expressions by pattern.
-pub type Patterns = BTreeMap<String, Rc<Regex>>;
+pub type Patterns = BTreeMap<String, Rc<Pattern>>;
 
 pub(super) type Outcome<'v> = Result<Val<'v>, Trouble>;
 
@@ -71,7 +69,7 @@ impl Meter {
     }
 
     /// Returns a compiled regular expression. Each pattern is compiled only once.
-    pub(super) fn pattern(&mut self, text: &str) -> Result<Rc<Regex>, Trouble> {
+    pub(super) fn pattern(&mut self, text: &str) -> Result<Rc<Pattern>, Trouble> {
         if let Some(known) = self.patterns.get(text) {
             return Ok(Rc::clone(known));
         }

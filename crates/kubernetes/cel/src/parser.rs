@@ -347,7 +347,7 @@ impl Parser {
             ("map", 2 | 3) => (Each::Map, 1),
             ("all", 3) => (Each::All, 2),
             ("exists", 3) => (Each::Exists, 2),
-            ("existsOne", 3) => (Each::ExistsOne, 2),
+            ("exists_one" | "existsOne", 3) => (Each::ExistsOne, 2),
             ("transformList", 3 | 4) => (Each::Map, 2),
             ("transformMap", 3 | 4) => (Each::TransformMap, 2),
             ("transformMapEntry", 3 | 4) => (Each::TransformEntry, 2),

@@ -1,16 +1,61 @@
 //! Regular expressions with the syntax of Go, which schemas and expressions use.
 
+mod alphabet;
+
 use regex::{Regex, RegexBuilder};
+
+use self::alphabet::Alphabet;
 
 /// Maximum size of a compiled regular expression, in bytes.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
 /// The highest count of a repetition in Go.
 const REPEATS_MAX: u64 = 1000;
 
+/// A compiled regular expression.
+#[derive(Debug)]
+pub struct Pattern {
+    regex: Regex,
+    /// Set if `regex` is for texts in this alphabet.
+    alphabet: Option<Alphabet>,
+}
+
+impl Pattern {
+    pub fn is_match(&self, text: &str) -> bool {
+        match &self.alphabet {
+            Some(alphabet) => self.regex.is_match(&alphabet.spelled(text)),
+            None => self.regex.is_match(text),
+        }
+    }
+
+    /// The first `most` matches.
+    pub(super) fn find<'t>(&self, text: &'t str, most: usize) -> Vec<&'t str> {
+        let Some(alphabet) = &self.alphabet else {
+            return self.regex.find_iter(text).take(most).map(|found| found.as_str()).collect();
+        };
+        // Both spellings have the same characters, with other lengths.
+        let spelled = alphabet.spelled(text);
+        let mut places = spelled.char_indices().zip(text.char_indices()).peekable();
+        let mut original = |at: usize| {
+            while places.next_if(|((own, _), _)| *own < at).is_some() {}
+            places.peek().map_or(text.len(), |(_, (original, _))| *original)
+        };
+        let found = self.regex.find_iter(&spelled).take(most);
+        found.map(|found| &text[original(found.start())..original(found.end())]).collect()
+    }
+}
+
 /// # Errors
 /// When the pattern is invalid or too large.
-pub fn compiled(pattern: &str) -> Result<Regex, regex::Error> {
-    RegexBuilder::new(&translated(pattern)).size_limit(PATTERN_BYTES_MAX).build()
+pub fn compiled(pattern: &str) -> Result<Pattern, regex::Error> {
+    let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(PATTERN_BYTES_MAX).build();
+    let pattern = translated(pattern);
+    match build(&pattern) {
+        Err(error @ regex::Error::CompiledTooBig(_)) => {
+            let (alphabet, smaller) = Alphabet::of(&pattern).ok_or(error)?;
+            Ok(Pattern { regex: build(&smaller)?, alphabet: Some(alphabet) })
+        }
+        built => Ok(Pattern { regex: built?, alphabet: None }),
+    }
 }
 
 /// Why a pattern does not compile, in the words of Go where they are known.
@@ -72,7 +117,18 @@ fn only_go_refuses(pattern: &str) -> Option<(&'static str, &str)> {
                 return Some(("invalid repeat count", part));
             }
             _ if matches!(part, r"\u" | r"\U") => return Some(("invalid escape sequence", part)),
-            _ if matches!(part, "(?x" | "(?u" | "(?R") => {
+            _ if in_brackets && part.starts_with(r"\Q") => return Some(("invalid escape sequence", r"\Q")),
+            _ if letter == '\\'
+                && part.ends_with('}')
+                && part.contains([':', '='])
+                && !part.starts_with(r"\Q") =>
+            {
+                return Some(("invalid character class range", part));
+            }
+            _ if part == "(?P" && group_name(rest.chars().skip(1)) == 0 => {
+                return Some(("invalid named capture", through(">")));
+            }
+            _ if matches!(part, "(?x" | "(?u" | "(?R" | "(?=" | "(?!") => {
                 return Some(("invalid or unsupported Perl syntax", part));
             }
             _ if class.is_some_and(|name| !CLASSES.split(' ').any(|known| known == name)) => {
@@ -141,9 +197,20 @@ fn translated(pattern: &str) -> String {
                 in_brackets = true;
                 out.push('[');
                 out.extend(letters.next_if_eq(&'^'));
-                if letters.next_if_eq(&']').is_some() {
-                    out.push_str(r"\]");
-                }
+                out.extend(
+                    letters
+                        .next_if(|first| "]-".contains(*first))
+                        .into_iter()
+                        .flat_map(|first| ['\\', first]),
+                );
+            }
+            // Two dashes would be the difference of classes.
+            '-' if in_brackets && letters.next_if_eq(&'-').is_some() => out.push_str(r"-\-"),
+            // No function returns groups. Go allows more names for them, and the same name twice.
+            '(' if !in_brackets => {
+                let name = group_name(letters.clone());
+                out.push_str(if name > 0 { "(?:" } else { "(" });
+                letters.by_ref().take(name).for_each(drop);
             }
             // A named class, such as `[:alpha:]`.
             '[' if letters.peek() == Some(&':') => {
@@ -161,6 +228,19 @@ fn translated(pattern: &str) -> String {
         }
     }
     out
+}
+
+/// The length of `?P<name>` or `?<name>` after an opening parenthesis; 0 if there is none.
+fn group_name(behind: impl Iterator<Item = char> + Clone) -> usize {
+    let Some(start) =
+        ["?P<", "?<"].into_iter().find(|start| behind.clone().take(start.len()).eq(start.chars()))
+    else {
+        return 0;
+    };
+    let mut rest = behind.skip(start.len()).peekable();
+    let name = std::iter::from_fn(|| rest.next_if(|letter| letter.is_ascii_alphanumeric() || *letter == '_'))
+        .count();
+    if name > 0 && rest.next() == Some('>') { start.len() + name + 1 } else { 0 }
 }
 
 /// Whether the letters after an opening brace complete a repetition, such as `{2}`, `{2,}` or `{2,5}`.
@@ -187,6 +267,29 @@ mod tests {
         assert!(fits(r"é\ba", "éa") && compiled("(").is_err());
         assert!(fits("^{{a}}$", "{{a}}") && fits("^a{,2}$", "a{,2}") && fits("^[{]{1}$", "{"));
         assert!(fits(r"^\p{L}{2,}\x{61}$", "αβa") && !fits("^a{2,3}$", "aaaa"));
+    }
+
+    #[test]
+    fn scripts_dashes_and_named_groups_are_those_of_go() {
+        let fits = |pattern: &str, text: &str| compiled(pattern).unwrap().is_match(text);
+        assert!(fits(r"^\p{Greek}+$", "αβ") && !fits(r"^\p{Greek}+$", "ab"));
+        assert!(fits("^[--/]+$", "-./") && fits("^[+--]+$", "+,-") && !fits("^[+--]$", "."));
+        assert!(fits("^(?P<1>a)(?<1>b)$", "ab") && compiled("[a--b]").is_err());
+    }
+
+    #[test]
+    fn large_classes_can_be_repeated() {
+        let tag = compiled(r"^(?i)[\p{L}\p{Z}\p{N}_.:/=+\-@]{2,256}€?$").unwrap();
+        assert!(tag.alphabet.is_some());
+        for (text, fits) in
+            [("Größe 名前=٣", true), ("aä€", true), ("aä£", false), ("a!", false), ("ä", false)]
+        {
+            assert_eq!(tag.is_match(text), fits, "{text}");
+        }
+        assert!(tag.is_match(&"名".repeat(256)) && !tag.is_match(&"名".repeat(257)));
+        let words = compiled(r"(?:\p{Lu}{1,500})?\p{Ll}{2,500}").unwrap();
+        assert_eq!(words.find("€Übel, 名 x 𐐀ας", usize::MAX), ["Übel", "𐐀ας"]);
+        assert!(compiled("((a{1000}){1000}){1000}").is_err());
     }
 
     #[test]

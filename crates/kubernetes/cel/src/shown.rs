@@ -42,10 +42,12 @@ fn show(value: &Val<'_>, quoted: bool, out: &mut String) {
         }
         Val::Map(map) => {
             out.push('{');
-            for (at, (key, value)) in map.entries().enumerate() {
+            let mut entries: Vec<_> = map.entries().collect();
+            entries.sort_by(|(a, _), (b, _)| a.as_text().cmp(&b.as_text()));
+            for (at, (key, value)) in entries.into_iter().enumerate() {
                 out.push_str(if at > 0 { ", " } else { "" });
                 show(&key, true, out);
-                out.push_str(": ");
+                out.push(':');
                 show(&value, true, out);
             }
             "}".to_owned()

@@ -87,11 +87,8 @@ fn search<'v>(meter: &mut Meter, name: &str, text: &str, pattern: &str, rest: &[
     };
     Ok(match name {
         "matches" => Val::Bool(regex.is_match(text)),
-        "find" => Val::text(regex.find(text).map_or("", |found| found.as_str()).to_owned()),
-        _ => {
-            let found = regex.find_iter(text).take(most);
-            Val::list(found.map(|found| Val::text(found.as_str().to_owned())).collect())
-        }
+        "find" => Val::text(regex.find(text, 1).concat()),
+        _ => Val::list(regex.find(text, most).into_iter().map(|found| Val::text(found.to_owned())).collect()),
     })
 }
 
@@ -142,9 +139,10 @@ fn index<'v>(name: &str, text: &str, part: &str, rest: &[Val<'v>]) -> Outcome<'v
     let byte_of = |at: usize| letters.get(at).map_or(text.len(), |(byte, _)| *byte);
     let bound = match rest {
         [] => None,
-        [Val::Int(at)] => match usize::try_from(*at).ok().filter(|at| *at <= letters.len()) {
-            Some(at) => Some(at),
-            None => return Err(format!("index out of range: {at}").into()),
+        [Val::Int(at)] => match usize::try_from(*at) {
+            Ok(at) if at >= letters.len() && !part.is_empty() => return Ok(Val::Int(-1)),
+            Ok(at) => Some(at),
+            Err(_) => return Err(format!("index out of range: {at}").into()),
         },
         _ => return Err(super::operators::no_overload(name)),
     };

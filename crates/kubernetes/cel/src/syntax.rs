@@ -166,4 +166,9 @@ impl Node {
             _ => self.children().into_iter().any(|node| node.uses(wanted)),
         }
     }
+
+    pub(super) fn calls(&self, function: &str) -> bool {
+        matches!(&self.expr, Expr::Call { name, .. } if name == function)
+            || self.children().into_iter().any(|node| node.calls(function))
+    }
 }

@@ -57,6 +57,23 @@ pub fn convert(kind: &str, from: &str, to: &str, object: &mut Value) {
     }
 }
 
+/// The paths that an object always has after a conversion from another version, whatever it lacked.
+pub fn converted_fields(kind: &str, api_version: &str) -> &'static [&'static str] {
+    match (kind, api_version) {
+        ("HorizontalPodAutoscaler", "autoscaling/v1") => {
+            &["spec.scaleTargetRef", "spec.maxReplicas", "spec.targetCPUUtilizationPercentage"]
+        }
+        ("HorizontalPodAutoscaler", "autoscaling/v2") => &[
+            "spec.scaleTargetRef.apiVersion",
+            "spec.scaleTargetRef.kind",
+            "spec.scaleTargetRef.name",
+            "spec.maxReplicas",
+            "spec.metrics",
+        ],
+        _ => &[],
+    }
+}
+
 /// The claims of a stateful set are objects within it. Their kind is not stored in protobuf.
 fn name_claims(set: &mut Value) {
     let claims = set.pointer_mut("/spec/volumeClaimTemplates").and_then(Value::as_array_mut);

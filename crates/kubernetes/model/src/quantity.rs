@@ -2,7 +2,7 @@
 
 /// The number one, in billionths. Quantities are calculated in billionths; smaller fractions are rounded up.
 pub const ONE: i128 = 1_000_000_000;
-/// The largest quantity.
+/// The largest amount. Larger quantities keep their text, but count as this one.
 const MOST: i128 = i64::MAX as i128 * ONE;
 const BINARY: [&str; 7] = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 const DECIMAL: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
@@ -14,15 +14,35 @@ enum Style {
     Exponent,
 }
 
-/// The canonical form, which is stored. `None` if the text is not a quantity.
+/// A quantity as it is written. Its amount is `digits`, times 10 to the power of `exponent`, times 1024 to the power of `binary`.
+struct Parts {
+    is_negative: bool,
+    /// Those of the whole part without its leading zeros, and then those of the fraction.
+    digits: String,
+    exponent: i64,
+    binary: u32,
+    style: Style,
+}
+
+/// The form that is stored. `None` if the text is not a quantity.
 pub fn canonical(text: &str) -> Option<String> {
-    let (nanos, style) = parse(text.trim())?;
-    Some(write(nanos, style))
+    let text = text.trim_matches(|letter: char| letter.is_whitespace() && !letter.is_control());
+    let parts = Parts::read(text)?;
+    Some(match parts.billionths() {
+        _ if parts.looks_canonical() => text.to_owned(),
+        amount if amount.abs() == MOST && parts.style != Style::Binary => {
+            // Its zeros can make the exponent too large to be read again.
+            Some(parts.written_in_full())
+                .filter(|full| Parts::read(full).is_some())
+                .unwrap_or_else(|| text.to_owned())
+        }
+        amount => write(amount, parts.style),
+    })
 }
 
 /// Formats a quantity with the same style of unit as another one.
 pub fn written(billionths: i128, like: &str) -> String {
-    write(billionths, parse(like.trim()).map_or(Style::Decimal, |(_, style)| style))
+    write(billionths, Parts::read(like.trim()).map_or(Style::Decimal, |parts| parts.style))
 }
 
 fn write(nanos: i128, style: Style) -> String {
@@ -53,57 +73,71 @@ fn write(nanos: i128, style: Style) -> String {
 
 /// The quantity in billionths, for comparisons and sums.
 pub fn billionths(text: &str) -> Option<i128> {
-    parse(text.trim()).map(|(amount, _)| amount)
+    Parts::read(text.trim()).map(|parts| parts.billionths())
 }
 
-fn parse(text: &str) -> Option<(i128, Style)> {
-    let (negative, text) = match text.as_bytes().first()? {
-        b'-' => (true, &text[1..]),
-        b'+' => (false, &text[1..]),
-        _ => (false, text),
-    };
-    let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let (number, unit) = text.split_at(end);
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    if (whole.is_empty() && fraction.is_empty()) || fraction.contains('.') {
-        return None;
+impl Parts {
+    /// A number without digits, as in `Gi`, is zero.
+    fn read(text: &str) -> Option<Parts> {
+        let is_negative = *text.as_bytes().first()? == b'-';
+        let text = text.strip_prefix(['-', '+']).unwrap_or(text);
+        let (number, unit) =
+            text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
+        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+        if fraction.contains('.') {
+            return None;
+        }
+        let position =
+            |units: &[&str]| (0u32..).zip(units).find(|(_, known)| **known == unit).map(|(at, _)| at);
+        let (exponent, binary, style) = match (position(&DECIMAL), position(&BINARY)) {
+            (Some(at), _) => (i64::from(at) * 3 - 9, 0, Style::Decimal),
+            (_, Some(power)) => (0, power, Style::Binary),
+            _ => (unit.strip_prefix(['e', 'E'])?.parse::<i32>().ok()?.into(), 0, Style::Exponent),
+        };
+        let whole = Some(whole.trim_start_matches('0')).filter(|whole| !whole.is_empty()).unwrap_or("0");
+        let exponent = exponent - i64::try_from(fraction.len()).ok()?;
+        Some(Parts { is_negative, digits: [whole, fraction].concat(), exponent, binary, style })
     }
-    let (numerator, denominator, style) = scale(unit)?;
-    let whole = digits(whole)?.checked_mul(ONE).unwrap_or(MOST);
-    // Further digits are smaller than a billionth, except with units above `G`.
-    let fraction = &fraction[..fraction.len().min(18)];
-    let part = digits(fraction)?;
-    let part_scale = 10i128.pow(u32::try_from(fraction.len()).ok()?);
-    let whole = whole.saturating_mul(numerator);
-    let part = part.saturating_mul(ONE).saturating_mul(numerator);
-    let total =
-        ceil(whole, denominator).saturating_add(ceil(part, part_scale.saturating_mul(denominator))).min(MOST);
-    Some((if negative { -total } else { total }, style))
-}
 
-fn digits(text: &str) -> Option<i128> {
-    let text = text.trim_start_matches('0');
-    match text.len() {
-        0 => Some(0),
-        1..=30 => text.parse().ok(),
-        _ => Some(MOST),
+    /// Kubernetes keeps such a text as it is, also `+1` and `1.500`.
+    fn looks_canonical(&self) -> bool {
+        let digits = &self.digits;
+        if self.style == Style::Binary {
+            let fits = digits.len() + 3 * self.binary as usize <= 14;
+            return self.exponent == 0
+                && fits
+                && digits.parse().is_ok_and(|number: u64| !number.is_multiple_of(8));
+        }
+        let has_unit = self.exponent >= -9 && self.exponent % 3 == 0;
+        has_unit && digits.len() <= 18 && !digits.starts_with('0') && !digits.ends_with("000")
     }
-}
 
-/// The factor of a unit, as numerator and denominator.
-fn scale(unit: &str) -> Option<(i128, i128, Style)> {
-    if let Some(power) = BINARY.iter().position(|known| *known == unit).filter(|power| *power > 0) {
-        return Some((1024i128.pow(u32::try_from(power).ok()?), 1, Style::Binary));
+    fn billionths(&self) -> i128 {
+        let digits = self.digits.trim_start_matches('0');
+        // The digits are multiplied from the last one. Those below a billionth leave only a carry.
+        let (factor, shift) = (1024i128.pow(self.binary), self.exponent + 9);
+        let below = usize::try_from(-shift).unwrap_or(0);
+        let (high, low) = digits.split_at(digits.len().saturating_sub(below));
+        let carry =
+            low.bytes().rev().fold(0, |carry, digit| ceil(carry + i128::from(digit - b'0') * factor, 10));
+        let power = |count: i64| 10i128.saturating_pow(count.clamp(0, 40) as u32);
+        let carry = ceil(carry, power(-shift - low.len() as i64));
+        let high = if high.is_empty() { 0 } else { high.parse().unwrap_or(MOST) };
+        let total = high.saturating_mul(factor).saturating_mul(power(shift)).saturating_add(carry).min(MOST);
+        if self.is_negative { -total } else { total }
     }
-    let (exponent, style) = match DECIMAL.iter().position(|known| *known == unit) {
-        Some(at) => (at as i32 * 3 - 9, Style::Decimal),
-        None => (unit.strip_prefix(['e', 'E'])?.parse().ok()?, Style::Exponent),
-    };
-    if !(-18..=18).contains(&exponent) {
-        return None;
+
+    /// The canonical form of a decimal quantity that is too large for an amount.
+    fn written_in_full(&self) -> String {
+        let (sign, digits) = (if self.is_negative { "-" } else { "" }, self.digits.trim_matches('0'));
+        let exponent = self.exponent + (self.digits.len() - self.digits.trim_end_matches('0').len()) as i64;
+        let unit = exponent - exponent.rem_euclid(3);
+        let (unit, name) = match usize::try_from(unit.min(18) / 3 + 3) {
+            Ok(at) if self.style == Style::Decimal || unit == 0 => (unit.min(18), DECIMAL[at].to_owned()),
+            _ => (unit, format!("e{unit}")),
+        };
+        format!("{sign}{digits}{}{name}", "0".repeat(usize::try_from(exponent - unit).unwrap_or(0)))
     }
-    let power = 10i128.pow(exponent.unsigned_abs());
-    Some(if exponent < 0 { (1, power, style) } else { (power, 1, style) })
 }
 
 fn ceil(number: i128, by: i128) -> i128 {
@@ -134,18 +168,33 @@ mod tests {
             ("1e3", "1e3"),
             ("12e6", "12e6"),
             ("-5", "-5"),
-            ("100E", "9223372036854775807"),
+            ("100E", "100E"),
+            ("10000P", "10E"),
+            ("1e19", "10e18"),
+            ("12345678901234567890", "12345678901234567890"),
+            ("9Ei", "9223372036854775807"),
+            ("1e-30", "1e-9"),
+            ("1000e2147483647", "1000e2147483647"),
+            ("+1", "+1"),
+            ("1.500", "1.500"),
+            ("1.50", "1500m"),
+            ("08Ki", "8Ki"),
+            ("Gi", "0"),
             ("0.0000000001", "1n"),
             (".5", "500m"),
-            ("5.", "5"),
+            ("5.0", "5"),
             ("20000000000000000000n", "20G"),
         ] {
             assert_eq!(canonical(text).as_deref(), Some(expected), "{text}");
         }
         assert!(
-            ["", "-", ".", "a", "1x", "1 Gi", "1..2", "1e", "1.2.3"]
+            ["", "1\n", "a", "1x", "1 Gi", "1..2", "1e", "1.2.3"]
                 .into_iter()
                 .all(|text| canonical(text).is_none())
+        );
+        assert_eq!(
+            ["1.500", "-0.01n", "1e2147483647", "0e99"].map(billionths),
+            [ONE * 3 / 2, -1, MOST, 0].map(Some)
         );
     }
 }

@@ -77,7 +77,7 @@ impl Reader<'_> {
                 None if self.unknown.len() < UNKNOWN_MAX => self.unknown.push(path_of(&self.path, &name)),
                 Some(field) if !value.is_null() => {
                     let value = self.within(Step::Field(id, field.name), &field.kind, value)?;
-                    if !field.is_left_out(&value) {
+                    if !field.is_left_out(&value) || field.keeps_empty(id) {
                         result.insert(name, value);
                     }
                 }

@@ -281,6 +281,19 @@ impl Field {
         !self.omit || (is_struct && !self.pointer)
     }
 
+    /// Whether rules tell an empty list or map from an absent one. Decoding then keeps it, until the object is valid.
+    pub fn keeps_empty(&self, owner: TypeId) -> bool {
+        const FIELDS: [(&str, &str); 5] = [
+            ("autoscaling.v2.HPAScalingRules", "policies"),
+            ("core.v1.PodSecurityContext", "supplementalGroups"),
+            ("core.v1.PodSpec", "overhead"),
+            ("resource.v1.ResourceSliceSpec", "devices"),
+            ("resource.v1.ResourceSliceSpec", "sharedCounters"),
+        ];
+        matches!(self.kind, Kind::List(_) | Kind::Map(_))
+            && FIELDS.contains(&(TYPES.get(owner).name, self.name))
+    }
+
     /// Whether the field is omitted if it has this value.
     pub fn is_left_out(&self, value: &Value) -> bool {
         if value.is_null() {

@@ -9,6 +9,8 @@ pub struct Url<'a> {
     pub user: Option<&'a str>,
     /// With the port.
     pub host: &'a str,
+    /// Still escaped. Empty for a URL such as `mailto:a`.
+    pub path: &'a str,
     pub query: &'a str,
     pub fragment: &'a str,
 }
@@ -56,7 +58,7 @@ impl<'a> Url<'a> {
             }
             None => rest,
         };
-        check_escapes(path).map(|()| url)
+        check_escapes(path).map(|()| Url { path, ..url })
     }
 }
 
@@ -71,7 +73,7 @@ fn check_host(host: &str) -> Result<(), String> {
         return Err(format!("invalid port {} after host", quoted(port)));
     }
     check_escapes(host)?;
-    let wrong = host.chars().find(|letter| " \\^`{|}".contains(*letter));
+    let wrong = host.chars().find(|letter| " #\\^`{|}".contains(*letter));
     wrong.map_or(Ok(()), |letter| {
         Err(format!("invalid character {} in host name", quoted(&letter.to_string())))
     })

@@ -104,7 +104,10 @@ fn resource<'a>(
         list_kind: name(Names::list_kind),
         namespaced: spec.scope() != "Cluster",
         verbs,
-        short_names: owned(spec.names().short_names()),
+        short_names: owned(match definition.status().accepted_names().given() {
+            Some(accepted) => accepted.short_names(),
+            None => spec.names().short_names(),
+        }),
         categories: owned(spec.names().categories()),
         subresources: status.into_iter().chain(scaling).collect(),
         columns: columns(version),

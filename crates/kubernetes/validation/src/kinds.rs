@@ -25,7 +25,10 @@ mod storagemigration;
 #[cfg(test)]
 mod tests;
 
-pub use apiextensions::{FINALIZER as DEFINITION_FINALIZER, established};
+pub use apiextensions::{
+    FINALIZER as DEFINITION_FINALIZER, established, is_waiting_for_names, with_accepted_names,
+};
+pub use apiregistration::with_availability;
 use kube_model::served::Served;
 
 pub use self::core::{namespace::FINALIZER as NAMESPACE_FINALIZER, service};

@@ -89,7 +89,7 @@ fn prefix(prefix: Text<'_>, format: Format, e: &mut Errors) {
 }
 
 fn owners<'a>(owners: List<'a, OwnerReference<'a>>, e: &mut Errors) {
-    let mut controller = None;
+    let (mut controller, mut shown) = (None, None::<String>);
     for owner in owners {
         let (group, version) = split_api_version(owner.api_version().get());
         let has_version = !version.is_empty() && !version.contains('/');
@@ -107,7 +107,8 @@ fn owners<'a>(owners: List<'a, OwnerReference<'a>>, e: &mut Errors) {
                 None => controller = Some(own),
                 Some(first) => {
                     let found = format!("Found \"true\" in references for {first} and {own}");
-                    e.invalid(owners, format!("Only one reference can have Controller set to true. {found}"));
+                    let why = format!("Only one reference can have Controller set to true. {found}");
+                    e.invalid_shown(owners, shown.get_or_insert_with(|| in_order(owners)), why);
                 }
             }
         }

@@ -9,8 +9,8 @@ mod words;
 use std::collections::BTreeMap;
 
 pub(crate) use formats::is_known as is_known_format;
+use kube_cel::Pattern;
 use kube_model::{api::apiextensions_v1::JSONSchemaProps, custom::Validator};
-use regex::Regex;
 use rules::Expressions;
 use serde_json::Value;
 pub(crate) use words::{Steps, children, field_at, of_self};
@@ -27,7 +27,7 @@ const CAUSES_MAX: usize = 100;
 /// The patterns and rules of a schema.
 #[derive(Debug)]
 pub(crate) struct Compiled {
-    patterns: BTreeMap<String, Regex>,
+    patterns: BTreeMap<String, Pattern>,
     rules: Expressions,
 }
 
@@ -48,7 +48,7 @@ impl Compiled {
         is_root: bool,
         budget: &mut u64,
     ) -> Vec<Cause> {
-        let rules = Expressions::read(schema);
+        let rules = Expressions::typed(schema, is_root);
         let mut check = values::Check::new(&self.patterns).with_repeats();
         check.value(schema, value, None, &mut String::new());
         if is_root {
@@ -85,7 +85,7 @@ impl Validator for Compiled {
     }
 }
 
-fn collect(schema: Schema<'_>, patterns: &mut BTreeMap<String, Regex>) -> Result<(), String> {
+fn collect(schema: Schema<'_>, patterns: &mut BTreeMap<String, Pattern>) -> Result<(), String> {
     if let Some(pattern) = schema.pattern().opt().filter(|pattern| !patterns.contains_key(*pattern)) {
         let regex = kube_cel::compiled(pattern)
             .map_err(|error| format!("{pattern:?} is not a supported regular expression: {error}"))?;

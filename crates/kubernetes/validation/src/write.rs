@@ -54,7 +54,7 @@ impl<'r> Write<'r> {
 
     /// The rules of the kind.
     pub fn rules(&self) -> Rules {
-        Rules { upsert: self.kind.rules.upsert && self.part.is_none(), ..self.kind.rules }
+        self.kind.rules
     }
 
     /// The paths of the fields that the writer does not come to own.

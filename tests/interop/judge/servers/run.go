@@ -164,7 +164,7 @@ func Controlled(object any) bool {
 // what they have left undone shows in the replies.
 func (s *session) settle(path string, object any) error {
 	isService := tree.String(object, "kind") == "APIService"
-	if !Controlled(object) || isService && s.ignoresServices.Load() {
+	if !Controlled(object) {
 		return nil
 	}
 	settled := func() (bool, error) {
@@ -188,7 +188,6 @@ func (s *session) settle(path string, object any) error {
 		}
 		time.Sleep(pause)
 	}
-	s.ignoresServices.CompareAndSwap(false, isService)
 	return nil
 }
 

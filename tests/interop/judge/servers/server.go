@@ -18,7 +18,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -46,9 +45,7 @@ type Server struct {
 	client        *http.Client
 	codec         *protobuf.Codec
 	directory     string
-	// ignoresServices is set once the server has left an APIService without a condition.
-	ignoresServices atomic.Bool
-	processes       []*exec.Cmd
+	processes     []*exec.Cmd
 }
 
 // Connect uses a server on this machine that was started with the flags that Start gives, and with Isolated.

@@ -39,7 +39,9 @@ func (r *Report) Add(suite *cases.Suite, one *cases.Case, real, ours []Verdict, 
 		}
 		r.Differences = append(r.Differences, d)
 	}
-	if step := slices.IndexFunc(real, func(v Verdict) bool { return !v.accepted() }); step >= 0 && one.Phase == "example" {
+	// The values of a generated custom resource can break its rules for changes.
+	isWritten := one.Phase == "example" && one.Kind != cases.CustomKind
+	if step := slices.IndexFunc(real, func(v Verdict) bool { return !v.accepted() }); step >= 0 && isWritten {
 		r.Invalid = append(r.Invalid, fmt.Sprintf("%s, %s %s: %.600s", one.Source, one.Requests[step].Method, path.Base(one.Requests[step].Path), real[step].summary()))
 	}
 }

@@ -141,6 +141,7 @@ pub(super) async fn remove(call: &Call<'_>, old: &Value, dry_run: bool) -> Resul
     };
     call.engine.readiness.wait_for_force(call.resource, revision).await;
     release(call, old, None, revision).await;
+    hooks::after_removal(call, old).await;
     Ok(Some(revision))
 }
 

@@ -4,9 +4,12 @@
 //! that the next request finds the resource. The controller only catches up if the server stopped in between.
 
 use kube_model::{
-    catalog::Resource, clock::Moment, query::Query, request::Target, status::Result, user::User,
+    catalog::Resource, clock::Moment, codec, object::meta, query::Query, request::Target, status::Result,
+    user::User,
 };
-use kube_validation::kinds::established;
+use kube_storage::At;
+use kube_validation::kinds::{is_waiting_for_names, with_accepted_names};
+use serde_json::Value;
 
 use super::{Call, commit, owners::Owners, revision_of};
 use crate::engine::Engine;
@@ -16,14 +19,44 @@ const TRIES: usize = 4;
 
 /// `resource` is that of the definitions.
 pub(crate) async fn establish(engine: &Engine, resource: &Resource, name: &str) -> Result<()> {
+    let (plural, group) = name.split_once('.').unwrap_or_default();
+    write_status(engine, resource, name, |old| {
+        let catalog = engine.registry.catalog();
+        let others = catalog.preferred().filter(|other| other.group == group && other.plural != plural);
+        with_accepted_names(old, &others.map(|other| &**other).collect::<Vec<_>>(), Moment::now())
+    })
+    .await
+}
+
+/// Establishes the definitions that have waited for the names of this one, which has changed or is gone.
+pub(super) async fn establish_waiting(engine: &Engine, resource: &Resource, name: &str) -> Result<()> {
+    let group = name.find('.').map_or(name, |at| &name[at..]);
+    let (state, prefix) =
+        (engine.store.state(At::Latest).await?, engine.store.prefix_of(&resource.storage, ""));
+    let mut waiting = Vec::new();
+    for entry in state.prefix(&prefix).filter(|entry| entry.key.ends_with(group.as_bytes())) {
+        let other = codec::glance(resource, &entry.value, entry.mod_revision.0, &["metadata", "status"])?;
+        waiting.extend(is_waiting_for_names(&other).then(|| meta(&other).name().to_string()));
+    }
+    for other in waiting {
+        establish(engine, resource, &other).await?;
+    }
+    Ok(())
+}
+
+/// Writes a status in the name of the server. `changed` returns `None` if the object has the right one.
+pub(super) async fn write_status(
+    engine: &Engine,
+    resource: &Resource,
+    name: &str,
+    changed: impl Fn(&Value) -> Option<Value>,
+) -> Result<()> {
     let target = Target { name: name.to_owned(), subresource: "status".to_owned(), ..Target::default() };
     let (query, user) = (Query::default(), User::default());
     let call = Call::new(engine, resource, &target, &query, &user, "kube-apiserver")?;
     for _ in 0..TRIES {
         let Some(old) = call.read(name).await? else { break };
-        let Some(mut new) =
-            established(&old, Moment::now()).filter(|new| engine.registry.names_are_free(new).is_ok())
-        else {
+        let Some(mut new) = changed(&old) else {
             // The controller may have been faster.
             engine.readiness.wait_for_force(resource, revision_of(&old)?.unwrap_or_default()).await;
             break;

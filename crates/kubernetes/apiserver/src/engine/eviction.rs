@@ -30,6 +30,16 @@ const ALLOWED: &str = "DisruptionAllowed";
 /// Deletes the pod of the request.
 pub(super) async fn evict(call: &Call<'_>, eviction: &Value) -> Result<()> {
     let sent = Eviction::of(eviction).delete_options();
+    let is_unsafe = sent.ignore_store_read_error_with_cluster_breaking_potential();
+    if is_unsafe.get() {
+        let why = "can not be set for pod eviction, try after removing the option";
+        let cause = Cause::invalid(is_unsafe.field_path(), is_unsafe.json(), why);
+        return Err(Status::invalid(
+            Named { group: "policy", kind: "Eviction" },
+            &call.target.name,
+            vec![cause],
+        ));
+    }
     let (of_query, of_body) =
         (call.query.all("dryRun").collect::<Vec<_>>(), sent.dry_run().texts().collect::<Vec<_>>());
     if !of_query.is_empty() && !of_body.is_empty() && of_query != of_body {

@@ -3,24 +3,33 @@
 
 use kube_access::admission::protection_of;
 use kube_model::{
-    api::core_v1::Namespace,
+    api::{apiregistration_v1::APIService, core_v1::Namespace},
     catalog::Resource,
+    clock::Moment,
     codec,
     object::{is_deleting, meta},
     status::{Cause, Named, Result, Status},
     view::View,
 };
 use kube_storage::{LeaseId, Revision, Seen};
+use kube_validation::kinds::with_availability;
 use serde_json::Value;
 
-use super::{Call, commit::Reads};
+use super::{Call, commit::Reads, definitions};
 
 /// Namespaces that cannot be deleted.
 const IMMORTAL: [&str; 3] = ["default", "kube-system", "kube-public"];
 const DEFINITIONS: (&str, &str) = ("apiextensions.k8s.io", "customresourcedefinitions");
+const API_SERVICES: (&str, &str) = ("apiregistration.k8s.io", "apiservices");
+const PRIORITY_CLASSES: (&str, &str) = ("scheduling.k8s.io", "priorityclasses");
+const SYSTEM_CLASSES: [&str; 2] = ["system-cluster-critical", "system-node-critical"];
+
+fn is(resource: &Resource, group_and_plural: (&str, &str)) -> bool {
+    (resource.group.as_str(), resource.plural.as_str()) == group_and_plural
+}
 
 fn is_definitions(resource: &Resource) -> bool {
-    (resource.group.as_str(), resource.plural.as_str()) == DEFINITIONS
+    is(resource, DEFINITIONS)
 }
 
 /// Refuses a new object whose namespace or definition does not exist or is being deleted. Returns their keys and
@@ -84,23 +93,42 @@ async fn definition_is_open(call: &Call<'_>, object: &str, reads: Reads) -> Resu
     Ok(Some((key, entry.mod_revision)))
 }
 
-/// Validates an object against the other objects of its kind.
-pub(super) fn validate(call: &Call<'_>, object: &Value, old: Option<&Value>) -> Result<()> {
-    if is_definitions(call.resource) && old.is_none() {
-        call.engine.registry.names_are_free(object)
-    } else {
-        Ok(())
+/// Completes a write that has been stored, with the status that a controller of Kubernetes writes a moment later.
+pub(super) async fn after_write(call: &Call<'_>, object: &Value) {
+    let (engine, resource, name) = (call.engine, call.resource, meta(object).name().get());
+    if is_definitions(resource) {
+        report(Box::pin(definitions::establish(engine, resource, name)).await);
+        report(Box::pin(definitions::establish_waiting(engine, resource, name)).await);
+    } else if is(resource, API_SERVICES) && call.target.subresource.is_empty() {
+        report(Box::pin(report_availability(call, object)).await);
     }
 }
 
-/// Completes a write that has been stored. If this fails, a controller tries again.
-pub(super) async fn after_write(call: &Call<'_>, object: &Value) {
-    if is_definitions(call.resource)
-        && let Err(status) =
-            Box::pin(super::establish(call.engine, call.resource, meta(object).name().get())).await
-    {
-        telemetry::log!(Warn, "a definition is not established yet", "error" => status.message);
+/// Passes on the names of a definition that is gone.
+pub(super) async fn after_removal(call: &Call<'_>, old: &Value) {
+    if is_definitions(call.resource) {
+        report(
+            Box::pin(definitions::establish_waiting(call.engine, call.resource, meta(old).name().get()))
+                .await,
+        );
     }
+}
+
+/// The request has succeeded anyway. A controller, or the next write, tries again.
+fn report(written: Result<()>) {
+    if let Err(status) = written {
+        telemetry::log!(Warn, "the status of a definition or an API service is not written yet", "error" => status.message);
+    }
+}
+
+async fn report_availability(call: &Call<'_>, object: &Value) -> Result<()> {
+    let (catalog, store) = (call.engine.registry.catalog(), &call.engine.store);
+    let services = catalog.resource("", "v1", "services").ok_or_else(Status::unknown_path)?;
+    let service = APIService::of(object).spec().service();
+    let key = store.key(&services.storage, service.namespace().get(), service.name().get());
+    let exists = service.is_set() && store.get(key).await?.is_some();
+    let changed = |old: &Value| with_availability(old, exists, Moment::now());
+    definitions::write_status(call.engine, call.resource, meta(object).name().get(), changed).await
 }
 
 /// The lease that an object is stored with, at each write. Only events have one.
@@ -115,10 +143,14 @@ pub(super) async fn lease(call: &Call<'_>) -> Result<Option<LeaseId>> {
 
 /// Refuses to delete what the server cannot work without.
 pub(super) fn check_deletion(call: &Call<'_>, name: &str) -> Result<()> {
-    match call.is_of_namespaces() && IMMORTAL.contains(&name) {
-        true => Err(Status::forbidden(call.named(), name, "this namespace may not be deleted")),
-        false => Ok(()),
-    }
+    let why = match name {
+        _ if call.is_of_namespaces() && IMMORTAL.contains(&name) => "this namespace may not be deleted",
+        _ if is(call.resource, PRIORITY_CLASSES) && SYSTEM_CLASSES.contains(&name) => {
+            "this is a system priority class and cannot be deleted"
+        }
+        _ => return Ok(()),
+    };
+    Err(Status::forbidden(call.named(), name, why))
 }
 
 /// Whether the first deletion of an object takes a propagation policy. A definition first deletes its custom resources.

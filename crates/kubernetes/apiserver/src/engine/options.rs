@@ -51,7 +51,8 @@ pub(super) fn check(query: &Query, kind: &str, mut causes: Vec<Cause>) -> Result
     if manager.len() > MANAGER_MAX {
         causes.push(Cause::too_long("fieldManager", MANAGER_MAX));
     }
-    if let Some((at, letter)) = manager.char_indices().find(|(_, letter)| letter.is_control()) {
+    let is_unprintable = |letter: char| letter.is_control() || (letter.is_whitespace() && letter != ' ');
+    if let Some((at, letter)) = manager.char_indices().find(|(_, letter)| is_unprintable(*letter)) {
         let why = format!("invalid character U+{:04X} (at position {at})", u32::from(letter));
         causes.push(Cause::invalid("fieldManager", &manager.into(), &why));
     }
@@ -126,7 +127,7 @@ impl Deletion {
             Some((body, id)) => {
                 Deletion::of(typed::read(id, body.clone(), &mut Vec::new()).map_err(Status::bad_request)?)
             }
-            None => Deletion::of_query(call.query)?,
+            None => Deletion::of_query(call)?,
         };
         // Kubernetes ignores the query beside a body. But a request that asks for a dry run must never delete.
         if deletion.view().dry_run().is_empty() {
@@ -140,10 +141,10 @@ impl Deletion {
         Deletion(options)
     }
 
-    fn of_query(query: &Query) -> Result<Deletion> {
-        let mut deletion = Deletion::of(json!({}));
+    fn of_query(call: &Call<'_>) -> Result<Deletion> {
+        let (query, mut deletion) = (call.query, Deletion::of(json!({})));
         let mut options = deletion.change();
-        if let Some(text) = query.get("gracePeriodSeconds") {
+        if let Some(text) = query.all("gracePeriodSeconds").next() {
             let wrong =
                 |_| Status::bad_request(format!("strconv.ParseInt: parsing {text:?}: invalid syntax"));
             options.grace_period_seconds().set(text.parse().map_err(wrong)?);
@@ -151,8 +152,15 @@ impl Deletion {
         if query.has("orphanDependents") {
             options.orphan_dependents().set(query.flag("orphanDependents"));
         }
-        query.get("propagationPolicy").inspect(|policy| options.propagation_policy().set(policy));
+        query.all("propagationPolicy").next().inspect(|policy| options.propagation_policy().set(policy));
         query.get("uid").inspect(|uid| options.preconditions().uid().set(uid));
+        // For a collection, this is the version of the list.
+        if let Some(version) = query.get("resourceVersion").filter(|_| !call.target.name.is_empty()) {
+            options.preconditions().resource_version().set(version);
+        }
+        if query.flag("ignoreStoreReadErrorWithClusterBreakingPotential") {
+            options.ignore_store_read_error_with_cluster_breaking_potential().set(true);
+        }
         Ok(deletion)
     }
 
@@ -168,6 +176,17 @@ impl Deletion {
             causes.push(Cause::unsupported(policy.field_name(), policy.json(), &known));
         }
         causes.extend(check_dry_run(options.dry_run().texts()));
+        let is_unsafe = options.ignore_store_read_error_with_cluster_breaking_potential();
+        let others = [
+            policy.node(),
+            options.orphan_dependents().node(),
+            options.grace_period_seconds().node(),
+            options.preconditions().node(),
+        ];
+        for other in others.into_iter().filter(|other| is_unsafe.get() && other.is_set()) {
+            let why = format!("cannot be set together with .{}", other.field_name());
+            causes.push(Cause::invalid(is_unsafe.field_name(), is_unsafe.json(), &why));
+        }
         refuse("DeleteOptions", causes)
     }
 

@@ -114,7 +114,6 @@ pub(super) async fn store(
     call.engine.access.authorizers.may_grant(call.user, call.target, &object, old)?;
     let allocation = call.engine.addresses.give(call, &mut object, old).await?;
     complete(call, strategy, &mut object, old)?;
-    hooks::validate(call, &object, old)?;
     if let Some(old) = old.filter(|old| is_released(strategy, &object, old)) {
         Box::pin(admission::validate(call, &object, Some(old))).await?;
         return Ok(commit::remove(call, old, call.dry_run)
@@ -150,6 +149,10 @@ pub(super) fn complete(
             meta_mut(object).creation_timestamp().set(Moment::now());
         }
     }
+    // Kubernetes drops the link only when it stores an update.
+    if !call.dry_run {
+        meta_mut(object).self_link().clear();
+    }
     strategy.prepare(object, old, &cx);
     let mut causes = strategy.validate(object, old, &cx);
     // Decoding checks the kind only of built-in objects.
@@ -175,7 +178,6 @@ fn keep_system_fields(object: &mut Value, old: &Value) {
     new.generation().copy_from(old.generation());
     new.creation_timestamp().copy_from(old.creation_timestamp());
     new.uid().set_default(old.uid().get());
-    new.self_link().clear();
     if let Some(timestamp) = old.deletion_timestamp().given() {
         new.deletion_timestamp().copy_from(timestamp);
     }

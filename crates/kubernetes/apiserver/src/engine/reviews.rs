@@ -3,7 +3,7 @@
 
 use kube_model::{
     api::{
-        authentication_v1::TokenReview,
+        authentication_v1::{TokenReview, TokenReviewStatus, TokenReviewStatusMut},
         authorization_v1::{
             ResourceAttributes, SelfSubjectRulesReview, SelfSubjectRulesReviewMut, SubjectAccessReview,
             SubjectAccessReviewMut,
@@ -45,7 +45,10 @@ pub(super) async fn review(call: &Call<'_>, mut review: Value) -> Result<Value> 
         "SelfSubjectRulesReview" => access
             .authorizers
             .rules_review(call.user, SelfSubjectRulesReview::of(&review).spec().namespace().get()),
-        "TokenReview" => access.authenticators.review(&call.engine.cluster, &review).await?,
+        "TokenReview" => {
+            let answer = access.authenticators.review(&call.engine.cluster, &review).await?;
+            with_sent_status(answer, TokenReview::of(&review).status())
+        }
         other => return Err(Status::not_implemented(format!("a {other} is not answered here"))),
     };
     if kind_of(&review).ends_with("AccessReview") {
@@ -55,9 +58,22 @@ pub(super) async fn review(call: &Call<'_>, mut review: Value) -> Result<Value> 
     // Kubernetes does not repeat this question in its answer.
     if kind_of(&review) == "SelfSubjectRulesReview" {
         SelfSubjectRulesReviewMut::of(&mut review).spec().namespace().clear();
+        meta_mut(&mut review).clear();
     }
     meta_mut(&mut review).ensure();
     Ok(review)
+}
+
+/// Kubernetes leaves the fields as they were sent that its answer has no use for. `authenticated` is never one of them.
+fn with_sent_status(mut answer: Value, sent: TokenReviewStatus<'_>) -> Value {
+    let mut status = TokenReviewStatusMut::of(&mut answer);
+    if status.read().authenticated().get() {
+        status.error().copy_from(sent.error());
+    } else {
+        status.user().copy_from(sent.user());
+        status.audiences().copy_from(sent.audiences());
+    }
+    answer
 }
 
 /// Refuses a review that asks about nothing.

@@ -16,9 +16,27 @@ use serde_json::{Value, json};
 
 use super::{Call, update::Change};
 
+/// The replicas that a patch sees if a custom resource has none.
+const UNSET: i64 = i32::MIN as i64;
+
 /// The paths of the scaled fields, if the request is for `scale`.
 pub(super) fn paths<'a>(call: &Call<'a>) -> Option<&'a ScalePaths> {
     call.resource.scale.as_ref().filter(|_| call.target.subresource == "scale")
+}
+
+/// The `Scale` that a client reads.
+pub(super) fn read(call: &Call<'_>, paths: &ScalePaths, object: &Value) -> Result<Value> {
+    if lacks_replicas(call, paths, object) {
+        return Err(Status::internal(format!(
+            "the spec replicas field \".{}\" does not exist",
+            paths.wanted
+        )));
+    }
+    Ok(scale_of(paths, object))
+}
+
+fn lacks_replicas(call: &Call<'_>, paths: &ScalePaths, object: &Value) -> bool {
+    call.resource.definition.is_some() && number(object, &paths.wanted).is_none()
 }
 
 /// The `Scale` of an object.
@@ -64,7 +82,16 @@ pub(super) async fn propose(
 ) -> Result<Value> {
     let (owners, mut before) = (Replicas(&paths.wanted), scale_of(paths, old));
     owners.lend(old, &mut before);
+    if lacks_replicas(call, paths, old) {
+        ScaleMut::of(&mut before).spec().replicas().set(UNSET);
+    }
     let scale = change.propose(call, Some(&before)).await?;
+    if call.resource.definition.is_some() && Scale::of(&scale).spec().replicas().get() == UNSET {
+        return Err(Status::bad_request(format!(
+            "the spec replicas field \".{}\" cannot be empty",
+            paths.wanted
+        )));
+    }
     let options = call.rule_options();
     let causes = call.strategy()?.validate(&scale, None, &call.context(&options));
     if !causes.is_empty() {

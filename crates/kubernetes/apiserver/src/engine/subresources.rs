@@ -40,7 +40,7 @@ pub(crate) async fn ask_node(call: &Call<'_>) -> Result<()> {
 /// Reads a subresource.
 pub(crate) async fn get_below(call: &Call<'_>) -> Result<Value> {
     let object = call.read(&call.target.name).await?.ok_or_else(|| call.not_found())?;
-    Ok(scale::paths(call).map(|paths| scale::scale_of(paths, &object)).unwrap_or(object))
+    scale::paths(call).map(|paths| scale::read(call, paths, &object)).unwrap_or(Ok(object))
 }
 
 /// Carries out a decoded request, and returns the response.

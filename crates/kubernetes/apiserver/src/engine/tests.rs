@@ -1,5 +1,6 @@
 //! The write path over a store in memory. The expected results are those of kube-apiserver.
 
+mod definitions;
 mod deletions;
 mod services;
 mod subresources;

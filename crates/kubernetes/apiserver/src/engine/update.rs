@@ -1,5 +1,7 @@
 //! Updates objects: reads the stored one, computes the new one from it, and repeats that if another write came first.
 
+use std::sync::Mutex;
+
 use kube_model::{
     codec::Body,
     object::{meta, meta_mut},
@@ -107,12 +109,14 @@ impl Change {
 
     /// Creates the object, if this change can. Returns `None` if another request has created it since the read.
     async fn upsert(&self, call: &Call<'_>) -> Result<Option<Value>> {
-        let creates = match self {
-            Change::Replace(_) => call.strategy()?.rules().upsert,
-            Change::Patch(_) => false,
-            Change::Apply(_) => true,
+        let is_upserted = call.strategy_of("")?.rules().upsert;
+        let creates = match (self, call.target.subresource.as_str()) {
+            (Change::Apply(_), "") => true,
+            // A kind that an update creates is also created by an update of its status.
+            (Change::Replace(_) | Change::Apply(_), "" | "status") => is_upserted,
+            _ => false,
         };
-        if !creates || !call.target.subresource.is_empty() {
+        if !creates {
             return Err(call.not_found());
         }
         let mut object = self.propose(call, None).await?;
@@ -124,13 +128,20 @@ impl Change {
             return Err(Status::conflict(call.named(), &call.target.name, &why));
         }
         pipeline::clear_system_fields(&mut object);
-        meta_mut(&mut object).resource_version().clear();
+        if !call.dry_run {
+            meta_mut(&mut object).resource_version().clear();
+        }
         // The right to update does not include the right to create.
+        let whole = Target { subresource: String::new(), ..call.target.clone() };
         call.engine
             .access
             .authorizers
-            .authorize(call.user, &Target { verb: Verb::Create, ..call.target.clone() })?;
-        match insert(call, object).await {
+            .authorize(call.user, &Target { verb: Verb::Create, ..whole.clone() })?;
+        let creation =
+            Call { target: &whole, manager: call.manager.clone(), warnings: Mutex::default(), ..*call };
+        let inserted = insert(&creation, object).await;
+        creation.take_warnings().iter().for_each(|warning| call.warn(warning));
+        match inserted {
             Err(status) if status.reason == "AlreadyExists" => Ok(None),
             created => created.map(Some),
         }

@@ -22,6 +22,7 @@ use super::{
 use crate::{
     catalog::split_api_version,
     clock::Moment,
+    conversion::converted_fields,
     object::{api_version_of, kind_of, meta, meta_mut, set_type},
     status::{Result, Status},
 };
@@ -238,6 +239,10 @@ impl FieldManager<'_> {
         }
         let mut kept = by_version.remove(version).unwrap_or_default();
         kept.add(&IDENTITY);
+        // To Kubernetes, the fields that a conversion adds look like those of the owners in the other version.
+        for path in converted_fields(self.kind, version).iter().filter(|_| !by_version.is_empty()) {
+            kept.add(&Set::of_path(path));
+        }
         // Fields cannot be converted, but an object that has only those fields can.
         for (other, mut fields) in by_version {
             let mut part = self.converted(object.clone(), other).await?;

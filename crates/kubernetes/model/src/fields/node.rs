@@ -71,6 +71,14 @@ static PLAIN: Merging = Merging { strategy: "", key: "", list_type: "", list_key
 static TEXT: Kind = Kind::Text;
 
 impl<'a> Node<'a> {
+    /// Whether a field is an empty list or map that only validation sees.
+    pub(super) fn omits(self, name: &str, value: &Value) -> bool {
+        let Node::Struct { id, .. } = self else { return false };
+        let is_empty =
+            value.as_array().is_some_and(Vec::is_empty) || value.as_object().is_some_and(Map::is_empty);
+        is_empty && TYPES.get(id).flat.get(name).is_some_and(|field| field.keeps_empty(id))
+    }
+
     /// The node of a whole object.
     #[must_use]
     pub fn of_schema(schema: &'a Schema) -> Node<'a> {

@@ -134,6 +134,7 @@ impl Merge {
             (_, Some(changes)) => {
                 map.insert(name.to_owned(), changes.iter().filter_map(without_directives).collect());
             }
+            (Some(Value::Array(old)), None) => list.reorder(old, order)?,
             (_, None) => {}
         }
         Ok(())

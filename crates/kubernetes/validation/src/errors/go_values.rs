@@ -1,6 +1,7 @@
 //! Errors that show a value as kube-apiserver holds it inside: a struct of Go with capitalized names, and with all its fields.
 
 use kube_model::{
+    go,
     status::Cause,
     types::{Kind, TYPES},
     view::{Located, Node, Shown, View},
@@ -40,7 +41,7 @@ fn written(node: Node<'_>, is_internal: bool) -> String {
                 elements.map(|element| written(element, is_internal)).collect::<Vec<_>>().join(",")
             )
         }
-        _ => node.shown().to_string(),
+        _ => go::json(&node.shown()),
     }
 }
 

@@ -1,5 +1,6 @@
 //! The kinds of the group `apiextensions.k8s.io`.
 
+mod acceptance;
 mod conversion;
 mod defaults;
 mod definition;
@@ -8,7 +9,8 @@ mod rules;
 mod structure;
 mod versions;
 
-pub use definition::{FINALIZER, established};
+pub use acceptance::{established, is_waiting_for_names, with_accepted_names};
+pub use definition::FINALIZER;
 use kube_model::served::Apiextensions;
 
 use crate::prelude::*;

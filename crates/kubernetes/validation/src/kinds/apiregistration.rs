@@ -2,6 +2,7 @@
 
 mod api_service;
 
+pub use api_service::with_availability;
 use kube_model::served::Apiregistration;
 
 use crate::prelude::*;

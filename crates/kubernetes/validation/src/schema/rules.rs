@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kube_cel::{Patterns, Program, Trouble, Val};
+use kube_cel::{Form, Patterns, Program, Trouble, Val};
 use kube_model::{
     api::apiextensions_v1::ValidationRule,
     custom::{within, within_field},
@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{
     CAUSES_MAX, Schema,
-    words::{Partners, Steps, field_at},
+    words::{Partners, Steps, field_at, of_self},
 };
 use crate::prelude::*;
 
@@ -29,6 +29,9 @@ pub(super) struct Expressions {
     all: Vec<Expressions>,
 }
 
+/// Compiles a rule of a schema.
+type Compiler<'c> = &'c dyn Fn(Schema<'_>, ValidationRule<'_>) -> Result<Program, String>;
+
 #[derive(Debug)]
 struct Rule {
     /// An error if the store was written by a server that knows more syntax.
@@ -40,14 +43,32 @@ struct Rule {
 }
 
 impl Expressions {
+    /// The rules of a stored schema, whose types were checked when it was written.
     pub(super) fn read(schema: Schema<'_>) -> Expressions {
+        Expressions::compile(schema, &|_, rule| Program::parse(rule.rule().get()))
+    }
+
+    /// The rules of a schema that is being validated.
+    pub(super) fn typed(schema: Schema<'_>, is_root: bool) -> Expressions {
+        Expressions::compile(schema, &|own, rule| {
+            let form = of_self(own, is_root && std::ptr::eq(own.json(), schema.json()));
+            let old =
+                if rule.optional_old_self().get() { Form::Optional(&form) } else { Form::Schema(&form) };
+            Program::typed(rule.rule().get(), &[("self", Form::Schema(&form)), ("oldSelf", old)])
+                .map(|(program, _)| program)
+        })
+    }
+
+    fn compile(schema: Schema<'_>, compiler: Compiler<'_>) -> Expressions {
         let rule = |rule: ValidationRule<'_>| {
-            let program = Program::parse(rule.rule().get());
+            let program = compiler(schema, rule);
             let uses_old = program.as_ref().is_ok_and(|program| program.uses("oldSelf"));
             let message = rule.message_expression().opt().and_then(|source| Program::parse(source).ok());
             Rule { program, message, uses_old, given: rule.json().clone() }
         };
-        let inner = |schema: Schema<'_>| Some(Expressions::read(schema)).filter(|rules| !rules.is_empty());
+        let inner = |schema: Schema<'_>| {
+            Some(Expressions::compile(schema, compiler)).filter(|rules| !rules.is_empty())
+        };
         let properties = schema.properties().iter();
         Expressions {
             own: schema
@@ -178,7 +199,11 @@ impl Check {
         let result = match &rule.program {
             Ok(_) if self.budget == 0 => Err(Trouble::Cost),
             Ok(program) => program.run_with(&names, &mut self.budget, &mut self.patterns),
-            Err(why) => Err(Trouble::Other(format!("rule compile error: {why}"))),
+            Err(why) => {
+                let why = format!("rule compile error: {why}");
+                self.causes.push(Cause::invalid(place(path), &schema.r#type().shown(), &why));
+                return Ok(());
+            }
         };
         let (why, goes_on) = match result {
             Ok(Val::Bool(true)) => return Ok(()),

@@ -5,12 +5,12 @@ use std::{
     ops::Range,
 };
 
+use kube_cel::Pattern;
 use kube_model::{
     api::meta_v1::PartialObjectMetadata,
     custom::{within, within_field},
     status::quoted,
 };
-use regex::Regex;
 use serde_json::{Map, Value};
 
 use super::{
@@ -25,7 +25,7 @@ const SCANNED_MAX: usize = 16;
 const EXACT_MAX: f64 = ((1u64 << 53) - 1) as f64;
 
 pub(super) struct Check<'a> {
-    patterns: &'a BTreeMap<String, Regex>,
+    patterns: &'a BTreeMap<String, Pattern>,
     /// The values of long enums as JSON, by the address of their list in the schema.
     enums: HashMap<*const Value, HashSet<String>>,
     /// The beginning of paths that messages leave out.
@@ -37,7 +37,7 @@ pub(super) struct Check<'a> {
 }
 
 impl<'a> Check<'a> {
-    pub(super) fn new(patterns: &'a BTreeMap<String, Regex>) -> Check<'a> {
+    pub(super) fn new(patterns: &'a BTreeMap<String, Pattern>) -> Check<'a> {
         Check {
             patterns,
             enums: HashMap::new(),

@@ -52,7 +52,7 @@ async fn a_grace_period_can_only_become_shorter() {
     let (api, path) = (Api::start().await, format!("{PODS}/a"));
     api.ok("POST", PODS, &with(pod("a"), &json!({"spec": {"nodeName": "n"}}))).await;
     for (asked, granted, stays) in
-        [("", 30, true), ("50", 30, true), ("10", 10, true), ("-1", 1, true), ("0", 0, false)]
+        [("30", 30, true), ("50", 30, true), ("10", 10, true), ("-1", 1, true), ("0", 0, false)]
     {
         let pod = api.ok("DELETE", &format!("{path}?gracePeriodSeconds={asked}"), NONE).await;
         assert_eq!(
@@ -62,6 +62,7 @@ async fn a_grace_period_can_only_become_shorter() {
         assert_eq!(api.get(&path).await.is_object(), stays, "{asked}");
     }
     api.ok("POST", PODS, &pod("a")).await;
+    api.refused("DELETE", &format!("{path}?resourceVersion=1"), NONE, 409, "precondition").await;
     assert!(meta(&api.ok("DELETE", &path, NONE).await).deletion_timestamp().is_set());
     assert_eq!(api.get(&path).await, Value::Null, "a pod without a node goes at once");
 }

@@ -83,6 +83,14 @@ impl<'a> List<'a> {
         self.sort(list, &ranks, &indexes, stored)
     }
 
+    /// Orders a list that is not merged.
+    pub(super) fn reorder(&mut self, list: &mut Vec<Value>, order: &[Value]) -> Result<()> {
+        self.merge.spend(list.len())?;
+        let (indexes, stored) = (self.indexes(list.iter())?, list.len());
+        self.merge.spend(indexes.keys().map(String::len).sum::<usize>() / NAME_BYTES)?;
+        self.sort(list, &self.indexes(order.iter())?, &indexes, stored)
+    }
+
     /// Deletes the elements that have `$patch: delete`. Returns whether there is a `$patch: replace`.
     fn apply_directives(&self, list: &mut Vec<Value>, directives: &[&Value]) -> Result<bool> {
         let (mut deleted, mut replaces) = (BTreeSet::new(), false);

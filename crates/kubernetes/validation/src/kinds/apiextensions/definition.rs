@@ -2,12 +2,11 @@
 
 use kube_model::api::apiextensions_v1::{
     CustomResourceDefinition as Definition, CustomResourceDefinitionMut as DefinitionMut,
-    CustomResourceDefinitionNames as Names, CustomResourceDefinitionStatusMut,
+    CustomResourceDefinitionNames as Names,
 };
 use kube_model::url::Url;
-use serde_json::Value;
 
-use super::{conversion, keywords, versions};
+use super::{acceptance::set_condition, conversion, keywords, versions};
 use crate::{definitions::stored_version, errors::kind_problem, prelude::*};
 
 /// Keeps a definition until its objects are gone. It gets this finalizer when it is deleted.
@@ -82,7 +81,7 @@ impl Strategy for Definitions {
             definition.metadata().finalizers().push_text(FINALIZER);
         }
         let message = "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon";
-        add_condition(definition.status(), ["Terminating", "InstanceDeletionPending", message], cx.now);
+        set_condition(definition.status(), "Terminating", true, ["InstanceDeletionPending", message], cx.now);
     }
 }
 
@@ -92,42 +91,6 @@ fn note_stored_version(mut definition: DefinitionMut<'_>) {
         stored_version(definition.read()).filter(|name| !known.contains(name)).map(str::to_owned)
     {
         definition.status().stored_versions().push_text(&new);
-    }
-}
-
-/// A stored definition with its names accepted and the conditions that say so. `None` if it has them, or if another
-/// server has refused its names.
-pub fn established(stored: &Value, now: Moment) -> Option<Value> {
-    let old = Definition::of(stored);
-    if old.status().conditions().iter().any(|own| own.r#type() == "NamesAccepted" && own.status() == "False")
-    {
-        return None;
-    }
-    let mut status = old.status().json().clone();
-    let mut new = CustomResourceDefinitionStatusMut::of(&mut status);
-    new.accepted_names().copy_from(old.spec().names());
-    add_condition(new.reborrow(), ["NamesAccepted", "NoConflicts", "no conflicts found"], now);
-    add_condition(new, ["Established", "InitialNamesAccepted", "the initial names have been accepted"], now);
-    (status != *old.status().json()).then(|| {
-        let mut definition = stored.clone();
-        DefinitionMut::of(&mut definition).status().set_json(status);
-        definition
-    })
-}
-
-/// Adds a true condition, unless there is one of its type.
-fn add_condition(
-    mut status: CustomResourceDefinitionStatusMut<'_>,
-    [kind, reason, message]: [&str; 3],
-    now: Moment,
-) {
-    if status.read().conditions().iter().all(|condition| condition.r#type() != kind) {
-        let mut condition = status.conditions().push();
-        condition.r#type().set(kind);
-        condition.status().set("True");
-        condition.reason().set(reason);
-        condition.message().set(message);
-        condition.last_transition_time().set(now);
     }
 }
 

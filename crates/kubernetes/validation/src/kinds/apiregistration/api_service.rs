@@ -1,6 +1,7 @@
 //! API services, which say who serves a version of a group.
 
 use kube_model::api::apiregistration_v1::{APIService, APIServiceMut};
+use serde_json::Value;
 
 use crate::{kinds::admissionregistration::client, prelude::*};
 
@@ -19,13 +20,7 @@ impl Strategy for ApiServices {
 
     fn prepare_create(mut new: APIServiceMut<'_>, cx: &Context<'_>) {
         if !new.spec().service().is_set() {
-            let mut status = new.status();
-            let mut condition = status.conditions().push();
-            condition.r#type().set("Available");
-            condition.status().set("True");
-            condition.reason().set("Local");
-            condition.message().set("Local APIServices are always available");
-            condition.last_transition_time().set(cx.now);
+            set_availability(new, false, cx.now);
         }
     }
 
@@ -69,6 +64,41 @@ impl Strategy for ApiServices {
 
     fn validate_update(new: APIService<'_>, _: APIService<'_>, cx: &Context<'_>, e: &mut Errors) {
         Self::validate_create(new, cx, e);
+    }
+}
+
+/// An API service with the condition `Available`. `None` if it has the right one.
+pub fn with_availability(stored: &Value, has_service: bool, now: Moment) -> Option<Value> {
+    let mut new = stored.clone();
+    set_availability(APIServiceMut::of(&mut new), has_service, now);
+    (new != *stored).then_some(new)
+}
+
+fn set_availability(mut api: APIServiceMut<'_>, has_service: bool, now: Moment) {
+    const AVAILABLE: &str = "Available";
+    let (status, reason, message) = match api.read().spec().service().given() {
+        None => ("True", "Local", "Local APIServices are always available".to_owned()),
+        Some(_) if has_service => (
+            "False",
+            "AggregationNotSupported",
+            "this server does not pass requests on to services".to_owned(),
+        ),
+        Some(service) => {
+            let (name, namespace) = (service.name(), service.namespace().get());
+            ("False", "ServiceNotFound", format!("service/{name} in {namespace:?} is not present"))
+        }
+    };
+    if api.read().status().conditions().iter().all(|condition| condition.r#type() != AVAILABLE) {
+        api.status().conditions().push().r#type().set(AVAILABLE);
+    }
+    for mut condition in api.status().conditions().into_iter().filter(|own| own.read().r#type() == AVAILABLE)
+    {
+        if condition.read().status() != status {
+            condition.status().set(status);
+            condition.last_transition_time().set(now);
+        }
+        condition.reason().set(reason);
+        condition.message().set(&message);
     }
 }
 

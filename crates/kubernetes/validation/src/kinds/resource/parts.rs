@@ -60,7 +60,10 @@ pub(super) fn selectors<'a>(list: List<'a, DeviceSelector<'a>>, e: &mut Errors) 
         let names = [("device", Form::Schema(&DEVICE)), kube_cel::BINDINGS];
         match Program::typed(source.get(), &names) {
             Err(why) => e.invalid(source, why),
-            Ok((program, Type::Simple("bool") | Type::Dyn)) => {
+            // Only the type of an attribute counts as unknown.
+            Ok((program, found @ (Type::Simple("bool") | Type::Dyn)))
+                if !matches!(found, Type::Dyn) || !program.calls("dyn") =>
+            {
                 if program.cost_max(&names, &DEVICE) > CALL_COST_MAX {
                     e.forbidden(source, "too complex, exceeds cost limit");
                 }

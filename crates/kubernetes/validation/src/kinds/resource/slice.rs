@@ -40,8 +40,10 @@ impl Strategy for Slices {
         drop_disabled(slice);
     }
 
-    fn prepare_update(slice: ResourceSliceMut<'_>, old: ResourceSlice<'_>, _: &Context<'_>) {
+    fn prepare_update(mut slice: ResourceSliceMut<'_>, old: ResourceSlice<'_>, _: &Context<'_>) {
         if !slice.read().spec().same(old.spec()) {
+            // A change counts even if it is only of fields that are dropped.
+            slice.metadata().generation().set(old.metadata().generation().get().saturating_add(1));
             drop_disabled(slice);
         }
     }
@@ -70,7 +72,7 @@ fn validate(spec: ResourceSliceSpec<'_>, old: Option<ResourceSliceSpec<'_>>, e: 
     e.check(pool.resource_slice_count()).positive();
     e.check(pool.generation()).that(pool.generation().get() >= 0, "must be greater than or equal to zero");
     nodes(spec, e);
-    if spec.devices().is_set() && spec.shared_counters().is_set() {
+    if !spec.devices().is_nil() && !spec.shared_counters().is_nil() {
         e.invalid_value(spec, "", "only one of `sharedCounters` or `devices` is allowed");
     }
     devices(spec, old, e);

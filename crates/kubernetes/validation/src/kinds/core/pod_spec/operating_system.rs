@@ -39,7 +39,6 @@ fn windows(spec: PodSpec<'_>, e: &mut Errors) {
         pod.sysctls().node(),
         pod.run_as_user().node(),
         pod.run_as_group().node(),
-        pod.supplemental_groups().node(),
         pod.supplemental_groups_policy().node(),
         pod.se_linux_change_policy().node(),
         spec.host_users().node(),
@@ -47,6 +46,9 @@ fn windows(spec: PodSpec<'_>, e: &mut Errors) {
         spec.host_ipc().node(),
         spec.share_process_namespace().node(),
     ];
+    if !pod.supplemental_groups().is_nil() {
+        e.forbidden(pod.supplemental_groups(), "cannot be set for a windows pod");
+    }
     let of_containers = all_containers(spec).map(|container| container.security_context()).flat_map(|own| {
         [
             own.app_armor_profile().node(),
