@@ -18,8 +18,8 @@ use kube_access::{
     certificates::{self, Authority, CertificateError},
     files,
 };
-use kube_storage::{Options, Store};
-use mainstay_client::{Client, Error};
+use kube_storage::{Error, Options, Store};
+use mainstay_client::Client;
 use serve::{Address, Listen, Listener, Routes, Traffic};
 use telemetry::log;
 use tokio::sync::oneshot;

@@ -334,41 +334,9 @@ impl Details {
     }
 }
 
-/// Converts errors of the store to API errors.
-impl From<mainstay_client::Error> for Status {
-    fn from(error: mainstay_client::Error) -> Status {
-        use mainstay_client::Error;
-        match error {
-            Error::Compacted { .. } => {
-                Status::expired("The resourceVersion for the provided watch is too old.")
-            }
-            Error::TooLarge { .. } => Status::new(413, "RequestEntityTooLarge", error.to_string()),
-            // A request far above the limit of the store is already refused by its gRPC server.
-            Error::Refused { ref message, .. } if message.contains("message larger than max") => {
-                Status::new(413, "RequestEntityTooLarge", "too large: etcdserver: request is too large")
-            }
-            Error::Unavailable { reason } => {
-                Status::unavailable(format!("the store does not answer: {reason}"))
-            }
-            Error::OutcomeUnknown { .. } => {
-                Status { message: format!("Timeout: {error}"), ..Status::timeout() }
-            }
-            other => Status::internal(other),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_write_with_an_unknown_result_is_a_timeout() {
-        let lost = mainstay_client::Error::OutcomeUnknown { reason: "broken pipe".to_owned() };
-        let status = Status::from(lost).to_json();
-        assert_eq!((&status["code"], &status["reason"]), (&json!(504), &json!("Timeout")));
-        assert!(status["message"].as_str().unwrap().ends_with("broken pipe"), "{status}");
-    }
 
     #[test]
     fn texts_are_those_of_kubernetes() {

@@ -2,7 +2,9 @@
 
 use std::{fmt::Debug, pin::Pin, time::Duration};
 
-use mainstay_client::{Answer, Changes, Entry, Error, LeaseId, Revision, Value};
+use mainstay_client::{Changes, Entry, LeaseId, Revision, Value};
+
+use crate::error::Error;
 
 /// A key with the revision of its last write, or 0 if it does not exist.
 pub type Seen = (String, Revision);
@@ -77,6 +79,9 @@ pub(crate) trait Backend: Debug + Send + Sync {
 
     fn compact(&self, revision: Revision) -> Answer<()>;
 }
+
+/// The result of a call to the store.
+pub(crate) type Answer<T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;
 
 pub(crate) type Next<'a> = Pin<Box<dyn Future<Output = Result<Changes, Error>> + Send + 'a>>;
 

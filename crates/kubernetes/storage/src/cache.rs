@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use mainstay_client::{Error, Key, Revision};
+use mainstay_client::{Key, Revision};
 use tokio::time::{sleep, timeout};
 
 pub(crate) use self::feed::Source;
@@ -23,6 +23,7 @@ pub use self::{
     state::Statistics,
 };
 use crate::{
+    error::Error,
     snapshot::{Objects, Snapshot},
     watchers::Scope,
 };

@@ -2,18 +2,20 @@
 
 use std::time::Duration;
 
-use mainstay_client::{
-    Answer, Client, Compare, Entry, Error, Key, Keys, LeaseId, Op, Revision, Value, Watch,
-};
+use mainstay_client::{Client, Compare, Entry, Key, Keys, LeaseId, Op, Revision, Value, Watch};
 
-use crate::backend::{Backend, Feed, Next, Outcome, Span, Write};
+use crate::{
+    backend::{Answer, Backend, Feed, Next, Outcome, Span, Write},
+    error::Error,
+};
 
 #[derive(Debug)]
 pub(crate) struct Cluster(pub(crate) Client);
 
 impl Backend for Cluster {
     fn get(&self, key: &str) -> Answer<Option<Entry>> {
-        self.0.get(key).into_future()
+        let read = self.0.get(key).into_future();
+        Box::pin(async move { Ok(read.await?) })
     }
 
     fn revision(&self, probe: &str) -> Answer<Revision> {
@@ -44,7 +46,7 @@ impl Backend for Cluster {
 
     fn delete_if(&self, key: &str, revision: Revision) -> Answer<Revision> {
         let (client, key) = (self.0.clone(), Key::from(key));
-        Box::pin(async move { client.delete_if(key, revision).await })
+        Box::pin(async move { Ok(client.delete_if(key, revision).await?) })
     }
 
     fn lease(&self, ttl: Duration) -> Answer<LeaseId> {
@@ -54,7 +56,7 @@ impl Backend for Cluster {
 
     fn compact(&self, revision: Revision) -> Answer<()> {
         let client = self.0.clone();
-        Box::pin(async move { client.compact(revision).await })
+        Box::pin(async move { Ok(client.compact(revision).await?) })
     }
 }
 

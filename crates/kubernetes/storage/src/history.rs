@@ -2,9 +2,9 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use mainstay_client::{Error, Revision};
+use mainstay_client::Revision;
 
-use crate::{event::Event, snapshot::Objects};
+use crate::{error::Error, event::Event, snapshot::Objects};
 
 /// Estimated memory of a step besides the replaced object, and of each node on the path to its key, in bytes.
 const STEP_BYTES: usize = 400;

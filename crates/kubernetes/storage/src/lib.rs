@@ -7,6 +7,7 @@
 mod backend;
 mod cache;
 mod cluster;
+mod error;
 mod event;
 mod history;
 mod keys;
@@ -25,8 +26,9 @@ extern crate self as kube_storage;
 
 pub use backend::{Outcome, Seen, Write};
 pub use cache::{Cache, Follower, Statistics, Watcher};
+pub use error::Error;
 pub use event::{Encoding, Event};
-pub use mainstay_client::{Entry, Error, LeaseId, Revision, Value};
+pub use mainstay_client::{Entry, LeaseId, Revision, Value};
 pub use object::{Object, Selection};
 pub use snapshot::{Objects, Snapshot};
 pub use store::{At, Observer, Options, Store};

@@ -7,10 +7,13 @@ use std::{
     time::Duration,
 };
 
-use mainstay_client::{Answer, Changes, Entry, Error, Event, Key, LeaseId, Revision, Value};
+use mainstay_client::{Changes, Entry, Event, Key, LeaseId, Revision, Value};
 use tokio::sync::watch;
 
-use crate::backend::{Backend, Feed, Next, Outcome, Span, Write};
+use crate::{
+    backend::{Answer, Backend, Feed, Next, Outcome, Span, Write},
+    error::Error,
+};
 
 /// The default limit of a cluster for a request, in bytes.
 const REQUEST_BYTES_MAX: usize = 3 << 19;
@@ -45,7 +48,7 @@ impl Data {
         }
         if revision > self.revision() {
             let message = "etcdserver: mvcc: required revision is a future revision".to_owned();
-            return Err(Error::Refused { code: 11, message });
+            return Err(Error::Other(message));
         }
         Ok(())
     }
@@ -72,10 +75,7 @@ impl Data {
     fn commit(&mut self, write: Write) -> Result<Outcome, Error> {
         let also: usize = write.also.iter().map(|(_, value)| value.len()).sum();
         if write.value.len() + also > REQUEST_BYTES_MAX {
-            return Err(Error::TooLarge {
-                reason: "etcdserver: request is too large".to_owned(),
-                bytes: None,
-            });
+            return Err(Error::TooLarge { reason: "etcdserver: request is too large".to_owned() });
         }
         let (key, expected) = write.seen;
         if self.written(&key) != expected {

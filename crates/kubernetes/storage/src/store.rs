@@ -7,12 +7,13 @@ use std::{
 };
 
 use kube_model::{catalog::Storage, status::Status};
-use mainstay_client::{Answer, Client, Entry, Error, LeaseId, Revision, Value};
+use mainstay_client::{Client, Entry, LeaseId, Revision, Value};
 
 use crate::{
-    backend::{Backend, Outcome, Span, Write},
+    backend::{Answer, Backend, Outcome, Span, Write},
     cache::{Cache, Source},
     cluster::Cluster,
+    error::Error,
     keys::{end_of, resource_prefix},
     memory::Memory,
     object::Object,

@@ -6,12 +6,13 @@ use std::{
     time::Duration,
 };
 
-use mainstay_client::{Error, Revision};
+use mainstay_client::Revision;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::{shared::Shared, state::State};
 use crate::{
     backend::{Backend, Feed, Span},
+    error::Error,
     keys::end_of,
     snapshot::Snapshot,
 };

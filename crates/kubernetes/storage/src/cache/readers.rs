@@ -6,14 +6,14 @@ use std::{
     task::{Context, Poll},
 };
 
-use mainstay_client::{Error, Revision};
+use mainstay_client::Revision;
 use tokio::task::AbortHandle;
 
 use super::{
     shared::Shared,
     state::{Backlog, State, WatchCache},
 };
-use crate::{event::Event, snapshot::Snapshot, watchers::Scope};
+use crate::{error::Error, event::Event, snapshot::Snapshot, watchers::Scope};
 
 /// The most events that a watcher looks at while it holds the lock.
 const BATCH_MAX: u64 = 128;

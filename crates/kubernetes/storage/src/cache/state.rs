@@ -7,9 +7,10 @@ use std::{
     time::Duration,
 };
 
-use mainstay_client::{Changes, Entry, Error, Key, Revision};
+use mainstay_client::{Changes, Entry, Key, Revision};
 
 use crate::{
+    error::Error,
     event::Event,
     history::History,
     keys::resource_prefix,
