@@ -101,6 +101,7 @@ async fn serve(
         return page(engine, parts, query, target.path).await;
     }
     let resource = route(&engine.registry.served(), &target)?;
+    check_method(&resource, &target, &parts.method)?;
     let measure = measured.insert(api.metrics.begin(labels(&resource, &narrowed, &parts, &query), begun));
     let mut offer = Offer::objects(matches!(resource.schema, Schema::BuiltIn(_)));
     if resource.storage.encoding == Encoding::Nowhere && target.verb == Verb::Create {
@@ -157,19 +158,12 @@ async fn page(engine: &Arc<Engine>, parts: Parts, query: Query, path: String) ->
     if health::is_about(&path) {
         return Ok(health::answer(&engine.store, &engine.readiness, &path, &query).await);
     }
-    if !matches!(parts.method, Method::GET | Method::HEAD) {
-        return Err(Status::method_not_allowed());
-    }
     if path == "/version" {
-        return pages::answer(engine, &parts.headers, &query, &path).map(Answer::from);
+        return pages::answer(engine, &parts, &query, &path).map(Answer::from);
     }
     // The other pages grow with the number of definitions.
     let own = Arc::clone(engine);
-    engine
-        .workers
-        .run(0, async move || pages::answer(&own, &parts.headers, &query, &path))
-        .await
-        .map(Answer::from)
+    engine.workers.run(0, async move || pages::answer(&own, &parts, &query, &path)).await.map(Answer::from)
 }
 
 /// Serves a request other than a watch, within the limits of time and of requests in flight.
@@ -246,10 +240,7 @@ fn route(catalog: &Catalog, target: &Target) -> Result<Arc<Resource>> {
 
 /// The error for an unknown resource. As in Kubernetes, it differs between built-in groups and groups of definitions.
 fn unknown_resource(catalog: &Catalog, target: &Target) -> Status {
-    let version = catalog.version(&target.group, &target.version);
-    let is_built_in = version.is_some_and(|version| {
-        version.resources.iter().any(|resource| matches!(resource.schema, Schema::BuiltIn(_)))
-    });
+    let is_built_in = catalog.version(&target.group, &target.version).is_some_and(pages::is_built_in);
     if is_built_in { Status::unknown_path() } else { Status::nowhere() }
 }
 
@@ -280,6 +271,16 @@ fn check_verb(resource: &Resource, target: &Target) -> Result<()> {
         name => &resource.subresource(name).ok_or_else(Status::unknown_path)?.verbs,
     };
     if verbs.contains(&target.verb.as_str()) { Ok(()) } else { Err(Status::method_not_allowed()) }
+}
+
+/// Built-in resources have no `HEAD`, except where a request is passed on, and no updates of a whole collection.
+fn check_method(resource: &Resource, target: &Target, method: &Method) -> Result<()> {
+    let is_missing = match *method {
+        Method::HEAD => target.subresource != "proxy",
+        Method::PUT | Method::PATCH => target.name.is_empty(),
+        _ => false,
+    };
+    if is_missing && resource.definition.is_none() { Err(Status::method_not_allowed()) } else { Ok(()) }
 }
 
 /// The time that a request may take. Clients can specify less than `most`, which is zero for no limit.

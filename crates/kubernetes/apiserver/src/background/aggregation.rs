@@ -4,15 +4,20 @@ use kube_access::{
     Cluster,
     authorization::{Aggregation, RbacKind},
 };
-use kube_model::{api::rbac_v1::ClusterRole, request::Verb, view::View};
+use kube_model::{api::rbac_v1::ClusterRole, codec, request::Verb, view::View};
 use serde_json::{Value, json};
 
-use super::{cleaning, system::itself};
+use super::{
+    cleaning,
+    system::{self, itself},
+};
 use crate::{
     engine::{Call, Engine},
     query::Query,
     status::{Result, Status},
 };
+
+const MANAGER: &str = "clusterrole-aggregation-controller";
 
 /// Updates the aggregated roles that are out of date. One that cannot be written does not hold up the others.
 pub(super) async fn run(engine: &Engine) -> Result<()> {
@@ -32,14 +37,26 @@ async fn update(engine: &Engine, name: &str, members: &[String]) -> Result<()> {
     let catalog = engine.registry.catalog();
     let resource = catalog.resource(RbacKind::GROUP, "v1", RbacKind::ClusterRole.plural());
     let resource = resource.ok_or_else(Status::unknown_path)?;
-    let Some(stored) = engine.cluster.cached(resource, "", name) else { return Ok(()) };
+    let state = engine.store.cache.any();
+    let Some(entry) = state.get(engine.store.key(&resource.storage, "", name)) else { return Ok(()) };
+    let stored = codec::load(resource, &entry.value, entry.mod_revision.0)?;
     let members: Vec<Value> =
         members.iter().filter_map(|member| engine.cluster.cached(resource, "", member)).collect();
     let (role, rules) = (ClusterRole::of(&stored), Aggregation::rules_of(members.iter()));
-    if !role.aggregation_rule().is_set() || role.rules().iter().map(|rule| rule.json()).eq(&rules) {
+    let is_current = role.rules().iter().map(|rule| rule.json()).eq(&rules);
+    if !role.aggregation_rule().is_set() || is_current || (rules.is_empty() && has_own_rules(role)) {
         return Ok(());
     }
     let (target, user, query) = (cleaning::target(Verb::Patch, resource, name), itself(), Query::default());
-    let call = Call::new(engine, resource, &target, &query, &user, "clusterrole-aggregation-controller")?;
+    let call = Call::new(engine, resource, &target, &query, &user, MANAGER)?;
     cleaning::patch(&call, &json!({"metadata": cleaning::exactly(&stored), "rules": rules})).await.map(drop)
+}
+
+/// Whether a client wrote the rules. As in Kubernetes, they stay until the role selects other rules.
+fn has_own_rules(role: ClusterRole<'_>) -> bool {
+    let mut owners = role.metadata().managed_fields().iter();
+    owners.any(|owner| {
+        !owner.manager().is_any(&[MANAGER, system::MANAGER])
+            && owner.fields_v1().json().get("f:rules").is_some()
+    })
 }

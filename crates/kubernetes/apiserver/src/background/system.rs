@@ -36,6 +36,8 @@ const PRIORITIES: [(&str, i64, &str); 2] = [
         "Used for system critical pods that must run in the cluster, but can be moved to another node if necessary.",
     ),
 ];
+/// The owner of the fields of system objects.
+pub(super) const MANAGER: &str = "kube-apiserver";
 const RBAC: &str = "rbac.authorization.k8s.io";
 const NETWORKING: &str = "networking.k8s.io";
 
@@ -105,7 +107,7 @@ async fn make_together(engine: &Engine, objects: &[Wanted]) -> Result<()> {
         for (group, plural, object) in part {
             let resource = catalog.resource(group, "v1", plural).ok_or_else(Status::unknown_path)?;
             let (target, body) = creation(resource, object.clone());
-            let call = Call::new(engine, resource, &target, &query, &user, "kube-apiserver")?;
+            let call = Call::new(engine, resource, &target, &query, &user, MANAGER)?;
             let (key, bytes) = engine::prepared(&call, body)?;
             also.push((key, bytes.into()));
         }
@@ -194,7 +196,7 @@ pub(super) async fn create(engine: &Engine, group: &str, plural: &str, object: V
     let resource = catalog.resource(group, "v1", plural).ok_or_else(Status::unknown_path)?;
     let (target, body) = creation(resource, object);
     let (user, query) = (itself(), Query::default());
-    let call = Call::new(engine, resource, &target, &query, &user, "kube-apiserver")?;
+    let call = Call::new(engine, resource, &target, &query, &user, MANAGER)?;
     match engine::create(&call, body).await {
         Err(status) if status.reason != "AlreadyExists" => Err(status),
         _ => Ok(()),

@@ -1,11 +1,11 @@
 //! Paths that are not resources: discovery, OpenAPI, version and metrics.
 
-use http::{HeaderMap, header};
+use http::{HeaderMap, Method, header, request::Parts};
 use serde_json::{Value, json};
 
 use super::reply::Reply;
 use crate::{
-    catalog::{Catalog, Version},
+    catalog::{Catalog, Schema, Version},
     codec, discovery,
     engine::Engine,
     media::{self, Form, Media, Offer, View},
@@ -31,10 +31,37 @@ pub(super) fn label(path: &str) -> Option<&'static str> {
     }
 }
 
-/// Answers a `GET`.
-pub(super) fn answer(engine: &Engine, headers: &HeaderMap, query: &Query, path: &str) -> Result<Reply> {
-    let catalog = engine.registry.served();
+pub(super) fn is_built_in(version: &Version) -> bool {
+    version.resources.iter().any(|resource| matches!(resource.schema, Schema::BuiltIn(_)))
+}
+
+/// As in Kubernetes, these pages refuse all methods but `GET`. The others answer any method alike.
+fn needs_get(catalog: &Catalog, words: &[&str]) -> bool {
+    match *words {
+        ["version" | "api"] => true,
+        ["api", version] => catalog.version("", version).is_some(),
+        ["apis", group, version] => catalog.version(group, version).is_some_and(is_built_in),
+        _ => false,
+    }
+}
+
+/// The resources of a version. As in Kubernetes, the error differs between built-in groups and others.
+fn resources(catalog: &Catalog, group: &str, version: &str) -> Result<Value> {
+    match catalog.version(group, version) {
+        Some(version) => Ok(discovery::resources(group, version)),
+        None if catalog.group(group).is_some_and(|group| group.versions.iter().any(is_built_in)) => {
+            Err(Status::unknown_path())
+        }
+        None => Err(Status::nowhere()),
+    }
+}
+
+pub(super) fn answer(engine: &Engine, parts: &Parts, query: &Query, path: &str) -> Result<Reply> {
+    let (catalog, headers) = (engine.registry.served(), &parts.headers);
     let words: Vec<&str> = path.split('/').filter(|word| !word.is_empty()).collect();
+    if parts.method != Method::GET && needs_get(&catalog, &words) {
+        return Err(Status::method_not_allowed());
+    }
     let offer = match words[..] {
         ["metrics"] => {
             let page = engine.cluster.metrics.page(&catalog, &engine.store);
@@ -54,9 +81,9 @@ pub(super) fn answer(engine: &Engine, headers: &HeaderMap, query: &Query, path: 
         }
         ["api"] => discovery::core_versions(&engine.address),
         ["apis"] => discovery::groups(&catalog),
-        ["api", version] => discovery::resources("", version_of("", version)?),
+        ["api", version] => resources(&catalog, "", version)?,
         ["apis", group] => discovery::group(catalog.group(group).ok_or_else(Status::nowhere)?),
-        ["apis", group, version] => discovery::resources(group, version_of(group, version)?),
+        ["apis", group, version] => resources(&catalog, group, version)?,
         ["openapi", "v3"] => v3::index(&catalog),
         ["openapi", "v3", "api", version] => return schemas(form, "", version_of("", version)?),
         ["openapi", "v3", "apis", group, version] => {

@@ -60,7 +60,8 @@ pub(super) fn validate(attributes: &Attributes<'_>, pod: &Value, _: Option<&Valu
     let (class, own) = (class_of(attributes, Pod::of(pod))?, Pod::of(pod).spec().overhead());
     match RuntimeClass::of(&class).overhead().given() {
         Some(overhead) if !own.same(overhead.pod_fixed()) => Err(attributes.forbidden(MISMATCH)),
-        None if own.is_set() => Err(attributes
+        // Kubernetes also refuses an empty one.
+        None if !own.json().is_null() => Err(attributes
             .forbidden("pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead")),
         _ => Ok(()),
     }
