@@ -1,5 +1,6 @@
 //! Authorization: a chain of authorizers decides whether a user may make a request.
 
+mod effort;
 mod escalation;
 mod impersonation;
 mod rbac;
@@ -13,6 +14,7 @@ use kube_model::{
     user::User,
 };
 
+pub use effort::Effort;
 pub(crate) use escalation::is_cleanup;
 pub use rbac::{Aggregation, Outdated, Rbac, RbacKind};
 
@@ -31,7 +33,7 @@ pub enum Decision {
 
 /// One way to grant rights.
 trait Authorizer: Send + Sync {
-    fn decide(&self, user: &User, target: &Target) -> Decision;
+    fn decide(&self, user: &User, target: &Target, effort: &Effort) -> Decision;
 
     /// Adds what the user may do in a namespace.
     fn add_rules(&self, user: &User, namespace: &str, held: &mut Held);
@@ -55,7 +57,7 @@ impl Held {
 struct AllowAll(Option<&'static str>);
 
 impl Authorizer for AllowAll {
-    fn decide(&self, user: &User, _: &Target) -> Decision {
+    fn decide(&self, user: &User, _: &Target, _: &Effort) -> Decision {
         match self.0.is_none_or(|group| user.is_in(group)) {
             true => Decision::Allow(String::new()),
             false => Decision::NoOpinion(String::new()),
@@ -98,9 +100,14 @@ impl Authorizers {
 
     /// The decision of the first authorizer that has an opinion.
     pub fn decide(&self, user: &User, target: &Target) -> Decision {
+        self.decide_within(user, target, &Effort::unlimited())
+    }
+
+    /// The same with bounded work. The result counts only if the effort is not spent afterwards.
+    pub fn decide_within(&self, user: &User, target: &Target, effort: &Effort) -> Decision {
         let mut reasons = Vec::new();
         for authorizer in &self.chain {
-            match authorizer.decide(user, target) {
+            match authorizer.decide(user, target, effort) {
                 Decision::NoOpinion(reason) if reason.is_empty() => {}
                 Decision::NoOpinion(reason) => reasons.push(reason),
                 allowed @ Decision::Allow(_) => return allowed,

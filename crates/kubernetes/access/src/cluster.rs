@@ -11,6 +11,10 @@ use serde_json::Value;
 /// The result of an asynchronous method of a trait.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + 'a>>;
 
+/// The parts of an object that are read.
+pub(crate) const WHOLE: &[&str] = &[];
+pub(crate) const METADATA: &[&str] = &["metadata"];
+
 /// The objects of the cluster. A namespace is empty for cluster-scoped objects, and for all namespaces.
 ///
 /// The cache can be a little behind. Its objects lack `managedFields`, and unreadable ones are left out.
@@ -19,7 +23,13 @@ pub trait Cluster: Sync {
     fn catalog(&self) -> Arc<Catalog>;
 
     /// An object from the cache.
-    fn cached(&self, resource: &Resource, namespace: &str, name: &str) -> Option<Value>;
+    fn cached(&self, resource: &Resource, namespace: &str, name: &str) -> Option<Value> {
+        self.cached_parts(resource, namespace, name, WHOLE)
+    }
+
+    /// The same if only these top-level fields are needed. Others may be left out.
+    fn cached_parts(&self, resource: &Resource, namespace: &str, name: &str, parts: &[&str])
+    -> Option<Value>;
 
     /// At most `limit` objects from the cache, sorted by namespace and name.
     fn cached_list(&self, resource: &Resource, namespace: &str, limit: usize) -> Vec<Value>;
@@ -30,12 +40,13 @@ pub trait Cluster: Sync {
     /// A number that differs after each change of an object of the resource. It takes constant time.
     fn last_change(&self, resource: &Resource) -> i64;
 
-    /// The current state of an object.
+    /// The current state of these parts of an object.
     fn current<'a>(
         &'a self,
         resource: &'a Resource,
         namespace: &'a str,
         name: &'a str,
+        parts: &'a [&'a str],
     ) -> Pending<'a, Option<Value>>;
 
     /// Converts an object to the version of `resource`.
@@ -91,6 +102,10 @@ impl BuiltIn {
         cluster.cached(cluster.catalog().resource(self.0, "v1", self.1)?, namespace, name)
     }
 
+    pub(crate) fn metadata(self, cluster: &dyn Cluster, namespace: &str, name: &str) -> Option<Value> {
+        cluster.cached_parts(cluster.catalog().resource(self.0, "v1", self.1)?, namespace, name, METADATA)
+    }
+
     pub(crate) fn all(self, cluster: &dyn Cluster, namespace: &str) -> Vec<Value> {
         let catalog = cluster.catalog();
         let resource = catalog.resource(self.0, "v1", self.1);
@@ -102,14 +117,15 @@ impl BuiltIn {
         self,
         cluster: &dyn Cluster,
         (namespace, name): (&str, &str),
+        parts: &[&str],
         fits: &dyn Fn(&Value) -> bool,
     ) -> Result<Option<Value>> {
         let catalog = cluster.catalog();
         let resource = catalog.resource(self.0, "v1", self.1).ok_or_else(Status::unknown_path)?;
         let namespace = if resource.namespaced { namespace } else { "" };
-        match cluster.cached(resource, namespace, name).filter(fits) {
+        match cluster.cached_parts(resource, namespace, name, parts).filter(fits) {
             Some(object) => Ok(Some(object)),
-            None => Ok(cluster.current(resource, namespace, name).await?.filter(fits)),
+            None => Ok(cluster.current(resource, namespace, name, parts).await?.filter(fits)),
         }
     }
 }

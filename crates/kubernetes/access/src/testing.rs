@@ -55,7 +55,7 @@ impl Cluster for Objects {
         Arc::clone(&CATALOG)
     }
 
-    fn cached(&self, resource: &Resource, namespace: &str, name: &str) -> Option<Value> {
+    fn cached_parts(&self, resource: &Resource, namespace: &str, name: &str, _: &[&str]) -> Option<Value> {
         self.cached_list(resource, namespace, usize::MAX).into_iter().find(|own| object::name(own) == name)
     }
 
@@ -79,6 +79,7 @@ impl Cluster for Objects {
         resource: &'a Resource,
         namespace: &'a str,
         name: &'a str,
+        _: &'a [&'a str],
     ) -> Pending<'a, Option<Value>> {
         Box::pin(ready(Ok(self.cached(resource, namespace, name))))
     }

@@ -153,17 +153,22 @@ fn concerns(engine: &Engine, events: &[Arc<Event>]) -> (bool, bool) {
 /// All objects of a built-in resource, from the cache, without `managedFields`. Objects that cannot be decoded are logged and
 /// skipped.
 pub(crate) fn all(engine: &Engine, resource: &Resource, namespace: &str) -> Vec<Value> {
-    all_counted(engine, resource, namespace).0
+    summaries(engine, resource, namespace, |object| object).0
 }
 
-/// Like [`all`], with the number of objects that cannot be decoded.
-fn all_counted(engine: &Engine, resource: &Resource, namespace: &str) -> (Vec<Value>, usize) {
+/// Like [`all`], but keeps only a summary of each object, since their trees are large. Also counts those that cannot be decoded.
+fn summaries<T>(
+    engine: &Engine,
+    resource: &Resource,
+    namespace: &str,
+    summary: impl Fn(Value) -> T,
+) -> (Vec<T>, usize) {
     let prefix = engine.store.prefix_of(&resource.storage, namespace);
     let state = engine.store.cache.any();
     let (mut objects, mut unreadable) = (Vec::new(), 0);
     for entry in state.prefix(&prefix) {
         match codec::glance(resource, &entry.value, entry.mod_revision.0, &[]) {
-            Ok(object) => objects.push(object),
+            Ok(object) => objects.push(summary(object)),
             Err(status) => {
                 unreadable += 1;
                 log!(Warn, "skipping an object that cannot be read", "key" => entry.key.to_string(), "error" => status.message.as_str());

@@ -27,7 +27,11 @@ pub(crate) struct ClusterView {
 
 /// Decodes an object without its `managedFields`. One that cannot be read is logged and counts as absent.
 pub(crate) fn readable(resource: &Resource, entry: &Entry) -> Option<Value> {
-    let object = codec::glance(resource, &entry.value, entry.mod_revision.0, &[]).inspect_err(|status| {
+    readable_parts(resource, entry, &[])
+}
+
+fn readable_parts(resource: &Resource, entry: &Entry, parts: &[&str]) -> Option<Value> {
+    let object = codec::glance(resource, &entry.value, entry.mod_revision.0, parts).inspect_err(|status| {
         log!(Warn, "skipping an object that cannot be read", "key" => entry.key.to_string(), "error" => status.message.as_str());
     });
     object.ok()
@@ -46,8 +50,14 @@ impl Cluster for ClusterView {
         self.registry.catalog()
     }
 
-    fn cached(&self, resource: &Resource, namespace: &str, name: &str) -> Option<Value> {
-        readable(resource, self.store.cache.any().get(self.key_of(resource, namespace, name)?)?)
+    fn cached_parts(
+        &self,
+        resource: &Resource,
+        namespace: &str,
+        name: &str,
+        parts: &[&str],
+    ) -> Option<Value> {
+        readable_parts(resource, self.store.cache.any().get(self.key_of(resource, namespace, name)?)?, parts)
     }
 
     fn cached_list(&self, resource: &Resource, namespace: &str, limit: usize) -> Vec<Value> {
@@ -70,11 +80,12 @@ impl Cluster for ClusterView {
         resource: &'a Resource,
         namespace: &'a str,
         name: &'a str,
+        parts: &'a [&'a str],
     ) -> Pending<'a, Option<Value>> {
         Box::pin(async move {
             let Some(key) = self.key_of(resource, namespace, name) else { return Ok(None) };
             let entry = self.store.get(key).await?;
-            entry.map(|entry| codec::glance(resource, &entry.value, entry.mod_revision.0, &[])).transpose()
+            entry.map(|entry| codec::glance(resource, &entry.value, entry.mod_revision.0, parts)).transpose()
         })
     }
 

@@ -55,7 +55,7 @@ use crate::{
 pub(crate) use create::{create, prepared};
 pub(crate) use definitions::establish;
 pub(crate) use delete::{FOREGROUND, ORPHAN, delete, delete_collection};
-pub(crate) use list::{Listed, get, list};
+pub(crate) use list::{Listed, Take, get, list};
 pub(crate) use options::Deletion;
 pub(crate) use patch::{PatchKind, patch};
 pub(crate) use scale::scale_of;

@@ -13,7 +13,11 @@ use std::{
 
 use http::{HeaderMap, HeaderValue, Method, Request, header, request::Parts};
 use hyper::body::Body;
-use kube_access::{audit::Record, authentication::ClientCertificate};
+use kube_access::{
+    audit::Record,
+    authentication::ClientCertificate,
+    authorization::{Decision, Effort},
+};
 use kube_model::user::User;
 use serve::{Answer, Credential, Peer, RequestBody};
 use tokio::time::timeout;
@@ -74,6 +78,14 @@ pub(crate) async fn answer(api: Arc<Api>, peer: Rc<Peer>, request: Request<Reque
     if let Some(record) = record {
         record.responds(code);
         answer.response.headers_mut().extend(HeaderValue::from_str(record.id()).map(|id| (AUDIT_ID, id)));
+        if record.is_large() {
+            let write = async move || {
+                drop(record);
+                Ok(())
+            };
+            // A panic was already reported by its thread.
+            let _ = api.engine.workers.run_beside(write).await;
+        }
     }
     answer
 }
@@ -121,7 +133,7 @@ async fn serve(
     if request.target.verb != Verb::Watch {
         return limited(api, request, body, measure).await.map(Answer::from);
     }
-    let (head, watching) = match is_light(&request, &[]) {
+    let (head, watching) = match weigh(&request, &engine.registry.catalog()).is_light(&[]) {
         true => request.watch().await?,
         false => engine.workers.run(0, async move || request.watch().await).await?,
     };
@@ -131,7 +143,7 @@ async fn serve(
 
 /// The user whose rights apply to a request, if they allow it.
 async fn authorized_user(
-    engine: &Engine,
+    engine: &Arc<Engine>,
     peer: &Peer,
     headers: &HeaderMap,
     target: &Target,
@@ -144,13 +156,37 @@ async fn authorized_user(
     };
     let mut user = engine.access.authenticators.authenticate(&engine.cluster, certificate, headers).await?;
     record.map(|record| record.authenticated(&user)).transpose()?;
-    if let Some(other) = engine.access.authorizers.impersonate(&user, target, headers)? {
+    let effort = Effort::small();
+    let mut decided = decide(engine, &user, headers, target, &effort);
+    if effort.is_spent() {
+        let (own, user, headers, target) =
+            (Arc::clone(engine), user.clone(), headers.clone(), target.clone());
+        decided = engine
+            .workers
+            .run(0, async move || decide(&own, &user, &headers, &target, &Effort::unlimited()))
+            .await;
+    }
+    let (other, decision) = decided?;
+    if let Some(other) = other {
         record.inspect(|record| record.impersonates(&other));
         user = other;
     }
-    let decision = engine.access.authorizers.decide(&user, target);
     record.inspect(|record| record.decided(&decision));
     decision.enforce(&user, target).map(|()| user)
+}
+
+/// The user that is impersonated, if any, and the decision about the request.
+fn decide(
+    engine: &Engine,
+    user: &User,
+    headers: &HeaderMap,
+    target: &Target,
+    effort: &Effort,
+) -> Result<(Option<User>, Decision)> {
+    let authorizers = &engine.access.authorizers;
+    let other = authorizers.impersonate(user, target, headers, effort)?;
+    let decision = authorizers.decide_within(other.as_ref().unwrap_or(user), target, effort);
+    Ok((other, decision))
 }
 
 async fn page(engine: &Arc<Engine>, parts: Parts, query: Query, path: String) -> Result<Answer> {
@@ -175,10 +211,12 @@ async fn limited(api: &Api, request: Incoming, body: RequestBody, measured: &mut
     let _slot = (slot.inspect_err(|_| measured.is_terminated = true)?, api.metrics.in_flight(is_read));
     let served = timeout(time, async {
         let body = if is_read { Vec::new() } else { read_all(body).await? };
-        match is_light(&request, &body) {
-            true => request.run(&body).await,
-            false => engine.workers.run(body.len(), async move || request.run(&body).await).await,
+        let catalog = engine.registry.catalog();
+        if weigh(&request, &catalog).is_light(&body) {
+            return request.run(&body).await;
         }
+        let bytes = weigh(&request, &catalog).held_bytes(&body);
+        engine.workers.run(bytes, async move || request.run(&body).await).await
     });
     served.await.unwrap_or_else(|_| {
         measured.is_terminated = true;
@@ -186,10 +224,9 @@ async fn limited(api: &Api, request: Incoming, body: RequestBody, measured: &mut
     })
 }
 
-fn is_light(request: &Incoming, body: &[u8]) -> bool {
+fn weigh<'a>(request: &'a Incoming, catalog: &'a Catalog) -> Weighed<'a> {
     let Incoming { engine, resource, target, query, .. } = request;
-    Weighed { store: &engine.store, catalog: &engine.registry.catalog(), resource, target, query }
-        .is_light(body)
+    Weighed { store: &engine.store, catalog, resource, target, query }
 }
 
 fn labels(resource: &Arc<Resource>, target: &Target, parts: &Parts, query: &Query) -> Labels {

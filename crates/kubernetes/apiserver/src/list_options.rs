@@ -175,6 +175,11 @@ pub(crate) fn limit_of(query: &Query) -> Result<usize> {
     Ok(usize::try_from(integer(query, "limit")?).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX))
 }
 
+/// The length of the selectors. The work for each object grows with it.
+pub(crate) fn selector_bytes(query: &Query) -> usize {
+    ["labelSelector", "fieldSelector"].into_iter().filter_map(|name| query.get(name)).map(str::len).sum()
+}
+
 /// Zero if the parameter is absent.
 fn integer(query: &Query, name: &str) -> Result<i64> {
     let text = query.get(name).unwrap_or("0");

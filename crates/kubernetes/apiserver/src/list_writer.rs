@@ -30,15 +30,17 @@ pub(crate) struct ListWriter<'r> {
     pieces: Vec<Bytes>,
     out: Vec<u8>,
     is_empty: bool,
-    /// The items as trees, if the audit log needs them.
-    kept: Option<Vec<Value>>,
+    /// If the audit log needs the list: how it shows an item, and the items so far.
+    kept: Option<(Shown<'r>, String)>,
 }
 
+pub(crate) type Shown<'r> = &'r dyn Fn(&Value) -> String;
+
 impl<'r> ListWriter<'r> {
-    pub(crate) fn new(resource: &'r Resource, form: Form, keeps: bool) -> ListWriter<'r> {
+    pub(crate) fn new(resource: &'r Resource, form: Form, shown: Option<Shown<'r>>) -> ListWriter<'r> {
         let is_plain = form.media == Media::Protobuf || (form.media == Media::Json && !form.pretty);
-        let copies = is_plain && form.view == View::Whole && !keeps && resource.converter.is_none();
-        let kept = keeps.then(Vec::new);
+        let copies = is_plain && form.view == View::Whole && shown.is_none() && resource.converter.is_none();
+        let kept = shown.map(|shown| (shown, String::new()));
         ListWriter { resource, form, copies, pieces: Vec::new(), out: Vec::new(), is_empty: true, kept }
     }
 
@@ -65,7 +67,9 @@ impl<'r> ListWriter<'r> {
                 let object = converted.map_or_else(|| codec::load(resource, bytes, revision), Ok)?;
                 let item = view::item(resource, self.form, object);
                 self.write(&item)?;
-                self.kept.iter_mut().for_each(|kept| kept.push(item.clone()));
+                if let Some((shown, items)) = &mut self.kept {
+                    items.extend([if items.is_empty() { "" } else { "," }, shown(&item).as_str()]);
+                }
             }
         }
         if self.out.len() >= PIECE_BYTES {
@@ -98,14 +102,14 @@ impl<'r> ListWriter<'r> {
         Ok(())
     }
 
-    /// Returns the reply in pieces, and as a tree if it was kept.
-    pub(crate) fn finish(mut self, metadata: Value) -> Result<(Vec<Bytes>, Option<Value>)> {
+    /// Returns the reply in pieces, and in JSON if it was kept.
+    pub(crate) fn finish(mut self, metadata: Value) -> Result<(Vec<Bytes>, Option<String>)> {
         let mut list = view::list(self.resource, self.form, Vec::new(), metadata);
         let field = if list.get("rows").is_some() { "rows" } else { "items" };
         if self.is_empty {
             return Ok((
                 vec![codec::write(self.form.media, &list, self.form.pretty)?.into()],
-                self.kept.map(|_| list),
+                self.kept.map(|_| list.to_string()),
             ));
         }
         list.as_object_mut().map(|list| list.remove(field));
@@ -133,10 +137,8 @@ impl<'r> ListWriter<'r> {
                 self.pieces.push(self.out.into());
             }
         }
-        let kept = self.kept.map(|items| {
-            list[field] = items.into();
-            list
-        });
+        let kept =
+            self.kept.map(|(_, items)| format!("{},\"{field}\":[{items}]}}", unclosed(list.to_string())));
         Ok((self.pieces, kept))
     }
 
@@ -195,12 +197,16 @@ mod tests {
             for form in
                 forms.into_iter().filter(|form| (form.media, form.view) != (Media::Protobuf, View::Table))
             {
-                for (count, keeps) in [(0, false), (1, true), (5, false)] {
-                    let mut writer = ListWriter::new(maps, form, keeps);
+                for (count, keeps) in [(0, false), (1, true), (3, true), (5, false)] {
+                    let mut writer =
+                        ListWriter::new(maps, form, keeps.then_some(&Value::to_string as Shown<'_>));
                     (0..count).for_each(|_| writer.add(&entry, None).unwrap());
                     let (pieces, kept) = writer.finish(metadata.clone()).unwrap();
                     let whole = view::list(maps, form, vec![object.clone(); count], metadata.clone());
-                    assert_eq!(kept, keeps.then(|| whole.clone()));
+                    assert_eq!(
+                        kept.map(|text| serde_json::from_str::<Value>(&text).unwrap()),
+                        keeps.then(|| whole.clone())
+                    );
                     assert!(pieces.iter().all(|piece| piece.len() < 2 * PIECE_BYTES), "{form:?}");
                     let read = |bytes: &[u8]| codec::read_body(media, bytes, "", "").unwrap().object;
                     assert_eq!(

@@ -14,9 +14,9 @@ use crate::status::{Result, Status};
 
 /// Jobs that compute at one time, for each processor. With more than one, a short job rarely waits for long ones.
 const TURNS_PER_PROCESSOR: usize = 2;
-/// The total size of the large request bodies that are worked on, in bytes. Decoded, they are many times as large.
-const BYTES_MAX: u32 = 32 << 20;
-/// Smaller bodies are not counted, and so never wait behind large ones.
+/// The total size of the large objects that are being written, in bytes. Decoded, they can be hundreds of times as large.
+const BYTES_MAX: u32 = 12 << 20;
+/// Smaller objects are not counted, and so never wait behind large ones.
 const COUNTED_BYTES_MIN: u32 = 64 << 10;
 
 /// The one budget of all heavy work.
@@ -43,7 +43,7 @@ impl Workers {
         Workers { runtime, turns, bytes, running: Arc::default() }
     }
 
-    /// Runs a job for a request body of `bytes` on another thread. If the caller stops waiting, the job is dropped
+    /// Runs a job for objects of `bytes` on another thread. If the caller stops waiting, the job is dropped
     /// where it next waits.
     ///
     /// # Errors
@@ -133,7 +133,7 @@ mod tests {
             begun.await.unwrap();
             (left(), end.send(()).unwrap()).0
         });
-        assert_eq!((job.unwrap(), during, left()), (true, (1, 31 << 20), (2, 32 << 20)));
+        assert_eq!((job.unwrap(), during, left()), (true, (1, 11 << 20), (2, 12 << 20)));
     }
 
     #[tokio::test]

@@ -1,6 +1,7 @@
 //! What is known about a running request, and its lines in the log.
 
 use std::{
+    borrow::Cow,
     collections::BTreeMap,
     net::IpAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -29,6 +30,8 @@ use crate::authorization::Decision;
 const ABANDONED: u16 = 504;
 /// Longest name from a request body that is logged, in characters. The name has not been validated yet.
 const NAME_MAX: usize = 1024;
+/// A line with more bytes of bodies takes long to write.
+const LARGE_BYTES: usize = 1 << 20;
 /// Subresources whose responses are streams.
 const STREAMS: [&str; 5] = ["attach", "exec", "log", "portforward", "proxy"];
 
@@ -56,8 +59,9 @@ struct State {
     /// The name in the body of a creation.
     name: Option<String>,
     annotations: BTreeMap<String, String>,
-    sent: Option<Value>,
-    answered: Option<Value>,
+    /// The bodies in JSON. A tree would need far more memory, and time on the thread that writes the line.
+    sent: Option<String>,
+    answered: Option<String>,
     status: Value,
 }
 
@@ -142,7 +146,8 @@ impl Record {
     pub fn sent(&self, body: impl FnOnce() -> Value) {
         let treatment = self.state().treatment;
         if treatment.level >= Level::Request {
-            self.state().sent = Some(shown(body(), treatment));
+            let text = shown(Cow::Owned(body()), treatment);
+            self.state().sent = Some(text);
         }
     }
 
@@ -153,10 +158,26 @@ impl Record {
 
     /// Records the response body, if the policy selects it.
     pub fn answered(&self, body: &Value) {
-        let treatment = self.state().treatment;
-        if treatment.level >= Level::RequestResponse {
-            self.state().answered = Some(shown(body.clone(), treatment));
+        if self.wants_answer() {
+            self.answered_in_parts(self.text_of(body));
         }
+    }
+
+    /// A body, an item of a list or a row of a table, as the log shows it.
+    pub fn text_of(&self, part: &Value) -> String {
+        let treatment = self.state().treatment;
+        shown(Cow::Borrowed(part), treatment)
+    }
+
+    /// Records a response body that the policy selects, and whose parts come from [`Record::text_of`].
+    pub fn answered_in_parts(&self, text: String) {
+        self.state().answered = Some(text);
+    }
+
+    /// Whether its last line takes long to write.
+    pub fn is_large(&self) -> bool {
+        let state = self.state();
+        state.sent.iter().chain(&state.answered).map(String::len).sum::<usize>() > LARGE_BYTES
     }
 
     /// Records why the request has failed.
@@ -209,32 +230,44 @@ impl Request {
             ("objectRef", self.target.is_resource.then(|| reference(&self.target, state.name.as_ref()))),
             ("impersonatedUser", state.impersonated.clone()),
             ("responseStatus", (stage != Stage::RequestReceived).then(|| state.status.clone())),
-            ("requestObject", state.sent.clone()),
-            ("responseObject", state.answered.clone()),
             ("annotations", annotations),
         ] {
             if let Some(value) = value {
                 event[name] = value;
             }
         }
-        self.audit.log.write(&format!("{event}\n"))
+        let mut line = event.to_string();
+        // The bodies go before the closing brace.
+        line.pop();
+        for (name, text) in [("requestObject", &state.sent), ("responseObject", &state.answered)] {
+            if let Some(text) = text {
+                line.reserve(name.len() + text.len() + ",\"\":}\n".len());
+                line.extend([",\"", name, "\":", text]);
+            }
+        }
+        line.push_str("}\n");
+        self.audit.log.write(&line)
     }
 }
 
-/// A body as the policy wants it. It can be an object, a list or a table.
-fn shown(mut body: Value, treatment: Treatment) -> Value {
+/// A body as the policy wants it. It can be an object, a list, a table, or a row.
+fn shown(mut body: Cow<'_, Value>, treatment: Treatment) -> String {
     fn omit(object: &mut Value) {
         if object.is_object() {
             PartialObjectMetadataMut::of(object).metadata().managed_fields().clear();
         }
     }
     if treatment.omits_managed_fields {
-        omit(&mut body);
+        let body = body.to_mut();
+        match body.get("cells").is_some() && body.get("kind").is_none() {
+            true => body.get_mut("object").into_iter().for_each(omit),
+            false => omit(body),
+        }
         body.get_mut("items").and_then(Value::as_array_mut).into_iter().flatten().for_each(omit);
         let rows = body.get_mut("rows").and_then(Value::as_array_mut).into_iter().flatten();
         rows.filter_map(|row| row.get_mut("object")).for_each(omit);
     }
-    body
+    body.to_string()
 }
 
 /// The addresses that proxies have reported, followed by that of the connection. Only the last one is certain.

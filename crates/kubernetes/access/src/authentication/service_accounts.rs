@@ -26,7 +26,7 @@ use super::{
     keys::{PublicKey, Signer, public_keys},
 };
 use crate::{
-    cluster::{BuiltIn, Cluster, Pending},
+    cluster::{BuiltIn, Cluster, METADATA, Pending, WHOLE},
     files::FileError,
     subjects::{account_name, account_user},
     words::owned,
@@ -184,7 +184,10 @@ impl TokenAuthenticator for ServiceAccounts {
 async fn is_backed(cluster: &dyn Cluster, claims: &Claims, token: &str) -> Result<bool> {
     let (namespace, now) = (claims.namespace.as_str(), Moment::now().seconds);
     if let Some(name) = &claims.secret
-        && BuiltIn::SECRETS.find(cluster, (namespace, name), &|secret| holds(secret, token)).await?.is_none()
+        && BuiltIn::SECRETS
+            .find(cluster, (namespace, name), WHOLE, &|secret| holds(secret, token))
+            .await?
+            .is_none()
     {
         return Ok(false);
     }
@@ -196,7 +199,7 @@ async fn is_backed(cluster: &dyn Cluster, claims: &Claims, token: &str) -> Resul
         .chain([(BuiltIn::SERVICE_ACCOUNTS, &claims.account)])
     {
         let is_it = |object: &Value| Reference::of(object) == *wanted && !is_over(object, now);
-        if resource.find(cluster, (namespace, &wanted.name), &is_it).await?.is_none() {
+        if resource.find(cluster, (namespace, &wanted.name), METADATA, &is_it).await?.is_none() {
             return Ok(false);
         }
     }
@@ -249,7 +252,7 @@ async fn bind(
         )));
     };
     let found =
-        kind.resource().find(cluster, (account.metadata().namespace().get(), name), &|_| true).await?;
+        kind.resource().find(cluster, (account.metadata().namespace().get(), name), WHOLE, &|_| true).await?;
     let found = found.ok_or_else(|| Status::not_found(Named { group: "", kind: kind.resource().1 }, name))?;
     let reference = Reference::of(&found);
     if let Some(uid) = wanted.uid().opt().filter(|uid| *uid != reference.uid) {
@@ -267,7 +270,7 @@ async fn bind(
             )));
         }
         if let Some(node) = spec.node_name().opt() {
-            let node = BuiltIn::NODES.find(cluster, ("", node), &|_| true).await?;
+            let node = BuiltIn::NODES.find(cluster, ("", node), METADATA, &|_| true).await?;
             bound.extend(node.map(|node| (Bound::Node, Reference::of(&node))));
         }
     }

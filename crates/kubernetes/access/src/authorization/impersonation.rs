@@ -14,7 +14,7 @@ use kube_model::{
     user::User,
 };
 
-use super::Authorizers;
+use super::{Authorizers, Decision, Effort};
 use crate::subjects::{ANONYMOUS, MASTERS, UNAUTHENTICATED, account_of, account_user, authenticated};
 
 const USER: &str = "impersonate-user";
@@ -24,19 +24,28 @@ const EXTRA: &str = "impersonate-extra-";
 const AUTHENTICATION: &str = "authentication.k8s.io";
 
 impl Authorizers {
-    /// The user whose rights apply to a request instead of those of `user`. `None` without such headers.
+    /// The user whose rights apply to a request instead of those of `user`. `None` without such headers. The result counts only
+    /// if the effort is not spent afterwards.
     ///
     /// # Errors
     /// `Forbidden` without the right to impersonate the user or a group.
-    pub fn impersonate(&self, user: &User, request: &Target, headers: &HeaderMap) -> Result<Option<User>> {
+    pub fn impersonate(
+        &self,
+        user: &User,
+        request: &Target,
+        headers: &HeaderMap,
+        effort: &Effort,
+    ) -> Result<Option<User>> {
         let Some(wanted) = wanted(headers)? else { return Ok(None) };
-        let may = |rights: Vec<Target>| rights.iter().try_for_each(|right| self.authorize(user, right));
+        let decide = |right: &Target| self.decide_within(user, right, effort);
+        let may =
+            |rights: Vec<Target>| rights.iter().try_for_each(|right| decide(right).enforce(user, right));
         let Err(refusal) = may(rights(&wanted, &Verb::Impersonate, "")) else {
             return Ok(Some(completed(wanted)));
         };
         let covers_request = |mode: &Constraint| {
             let verb = format!("impersonate-on:{}:{}", mode.name(), request.verb);
-            self.allows(user, &Target { verb: verb.as_str().into(), ..request.clone() })
+            matches!(decide(&Target { verb: verb.as_str().into(), ..request.clone() }), Decision::Allow(_))
         };
         let mode = Constraint::of(&wanted).filter(covers_request).ok_or(refusal)?;
         may(mode.rights(&wanted))?;

@@ -23,7 +23,7 @@ use serde_json::Value;
 pub use aggregation::{Aggregation, Outdated};
 pub(super) use rule::{Right, Rule};
 
-use super::{Authorizer, Decision, Held};
+use super::{Authorizer, Decision, Effort, Held, effort::BINDING_WORDS};
 use crate::{
     subjects::{account_name, account_of},
     words::listed,
@@ -134,13 +134,16 @@ impl Rbac {
 }
 
 impl Authorizer for Rbac {
-    fn decide(&self, user: &User, target: &Target) -> Decision {
+    fn decide(&self, user: &User, target: &Target, effort: &Effort) -> Decision {
         let resource = target.full_resource();
         let wanted = Right::of(target, &resource);
         let (scopes, mut missing) = (self.read(), Vec::new());
-        for found in bindings_of(&scopes, user, &target.namespace) {
+        let allows = |rules: &[Rule]| {
+            rules.iter().take_while(|rule| effort.spend(rule.words())).any(|rule| rule.allows(wanted))
+        };
+        for found in bindings_of(&scopes, user, &target.namespace, effort) {
             match found.rules {
-                Some(rules) if rules.iter().any(|rule| rule.allows(wanted)) => {
+                Some(rules) if allows(rules) => {
                     return Decision::Allow(found.reason(user));
                 }
                 Some(_) => {}
@@ -154,7 +157,7 @@ impl Authorizer for Rbac {
     }
 
     fn add_rules(&self, user: &User, namespace: &str, held: &mut Held) {
-        for found in bindings_of(&self.read(), user, namespace) {
+        for found in bindings_of(&self.read(), user, namespace, &Effort::unlimited()) {
             match found.rules {
                 Some(rules) => held.roles.push(Arc::clone(rules)),
                 None => held.missing.push(found.binding.role.clone()),
@@ -168,6 +171,7 @@ fn bindings_of<'a>(
     scopes: &'a Scopes,
     user: &'a User,
     namespace: &'a str,
+    effort: &'a Effort,
 ) -> impl Iterator<Item = Found<'a>> {
     let names = std::iter::once("").chain(Some(namespace).filter(|name| !name.is_empty()));
     let all = names.filter_map(|name| scopes.get(name)).flat_map(move |scope| {
@@ -178,6 +182,7 @@ fn bindings_of<'a>(
     });
     let mut seen = HashSet::new();
     all.flat_map(|(group, bindings)| bindings.values().map(move |binding| (group, binding)))
+        .take_while(|_| effort.spend(BINDING_WORDS))
         .filter(move |(_, binding)| seen.insert(Arc::as_ptr(binding)))
         .map(move |(group, binding)| Found {
             binding,

@@ -7,8 +7,8 @@ use kube_model::{api::core_v1::Namespace, view::View};
 use serde_json::{Value, json};
 
 use super::{
-    all_counted,
     controllers::Next,
+    summaries,
     system::{self, itself},
 };
 use crate::{
@@ -17,7 +17,7 @@ use crate::{
     codec, definitions,
     engine::{self, Call, Deletion, Engine, PatchKind},
     kinds::{DEFINITION_FINALIZER, NAMESPACE_FINALIZER},
-    object::{is_deleting, meta, name},
+    object::{is_deleting, meta},
     query::Query,
     request::{Target, Verb},
     status::{Result, Status},
@@ -131,13 +131,16 @@ fn stored(catalog: &Catalog) -> impl Iterator<Item = &Arc<Resource>> {
 /// Deletes all objects of a resource. Returns how many objects there were. Objects that cannot be decoded are
 /// included: they would outlive their namespace or definition.
 async fn empty(engine: &Engine, resource: &Resource, namespace: &str) -> Result<usize> {
-    let (objects, unreadable) = all_counted(engine, resource, namespace);
-    for object in objects.iter().filter(|object| !is_deleting(object)) {
-        let namespace = crate::object::namespace(object);
+    let (objects, unreadable) = summaries(engine, resource, namespace, |object| {
+        let own = meta(&object);
+        (!is_deleting(&object))
+            .then(|| [own.namespace().get(), own.name().get(), own.uid().get()].map(str::to_owned))
+    });
+    for [namespace, name, uid] in objects.iter().flatten() {
         // The UID protects new objects: another server may have removed the namespace, and it may exist
         // again.
-        let deletion = Deletion::exact(meta(object).uid().get(), "Background");
-        delete(engine, resource, namespace, name(object), &deletion).await?;
+        let deletion = Deletion::exact(uid, "Background");
+        delete(engine, resource, namespace, name, &deletion).await?;
     }
     Ok(objects.len() + unreadable)
 }

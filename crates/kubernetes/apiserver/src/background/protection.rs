@@ -7,7 +7,7 @@ use kube_model::{
 };
 use serde_json::Value;
 
-use super::{all_counted, controllers::Next, garbage, places::Place};
+use super::{controllers::Next, garbage, places::Place, summaries};
 use crate::{engine::Engine, object::is_deleting, status::Result};
 
 /// The finalizer that protects an object of this resource while it is in use.
@@ -30,8 +30,8 @@ fn is_used(engine: &Engine, place: &Place) -> bool {
     // An object that cannot be decoded may also use it.
     let any = |plural: &str, namespace: &str, uses: &dyn Fn(&Value) -> bool| {
         catalog.resource("", "v1", plural).is_some_and(|resource| {
-            let (objects, unreadable) = all_counted(engine, resource, namespace);
-            unreadable > 0 || objects.iter().any(uses)
+            let (used, unreadable) = summaries(engine, resource, namespace, |object| uses(&object));
+            unreadable > 0 || used.contains(&true)
         })
     };
     let name = place.name.as_str();

@@ -3,7 +3,7 @@
 use kube_model::{
     catalog::Schema,
     clock::Moment,
-    object::{is_deleting, meta, meta_mut, set_type},
+    object::{is_deleting, meta, meta_mut},
     status::{Details, Result, Status},
 };
 use kube_validation::{Rules, Write};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::{
     Call, Written, commit, hooks, in_time,
-    list::select,
+    list::{Take, select},
     options::{Deletion, Propagation},
 };
 use crate::{engine::admission, list_options::limit_of};
@@ -51,25 +51,25 @@ pub(crate) async fn delete(call: &Call<'_>, deletion: &Deletion) -> Result<Writt
     ))
 }
 
-/// Deletes the objects that the request selects, up to its limit, and returns them as they were before.
-pub(crate) async fn delete_collection(call: &Call<'_>, deletion: &Deletion) -> Result<Value> {
-    let limit = limit_of(call.query)?;
-    let (mut items, revision) = select(call).await?;
-    items.truncate(limit);
-    for item in &items {
-        match in_time(remove(call, meta(item).name().get(), deletion)).await {
+/// Deletes the objects that the request selects, up to its limit. `take` gets them as they were before. Returns the metadata
+/// of their list.
+pub(crate) async fn delete_collection(
+    call: &Call<'_>,
+    deletion: &Deletion,
+    take: &mut Take<'_>,
+) -> Result<Value> {
+    let (names, revision) = select(call, limit_of(call.query)?, take).await?;
+    for name in &names {
+        match in_time(remove(call, name, deletion)).await {
             Err(status) if status.code != 404 => return Err(status),
             _ => {}
         }
     }
-    let mut list = json!({"metadata": {"resourceVersion": revision.to_string()}});
-    set_type(&mut list, &call.resource.api_version(), &call.resource.list_kind);
-    match call.resource.schema {
-        Schema::BuiltIn(_) => items.iter_mut().for_each(|item| set_type(item, "", "")),
-        Schema::Custom(_) => list["metadata"]["continue"] = "".into(),
+    let mut metadata = json!({"resourceVersion": revision.to_string()});
+    if matches!(call.resource.schema, Schema::Custom(_)) {
+        metadata["continue"] = "".into();
     }
-    list["items"] = items.into();
-    Ok(list)
+    Ok(metadata)
 }
 
 /// Deletes an object. The second value says whether it was removed, rather than only marked for deletion.

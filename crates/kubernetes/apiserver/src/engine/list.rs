@@ -22,6 +22,9 @@ const BATCH_BYTES: usize = 512 << 10;
 /// An object of a list, with its converted form if its resource has a conversion webhook.
 pub(super) type Selected<'o> = (&'o Object, Option<Value>);
 
+/// Gets each object of a list, as in [`Selected`].
+pub(crate) type Take<'t> = dyn FnMut(&Object, Option<Value>) -> Result<()> + 't;
+
 /// How a list has ended.
 #[derive(Debug)]
 pub(crate) enum Listed {
@@ -52,10 +55,7 @@ pub(super) fn selector(call: &Call<'_>) -> Result<Selector> {
 }
 
 /// Calls `take` with the objects of the page that the request asks for.
-pub(crate) async fn list(
-    call: &Call<'_>,
-    take: &mut dyn FnMut(&Object, Option<Value>) -> Result<()>,
-) -> Result<Listed> {
+pub(crate) async fn list(call: &Call<'_>, take: &mut Take<'_>) -> Result<Listed> {
     let selector = selector(call)?;
     let options = ListOptions::read(call.query)?;
     match (page(call, selector, &options, take).await, options.start) {
@@ -72,16 +72,17 @@ pub(crate) async fn list(
     }
 }
 
-/// All objects that the request selects in their current state, and its revision.
-pub(super) async fn select(call: &Call<'_>) -> Result<(Vec<Value>, i64)> {
-    let mut objects = Vec::new();
+/// Calls `take` with the first objects that the request selects, in their current state. Returns their names, and the revision.
+pub(super) async fn select(call: &Call<'_>, limit: usize, take: &mut Take<'_>) -> Result<(Vec<String>, i64)> {
+    let mut names = Vec::new();
     let mut take = |stored: &Object, converted: Option<Value>| {
-        objects.push(converted.map_or_else(|| call.load(stored), Ok)?);
-        Ok(())
+        let name = stored.key.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
+        names.push(String::from_utf8_lossy(name).into_owned());
+        take(stored, converted)
     };
-    let all = ListOptions { at: At::Latest, limit: usize::MAX, start: None };
+    let all = ListOptions { at: At::Latest, limit, start: None };
     let revision = page(call, selector(call)?, &all, &mut take).await?.revision;
-    Ok((objects, revision))
+    Ok((names, revision))
 }
 
 /// Where a page has ended.
@@ -111,7 +112,7 @@ async fn page(
     call: &Call<'_>,
     selector: Selector,
     options: &ListOptions,
-    take: &mut dyn FnMut(&Object, Option<Value>) -> Result<()>,
+    take: &mut Take<'_>,
 ) -> Result<Page> {
     let (store, resource) = (&call.engine.store, call.resource);
     if !call.is_stored() {

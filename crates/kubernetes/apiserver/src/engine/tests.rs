@@ -58,7 +58,12 @@ impl Api {
                 (_, Method::PUT) => update(&call, decoded()?).await,
                 (_, Method::GET) => get_below(&call).await.map(Written::changed),
                 _ if target.name.is_empty() => {
-                    delete_collection(&call, &deletion()?).await.map(Written::changed)
+                    let mut items = Vec::new();
+                    let mut take = |stored: &kube_storage::Object, _: Option<Value>| {
+                        call.load(stored).map(|item| items.push(item))
+                    };
+                    let metadata = delete_collection(&call, &deletion()?, &mut take).await?;
+                    Ok(Written::changed(json!({"metadata": metadata, "items": items})))
                 }
                 _ => delete(&call, &deletion()?).await,
             }

@@ -19,7 +19,7 @@ use super::{
 use crate::{
     catalog::Resource,
     cluster::converters,
-    list_options::WatchOptions,
+    list_options::{WatchOptions, selector_bytes},
     media::Form,
     status::{Result, Status},
 };
@@ -39,6 +39,8 @@ const LIGHT_BYTES: usize = 32 << 10;
 pub(crate) struct Watching {
     encoder: Arc<Encoder>,
     prefix: String,
+    /// The length of the selectors, which counts like that of each object.
+    selector_bytes: usize,
     /// The existing objects, and the first key among them that has not been sent.
     initial: Option<(Objects, Vec<u8>)>,
     marks_initial: bool,
@@ -79,6 +81,7 @@ pub(crate) async fn watch(
     Ok(Watching {
         encoder: Arc::new(Encoder { engine, resource, selection, form, has_begun: false.into() }),
         prefix,
+        selector_bytes: selector_bytes(call.query),
         initial,
         marks_initial: options.marks_initial,
         watcher,
@@ -167,7 +170,7 @@ impl Watching {
         }
         let has_more = objects.count(self.prefix.as_bytes(), start) > 0;
         let encoder = Arc::clone(&self.encoder);
-        let bytes: usize = batch.iter().map(|object| object.value.len()).sum();
+        let bytes: usize = batch.iter().map(|object| object.value.len() + self.selector_bytes).sum();
         events.extend(match bytes <= LIGHT_BYTES && encoder.resource.converter.is_none() {
             true => encoder.initial(&batch).await?,
             false => self.encoder.engine.workers.run(0, async move || encoder.initial(&batch).await).await?,
@@ -219,7 +222,7 @@ impl Watching {
             && !self.is_over
             && let Some(event) = self.unsent.pop_front()
         {
-            bytes += event.bytes();
+            bytes += event.bytes() + self.selector_bytes;
             events.extend(self.encoded(&event).await?);
             self.position = event.revision;
         }

@@ -11,9 +11,9 @@ use super::reply::Reply;
 use crate::{
     catalog::Resource,
     codec::{self, BodyKind, read_body},
-    engine::{self, Call, Deletion, Engine, Listed, PatchKind, Watching, Written, admission},
-    list_writer::ListWriter,
-    media::{self, Form},
+    engine::{self, Call, Deletion, Engine, Listed, PatchKind, Take, Watching, Written, admission},
+    list_writer::{ListWriter, Shown},
+    media::{self, Form, View},
     query::Query,
     request::{Target, Verb},
     status::Result,
@@ -79,18 +79,28 @@ impl Incoming {
     }
 
     async fn list(&self, call: &Call<'_>) -> Result<Reply> {
+        self.listed(self.form, async |take| engine::list(call, take).await).await
+    }
+
+    /// The reply with the objects that `list` passes on.
+    async fn listed(
+        &self,
+        form: Form,
+        list: impl AsyncFnOnce(&mut Take<'_>) -> Result<Listed>,
+    ) -> Result<Reply> {
         let record = self.record.as_ref().filter(|record| record.wants_answer());
-        let mut writer = ListWriter::new(&self.resource, self.form, record.is_some());
-        let metadata =
-            match engine::list(call, &mut |object, converted| writer.add(object, converted)).await? {
-                Listed::Page(metadata) => metadata,
-                Listed::Expired(status) => return Ok(Reply::new(410, media::JSON, format!("{status}\n"))),
-            };
+        let shown = record.map(|record| |item: &Value| record.text_of(item));
+        let mut writer =
+            ListWriter::new(&self.resource, form, shown.as_ref().map(|shown| shown as Shown<'_>));
+        let metadata = match list(&mut |object, converted| writer.add(object, converted)).await? {
+            Listed::Page(metadata) => metadata,
+            Listed::Expired(status) => return Ok(Reply::new(410, media::JSON, format!("{status}\n"))),
+        };
         let (pieces, whole) = writer.finish(metadata)?;
         if let (Some(record), Some(whole)) = (record, whole) {
-            record.answered(&whole);
+            record.answered_in_parts(whole);
         }
-        Ok(Reply::of_pieces(200, self.form.media.name(), pieces))
+        Ok(Reply::of_pieces(200, form.media.name(), pieces))
     }
 
     async fn write(&self, call: &Call<'_>, bytes: &[u8]) -> Result<Reply> {
@@ -127,7 +137,11 @@ impl Incoming {
         if self.target.verb == Verb::Delete {
             return self.finish(engine::delete(call, &deletion).await?);
         }
-        self.written(200, &engine::delete_collection(call, &deletion).await?)
+        let form = Form { view: View::Whole, ..self.form };
+        self.listed(form, async |take| {
+            engine::delete_collection(call, &deletion, take).await.map(Listed::Page)
+        })
+        .await
     }
 
     fn finish(&self, written: Written) -> Result<Reply> {

@@ -6,6 +6,7 @@ use kube_storage::{Snapshot, Store};
 
 use crate::{
     catalog::{Catalog, Resource},
+    list_options::selector_bytes,
     query::Query,
     request::{Target, Verb},
 };
@@ -16,20 +17,34 @@ const STORED_MAX: usize = 16 << 10;
 /// The most that the sizes of a custom object and of its definition may give when multiplied. Each part of a schema, such
 /// as a default, can apply to each part of the object.
 const SCHEMA_WORK_MAX: usize = 2 << 20;
+/// The longest selectors of a light request, in bytes. Each of their terms applies to each object.
+const SELECTORS_MAX: usize = 2 << 10;
+/// What a write counts in the budget of the workers if its size is not known in advance.
+const UNKNOWN_BYTES: usize = 1 << 20;
 /// What an object counts besides its bytes.
 const OBJECT_BYTES: usize = 128;
 
 const ADMISSION: &str = "admissionregistration.k8s.io";
 /// Groups whose writes compile expressions, check signatures, or compare rights.
-const HEAVY_GROUPS: [&str; 5] = [
+const HEAVY_GROUPS: [&str; 6] = [
     ADMISSION,
     "apiextensions.k8s.io",
+    "authorization.k8s.io",
     "certificates.k8s.io",
     "rbac.authorization.k8s.io",
     "resource.k8s.io",
 ];
-/// Resources and subresources whose writes read any number of other objects.
-const HEAVY_WRITES: [&str; 3] = ["eviction", "namespaces", "services"];
+/// Resources and subresources whose writes read any number of other objects, or one of any size.
+const HEAVY_WRITES: [&str; 5] = ["eviction", "namespaces", "resize", "services", "token"];
+/// A resource, and the group and name of one whose objects the plugins read for its writes.
+const READ_BY_PLUGINS: [(&str, &str, &str); 6] = [
+    ("ingresses", "networking.k8s.io", "ingressclasses"),
+    ("persistentvolumeclaims", "storage.k8s.io", "storageclasses"),
+    ("pods", "", "serviceaccounts"),
+    ("pods", "node.k8s.io", "runtimeclasses"),
+    ("pods", "scheduling.k8s.io", "priorityclasses"),
+    ("priorityclasses", "scheduling.k8s.io", "priorityclasses"),
+];
 /// One object of these resources makes all writes heavy: they run expressions, or read replies of any size.
 const ADMISSION_RULES: [&str; 4] = [
     "mutatingadmissionpolicybindings",
@@ -50,11 +65,13 @@ pub(super) struct Weighed<'a> {
 impl Weighed<'_> {
     pub(super) fn is_light(&self, body: &[u8]) -> bool {
         let Weighed { store, resource, target, query, .. } = self;
-        let state = store.cache.any();
-        let prefix =
-            store.prefix_of(&resource.storage, if resource.namespaced { &target.namespace } else { "" });
-        let size_of = |name: &str| state.get(format!("{prefix}{name}")).map_or(0, |entry| entry.value.len());
-        if resource.converter.is_some() || body.len() > BODY_MAX || size_of(&target.name) > STORED_MAX {
+        let (state, prefix) = (store.cache.any(), self.prefix(resource));
+        let stored = size_of(&state, &prefix, &target.name);
+        if resource.converter.is_some()
+            || body.len() > BODY_MAX
+            || stored > STORED_MAX
+            || selector_bytes(query) > SELECTORS_MAX
+        {
             return false;
         }
         match target.verb {
@@ -68,13 +85,29 @@ impl Weighed<'_> {
             }
             Verb::List => store.is_cached(&prefix) && is_small(&state, &prefix),
             Verb::DeleteCollection => false,
-            _ => !can_grow(body) && self.has_light_rules(&state, body.len() + size_of(&target.name)),
+            _ => !can_grow(body) && self.has_light_rules(&state, body.len() + stored),
         }
+    }
+
+    /// The size of the objects that a request keeps decoded while it waits. A read keeps none.
+    pub(super) fn held_bytes(&self, body: &[u8]) -> usize {
+        let (state, prefix) = (self.store.cache.any(), self.prefix(self.resource));
+        let sent = if body.len() < UNKNOWN_BYTES && can_grow(body) { UNKNOWN_BYTES } else { body.len() };
+        match self.target.verb {
+            Verb::Get | Verb::List | Verb::Watch => 0,
+            Verb::DeleteCollection if !is_small(&state, &prefix) => sent + UNKNOWN_BYTES,
+            _ => sent + size_of(&state, &prefix, &self.target.name),
+        }
+    }
+
+    /// The keys of a resource in the namespace of the request.
+    fn prefix(&self, resource: &Resource) -> String {
+        self.store.prefix_of(&resource.storage, if resource.namespaced { &self.target.namespace } else { "" })
     }
 
     /// `bytes` is the size of the objects that the write works on.
     fn has_light_rules(&self, state: &Snapshot, bytes: usize) -> bool {
-        let Weighed { store, catalog, resource, target, .. } = self;
+        let Weighed { catalog, resource, target, .. } = self;
         if HEAVY_GROUPS.contains(&resource.group.as_str())
             || [&resource.plural, &target.subresource]
                 .iter()
@@ -82,15 +115,12 @@ impl Weighed<'_> {
         {
             return false;
         }
-        let prefix = |group: &str, plural: &str, namespace: &str| {
-            catalog
-                .resource(group, "v1", plural)
-                .map(|own| store.prefix_of(&own.storage, namespace))
-                .unwrap_or_default()
+        let prefix = |group: &str, plural: &str| {
+            catalog.resource(group, "v1", plural).map(|own| self.prefix(own)).unwrap_or_default()
         };
         let is_absent = |prefix: String| prefix.is_empty() || state.prefix(&prefix).next().is_none();
         let definition_is_light = |(name, _): &(String, _)| {
-            let entry = state.get(prefix("apiextensions.k8s.io", "customresourcedefinitions", "") + name);
+            let entry = state.get(prefix("apiextensions.k8s.io", "customresourcedefinitions") + name);
             let entry = entry
                 .filter(|entry| entry.value.len().saturating_mul(bytes.max(OBJECT_BYTES)) <= SCHEMA_WORK_MAX);
             entry
@@ -98,16 +128,23 @@ impl Weighed<'_> {
                 .is_some_and(|text| !text.contains("x-kubernetes-validations"))
         };
         let namespace_is_light = |namespace: &str| {
-            is_absent(prefix("", "resourcequotas", namespace))
-                && is_small(state, &prefix("", "limitranges", namespace))
+            is_absent(prefix("", "resourcequotas"))
+                && is_small(state, &prefix("", "limitranges"))
                 && state
-                    .get(prefix("", "namespaces", "") + namespace)
+                    .get(prefix("", "namespaces") + namespace)
                     .is_none_or(|entry| entry.value.len() <= STORED_MAX)
         };
-        ADMISSION_RULES.iter().all(|plural| is_absent(prefix(ADMISSION, plural, "")))
+        let mut read = READ_BY_PLUGINS.iter().filter(|(written, ..)| *written == resource.plural);
+        ADMISSION_RULES.iter().all(|plural| is_absent(prefix(ADMISSION, plural)))
+            && (target.subresource == "status"
+                || read.all(|(_, group, plural)| is_small(state, &prefix(group, plural))))
             && resource.definition.as_ref().is_none_or(definition_is_light)
             && (!resource.namespaced || namespace_is_light(&target.namespace))
     }
+}
+
+fn size_of(state: &Snapshot, prefix: &str, name: &str) -> usize {
+    state.get(format!("{prefix}{name}")).map_or(0, |entry| entry.value.len())
 }
 
 /// Whether the objects below a prefix are small together. Looks at few of them.
@@ -141,16 +178,20 @@ mod tests {
             let revision = store.update_if(store.own_key(key), Revision(0), vec![0; bytes]).await.unwrap();
             store.cache.at_least(revision).await.unwrap();
         };
-        let is_light = |method: Method, uri: &str, body: &str| {
+        let weigh = |method: Method, uri: &str, body: &str| {
             let (path, query) = uri.split_once('?').unwrap_or((uri, ""));
             let query = &Query::parse(query);
             let target = &Target::read(&method, &format!("/api/v1/namespaces/{path}"), query);
             let resource = catalog.resource("", "v1", &target.resource).unwrap();
-            Weighed { store: &store, catalog: &catalog, resource, target, query }.is_light(body.as_bytes())
+            let weighed = Weighed { store: &store, catalog: &catalog, resource, target, query };
+            (weighed.is_light(body.as_bytes()), weighed.held_bytes(body.as_bytes()))
         };
+        let is_light = |method: Method, uri: &str, body: &str| weigh(method, uri, body).0;
         put("pods/a/small", 2000).await;
         put("pods/b/large", STORED_MAX + 1).await;
         put("resourcequotas/c/any", 10).await;
+        put("serviceaccounts/d/large", STORED_MAX + 1).await;
+        let picky = format!("a/pods?labelSelector={}a", "a,".repeat(SELECTORS_MAX));
         for (method, uri, body, expected) in [
             (Method::GET, "a/pods/small", "", true),
             (Method::GET, "b/pods/large", "", false),
@@ -161,6 +202,9 @@ mod tests {
             (Method::POST, "b/pods", &" ".repeat(BODY_MAX + 1), false),
             (Method::POST, "b/pods", "{a: &x [1], b: *x}", false),
             (Method::POST, "c/pods", "{}", false),
+            (Method::POST, "d/pods", "{}", false),
+            (Method::POST, "d/configmaps", "{}", true),
+            (Method::GET, &picky, "", false),
             (Method::POST, "a/pods/small/eviction", "{}", false),
             (Method::PATCH, "a/pods/small", r#"[{"op": "add"}]"#, true),
             (Method::PATCH, "a/pods/small", r#"[{"op": "copy"}]"#, false),
@@ -168,6 +212,15 @@ mod tests {
             (Method::DELETE, "a/pods", "", false),
         ] {
             assert_eq!(is_light(method.clone(), uri, body), expected, "{method} {uri}");
+        }
+        for (method, uri, body, bytes) in [
+            (Method::GET, "b/pods/large", "", 0),
+            (Method::PATCH, "b/pods/large", "{}", STORED_MAX + 3),
+            (Method::POST, "b/pods", "{a: &x [1], b: *x}", UNKNOWN_BYTES),
+            (Method::DELETE, "a/pods", "", 0),
+            (Method::DELETE, "b/pods", "", UNKNOWN_BYTES),
+        ] {
+            assert_eq!(weigh(method.clone(), uri, body).1, bytes, "{method} {uri}");
         }
         put("validatingadmissionpolicybindings/any", 10).await;
         assert!(!is_light(Method::POST, "b/pods", "{}") && is_light(Method::GET, "a/pods/small", ""));

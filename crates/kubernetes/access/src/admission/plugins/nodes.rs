@@ -49,7 +49,7 @@ pub(super) fn copy_topology(
         (Operation::Create, "" | "binding") if target.kind() == "Node" => target.name().opt(),
         _ => None,
     };
-    let Some(node) = name.and_then(|name| BuiltIn::NODES.one(attributes.cluster, "", name)) else {
+    let Some(node) = name.and_then(|name| BuiltIn::NODES.metadata(attributes.cluster, "", name)) else {
         return Ok(());
     };
     for key in TOPOLOGY {

@@ -79,6 +79,11 @@ impl Rule {
         }
     }
 
+    /// The most words that [`Rule::allows`] compares.
+    pub(crate) fn words(&self) -> usize {
+        self.verbs.len() + self.groups.len() + self.resources.len() + self.names.len() + self.paths.len()
+    }
+
     /// The number of [`Rule::rights`].
     pub(crate) fn count(&self) -> usize {
         let of_resources =

@@ -27,7 +27,7 @@ fn gets(rbac: &Rbac, user: &User, namespace: &str, resource: &str) -> bool {
         resource: resource.into(),
         ..Target::default()
     };
-    matches!(rbac.decide(user, &target), Decision::Allow(_))
+    matches!(rbac.decide(user, &target, &Effort::unlimited()), Decision::Allow(_))
 }
 
 #[test]
@@ -49,6 +49,33 @@ fn each_change_takes_effect_and_leaves_nothing_behind() {
     assert!(!gets(&rbac, &joe, "n", "secrets") && rbac.read()["n"].of_groups.is_empty());
     rbac.update(RbacKind::Role, "n", "r", None);
     assert!(rbac.read().is_empty());
+}
+
+#[test]
+fn a_decision_ends_when_its_effort_is_spent() {
+    let (rbac, jane) = (Rbac::default(), user("jane", &[]));
+    let wide = json!({"rules": [{"apiGroups": [""], "resources": vec!["other"; 60_000], "verbs": ["get"]}]});
+    rbac.update(RbacKind::ClusterRole, "", "wide", Some(&wide));
+    rbac.update(RbacKind::ClusterRole, "", "r", Some(&role("pods")));
+    let bind = |name: &str, role: &str| {
+        rbac.update(
+            RbacKind::ClusterRoleBinding,
+            "",
+            name,
+            Some(&binding("ClusterRole", role, ("User", "jane"))),
+        );
+    };
+    let quickly = || {
+        let (target, effort) =
+            (Target { is_resource: true, resource: "pods".into(), ..Target::default() }, Effort::small());
+        (matches!(rbac.decide(&jane, &target, &effort), Decision::Allow(_)), effort.is_spent())
+    };
+    bind("z", "r");
+    bind("a", "wide");
+    assert_eq!(quickly(), (true, false));
+    bind("b", "wide");
+    assert_eq!(quickly(), (false, true));
+    assert!(gets(&rbac, &jane, "", "pods"));
 }
 
 /// Earlier releases could store these bindings.
