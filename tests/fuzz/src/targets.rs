@@ -64,4 +64,5 @@ pub const TARGETS: &[Target] = &[
     kubernetes::writes::APPLY,
     kubernetes::writes::VALIDATION,
     kubernetes::writes::CUSTOM,
+    kubernetes::certificates::X509,
 ];

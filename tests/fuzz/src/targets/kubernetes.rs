@@ -1,5 +1,6 @@
 //! The decoders of the Kubernetes API server. `writes` has the targets that change and validate objects.
 
+pub(crate) mod certificates;
 mod objects;
 pub(crate) mod writes;
 

@@ -172,7 +172,12 @@ fn writes(resource: &Resource, object: &Value, input: &mut Input<'_>) {
     write(resource, part, changed(if input.flag() { &old } else { object }, input), Some(&old));
 }
 
-fn write(resource: &Resource, subresource: &str, object: Value, old: Option<&Value>) -> Option<Value> {
+pub(super) fn write(
+    resource: &Resource,
+    subresource: &str,
+    object: Value,
+    old: Option<&Value>,
+) -> Option<Value> {
     let (strategy, mut object) =
         Write::of(resource, subresource).zip(codec::shaped(resource, object, &mut Vec::new()).ok())?;
     let (user, options) = (User::default(), Options::default());

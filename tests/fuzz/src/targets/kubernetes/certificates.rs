@@ -1,0 +1,77 @@
+//! Certificates, signing requests and keys, in the fields of objects that are validated.
+
+use base64::{Engine, prelude::BASE64_STANDARD};
+use kube_model::object::set;
+use serde_json::Value;
+
+use super::{objects::EXAMPLES, writes::write};
+use crate::Target;
+
+const SEEDS: &str = include_str!("certificates.pem");
+
+pub(crate) const X509: Target = Target {
+    name: "kube-x509",
+    what: "certificates, signing requests with their signatures, and keys, in DER or PEM",
+    run,
+    seeds: || {
+        let der = |block: &&str| {
+            let lines: String = block.lines().filter(|line| !line.starts_with("-----")).collect();
+            BASE64_STANDARD.decode(lines).unwrap()
+        };
+        blocks()
+            .iter()
+            .map(der)
+            .chain([block("CERTIFICATE").into(), block("CERTIFICATE REQUEST").into()])
+            .collect()
+    },
+    memory: |input| 100 * input.len() + (256 << 10),
+    len_max: 2 << 10,
+};
+
+fn blocks() -> Vec<&'static str> {
+    let block = |(start, _)| {
+        let rest = &SEEDS[start..];
+        &rest[..rest.find("\n-----BEGIN").unwrap_or(rest.len())]
+    };
+    SEEDS.match_indices("-----BEGIN").map(block).collect()
+}
+
+/// The first seed with a label. The first certificate has the key among the seeds.
+fn block(label: &str) -> &'static str {
+    blocks().into_iter().find(|block| block.starts_with(&format!("-----BEGIN {label}-"))).unwrap()
+}
+
+fn run(input: &[u8]) {
+    let pem = |label: &str| match input.starts_with(b"-") {
+        true => String::from_utf8_lossy(input).into_owned(),
+        false => {
+            format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", BASE64_STANDARD.encode(input))
+        }
+    };
+    let encoded = |text: &str| BASE64_STANDARD.encode(text);
+    let (certificate, key) = (pem("CERTIFICATE"), pem("PRIVATE KEY"));
+    written("CertificateSigningRequest", "", |object| {
+        set(object, "spec.request", encoded(&pem("CERTIFICATE REQUEST")))
+    });
+    written("CertificateSigningRequest", "status", |object| {
+        set(object, "status.certificate", encoded(&certificate))
+    });
+    written("ClusterTrustBundle", "", |object| set(object, "spec.trustBundle", certificate.as_str()));
+    for (certificate, key) in
+        [(certificate.as_str(), block("EC PRIVATE KEY")), (block("CERTIFICATE"), key.as_str())]
+    {
+        written("Secret", "", |object| {
+            object["type"] = "kubernetes.io/tls".into();
+            object["data"] = Value::from_iter([("tls.crt", encoded(certificate)), ("tls.key", encoded(key))]);
+        });
+    }
+}
+
+/// Creates a changed example of a kind, or writes it to a subresource of the example.
+fn written(kind: &str, subresource: &str, change: impl FnOnce(&mut Value)) {
+    let (resource, example) = EXAMPLES.iter().find(|(resource, _)| resource.kind == kind).unwrap();
+    let (mut object, mut old) = (example.clone(), example.clone());
+    change(&mut object);
+    old["status"] = Value::Null;
+    write(resource, subresource, object, Some(&old).filter(|_| !subresource.is_empty())).unwrap();
+}
