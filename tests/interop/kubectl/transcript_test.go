@@ -99,6 +99,7 @@ var changing = []struct {
 	{regexp.MustCompile(`\b10\.0\.0\.([2-9]|1\d|[2-6]\d|7[0-689]|[89]\d|[12]\d\d)\b`), "CLUSTER-IP"},
 	{regexp.MustCompile(`\b3[0-2]\d{3}\b`), "NODE-PORT"},
 	{regexp.MustCompile(`\b(\d+m)?\d+s\b`), "AGE"},
+	{regexp.MustCompile(`\b(\d+y(\d+d)?|\d+d)\b`), "AGE"},
 	{regexp.MustCompile(`X509SHA256=[0-9a-f]{64}`), "X509SHA256=HASH"},
 	{regexp.MustCompile(`(kube-api-access)-[a-z0-9]{5}\b`), "${1}-SUFFIX"},
 	{regexp.MustCompile(`\S*/(LIVE|MERGED|kubectl-edit)-\d+`), "$1"},

@@ -610,7 +610,7 @@ kubectl get pv,sc -o wide
 
 kubectl describe pv disk
 
-kubectl describe limits limits
+kubectl describe limits limits | sort
 
 kubectl run big --image=web --overrides='{"spec":{"containers":[{"name":"big","image":"web","resources":{"requests":{"cpu":"2","memory":"1Mi"},"limits":{"cpu":"2"}}}]}}'
 
