@@ -129,7 +129,7 @@ func (d dice) newPod(namespace string) step {
 	d.maybe(10, spec, "priority", 0, 5, 7)
 	d.maybe(10, spec, "preemptionPolicy", "Never", "PreemptLowerPriority")
 	d.maybe(3, spec, "runtimeClassName", "sandbox", "sandbox", "sandbox", "light", "missing")
-	d.maybe(10, spec, "overhead", object{"cpu": "250m"}, object{"cpu": "0.25"}, object{"cpu": "1"})
+	d.maybe(10, spec, "overhead", object{"cpu": "250m"}, object{"cpu": "0.25"}, object{"cpu": "1"}, object{})
 	d.maybe(5, spec, "nodeSelector", object{"sandbox": "yes"}, object{"sandbox": "no"}, object{"a": "b"})
 	d.maybe(2, spec, "tolerations", repeat(1+d.IntN(3), func(int) any { return d.toleration() }))
 	d.maybe(6, spec, "nodeName", "zoned", "missing")

@@ -42,7 +42,8 @@ func rbacFamily(seed uint64, size int) family {
 			{"authentication.k8s.io", []string{"selfsubjectreviews"}, constrainedVerbs, []string{""}},
 			{"authentication.k8s.io", []string{"uids", "userextras/scopes", "userextras"}, []string{"impersonate"}, []string{"7", "view"}},
 		}}
-		return [][]step{s.setup(), append(steps(36, s.probe), steps(10, s.impersonation)...), steps(5, s.change), steps(16, s.probe)}
+		pages := steps(4, func(int) step { return s.page() })
+		return [][]step{s.setup(), slices.Concat(steps(36, s.probe), steps(10, s.impersonation), pages), steps(5, s.change), steps(16, s.probe)}
 	})}
 }
 
@@ -98,11 +99,12 @@ func (s rbacScenario) setup() []step {
 			post(s.local("rolebindings"), named(fmt.Sprint("b", index), s.binding(false))),
 			post(rbacPath+"clusterrolebindings", named(fmt.Sprint(s.name, "-b", index), s.binding(true))))
 	}
-	// A role with rules of its own selects something: otherwise the real controller leaves them, and ours removes them.
+	// Roles with rules of their own select all others or none: the rules would also be lost to a role that is selected for a moment.
 	aggregated := pick(s.dice, []object{aggregating(s.selector(), s.selector())}, []object{aggregating(object{"matchLabels": object{"case": s.name}}), s.rules(true, 1)})
 	return append(all,
 		post(rbacPath+"clusterroles", labelled(s.name+"-r3", object{"above": s.name}, aggregated...)),
-		post(rbacPath+"clusterroles", named(s.name+"-r4", aggregating(object{"matchLabels": object{"above": s.name}}, s.selector()))))
+		post(rbacPath+"clusterroles", named(s.name+"-r4", aggregating(object{"matchLabels": object{"above": s.name}}, s.selector()))),
+		post(rbacPath+"clusterroles", named(s.name+"-r5", aggregating(object{"matchLabels": object{"case": s.word(s.name, "none", "none")}}), s.rules(true, 1))))
 }
 
 func (s rbacScenario) labels() object { return object{"case": s.name, "to": s.word("x", "y", "z")} }
@@ -122,7 +124,7 @@ func (s rbacScenario) orAll(words []string) []string {
 func (s rbacScenario) rules(isCluster bool, most int) object {
 	return object{"rules": repeat(1+s.IntN(most), func(int) any {
 		if isCluster && s.oneIn(6) {
-			return object{"nonResourceURLs": s.some(2, "/logs", "/logs/*", "/logs*", "/logs/a", "*", "/debug**"), "verbs": s.some(2, "get", "post", "*")}
+			return object{"nonResourceURLs": s.some(2, "/logs", "/logs/*", "/logs*", "/logs/a", "*", "/debug**", "/debug", "/version"), "verbs": s.some(2, "get", "post", "head", "*")}
 		}
 		area := pick(s.dice, s.areas...)
 		rule := object{"apiGroups": s.orAll([]string{area.group}), "resources": s.orAll(s.some(3, area.resources...)), "verbs": s.orAll(s.some(4, area.verbs...))}
@@ -144,7 +146,7 @@ func (s rbacScenario) binding(isCluster bool) object {
 	if !isCluster && s.oneIn(2) {
 		return bindingOf("Role", "r"+s.word("0", "0", "1", "1", "2", "2", "9"), subjects...)
 	}
-	return bindingOf("ClusterRole", s.name+"-r"+s.word("0", "0", "1", "1", "2", "3", "3", "4", "4", "9"), subjects...)
+	return bindingOf("ClusterRole", s.name+"-r"+s.word("0", "0", "1", "1", "2", "3", "3", "4", "4", "5", "5", "9"), subjects...)
 }
 
 // change is a write of the administrator that grants or withdraws rights.
@@ -201,8 +203,14 @@ func (s rbacScenario) request() step {
 		post(maps, named("b")).dry(), put(maps+name, named(name[1:])).dry(), patch(maps+name, object{}).dry(), remove(maps+name).dry(), remove(maps).dry(),
 		step{Method: "PATCH", Path: maps + name + "?dryRun=All&fieldManager=m", Body: named(name[1:], object{"apiVersion": "v1", "kind": "ConfigMap"})}.with("Content-Type", applyPatch),
 		get(core(s.name, "pods")+name+"/status"), get(grouped("apps/v1", s.name, "deployments")+name+"/scale"), get(grouped("apps/v1", s.name, "deployments")),
-		get("/logs"+s.word("x", "y/a")), get("/debug"),
+		get("/logs"+s.word("x", "y/a")), get("/debug"), s.page(), s.page(),
 	).by(s.word(s.user(), s.user(), s.user(), s.user(), anonymous))
+}
+
+// page is a request whose method the path may not have.
+func (s rbacScenario) page() step {
+	path := s.word("/version", "/version", "/debug", "/debug", "/api", "/apis", "/apis/apps", "/apis/apps/v1", "/apis/apps/v9", "/apis/none/v1", "/livez")
+	return pick(s.dice, step{Method: s.word("HEAD", "POST", "GET"), Path: path}, step{Method: "HEAD", Path: core(s.name, "configmaps")})
 }
 
 func (s rbacScenario) escalation() step {
