@@ -64,8 +64,9 @@ impl Authorizer for AllowAll {
         }
     }
 
-    fn add_rules(&self, user: &User, _: &str, held: &mut Held) {
-        if self.0.is_none_or(|group| user.is_in(group)) {
+    /// As in Kubernetes, the rules of a group come only from its bindings.
+    fn add_rules(&self, _: &User, _: &str, held: &mut Held) {
+        if self.0.is_none() {
             held.roles.push(Rule::everything().into());
         }
     }

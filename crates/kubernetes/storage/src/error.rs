@@ -59,7 +59,7 @@ impl From<Error> for Status {
             Error::Compacted { .. } => {
                 Status::expired("The resourceVersion for the provided watch is too old.")
             }
-            Error::TooLarge { .. } => Status::new(413, "RequestEntityTooLarge", error.to_string()),
+            Error::TooLarge { .. } => Status { message: error.to_string(), ..Status::too_large(0) },
             Error::Unavailable { reason } => {
                 Status::unavailable(format!("the store does not answer: {reason}"))
             }

@@ -97,6 +97,22 @@ fn as_jane(api: &Api, method: &str, path: &str, body: &Value) -> (u16, Value) {
 }
 
 #[test]
+fn rights_behind_very_many_rules_still_decide() {
+    let mut api = Api::start();
+    let rule = json!({"verbs": ["list"], "apiGroups": [""], "resources": vec!["x"; 6000]});
+    api.create(&format!("{RBAC}/clusterroles"), &json!({"metadata": {"name": "wide"}, "rules": [rule]}));
+    for number in 0..20 {
+        let subjects = json!([{"kind": "User", "name": "jane"}]);
+        let binding = json!({"metadata": {"name": format!("0-{number}")}, "roleRef": {"kind": "ClusterRole", "name": "wide"}, "subjects": subjects});
+        api.create(&format!("{RBAC}/clusterrolebindings"), &binding);
+    }
+    grant(&api, "list", "", "pods");
+    let list = |plural: &str| as_jane(&api, "GET", &format!("/api/v1/{plural}"), &Value::Null).0;
+    assert_eq!((list("pods"), list("secrets")), (200, 403));
+    api.stop();
+}
+
+#[test]
 fn roles_and_impersonation_grant_no_more_than_in_kubernetes() {
     let mut api = Api::start();
     grant(&api, "patch", "rbac.authorization.k8s.io", "clusterroles");

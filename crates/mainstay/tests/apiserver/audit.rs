@@ -35,6 +35,13 @@ fn the_log_has_each_request_and_no_secret() {
     }
     assert!(log().contains("shown") && !log().contains("hidden") && !log().contains("c2VjcmV0"), "{}", log());
 
+    // A list and a large object are logged whole, before their responses.
+    let (_, list) = api.get(&format!("{MAPS}?fieldSelector=metadata.name%3Dpublic"));
+    assert_eq!(last()["responseObject"], list);
+    let large = json!({"metadata": {"name": "large"}, "data": {"a": "x".repeat(600_000)}});
+    let (_, large) = api.post(&format!("{MAPS}?dryRun=All"), &large);
+    assert!(last()["responseObject"] == large && last()["requestObject"]["data"] == large["data"]);
+
     let headers = "Impersonate-User: system:kube-proxy\r\nImpersonate-Group: system:masters\r\nX-Forwarded-For: 192.0.2.1\r\n";
     let response = api.exchange(true, "DELETE", &format!("{SECRETS}/s"), headers, "");
     let line = last();

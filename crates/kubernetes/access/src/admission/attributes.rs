@@ -15,7 +15,7 @@ use tokio::sync::OnceCell;
 
 use crate::{
     authorization::Authorizers,
-    cluster::{BuiltIn, Cluster, Step, StepKind},
+    cluster::{BuiltIn, Cluster, Step, StepKind, WHOLE},
 };
 
 /// The operation that a rule can match.
@@ -120,7 +120,8 @@ impl<'a> Attributes<'a> {
     /// Reads the namespace, once for each phase.
     pub(super) async fn load_namespace(&self) -> &Attributes<'a> {
         let read = || async {
-            let found = BuiltIn::NAMESPACES.find(self.cluster, ("", self.namespace), &|_| true).await?;
+            let found =
+                BuiltIn::NAMESPACES.find(self.cluster, ("", self.namespace), WHOLE, &|_| true).await?;
             let mut found = found
                 .ok_or_else(|| Status::not_found(Named { group: "", kind: "namespaces" }, self.namespace))?;
             // An earlier release could store another name in the label.

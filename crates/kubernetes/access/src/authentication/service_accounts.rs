@@ -243,7 +243,8 @@ async fn bind(
     wanted: BoundObjectReference<'_>,
 ) -> Result<Vec<(Bound, Reference)>> {
     let (name, version) = (wanted.name().get(), wanted.api_version().get());
-    let Some(kind) = Bound::ALL.into_iter().find(|kind| wanted.kind() == kind.kind() && version == "v1")
+    let Some(kind) =
+        Bound::ALL.into_iter().find(|kind| wanted.kind() == kind.kind() && matches!(version, "" | "v1"))
     else {
         return Err(Status::bad_request(format!(
             "cannot bind token to object of type {}{version}, Kind={}",
@@ -251,6 +252,9 @@ async fn bind(
             wanted.kind().get()
         )));
     };
+    if name.is_empty() {
+        return Err(Status::bad_request("Name parameter required."));
+    }
     let found =
         kind.resource().find(cluster, (account.metadata().namespace().get(), name), WHOLE, &|_| true).await?;
     let found = found.ok_or_else(|| Status::not_found(Named { group: "", kind: kind.resource().1 }, name))?;

@@ -66,7 +66,7 @@ impl Weighed<'_> {
     pub(super) fn is_light(&self, body: &[u8]) -> bool {
         let Weighed { store, resource, target, query, .. } = self;
         let (state, prefix) = (store.cache.any(), self.prefix(resource));
-        let stored = size_of(&state, &prefix, &target.name);
+        let stored = stored_bytes(&state, &prefix, &target.name);
         if resource.converter.is_some()
             || body.len() > BODY_MAX
             || stored > STORED_MAX
@@ -96,7 +96,7 @@ impl Weighed<'_> {
         match self.target.verb {
             Verb::Get | Verb::List | Verb::Watch => 0,
             Verb::DeleteCollection if !is_small(&state, &prefix) => sent + UNKNOWN_BYTES,
-            _ => sent + size_of(&state, &prefix, &self.target.name),
+            _ => sent + stored_bytes(&state, &prefix, &self.target.name),
         }
     }
 
@@ -143,7 +143,7 @@ impl Weighed<'_> {
     }
 }
 
-fn size_of(state: &Snapshot, prefix: &str, name: &str) -> usize {
+fn stored_bytes(state: &Snapshot, prefix: &str, name: &str) -> usize {
     state.get(format!("{prefix}{name}")).map_or(0, |entry| entry.value.len())
 }
 

@@ -8,11 +8,12 @@ use kube_model::{
     status::Result,
     view::{View, ViewMut},
 };
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::{admission::attributes::Attributes, cluster::BuiltIn};
 
 const MISMATCH: &str = "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead";
+const UNDEFINED: &str = "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead";
 /// Longer lists of tolerations keep their redundant entries, since each is compared with all others.
 const COMPARED_MAX: usize = 500;
 
@@ -35,6 +36,9 @@ pub(super) fn mutate(attributes: &Attributes<'_>, pod: &mut Value, _: Option<&Va
             return Err(attributes.forbidden(MISMATCH));
         }
         spec.overhead().copy_from(overhead.pod_fixed());
+    } else if spec.read().overhead().json().as_object().is_some_and(Map::is_empty) {
+        // Validation does not see an empty one any more.
+        return Err(attributes.forbidden(UNDEFINED));
     }
     let Some(scheduling) = class.scheduling().given() else { return Ok(()) };
     for (key, value) in scheduling.node_selector() {
@@ -60,9 +64,7 @@ pub(super) fn validate(attributes: &Attributes<'_>, pod: &Value, _: Option<&Valu
     let (class, own) = (class_of(attributes, Pod::of(pod))?, Pod::of(pod).spec().overhead());
     match RuntimeClass::of(&class).overhead().given() {
         Some(overhead) if !own.same(overhead.pod_fixed()) => Err(attributes.forbidden(MISMATCH)),
-        // Kubernetes also refuses an empty one.
-        None if !own.json().is_null() => Err(attributes
-            .forbidden("pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead")),
+        None if own.is_set() => Err(attributes.forbidden(UNDEFINED)),
         _ => Ok(()),
     }
 }
