@@ -84,6 +84,14 @@ func memory(s *server) error {
 
 // livez sends the heaviest requests that the limits allow.
 func livez(s *server) error {
+	s.audits = true
+	if err := s.restart(); err != nil {
+		return err
+	}
+	ledgers, err := s.define("Ledger", anySpec)
+	if err != nil {
+		return err
+	}
 	heaps, err := s.define("Heap", anySpec)
 	if err != nil {
 		return err
@@ -99,7 +107,7 @@ func livez(s *server) error {
 	variables := repeat(scaled(4000), func(n int) string { return fmt.Sprintf(`{"name":"V%d"}`, n) })
 	crowded := `{"metadata":{"name":"crowded"},"spec":{"containers":[{"name":"c","image":"i","env":[` + variables + `]}]}}`
 	err = errors.Join(s.do("POST", heaps, custom("Heap", "maps", tinyMaps())), s.do("POST", heaps, custom("Heap", "numbers", numbers(150_000))),
-		s.do("POST", pods, crowded))
+		s.do("POST", pods, crowded), s.bindToManyRules("buried"))
 	if err != nil {
 		return err
 	}
@@ -127,6 +135,8 @@ func livez(s *server) error {
 		{"an apply of many keys", 201, request{method: "PATCH apply-patch+yaml", path: maps + "/keys" + dry, body: keys}},
 		{"YAML with aliases", 201, request{method: "POST yaml", path: heaps + dry, body: aliases}},
 		{"costly rules in CEL", 201, request{method: "POST", path: rules + dry, body: custom("Rule", "costly", numbers(300))}},
+		{"a create of tiny maps that is audited", 201, request{method: "POST", path: ledgers + dry, body: custom("Ledger", "new", tinyMaps())}},
+		{"a user with very many rules", 403, request{method: "GET", path: maps, user: "buried"}},
 		{"the OpenAPI document", 200, request{method: "GET", path: "/openapi/v2"}},
 	} {
 		if err := s.disturb(heavy.name, atOnce, heavy.code, heavy.request); err != nil {
@@ -134,6 +144,16 @@ func livez(s *server) error {
 		}
 	}
 	return nil
+}
+
+// bindToManyRules gives a user a long role many times. It allows nothing that exists.
+func (s *server) bindToManyRules(user string) error {
+	resources := repeat(scaled(50_000), func(n int) string { return fmt.Sprintf(`"r%09d"`, n) })
+	err := s.do("POST", rbac+"clusterroles", `{"metadata":{"name":"long"},"rules":[{"apiGroups":[""],"verbs":["list"],"resources":[`+resources+`]}]}`)
+	return errors.Join(err, fill(0, scaled(500), func(n int) error {
+		return s.do("POST", rbac+"clusterrolebindings", fmt.Sprintf(
+			`{"metadata":{"name":"long-%d"},"roleRef":{"kind":"ClusterRole","name":"long"},"subjects":[{"kind":"User","name":%q}]}`, n, user))
+	}))
 }
 
 // disturb sends a request several times at once, and shows the longest wait for /livez meanwhile.

@@ -26,6 +26,9 @@ const (
 	// writers is the number of clients that fill the store.
 	writers = 64
 	inJSON  = "application/json"
+	// auditPolicy logs the requests of one resource, with their bodies.
+	auditPolicy = `{"apiVersion":"audit.k8s.io/v1","kind":"Policy","rules":` +
+		`[{"level":"RequestResponse","resources":[{"group":"scaling.example","resources":["ledgers"]}]}]}`
 )
 
 // server is `mainstay apiserver` with a data directory of its own.
@@ -33,6 +36,8 @@ type server struct {
 	program, dir, url string
 	process           *exec.Cmd
 	client            *http.Client
+	// audits takes effect at the next start.
+	audits bool
 }
 
 func start(program string) (*server, error) {
@@ -41,7 +46,8 @@ func start(program string) (*server, error) {
 		return nil, err
 	}
 	s := &server{program: program, dir: dir, client: newClient()}
-	err = os.WriteFile(filepath.Join(dir, "tokens"), []byte(token+",admin,1,system:masters\n"), 0o600)
+	err = errors.Join(os.WriteFile(filepath.Join(dir, "tokens"), []byte(token+",admin,1,system:masters\n"), 0o600),
+		os.WriteFile(filepath.Join(dir, "policy"), []byte(auditPolicy), 0o600))
 	if err == nil {
 		err = s.restart()
 	}
@@ -62,6 +68,9 @@ func (s *server) restart() error {
 	s.stop()
 	process := exec.Command(s.program, "apiserver", "--secure-port=0", "--data-dir="+filepath.Join(s.dir, "data"),
 		"--token-auth-file="+filepath.Join(s.dir, "tokens"), "--disable-admission-plugins=ServiceAccount")
+	if s.audits {
+		process.Args = append(process.Args, "--audit-policy-file="+filepath.Join(s.dir, "policy"), "--audit-log-path="+filepath.Join(s.dir, "audit"))
+	}
 	// Ends the server if this program is killed.
 	process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	output, err := process.StdoutPipe()
@@ -97,8 +106,9 @@ func (s *server) remove() {
 	os.RemoveAll(s.dir)
 }
 
-// request is what a client sends. A method can be followed by the type of the body.
-type request struct{ method, path, body, accept string }
+// request is what a client sends. A method can be followed by the type of the body. Without a
+// user, it is the administrator's.
+type request struct{ method, path, body, accept, user string }
 
 func (s *server) open(client *http.Client, r request) (*http.Response, error) {
 	method, kind, ok := strings.Cut(r.method, " ")
@@ -110,6 +120,9 @@ func (s *server) open(client *http.Client, r request) (*http.Response, error) {
 		return nil, err
 	}
 	sent.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/" + kind}, "Accept": {r.accept}}
+	if r.user != "" {
+		sent.Header.Set("Impersonate-User", r.user)
+	}
 	return client.Do(sent)
 }
 

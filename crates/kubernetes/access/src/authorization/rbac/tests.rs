@@ -108,7 +108,7 @@ fn a_decision_looks_only_at_the_bindings_of_its_user() {
             Some(&binding("ClusterRole", "r", ("User", &name))),
         );
     }
-    assert_eq!(bindings_of(&rbac.read(), &user("7", &["7"]), "n").count(), 1);
+    assert_eq!(bindings_of(&rbac.read(), &user("7", &["7"]), "n", &Effort::unlimited()).count(), 1);
 }
 
 #[test]
