@@ -22,6 +22,7 @@ const FONTS = `:root { font-family: Inter, system-ui, sans-serif; --mono: "JetBr
   html { font-feature-settings: "cv11", "ss03"; } * { caret-color: transparent !important; }`;
 const folder = new URL('../../docs/pictures/', import.meta.url);
 const wanted = process.argv.slice(2);
+const isWanted = (name) => wanted.length === 0 || wanted.includes(name);
 const scratch = await mkdtemp(join(tmpdir(), 'shop-'));
 /** Its name is in a picture. */
 const backups = '/tmp/backups/shop';
@@ -47,7 +48,7 @@ async function save(page, name) {
 
 /** Opens an address, does what there is to do, and takes the picture. */
 async function take(name, url, act = async () => {}, { width = 1200, height = 720 } = {}) {
-  if (wanted.length > 0 && !wanted.includes(name)) return;
+  if (!isWanted(name)) return;
   // The added fonts do not belong to the page, so its security policy must be bypassed.
   const context = await browser.newContext({ viewport: { width, height }, bypassCSP: true });
   await fromTree(context);
@@ -118,7 +119,7 @@ try {
   });
   await take('space', at('space'));
   await take('leases', at('leases'));
-  await promisify(execFile)(program, ['backup', 'drill', '--to', backups]);
+  if (isWanted('backups')) await promisify(execFile)(program, ['backup', 'drill', '--to', backups]);
   await take('backups', at('backups'), async (page) => { await page.getByText('was served after').waitFor(); }, { height: 960 });
 
   // Kills a member.
@@ -142,7 +143,7 @@ try {
   const urls = (one) => one.members.map(({ url }) => url);
   const clusters = [
     { name: 'shop', endpoints: urls(cluster) }, { name: 'billing', endpoints: urls(ended[0]), backup: 'billing' },
-    { name: 'search', endpoints: urls(ended[1]) }, { name: 'staging', endpoints: urls(ended[2]) }, { name: 'archive', endpoints: ['http://127.0.0.1:9'] },
+    { name: 'search', endpoints: urls(ended[1]) }, { name: 'staging', endpoints: urls(ended[2]) }, { name: 'archive', endpoints: [lost.url] },
   ];
   await writeFile(join(scratch, 'clusters.yaml'), JSON.stringify({ clusters }));
   const fleet = execFile(program, ['fleet', 'clusters.yaml', '--listen', '127.0.0.1:0'], { cwd: scratch });
