@@ -1,9 +1,10 @@
-// Tests `fleet` and `debug` with clusters that have faults and secrets.
+// Tests `fleet` and `debug` with clusters that have faults and secrets, and the certificates for browsers.
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtemp, mkdir, readFile, rm, utimes, writeFile } from 'node:fs/promises';
+import { copyFile, mkdtemp, mkdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises';
 import https from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -45,9 +46,10 @@ after(async () => {
   await rm(folder, { recursive: true, force: true });
 });
 
-const run = (...args) => new Promise((done) => {
-  execFile(program, args, { cwd: folder }, (error, stdout, stderr) => done({ code: error?.code ?? 0, stdout, stderr }));
+const tool = (name, ...args) => new Promise((done) => {
+  execFile(name, args, { cwd: folder }, (error, stdout, stderr) => done({ code: error?.code ?? 0, stdout, stderr }));
 });
+const run = (...args) => tool(program, ...args);
 
 /** The output of a process up to a text that it must contain. */
 const said = (child, wanted) => new Promise((done, fail) => {
@@ -150,6 +152,39 @@ test('the archive of debug has no value and no key', async () => {
   }
   const again = await run('debug', 'debug.tar.gz', '--endpoints', well.members[0].url);
   assert.match(again.stderr, /exists/i);
+});
+
+test('OpenSSL and NSS import the PKCS#12 file of a user, only with its password', async () => {
+  const read = (name) => readFile(join(folder, 'certs', name), 'utf8');
+  const openssl = (name, password) => tool('openssl', 'pkcs12', '-in', `certs/${name}.p12`, '-nodes', '-passin', `pass:${password}`);
+  const nss = (name, password) => tool('pk12util', '-i', `certs/${name}.p12`, '-d', 'sql:nss', '-W', password);
+  const holdsThePair = async (name, password) => {
+    const { code, stdout, stderr } = await openssl(name, password);
+    assert.equal(code, 0, stderr);
+    assert.equal(new X509Certificate(stdout).fingerprint256, new X509Certificate(await read(`${name}.crt`)).fingerprint256);
+    assert.ok(createPrivateKey(stdout).equals(createPrivateKey(await read(`${name}.key`))));
+  };
+  await run('cert', 'init');
+  await mkdir(join(folder, 'nss'));
+  assert.equal((await tool('certutil', '-N', '-d', 'sql:nss', '--empty-password')).code, 0, 'certutil is in the package libnss3-tools');
+  for (const [name, listed] of [['ann', 'ann'], ['zoë.🔑', 'zoë.?']]) {
+    const { pkcs12: path, pkcs12_password: password } = JSON.parse((await run('cert', 'user', name, '--pkcs12', '-o', 'json')).stdout);
+    assert.equal((await stat(join(folder, path))).mode & 0o777, 0o600);
+    assert.ok(!(await readFile(join(folder, path))).includes(Buffer.from(createPrivateKey(await read(`${name}.key`)).export({ format: 'jwk' }).d, 'base64url')));
+    assert.match((await openssl(name, `${password}x`)).stderr, /invalid password/);
+    assert.match((await nss(name, `${password}x`)).stderr, /SEC_ERROR_BAD_PASSWORD/);
+    await holdsThePair(name, password);
+    assert.equal((await nss(name, password)).code, 0);
+    // `u` means that NSS has the key of the certificate.
+    assert.ok((await tool('certutil', '-L', '-d', 'sql:nss')).stdout.replace(/ +/g, ' ').includes(`\n${listed} u,u,u`), name);
+  }
+
+  assert.match((await run('cert', 'renew', 'ann')).stderr, /ann\.p12 still has the old certificate/);
+  assert.match((await run('cert', 'export', 'ann')).stderr, /ann\.p12 exists/);
+  await holdsThePair('ann', (await run('cert', 'export', 'ann', '--overwrite')).stdout.trim().split(' ').at(-1));
+  for (const args of [['export', 'ca'], ['user', 'ben', '--pkcs12', '-o', 'name']]) assert.equal((await run('cert', ...args)).code, 2, `${args}`);
+  await copyFile(join(folder, 'certs/ca.key'), join(folder, 'certs/ann.key'));
+  assert.match((await run('cert', 'export', 'ann', '--overwrite')).stderr, /does not belong to the certificate/);
 });
 
 test('where client certificates are demanded, the page demands them, and they name the user', async () => {

@@ -3,6 +3,7 @@
 mod authority;
 pub(super) mod facts;
 mod folder;
+mod pkcs12;
 
 use std::{
     path::{Path, PathBuf},
@@ -58,9 +59,9 @@ fn date(seconds: i64) -> String {
 }
 
 /// Prints the new files. `next` describes how to use them.
-fn made(context: &Context, pair: &Pair, facts: &Facts, next: &str) -> Done {
+fn made(context: &Context, pair: &Pair, facts: &Facts, next: &str, exported: Option<&Exported>) -> Done {
     let (certificate, key) = (pair.certificate.display(), pair.key.display());
-    let row = Row::new(
+    let mut row = Row::new(
         [
             ("certificate", json!(certificate.to_string())),
             ("key", json!(key.to_string())),
@@ -69,7 +70,15 @@ fn made(context: &Context, pair: &Pair, facts: &Facts, next: &str) -> Done {
         ],
         vec![certificate.to_string()],
     );
-    output::one(context.format, row, format!("{certificate} until {}, {key}\n{next}", date(facts.ends)))
+    row.fields.extend(
+        exported.into_iter().flat_map(Exported::fields).map(|(name, value)| (name.to_owned(), value)),
+    );
+    let browser = exported.map(Exported::text).unwrap_or_default();
+    output::one(
+        context.format,
+        row,
+        format!("{certificate} until {}, {key}\n{next}{browser}", date(facts.ends)),
+    )
 }
 
 /// Reads a new certificate.
@@ -85,7 +94,7 @@ pub(crate) async fn init(context: Context) -> Done {
     let dir = dir_flag(&context);
     let next =
         format!("next:  mainstay cert member NAME HOST...{dir}   and   mainstay cert user NAME{dir}\n");
-    made(&context, &pair, &read_back(certificate.der())?, &next)
+    made(&context, &pair, &read_back(certificate.der())?, &next, None)
 }
 
 /// The `--dir` flag for printed commands; empty for the default folder.
@@ -123,11 +132,15 @@ pub(crate) async fn member(context: Context) -> Done {
          --peer-cert-file {cert} --peer-key-file {key} --peer-trusted-ca-file {ca} --peer-client-cert-auth\n\
          and https:// in its URLs\n"
     );
-    made(&context, &pair, &facts, &next)
+    made(&context, &pair, &facts, &next, None)
 }
 
 pub(crate) async fn user(context: Context) -> Done {
     let name = context.arg(0).to_owned();
+    let for_browser = context.flags.bool("pkcs12");
+    if for_browser {
+        can_export(&context, &name)?;
+    }
     let (folder, pair, facts) = issue(&context, &name, &Subject { name: name.clone(), hosts: Vec::new() })?;
     let roles: Vec<&String> = context.flags.list("role").iter().filter(|role| !role.is_empty()).collect();
     if !roles.is_empty() {
@@ -147,7 +160,78 @@ pub(crate) async fn user(context: Context) -> Done {
         pair.certificate.display(),
         pair.key.display()
     );
-    made(&context, &pair, &facts, &next)
+    let exported = for_browser.then(|| Exported::write(&folder, &name)).transpose()?;
+    if !for_browser {
+        warn_of_old_export(&context, &name);
+    }
+    made(&context, &pair, &facts, &next, exported.as_ref())
+}
+
+pub(crate) async fn export(context: Context) -> Done {
+    let name = context.arg(0);
+    can_export(&context, name)?;
+    let exported = Exported::write(&folder(&context), name)?;
+    output::one(context.format, Row::new(exported.fields(), vec![exported.path.clone()]), exported.text())
+}
+
+/// Checks what can be checked before any file is written.
+fn can_export(context: &Context, name: &str) -> Done {
+    if name == AUTHORITY {
+        return Err(Failed::misused("the key of the authority is not exported")
+            .next("import ca.crt into the browser, and export the certificate of a user"));
+    }
+    if context.format == output::Format::Name {
+        return Err(
+            Failed::misused("-o name would not print the password of the PKCS#12 file").next("-o json")
+        );
+    }
+    let path = folder(context).pkcs12_of(name);
+    if path.exists() && !context.flags.bool("overwrite") {
+        let what = format!("{} exists, and was left as it is", path.display());
+        return Err(Failed::new(what).next("--overwrite replaces it"));
+    }
+    Ok(())
+}
+
+fn warn_of_old_export(context: &Context, name: &str) {
+    let path = folder(context).pkcs12_of(name);
+    if path.exists() {
+        output::tell(&format!(
+            "Warning: {} still has the old certificate; `mainstay cert export {name}{} --overwrite` replaces it\n",
+            path.display(),
+            dir_flag(context)
+        ));
+    }
+}
+
+/// A PKCS#12 file that was written.
+struct Exported {
+    path: String,
+    password: String,
+    authority: PathBuf,
+}
+
+impl Exported {
+    fn write(folder: &Folder, name: &str) -> Done<Exported> {
+        let pair = folder.pair(name)?;
+        // This also detects a key that belongs to another certificate.
+        let identity =
+            tls::identity(&pair.certificate, &pair.key).map_err(|error| Failed::new(error.to_string()))?;
+        let bundle = self::pkcs12::bundle(name, &identity.cert, &folder.pkcs8(&pair.key)?)?;
+        let path = folder.write_pkcs12(name, &bundle.bytes)?.display().to_string();
+        Ok(Exported { path, password: bundle.password, authority: folder.certificate_of(AUTHORITY) })
+    }
+
+    fn fields(&self) -> [(&'static str, serde_json::Value); 2] {
+        [("pkcs12", json!(self.path)), ("pkcs12_password", json!(self.password))]
+    }
+
+    fn text(&self) -> String {
+        let (Exported { path, password, .. }, authority) = (self, self.authority.display());
+        format!(
+            "in a browser, import {authority} as an authority, and {path} with this password, which is not stored:\n  {password}\n"
+        )
+    }
 }
 
 /// Adds a user without a password, and gives it roles.
@@ -199,6 +283,7 @@ pub(crate) async fn renew(context: Context) -> Done {
             authority.sign_again(&old, &folder.key(&pair.key)?, ends)?
         };
         folder.replace(&pair.certificate, &certificate.pem())?;
+        warn_of_old_export(&context, &name);
         rows.push(row(&pair.certificate, &read_back(certificate.der())?));
     }
     if rows.is_empty() && context.format == output::Format::Plain {

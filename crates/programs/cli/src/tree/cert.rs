@@ -16,7 +16,7 @@ pub(super) static CERT: Command<Run> = Command {
            authority (CA): anyone who can read its ca.key can sign certificates for any name.",
     example: "  mainstay cert init\n  mainstay cert member db1 db1.example 10.0.0.1\n  mainstay cert user ann --role reader\n  mainstay cert renew",
     group: TOOLS,
-    commands: &[&INIT, &MEMBER, &USER, &RENEW, &SHOW],
+    commands: &[&INIT, &MEMBER, &USER, &EXPORT, &RENEW, &SHOW],
     instead: &[
         ("ca", "mainstay cert init"),
         ("client", "mainstay cert user NAME"),
@@ -60,9 +60,27 @@ static USER: Command<Run> = Command {
     short: "Make the certificate of a user; with --role, also add the user to the cluster",
     long: "Make the certificate of a user: with authentication enabled, it logs in as NAME without a password. With --role the \
            user is added to the cluster at --endpoints, and gets these roles.",
-    flags: &[DIR, DAYS, OVERWRITE, Flag::new("role", Kind::List, "", "comma-separated roles for the user")],
+    flags: &[
+        DIR,
+        DAYS,
+        OVERWRITE,
+        Flag::switch("pkcs12", "also write NAME.p12 for a browser, and print its random password"),
+        Flag::new("role", Kind::List, "", "comma-separated roles for the user"),
+    ],
     positional: Positional::Exactly(1),
     action: run!(cert::user),
+    ..Command::NEW
+};
+
+static EXPORT: Command<Run> = Command {
+    name: "export",
+    usage: "NAME",
+    short: "Write an existing certificate and its key to NAME.p12, for a browser",
+    long: "Write an existing certificate and its key to NAME.p12, a PKCS#12 file that browsers import. Its password is random, \
+           and is printed but not stored.",
+    flags: &[DIR, Flag::switch("overwrite", "replace NAME.p12 if it exists")],
+    positional: Positional::Exactly(1),
+    action: run!(cert::export),
     ..Command::NEW
 };
 

@@ -1,4 +1,4 @@
-//! The folder with certificates and keys, `NAME.crt` and `NAME.key`. The authority has the name `ca`.
+//! The folder with certificates and keys, `NAME.crt` and `NAME.key`, and for browsers `NAME.p12`. The authority has the name `ca`.
 
 use std::{
     fmt,
@@ -10,6 +10,7 @@ use std::{
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use rcgen::KeyPair;
+use rustls_pki_types::PrivateKeyDer;
 
 use super::facts::Facts;
 use crate::fail::{Done, Failed};
@@ -18,6 +19,9 @@ use crate::fail::{Done, Failed};
 const SECRET: u32 = 0o600;
 /// The mode of certificates, which are public.
 const PUBLIC: u32 = 0o644;
+
+/// The remedy for a key that is not in PKCS#8.
+const CONVERT: &str = "`openssl pkcs8 -topk8 -nocrypt -in KEY -out NEW` converts older forms";
 
 /// A folder with certificates and keys.
 pub(super) struct Folder(PathBuf);
@@ -59,6 +63,10 @@ impl Folder {
 
     pub(super) fn certificate_of(&self, name: &str) -> PathBuf {
         self.0.join(format!("{name}.crt"))
+    }
+
+    pub(super) fn pkcs12_of(&self, name: &str) -> PathBuf {
+        self.0.join(format!("{name}.p12"))
     }
 
     /// The sorted names of all certificates in the folder.
@@ -103,9 +111,31 @@ impl Folder {
     pub(super) fn key(&self, path: &Path) -> Done<KeyPair> {
         let key = tls::key(path).map_err(|error| Failed::new(error.to_string()))?;
         KeyPair::try_from(&key).map_err(|error| {
-            Failed::new(format!("{}: the key cannot sign: {error}", path.display()))
-                .next("`openssl pkcs8 -topk8 -nocrypt -in KEY -out NEW` converts older forms")
+            Failed::new(format!("{}: the key cannot sign: {error}", path.display())).next(CONVERT)
         })
+    }
+
+    /// Reads a key as PKCS#8.
+    ///
+    /// # Errors
+    /// When the key is invalid, or has another format.
+    pub(super) fn pkcs8(&self, path: &Path) -> Done<Vec<u8>> {
+        match tls::key(path).map_err(|error| Failed::new(error.to_string()))? {
+            PrivateKeyDer::Pkcs8(key) => Ok(key.secret_pkcs8_der().to_vec()),
+            _ => {
+                Err(Failed::new(format!("{}: the key is not in the format PKCS#8", path.display()))
+                    .next(CONVERT))
+            }
+        }
+    }
+
+    /// Writes or replaces a PKCS#12 file, and returns its path.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
+    pub(super) fn write_pkcs12(&self, name: &str, bytes: &[u8]) -> Done<PathBuf> {
+        let path = self.pkcs12_of(name);
+        put(&path, bytes, SECRET).map(|()| path)
     }
 
     /// Writes a new pair. The key is written first, because a certificate without one would look like a complete pair.
@@ -132,7 +162,7 @@ impl Folder {
     pub(super) fn replace(&self, path: &Path, certificate: &str) -> Done {
         let old = tls::certificates(path).map_err(|error| Failed::new(error.to_string()))?;
         let others: String = old.iter().skip(1).map(|other| pem(other)).collect();
-        put(path, &format!("{certificate}{others}"), PUBLIC)
+        put(path, format!("{certificate}{others}"), PUBLIC)
     }
 }
 
@@ -144,14 +174,14 @@ fn pem(certificate: &[u8]) -> String {
 }
 
 /// Writes a file atomically, because running members may read it at any time.
-fn put(path: &Path, text: &str, mode: u32) -> Done {
+fn put(path: &Path, content: impl AsRef<[u8]>, mode: u32) -> Done {
     let part = path.with_added_extension("tmp");
     let write = || -> io::Result<()> {
         let _ = fs::remove_file(&part);
         let mut file: File = OpenOptions::new().write(true).create_new(true).mode(mode).open(&part)?;
         // The umask of the process may have removed permissions that members need.
         file.set_permissions(fs::Permissions::from_mode(mode))?;
-        file.write_all(text.as_bytes())?;
+        file.write_all(content.as_ref())?;
         file.sync_all()?;
         fs::rename(&part, path)
     };
