@@ -1,8 +1,9 @@
-//! `cargo xtask dist`: creates all files of a release from one static binary.
+//! `cargo xtask dist`: creates all files of a release from one static binary for each architecture.
 //!
 //! The same sources always produce the same files. Therefore all files get the time of the last commit and
 //! the owner root, and names are sorted.
 
+mod arch;
 mod archive;
 mod chart;
 mod completion;
@@ -12,8 +13,10 @@ mod image;
 mod parts;
 #[cfg(test)]
 mod tests;
+mod toolchain;
 
 use std::{
+    collections::{BTreeMap, BTreeSet},
     env, fs,
     path::{Path, PathBuf},
     process::Command,
@@ -22,17 +25,23 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 use sha2::{Digest, Sha256};
 
-use files::Files;
+use arch::Arch;
+use files::{Files, Manuals};
+use image::Image;
+use toolchain::Toolchain;
 
-/// The target of releases, in the notation of Rust. It is the only one so far.
-const TARGET: &str = "x86_64-unknown-linux-gnu";
-const ARCHITECTURE: &str = "amd64";
+/// Cargo's profile for releases.
+const PROFILE: &str = "dist";
 
 /// The options from the command line.
 #[derive(Default)]
 pub(crate) struct Options {
-    /// An existing binary. Without it, a new one is built.
-    binary: Option<PathBuf>,
+    /// The architectures. Without them, those of `binaries` are packed, or all that this machine can build.
+    arches: Option<BTreeSet<Arch>>,
+    /// Existing binaries. Those of other architectures are built.
+    binaries: Vec<PathBuf>,
+    /// Cargo's profile for what is built. The default is `dist`.
+    profile: Option<String>,
     /// The output directory. The default is `target/packages`.
     out: Option<PathBuf>,
 }
@@ -43,12 +52,35 @@ impl Options {
         let mut options = Options::default();
         for pair in words.chunks(2) {
             match pair {
-                [name, value] if name == "--binary" => options.binary = Some(value.into()),
+                [name, value] if name == "--arch" => {
+                    for arch in value.split(',') {
+                        options.arches.get_or_insert_default().insert(Arch::named(arch)?);
+                    }
+                }
+                [name, value] if name == "--binary" => options.binaries.push(value.into()),
+                [name, value] if name == "--profile" => options.profile = Some(value.clone()),
                 [name, value] if name == "--out" => options.out = Some(value.into()),
                 _ => return None,
             }
         }
         Some(options)
+    }
+
+    /// The given binaries by the architecture in their headers.
+    fn given_binaries(&self) -> Result<BTreeMap<Arch, PathBuf>> {
+        let mut given = BTreeMap::new();
+        for path in &self.binaries {
+            let arch = Arch::of_binary(path)?;
+            ensure!(
+                self.arches.as_ref().is_none_or(|wanted| wanted.contains(&arch)),
+                "{} is for {arch}, which --arch does not name",
+                path.display()
+            );
+            if let Some(other) = given.insert(arch, path.clone()) {
+                bail!("{} and {} are both for {arch}: give one of them", other.display(), path.display());
+            }
+        }
+        Ok(given)
     }
 }
 
@@ -66,36 +98,77 @@ pub(crate) struct Release {
 /// Creates all files, and prints their names and sizes.
 pub(crate) fn run(options: Options) -> Result<bool> {
     let root = crate::root()?;
+    let host = Arch::of_host()?;
+    let mut binaries = options.given_binaries()?;
+    let arches = match options.arches {
+        Some(arches) => arches,
+        None if binaries.is_empty() => buildable(host),
+        None => binaries.keys().copied().collect(),
+    };
+    // Manual pages and completions are printed by a binary that runs here, even if it is not packed.
+    let missing: BTreeSet<Arch> =
+        arches.iter().copied().chain([host]).filter(|arch| !binaries.contains_key(arch)).collect();
+    // A missing tool is reported before the first build, which takes minutes.
+    let toolchains: Vec<Toolchain> = missing.into_iter().map(Toolchain::find).collect::<Result<_>>()?;
     let out = options.out.unwrap_or_else(|| crate::target(&root).join("packages"));
     fs::create_dir_all(&out).with_context(|| format!("creating {}", out.display()))?;
-    let binary = match options.binary {
-        Some(binary) => binary,
-        None => build(&root)?,
-    };
+    for toolchain in toolchains {
+        if !arches.contains(&toolchain.arch) {
+            eprintln!("a binary for {host} is built, too: it prints the manual pages");
+        }
+        binaries
+            .insert(toolchain.arch, toolchain.build(&root, options.profile.as_deref().unwrap_or(PROFILE))?);
+    }
     let release = Release {
-        etcd: etcd_version(&binary)?,
+        etcd: etcd_version(&binaries[&host])?,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         time: commit_time(&root)?,
         root,
     };
-    let written = make(&release, &binary, &out)?;
-    for path in &written {
+    let manuals = Manuals::printed_by(&binaries[&host])?;
+    let mut all = Vec::new();
+    for arch in arches {
+        let binary = fs::read(&binaries[&arch]).with_context(|| binaries[&arch].display().to_string())?;
+        all.push(Files { arch, binary, manuals: manuals.clone() });
+    }
+    for path in &make(&release, &all, &out)? {
         println!("{:>12} {}", fs::metadata(path)?.len(), path.display());
     }
     Ok(true)
 }
 
-fn make(release: &Release, binary: &Path, out: &Path) -> Result<Vec<PathBuf>> {
+/// The machine's own architecture, and the others whose tools are installed.
+fn buildable(host: Arch) -> BTreeSet<Arch> {
+    let has_tools = |arch| Toolchain::find(arch).inspect_err(|why| eprintln!("skipped: {why}")).is_ok();
+    Arch::ALL.into_iter().filter(|arch| *arch == host || has_tools(*arch)).collect()
+}
+
+/// Builds the binary of a release for this machine.
+pub(crate) fn build(root: &Path) -> Result<PathBuf> {
+    Toolchain::find(Arch::of_host()?)?.build(root, PROFILE)
+}
+
+fn make(release: &Release, all: &[Files], out: &Path) -> Result<Vec<PathBuf>> {
     let Release { version, .. } = release;
-    let files = Files::collect(binary)?;
-    let mut written = vec![
-        (format!("mainstay-{version}-linux-{ARCHITECTURE}.tar.gz"), archive::tarball(release, &files)?),
-        (format!("mainstay_{version}_{ARCHITECTURE}.deb"), deb::mainstay(release, &files)?),
+    let (mut written, mut images) = (Vec::new(), Vec::new());
+    for files in all {
+        let (arch, image) = (files.arch, Image::new(release, files)?);
+        written.extend([
+            (format!("mainstay-{version}-linux-{arch}.tar.gz"), archive::tarball(release, files)?),
+            (format!("mainstay_{version}_{arch}.deb"), deb::mainstay(release, files)?),
+            (format!("mainstay-{version}-linux-{arch}.image.tar"), image.archive(release)?),
+        ]);
+        images.push(image);
+    }
+    if images.len() > 1 {
+        written.push((format!("mainstay-{version}-linux.oci.tar"), image::multi_arch(release, &images)?));
+    }
+    let arches: Vec<Arch> = all.iter().map(|files| files.arch).collect();
+    written.extend([
         (format!("mainstay-etcd_{version}_all.deb"), deb::etcd(release)?),
-        (format!("mainstay-{version}-linux-{ARCHITECTURE}.image.tar"), image::archive(release, &files)?),
         (format!("mainstay-chart-{version}.tgz"), chart::package(release)?),
-        (format!("mainstay-{version}.cdx.json"), parts::list(release)?),
-    ];
+        (format!("mainstay-{version}.cdx.json"), parts::list(release, &arches)?),
+    ]);
     let mut sums = String::new();
     for (name, content) in &written {
         sums.push_str(&format!("{}  {name}\n", hex(&Sha256::digest(content))));
@@ -108,26 +181,6 @@ fn make(release: &Release, binary: &Path, out: &Path) -> Result<Vec<PathBuf>> {
         paths.push(path);
     }
     Ok(paths)
-}
-
-/// Builds the static binary without the paths of this machine in it.
-pub(crate) fn build(root: &Path) -> Result<PathBuf> {
-    let home = env::var("CARGO_HOME").or_else(|_| env::var("HOME").map(|home| format!("{home}/.cargo")))?;
-    let flags = [
-        "-Ctarget-feature=+crt-static".to_owned(),
-        format!("--remap-path-prefix={}=mainstay", root.display()),
-        format!("--remap-path-prefix={home}=cargo"),
-    ];
-    // The flags apply only to this target, so build scripts and macros are built as usual.
-    let status = crate::cargo()
-        .args(["rustc", "--locked", "--profile", "dist", "--package", "mainstay", "--target", TARGET])
-        // Generic functions often have the same code for several types. The linker keeps one of each.
-        .args(["--bin", "mainstay", "--", "-Clink-arg=-Wl,--icf=all"])
-        .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}"))
-        .current_dir(root)
-        .status()?;
-    ensure!(status.success(), "the binary cannot be built: {status}");
-    Ok(crate::target(root).join(TARGET).join("dist/mainstay"))
 }
 
 /// Returns `SOURCE_DATE_EPOCH` if it is set, as packaging tools do, and otherwise the time of the last

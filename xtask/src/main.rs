@@ -47,12 +47,14 @@ usage: cargo xtask bench failover [FLAGS]
 
   only docs/failover.md, which describes the flags
 
-usage: cargo xtask dist [--out FOLDER] [--binary FILE]
+usage: cargo xtask dist [--out FOLDER] [--arch LIST] [--binary FILE]... [--profile NAME]
 
   makes the files of a release: tarball, Debian packages, container image, chart, list of parts, checksums
 
   --out FOLDER    where they go; target/packages if not given
-  --binary FILE   packs this binary instead of building one
+  --arch LIST     amd64, arm64, or both with a comma; if not given, those of --binary, or all that this machine can build
+  --binary FILE   packs this binary instead of building one; once for each architecture
+  --profile NAME  builds with this profile of Cargo, for tests; dist if not given
 
 usage: cargo xtask kube-tables [--check]
 

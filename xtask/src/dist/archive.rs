@@ -6,7 +6,7 @@ use anyhow::Result;
 use flate2::{Compression, GzBuilder};
 use tar::{Builder, EntryType, Header};
 
-use super::{ARCHITECTURE, Release, files::Files};
+use super::{Release, files::Files};
 
 /// An entry of an archive.
 pub(crate) enum Entry {
@@ -80,10 +80,10 @@ pub(crate) fn tarball(release: &Release, files: &Files) -> Result<Vec<u8>> {
         tree.insert(name.into(), Entry::Link("mainstay".into()));
         tree.insert(format!("man/man1/{name}.1"), Entry::Link(super::files::page_of(name)));
     }
-    for (name, content) in &files.man {
+    for (name, content) in &files.manuals.pages {
         tree.insert(format!("man/man1/{name}"), Entry::File(0o644, content.clone()));
     }
-    for (shell, name, script) in &files.completions {
+    for (shell, name, script) in &files.manuals.completions {
         tree.insert(format!("completions/{shell}/{name}"), Entry::File(0o644, script.clone()));
     }
     for name in ["LICENSE", "README.md"] {
@@ -95,5 +95,5 @@ pub(crate) fn tarball(release: &Release, files: &Files) -> Result<Vec<u8>> {
             Entry::File(0o644, release.read(&format!("packaging/deb/mainstay/{name}"))?),
         );
     }
-    gzip(&tar(&tree, &format!("mainstay-{}-linux-{ARCHITECTURE}/", release.version), release.time)?)
+    gzip(&tar(&tree, &format!("mainstay-{}-linux-{}/", release.version, files.arch), release.time)?)
 }

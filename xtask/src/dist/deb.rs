@@ -9,7 +9,7 @@ use std::io::Write;
 use anyhow::{Context, Result};
 
 use super::{
-    ARCHITECTURE, Release,
+    Release,
     archive::{Entry, Tree, gzip, tar},
     files::{Files, LINKS, page_of},
 };
@@ -18,10 +18,10 @@ use super::{
 pub(crate) fn mainstay(release: &Release, files: &Files) -> Result<Vec<u8>> {
     let mut data = Tree::new();
     data.insert("usr/bin/mainstay".into(), Entry::File(0o755, files.binary.clone()));
-    for (name, page) in &files.man {
+    for (name, page) in &files.manuals.pages {
         data.insert(format!("usr/share/man/man1/{name}.gz"), Entry::File(0o644, gzip(page)?));
     }
-    for (shell, name, script) in &files.completions {
+    for (shell, name, script) in &files.manuals.completions {
         // Debian's etcd packages contain no completions, so there is no conflict, whichever package provides
         // the commands.
         let folder = match *shell {
@@ -31,12 +31,12 @@ pub(crate) fn mainstay(release: &Release, files: &Files) -> Result<Vec<u8>> {
         };
         data.insert(format!("{folder}/{name}"), Entry::File(0o644, script.clone()));
     }
-    let files = [
+    let texts = [
         ("mainstay.service", "usr/lib/systemd/system/mainstay.service"),
         ("default", "etc/default/mainstay"),
         ("etcd.conf.yml", "etc/mainstay/etcd.conf.yml"),
     ];
-    package(release, "mainstay", ARCHITECTURE, data, &files)
+    package(release, "mainstay", files.arch.name(), data, &texts)
 }
 
 /// Creates the package with the names of etcd's commands and service.

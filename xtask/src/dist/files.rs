@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fs, path::Path};
 
 use anyhow::{Context, Result};
 
-use super::{Release, completion, printed};
+use super::{Release, arch::Arch, completion, printed};
 
 /// The names under which the binary works like etcd and its tools.
 pub(crate) const LINKS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
@@ -14,24 +14,31 @@ pub(crate) fn page_of(link: &str) -> String {
     if link == "etcd" { "mainstay-server.1".into() } else { format!("mainstay-{link}.1") }
 }
 
-/// The binary, its man pages and its completions.
+/// What the packages of one architecture contain.
 pub(crate) struct Files {
+    pub(crate) arch: Arch,
     pub(crate) binary: Vec<u8>,
+    pub(crate) manuals: Manuals,
+}
+
+/// Man pages and completions, which are the same for all architectures.
+#[derive(Clone)]
+pub(crate) struct Manuals {
     /// Manual pages of section 1, by file name.
-    pub(crate) man: BTreeMap<String, Vec<u8>>,
+    pub(crate) pages: BTreeMap<String, Vec<u8>>,
     /// For each script: the shell, the file name that the shell expects, and the content.
     pub(crate) completions: Vec<(&'static str, String, Vec<u8>)>,
 }
 
-impl Files {
-    pub(crate) fn collect(binary: &Path) -> Result<Files> {
+impl Manuals {
+    pub(crate) fn printed_by(binary: &Path) -> Result<Manuals> {
         let folder = tempfile::tempdir()?;
         let path = folder.path().to_str().context("the temporary folder has a name in UTF-8")?;
         printed(binary, &["man", path])?;
-        let mut man = BTreeMap::new();
+        let mut pages = BTreeMap::new();
         for page in fs::read_dir(folder.path())? {
             let page = page?;
-            man.insert(page.file_name().to_string_lossy().into_owned(), fs::read(page.path())?);
+            pages.insert(page.file_name().to_string_lossy().into_owned(), fs::read(page.path())?);
         }
         let mut completions = Vec::new();
         for shell in completion::SHELLS {
@@ -48,11 +55,7 @@ impl Files {
                 completions.push((shell.name, (shell.file)(command), script.into_bytes()));
             }
         }
-        Ok(Files {
-            binary: fs::read(binary).with_context(|| binary.display().to_string())?,
-            man,
-            completions,
-        })
+        Ok(Manuals { pages, completions })
     }
 }
 

@@ -1,14 +1,17 @@
 //! Creates a container image. etcd's commands have the same paths as in upstream's image, so that kubeadm can
 //! use it without changes.
 //!
-//! The archive is an OCI image layout. It also contains the manifest that `docker load` needs.
+//! The archives are OCI image layouts. That of one architecture also contains the manifest that `docker load`
+//! needs.
 
 use anyhow::Result;
+use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::{
-    ARCHITECTURE, Release,
+    Release,
+    arch::Arch,
     archive::{Entry, Tree, gzip, tar},
     files::{Files, LINKS},
     hex,
@@ -18,42 +21,85 @@ use super::{
 const USERS: &str = "root:x:0:0:root:/:/sbin/nologin\netcd:x:65532:65532:etcd:/var/lib/etcd:/sbin/nologin\n";
 const GROUPS: &str = "root:x:0:\netcd:x:65532:\n";
 
-/// Returns the image as a single file.
-pub(crate) fn archive(release: &Release, files: &Files) -> Result<Vec<u8>> {
-    let layer = tar(&root(files), "", release.time)?;
-    let packed = gzip(&layer)?;
-    let config = serde_json::to_vec(&configuration(release, &layer))?;
-    let manifest = serde_json::to_vec(&json!({
-        "schemaVersion": 2,
-        "mediaType": "application/vnd.oci.image.manifest.v1+json",
-        "config": descriptor("application/vnd.oci.image.config.v1+json", &config),
-        "layers": [descriptor("application/vnd.oci.image.layer.v1.tar+gzip", &packed)],
-    }))?;
-    let name = format!("mainstay:{}", release.version);
-    let mut pointer = descriptor("application/vnd.oci.image.manifest.v1+json", &manifest);
-    pointer["annotations"] = json!({
-        "io.containerd.image.name": format!("docker.io/library/{name}"),
+const INDEX: &str = "application/vnd.oci.image.index.v1+json";
+const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
+
+/// The blobs of the image for one architecture.
+pub(crate) struct Image {
+    arch: Arch,
+    manifest: Vec<u8>,
+    config: Vec<u8>,
+    /// Compressed.
+    layer: Vec<u8>,
+}
+
+impl Image {
+    pub(crate) fn new(release: &Release, files: &Files) -> Result<Image> {
+        let plain = tar(&root(release, files)?, "", release.time)?;
+        let layer = gzip(&plain)?;
+        let config = serde_json::to_vec(&configuration(release, files.arch, &plain))?;
+        let manifest = serde_json::to_vec(&json!({
+            "schemaVersion": 2,
+            "mediaType": MANIFEST,
+            "config": descriptor("application/vnd.oci.image.config.v1+json", &config),
+            "layers": [descriptor("application/vnd.oci.image.layer.v1.tar+gzip", &layer)],
+        }))?;
+        Ok(Image { arch: files.arch, manifest, config, layer })
+    }
+
+    /// Returns the image as a single file.
+    pub(crate) fn archive(&self, release: &Release) -> Result<Vec<u8>> {
+        let mut tree = layout(release, descriptor(MANIFEST, &self.manifest), self.blobs())?;
+        let docker = json!([{"Config": blob(&self.config), "RepoTags": [name(release)], "Layers": [blob(&self.layer)]}]);
+        tree.insert("manifest.json".into(), file(&docker)?);
+        tar(&tree, "", release.time)
+    }
+
+    fn blobs(&self) -> [&[u8]; 3] {
+        [&self.manifest, &self.config, &self.layer]
+    }
+}
+
+/// Returns all images under one tag, as a single file. A machine takes the one for its architecture.
+pub(crate) fn multi_arch(release: &Release, images: &[Image]) -> Result<Vec<u8>> {
+    let pointer = |image: &Image| {
+        let mut pointer = descriptor(MANIFEST, &image.manifest);
+        pointer["platform"] = json!({"architecture": image.arch.name(), "os": "linux"});
+        pointer
+    };
+    // The entries of `index.json` are tags, so the images need an index of their own below it.
+    let platforms = serde_json::to_vec(&index(images.iter().map(pointer).collect()))?;
+    let blobs = images.iter().flat_map(Image::blobs).chain([platforms.as_slice()]);
+    tar(&layout(release, descriptor(INDEX, &platforms), blobs)?, "", release.time)
+}
+
+/// The files of an image layout in which `tagged` has the release's name.
+fn layout<'a>(
+    release: &Release,
+    mut tagged: Value,
+    blobs: impl IntoIterator<Item = &'a [u8]>,
+) -> Result<Tree> {
+    tagged["annotations"] = json!({
+        "io.containerd.image.name": format!("docker.io/library/{}", name(release)),
         "org.opencontainers.image.ref.name": release.version,
     });
-    let index = json!({
-        "schemaVersion": 2,
-        "mediaType": "application/vnd.oci.image.index.v1+json",
-        "manifests": [pointer],
-    });
-    let docker = json!([{"Config": blob(&config), "RepoTags": [name], "Layers": [blob(&packed)]}]);
-
-    let mut tree = Tree::new();
-    for content in [config, manifest, packed] {
-        tree.insert(blob(&content), Entry::File(0o644, content));
-    }
+    let mut tree: Tree =
+        blobs.into_iter().map(|content| (blob(content), Entry::File(0o644, content.to_vec()))).collect();
     tree.insert("oci-layout".into(), file(&json!({"imageLayoutVersion": "1.0.0"}))?);
-    tree.insert("index.json".into(), file(&index)?);
-    tree.insert("manifest.json".into(), file(&docker)?);
-    tar(&tree, "", release.time)
+    tree.insert("index.json".into(), file(&index(vec![tagged]))?);
+    Ok(tree)
+}
+
+fn index(manifests: Vec<Value>) -> Value {
+    json!({"schemaVersion": 2, "mediaType": INDEX, "manifests": manifests})
+}
+
+fn name(release: &Release) -> String {
+    format!("mainstay:{}", release.version)
 }
 
 /// The root directory of a container.
-fn root(files: &Files) -> Tree {
+fn root(release: &Release, files: &Files) -> Result<Tree> {
     let mut tree = Tree::new();
     tree.insert("usr/local/bin/mainstay".into(), Entry::File(0o755, files.binary.clone()));
     for name in LINKS {
@@ -62,15 +108,37 @@ fn root(files: &Files) -> Tree {
     tree.insert("etc/passwd".into(), Entry::File(0o644, USERS.into()));
     tree.insert("etc/group".into(), Entry::File(0o644, GROUPS.into()));
     tree.insert("etc/nsswitch.conf".into(), Entry::File(0o644, "hosts: files dns\n".into()));
+    tree.insert("etc/ssl/certs/ca-certificates.crt".into(), Entry::File(0o644, authorities().into_bytes()));
+    tree.insert(
+        "usr/share/doc/ca-certificates/copyright".into(),
+        Entry::File(0o644, release.read("packaging/image/ca-certificates.copyright")?),
+    );
     tree.insert("tmp".into(), Entry::Folder(0o1777));
     tree.insert("var/etcd".into(), Entry::Folder(0o755));
     tree.insert("var/lib/etcd".into(), Entry::Folder(0o755));
-    tree
+    Ok(tree)
 }
 
-fn configuration(release: &Release, layer: &[u8]) -> Value {
+/// Mozilla's root certificates in PEM, for public services such as object stores. `Cargo.lock` fixes their
+/// version.
+fn authorities() -> String {
+    /// The bytes in a line of 64 characters.
+    const LINE_BYTES: usize = 48;
+    let mut text = String::new();
+    for certificate in webpki_root_certs::TLS_SERVER_ROOT_CERTS {
+        text.push_str("-----BEGIN CERTIFICATE-----\n");
+        for line in certificate.chunks(LINE_BYTES) {
+            STANDARD.encode_string(line, &mut text);
+            text.push('\n');
+        }
+        text.push_str("-----END CERTIFICATE-----\n");
+    }
+    text
+}
+
+fn configuration(release: &Release, arch: Arch, layer: &[u8]) -> Value {
     json!({
-        "architecture": ARCHITECTURE,
+        "architecture": arch.name(),
         "os": "linux",
         "config": {
             "Env": ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"],

@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use super::{Release, TARGET};
+use super::{Release, arch::Arch};
 
-/// Returns the crates that are linked into `mainstay`, as resolved by Cargo.
-pub(crate) fn list(release: &Release) -> Result<Vec<u8>> {
+/// Returns the crates that are linked into `mainstay` for any of the architectures, as resolved by Cargo.
+pub(crate) fn list(release: &Release, arches: &[Arch]) -> Result<Vec<u8>> {
     let output = crate::cargo()
-        .args(["metadata", "--locked", "--format-version", "1", "--filter-platform", TARGET])
+        .args(["metadata", "--locked", "--format-version", "1"])
+        .args(arches.iter().flat_map(|arch| ["--filter-platform", arch.target()]))
         .current_dir(&release.root)
         .output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

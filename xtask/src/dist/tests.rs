@@ -11,12 +11,17 @@ fn release() -> Release {
     }
 }
 
-fn files() -> Files {
-    Files {
-        binary: b"\x7fELF".to_vec(),
-        man: [("mainstay.1".to_owned(), b".TH MAINSTAY 1\n".to_vec())].into(),
+/// The start of an executable for the processor with this number.
+fn elf(machine: u8) -> Vec<u8> {
+    [b"\x7fELF\x02\x01\x01".as_slice(), &[0; 9], &[2, 0, machine, 0]].concat()
+}
+
+fn files(arch: Arch) -> Files {
+    let manuals = Manuals {
+        pages: [("mainstay.1".to_owned(), b".TH MAINSTAY 1\n".to_vec())].into(),
         completions: vec![("bash", "mainstay".to_owned(), b"complete mainstay\n".to_vec())],
-    }
+    };
+    Files { arch, binary: format!("binary for {arch}").into_bytes(), manuals }
 }
 
 /// The path, mode and content of each entry. Links have their target as the content.
@@ -63,7 +68,7 @@ fn archives_have_folders_before_what_is_in_them_and_are_equal_each_time() {
 
 #[test]
 fn packages_have_what_dpkg_reads() {
-    let package = deb::mainstay(&release(), &files()).unwrap();
+    let package = deb::mainstay(&release(), &files(Arch::Amd64)).unwrap();
     assert!(
         package.starts_with(b"!<arch>\ndebian-binary   1700000000  0     0     100644  4         `\n2.0\n")
     );
@@ -156,7 +161,7 @@ fn the_chart_belongs_to_the_release() {
 
 #[test]
 fn the_image_holds_blobs_under_their_digests() {
-    let image = image::archive(&release(), &files()).unwrap();
+    let image = Image::new(&release(), &files(Arch::Amd64)).unwrap().archive(&release()).unwrap();
     let mut blobs = std::collections::BTreeMap::new();
     let mut archive = tar::Archive::new(image.as_slice());
     for entry in archive.entries().unwrap() {
@@ -181,8 +186,71 @@ fn the_image_holds_blobs_under_their_digests() {
 }
 
 #[test]
+fn each_architecture_has_its_files_and_they_are_equal_each_time() {
+    let made = |arches: &[Arch]| {
+        let out = tempfile::tempdir().unwrap();
+        let all: Vec<Files> = arches.iter().copied().map(files).collect();
+        let named = |path: PathBuf| {
+            let name = path.file_name().unwrap().to_str().unwrap().replace(&release().version, "V");
+            (name, fs::read(path).unwrap())
+        };
+        make(&release(), &all, out.path()).unwrap().into_iter().map(named).collect::<BTreeMap<_, _>>()
+    };
+    let (one, both) = (made(&[Arch::Amd64]), made(&Arch::ALL));
+    assert!(both == made(&Arch::ALL));
+    let (old, added): (Vec<_>, Vec<_>) = both.keys().partition(|name| one.contains_key(*name));
+    let of_amd64 =
+        ["mainstay-V-linux-amd64.image.tar", "mainstay-V-linux-amd64.tar.gz", "mainstay_V_amd64.deb"];
+    assert!(old.len() == 7 && of_amd64.iter().all(|name| one[*name] == both[*name]), "{old:?}");
+    let of_arm64 = [
+        "mainstay-V-linux-arm64.image.tar",
+        "mainstay-V-linux-arm64.tar.gz",
+        "mainstay-V-linux.oci.tar",
+        "mainstay_V_arm64.deb",
+    ];
+    assert_eq!(added, of_arm64);
+    let path = format!("mainstay-{}-linux-arm64/mainstay", release().version);
+    let tarball = listed(&unzip(&both["mainstay-V-linux-arm64.tar.gz"]));
+    assert!(tarball.contains(&(path, 0o755, "binary for arm64".to_owned())));
+}
+
+#[test]
+fn a_binary_is_packed_only_for_the_architecture_in_its_header() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut narrow = elf(62);
+    narrow[4] = 1;
+    let script = b"#!/bin/sh\nexec mainstay \"$@\"\n".to_vec();
+    let contents =
+        [("x86", elf(62)), ("arm", elf(183)), ("riscv", elf(243)), ("x32", narrow), ("script", script)];
+    for (name, content) in contents.into_iter().chain([("empty", Vec::new())]) {
+        fs::write(folder.path().join(name), content).unwrap();
+    }
+    let given = |line: &str| {
+        let words: Vec<String> =
+            line.split(' ').map(|word| word.replace('@', &format!("{}/", folder.path().display()))).collect();
+        Options::parse(&words).unwrap().given_binaries()
+    };
+    let both = given("--binary @arm --arch arm64,amd64 --binary @x86").unwrap();
+    assert!(both[&Arch::Amd64].ends_with("x86") && both[&Arch::Arm64].ends_with("arm"), "{both:?}");
+    for (line, reason) in [
+        ("--arch arm64 --binary @x86", "is for amd64, which --arch does not name"),
+        ("--arch amd64 --binary @arm", "is for arm64, which --arch does not name"),
+        ("--binary @arm --binary @arm", "both for arm64"),
+        ("--binary @riscv", "neither for amd64 nor for arm64"),
+        ("--binary @x32", "neither for amd64 nor for arm64"),
+        ("--binary @script", "not a Linux executable"),
+        ("--binary @empty", "not a Linux executable"),
+    ] {
+        let refused = given(line).unwrap_err().to_string();
+        assert!(refused.contains(reason), "{line}: {refused}");
+    }
+    assert!(Options::parse(&["--arch".to_owned(), "amd64,riscv64".to_owned()]).is_none());
+}
+
+#[test]
 fn the_list_contains_linked_crates() {
-    let list: serde_json::Value = serde_json::from_slice(&parts::list(&release()).unwrap()).unwrap();
+    let list: serde_json::Value =
+        serde_json::from_slice(&parts::list(&release(), &Arch::ALL).unwrap()).unwrap();
     let names: Vec<&str> =
         list["components"].as_array().unwrap().iter().map(|part| part["name"].as_str().unwrap()).collect();
     assert!(names.contains(&"rustls") && names.contains(&"node"), "{names:?}");

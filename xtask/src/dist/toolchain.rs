@@ -1,0 +1,111 @@
+//! Builds the static binary for an architecture, or says which tools are missing for that.
+
+use std::{
+    env,
+    ffi::{OsStr, OsString},
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use anyhow::{Result, ensure};
+
+use super::{arch::Arch, printed};
+
+/// The installed tools for an architecture.
+pub(crate) struct Toolchain {
+    pub(crate) arch: Arch,
+    /// The C compiler, which also calls the linker; `None` for the machine's own architecture.
+    cross_compiler: Option<OsString>,
+}
+
+impl Toolchain {
+    /// # Errors
+    /// Says what to install if a tool is missing.
+    pub(crate) fn find(arch: Arch) -> Result<Toolchain> {
+        let target = arch.target();
+        let mut missing = Vec::new();
+        if !libraries(arch)?.is_dir() {
+            missing.push(format!("Rust's standard library: rustup target add {target}"));
+        }
+        let mut cross_compiler = None;
+        if arch != Arch::of_host()? {
+            let (system, variable) = (target.replace("-unknown", ""), linker_variable(arch));
+            let compiler = env::var_os(&variable).unwrap_or_else(|| format!("{system}-gcc").into());
+            if !has_static_libc(&compiler) {
+                missing.push(format!(
+                    "{} with a static C library: apt install gcc-{} libc6-dev-{arch}-cross, or name another in {variable}",
+                    compiler.display(),
+                    system.replace('_', "-"),
+                ));
+            }
+            cross_compiler = Some(compiler);
+        }
+        ensure!(missing.is_empty(), "the binary for {arch} needs\n  {}", missing.join("\n  "));
+        Ok(Toolchain { arch, cross_compiler })
+    }
+
+    /// Builds the static binary without the paths of this machine in it.
+    pub(crate) fn build(&self, root: &Path, profile: &str) -> Result<PathBuf> {
+        let target = self.arch.target();
+        let home =
+            env::var("CARGO_HOME").or_else(|_| env::var("HOME").map(|home| format!("{home}/.cargo")))?;
+        let flags = [
+            "-Ctarget-feature=+crt-static".to_owned(),
+            format!("--remap-path-prefix={}=mainstay", root.display()),
+            format!("--remap-path-prefix={home}=cargo"),
+        ];
+        let mut cargo = crate::cargo();
+        if let Some(compiler) = &self.cross_compiler {
+            cargo
+                .env(linker_variable(self.arch), compiler)
+                .env(format!("CC_{}", target.replace('-', "_")), compiler);
+        }
+        // The flags apply only to this target, so build scripts and macros are built as usual.
+        let status = cargo
+            .args(["rustc", "--locked", "--profile", profile, "--package", "mainstay", "--target", target])
+            // Cargo has checked the version when it built this program, unless the caller has waived that.
+            .args(["--ignore-rust-version", "--bin", "mainstay", "--"])
+            .args(self.link_arguments()?.iter().map(|argument| format!("-Clink-arg={argument}")))
+            .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}"))
+            .current_dir(root)
+            .status()?;
+        ensure!(status.success(), "the binary for {} cannot be built: {status}", self.arch);
+        let folder = if profile == "dev" { "debug" } else { profile };
+        Ok(crate::target(root).join(target).join(folder).join("mainstay"))
+    }
+
+    fn link_arguments(&self) -> Result<Vec<String>> {
+        // Generic functions often have the same code for several types. The linker keeps one of each.
+        let mut arguments = vec!["-Wl,--icf=all".to_owned()];
+        match self.arch {
+            Arch::Amd64 => {}
+            Arch::Arm64 => arguments.extend([
+                // GNU's linker cannot do that. Rust's own is the default only for amd64.
+                format!("-B{}", libraries(Arch::of_host()?)?.with_file_name("bin/gcc-ld").display()),
+                "-fuse-ld=lld".to_owned(),
+                // Kernels have pages of 4, 16 or 64 KiB.
+                "-Wl,-z,max-page-size=65536".to_owned(),
+            ]),
+        }
+        Ok(arguments)
+    }
+}
+
+/// Where Rust's standard library for an architecture is, if it is installed.
+fn libraries(arch: Arch) -> Result<PathBuf> {
+    let rustc = env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
+    let path = printed(Path::new(&rustc), &["--print", "target-libdir", "--target", arch.target()])?;
+    Ok(path.trim_end().into())
+}
+
+fn linker_variable(arch: Arch) -> String {
+    format!("CARGO_TARGET_{}_LINKER", arch.target().replace('-', "_").to_uppercase())
+}
+
+fn has_static_libc(compiler: &OsStr) -> bool {
+    // A compiler that does not find the file prints only its name.
+    Command::new(compiler)
+        .arg("-print-file-name=libc.a")
+        .output()
+        .is_ok_and(|output| output.stdout.starts_with(b"/"))
+}
