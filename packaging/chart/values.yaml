@@ -1,6 +1,6 @@
 # The manual's page on the chart explains these values.
 
-# Members of the cluster: 1, 3, 5 or 7. `helm upgrade` adds and removes members.
+# Members of the cluster, best 1, 3, 5 or 7. `helm upgrade` adds and removes members.
 replicas: 3
 
 # Never make a new cluster. Helm knows by itself when that is right; with tools that only render the chart, such as

@@ -134,7 +134,7 @@ func TestWrongValuesAreRefusedByName(t *testing.T) {
 	for values, name := range map[string]string{
 		"replicas: three":                 "replicas",
 		"replicas: 0":                     "replicas",
-		"replicas: 2":                     "replicas",
+		"replicas: 2.5":                   "replicas",
 		"replica: 3":                      "replica",
 		"image: {pullPolicy: never}":      "pullPolicy",
 		"storage: {size: 8GB}":            "size",
@@ -168,7 +168,7 @@ func TestWrongValuesAreRefusedByName(t *testing.T) {
 }
 
 func TestFirstValuesKeepTheirEffect(t *testing.T) {
-	for _, values := range []string{"", "replicas: 1", firstValues} {
+	for _, values := range []string{"", "replicas: 1", "replicas: 2", "replicas: '4'", "replicas: 9", "clusterDomain: kube.test.", firstValues} {
 		current := render(t, values)
 		for name, old := range renderChart(t, "testdata/first-chart", values) {
 			if path := missing(old, current[name], name); path != "" {
