@@ -20,6 +20,15 @@ import (
 // debootstrap. The test does not change it.
 const debianEnv = "MAINSTAY_DEBIAN"
 
+// enter runs a script with one argument. The further arguments are control groups, which become the
+// roots of those that the script sees.
+const enter = `set -e
+script="$1" argument="$2"
+shift 2
+for group; do echo 0 >"$group/cgroup.procs"; done
+exec unshare --cgroup sh -c "$script" sh "$argument"
+`
+
 // boot starts systemd in a root directory, in its own namespaces.
 const boot = `set -e
 cd "$1"
@@ -55,7 +64,7 @@ func TestDebian(t *testing.T) {
 		t.Skip("skipped: " + debianEnv + " is not set (docs/testing-interop.md)")
 	}
 	needsRoot(t)
-	package1, names := release(t, "mainstay_*.deb"), release(t, "mainstay-etcd_*.deb")
+	package1, names := release(t, "mainstay_*_amd64.deb"), release(t, "mainstay-etcd_*.deb")
 	if !harness.Inside(t) {
 		return
 	}
@@ -98,7 +107,7 @@ func TestDebianOverEtcd(t *testing.T) {
 		t.Skip("skipped: " + debianEnv + " is not set (docs/testing-interop.md)")
 	}
 	needsRoot(t)
-	package1, names := release(t, "mainstay_*.deb"), release(t, "mainstay-etcd_*.deb")
+	package1, names := release(t, "mainstay_*_amd64.deb"), release(t, "mainstay-etcd_*.deb")
 	for name, install := range map[string]string{"dpkg": "dpkg -i", "apt": "apt-get install --yes"} {
 		t.Run(name, func(t *testing.T) {
 			if !harness.Inside(t) {
@@ -134,9 +143,9 @@ func startDebian(t *testing.T, base string) *debian {
 	// debootstrap makes no hosts file, and copies the name servers of the machine.
 	write(t, filepath.Join(d.root, "etc/hosts"), "127.0.0.1 localhost\n")
 	write(t, filepath.Join(d.root, "etc/resolv.conf"), "")
-	init := exec.Command("sh", "-c", boot, "sh", d.root)
+	init := exec.Command("sh", append([]string{"-c", enter, "sh", boot, d.root}, ownCgroups(t)...)...)
 	// The system shares the network namespace of the test.
-	const own = syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWUTS | syscall.CLONE_NEWIPC | syscall.CLONE_NEWCGROUP
+	const own = syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWUTS | syscall.CLONE_NEWIPC
 	init.SysProcAttr = &syscall.SysProcAttr{Cloneflags: own}
 	start(t, init)
 	d.init = fmt.Sprint(init.Process.Pid)

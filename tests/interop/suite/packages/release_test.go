@@ -90,6 +90,14 @@ func must(t *testing.T, cmd *exec.Cmd) string {
 	return string(out)
 }
 
+// check fails the test if there is an error.
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // library matches a path in the output of ldd.
 var library = regexp.MustCompile(`/\S+`)
 
