@@ -2,6 +2,8 @@ package packages
 
 import (
 	"archive/tar"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"io"
 	"net/http"
@@ -50,7 +52,7 @@ var kubeadm = []string{
 // TestImage reads the image as an OCI image and like `docker load`. It then starts the image with
 // the command line of kubeadm's static pod.
 func TestImage(t *testing.T) {
-	archive := release(t, "mainstay-*.image.tar")
+	archive := release(t, "mainstay-*-linux-amd64.image.tar")
 	if !harness.Inside(t) {
 		return
 	}
@@ -106,6 +108,53 @@ func TestImage(t *testing.T) {
 	}
 	defer client.Close()
 	putAndGet(ctx, t, client, client, "/registry/health")
+}
+
+// TestImageAuthorities checks the image's root certificates, and that the binary trusts a server
+// exactly if its authority is in their file. Buckets are verified in the same way.
+func TestImageAuthorities(t *testing.T) {
+	archive := release(t, "mainstay-*-linux-amd64.image.tar")
+	if !harness.Inside(t) {
+		return
+	}
+	root := extract(t, read(t, archive))
+	addLibraries(t, root, "usr/local/bin/mainstay")
+	bundle := filepath.Join(root, "etc/ssl/certs/ca-certificates.crt")
+	shipped, err := os.ReadFile(bundle)
+	check(t, err)
+	names := map[string]bool{}
+	for block, rest := pem.Decode(shipped); block != nil; block, rest = pem.Decode(rest) {
+		certificate, err := x509.ParseCertificate(block.Bytes)
+		check(t, err)
+		names[certificate.Subject.CommonName] = certificate.IsCA
+	}
+	if len(names) < 80 || !names["ISRG Root X1"] || !names["Amazon Root CA 1"] || !names["GTS Root R1"] || !names["DigiCert Global Root G2"] {
+		t.Errorf("the authorities are %v", names)
+	}
+
+	certs, err := harness.NewTLS(root, "client")
+	check(t, err)
+	own, err := os.ReadFile(certs.CAFile)
+	check(t, err)
+	member := harness.Start(t, harness.Binary{Label: "image", Path: filepath.Join(root, "usr/local/bin/mainstay"), Prefix: []string{"server"}},
+		harness.Options{TLS: certs, Metrics: true})
+	trusts := func() bool {
+		out, err := (&exec.Cmd{
+			Path: "/usr/local/bin/etcdctl", Env: []string{}, Dir: "/", SysProcAttr: &syscall.SysProcAttr{Chroot: root},
+			Args: []string{"etcdctl", "--endpoints=https://" + member.Addr, "--cert=/cert.pem", "--key=/key.pem", "put", "k", "v"},
+		}).CombinedOutput()
+		if err != nil && !strings.Contains(string(out), "unknown authority") {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return err == nil
+	}
+	asShipped := trusts()
+	write(t, bundle, string(shipped)+string(own))
+	withOwn := trusts()
+	check(t, os.Remove(bundle))
+	if without := trusts(); asShipped || !withOwn || without {
+		t.Errorf("the server is trusted as shipped: %t, with its authority: %t, without the file: %t", asShipped, withOwn, without)
+	}
 }
 
 // read opens the archive in both formats, which must contain the same image.
