@@ -117,11 +117,13 @@ async fn run(thread: &Thread, request: &Parts, path: &str, checks: Vec<usize>) -
 async fn check(thread: &Thread, name: &str) -> Result<(), String> {
     match name {
         "serializable_read" => read(thread, true).await,
-        // The read may still succeed, but writes wait for this disk unless the others outvote it.
-        "linearizable_read" if let Some(stalled) = thread.member.summary.disk_stalled() => {
-            Err(format!("the disk has not finished a write of the log for {}", duration(stalled)))
-        }
-        "linearizable_read" => read(thread, false).await,
+        "linearizable_read" => match thread.member.summary.disk_stalled() {
+            // The read may still succeed, but writes wait for this disk unless the others outvote it.
+            Some(stalled) => {
+                Err(format!("the disk has not finished a write of the log for {}", duration(stalled)))
+            }
+            None => read(thread, false).await,
+        },
         "data_corruption" => {
             let alarms = thread.member.summary.alarms();
             let corrupt = alarms.iter().any(|alarm| alarm.alarm == i32::from(AlarmType::Corrupt));
