@@ -11,7 +11,8 @@ use socket2::{Domain, Socket, Type};
 /// this socket is bound and does not listen.
 #[derive(Debug)]
 pub(crate) struct Port {
-    _socket: Socket,
+    /// `None` where the system cannot do that. The port is then only known to have been free.
+    _socket: Option<Socket>,
     pub(crate) url: String,
 }
 
@@ -24,6 +25,6 @@ impl Port {
         socket.set_reuse_port(true)?;
         socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into())?;
         let address = socket.local_addr()?.as_socket().ok_or(io::ErrorKind::AddrNotAvailable)?;
-        Ok(Port { _socket: socket, url: format!("http://{address}") })
+        Ok(Port { _socket: os::net::CAN_RESERVE_PORTS.then_some(socket), url: format!("http://{address}") })
     }
 }

@@ -5,7 +5,6 @@ use std::process::ExitCode;
 use anyhow::{Context, Result};
 use config::Settings;
 use mainstay_server::program::{Host, Prepared, Program, Running};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use signal_hook::low_level::emulate_default_handler;
 use telemetry::log;
 
@@ -61,8 +60,7 @@ impl Host for Process {
 /// Raises the limit of open files and connections to the allowed maximum, like programs in Go do. With
 /// systemd, that is half a million instead of 1,024.
 pub fn use_all_files() {
-    let limit = getrlimit(Resource::Nofile);
-    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }) {
+    if let Err(error) = os::process::use_all_files() {
         log!(Warn, "cannot raise the limit of open files to its maximum", "error" => error.to_string());
     }
 }

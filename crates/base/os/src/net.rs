@@ -2,6 +2,10 @@
 
 use std::{ffi::OsStr, io, os::fd::AsFd, os::unix::net::UnixDatagram, time::Duration};
 
+/// Whether a socket that is bound and does not listen can keep a port for a listener with `SO_REUSEPORT`. Other systems
+/// than Linux may hand it the connections, which then hang.
+pub const CAN_RESERVE_PORTS: bool = cfg!(target_os = "linux");
+
 /// Makes the kernel close a TCP connection if sent data is not acknowledged in this time. Only Linux can do that; other
 /// systems give up after their own number of attempts.
 ///

@@ -25,6 +25,20 @@ pub fn end_with_parent() -> io::Result<u32> {
     Ok(std::os::unix::process::parent_id())
 }
 
+/// Raises the limit of open files to the allowed maximum.
+///
+/// # Errors
+/// Fails if the kernel refuses.
+pub fn use_all_files() -> io::Result<()> {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    /// `OPEN_MAX` of macOS. Its hard limit is usually "unlimited", which older versions refuse as the current one.
+    const OPEN_MAX: u64 = 10_240;
+
+    let limit = getrlimit(Resource::Nofile);
+    let current = limit.maximum.or(limit.current.map(|files| files.max(OPEN_MAX)));
+    Ok(setrlimit(Resource::Nofile, Rlimit { current, ..limit })?)
+}
+
 /// A running process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Process {

@@ -236,7 +236,10 @@ impl RunningMember {
 
     /// Whether it has stopped by itself; [`RunningMember::stop`] returns the reason.
     pub fn has_ended(&self) -> bool {
-        self.core.as_ref().is_none_or(JoinHandle::is_finished)
+        let has_ended = self.core.as_ref().is_none_or(JoinHandle::is_finished);
+        // `is_finished` orders no memory, and callers then read from the summary why the core has ended.
+        std::sync::atomic::fence(std::sync::atomic::Ordering::Acquire);
+        has_ended
     }
 
     /// Stops the member. Everything applied is in the file afterwards.

@@ -12,7 +12,10 @@ use std::{
 };
 
 use bolt::Db;
-use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::{
+    fs::{CWD, RenameFlags, renameat_with},
+    io::Errno,
+};
 use state::State;
 use vfs::{Disk, RealDisk};
 
@@ -207,7 +210,7 @@ fn exchange(new: &Path, old: &Path) -> Result<PathBuf, Failure> {
     match renameat_with(CWD, &aside, CWD, old, RenameFlags::EXCHANGE) {
         Ok(()) => {}
         // Some file systems cannot exchange two directories in one step.
-        Err(rustix::io::Errno::INVAL | rustix::io::Errno::NOSYS | rustix::io::Errno::OPNOTSUPP) => {
+        Err(error) if [Errno::INVAL, Errno::NOSYS, Errno::OPNOTSUPP, Errno::NOTSUP].contains(&error) => {
             fs::rename(&aside, new).map_err(failed)?;
             // After a power loss between the next two steps, a start finds the new member and refuses to create
             // an empty cluster.
