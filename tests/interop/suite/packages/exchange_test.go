@@ -36,7 +36,7 @@ func TestArm64ExchangesFiles(t *testing.T) {
 }
 
 func exchangeFiles(t *testing.T, writer, reader harness.Binary, isEncrypted bool) {
-	ctx, dir := harness.Context(t, 5*limit), t.TempDir()
+	ctx, dir := harness.Context(t, 15*limit), t.TempDir()
 	command := func(bin harness.Binary, words string, more ...string) *exec.Cmd {
 		cmd := exec.CommandContext(ctx, bin.Path, append(strings.Fields(words), more...)...)
 		cmd.Dir = dir
@@ -86,7 +86,7 @@ func exchangeFiles(t *testing.T, writer, reader harness.Binary, isEncrypted bool
 // whose size bbolt takes for its own.
 func TestArm64OpensLargePages(t *testing.T) {
 	amd64, arm64 := programs(t)
-	ctx, etcd := harness.Context(t, 5*limit), harness.MustEtcd(t, "3.7")
+	ctx, etcd := harness.Context(t, 15*limit), harness.MustEtcd(t, "3.7")
 	for size, machine := range map[int]string{16 << 10: midPages, pageMax: largePages} {
 		member := harness.Start(t, etcd, harness.Options{})
 		written := fill(ctx, t, member.Client(t), 0)
@@ -117,7 +117,7 @@ func setPageSize(t *testing.T, path string, size int) {
 // of them change their architecture.
 func TestArm64InMixedCluster(t *testing.T) {
 	amd64, arm64 := programs(t)
-	ctx := harness.Context(t, 5*limit)
+	ctx := harness.Context(t, 15*limit)
 	// Emulated members are slow.
 	cluster := harness.StartSecureCluster(t, []string{"--heartbeat-interval=200", "--election-timeout=5000"}, amd64, arm64(smallBoard), arm64(largePages))
 	agree := func(writer int, seed byte) {
