@@ -1,12 +1,22 @@
 //! Lets the web page show the doctor's findings.
 
 use proto::etcdserverpb::{ResponseHeader, StatusResponse};
+use types::MemberId;
 use ui::Seen;
 
 /// The findings of `mainstay doctor` for these members.
 pub(crate) fn examine(
     seen: &[Seen],
     summary: &node::Summary,
+    backup: Option<&backup::Summary>,
+) -> serde_json::Value {
+    findings(seen, summary, &summary.learners(), backup)
+}
+
+fn findings(
+    seen: &[Seen],
+    summary: &node::Summary,
+    learners: &[MemberId],
     backup: Option<&backup::Summary>,
 ) -> serde_json::Value {
     let id = |text: &str| u64::from_str_radix(text, 16).unwrap_or_default();
@@ -29,10 +39,28 @@ pub(crate) fn examine(
             // The member answers, but nothing else is known about it yet.
             (None, None) => return None,
         };
-        let learner = one.facts.as_ref().is_some_and(|facts| facts.learner);
+        // By the membership, because a learner that is down cannot say what it is.
+        let learner = learners.iter().any(|learner| learner.0 == id(&one.id));
         let report =
             one.facts.as_ref().and_then(|facts| serde_json::from_value(facts.encryption.clone()?).ok());
         Some(cli::Known { id: id(&one.id), learner, status, encryption: report.unwrap_or_default() })
     });
     cli::findings(known.collect(), &summary.alarms(), summary.member_id.0, &telemetry::page(), backup)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_learner_that_is_down_is_no_voter() {
+        let down = |id: &str| Seen { id: id.into(), facts: None, error: Some("it refuses".into()) };
+        let has_even_voters = |learners| {
+            findings(&[down("a"), down("b")], &node::Summary::default(), learners, None)
+                .to_string()
+                .contains("2 voting members, an even")
+        };
+        assert!(has_even_voters(&[]));
+        assert!(!has_even_voters(&[MemberId(0xb)]));
+    }
 }

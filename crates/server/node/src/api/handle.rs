@@ -47,6 +47,7 @@ struct Texts {
     cluster_version: Option<String>,
     storage_version: Option<String>,
     alarms: Vec<AlarmMember>,
+    learners: Vec<MemberId>,
     slow_watchers: Vec<SlowWatcher>,
 }
 
@@ -121,6 +122,11 @@ impl Summary {
         self.texts().storage_version.clone()
     }
 
+    /// The learners of the cluster.
+    pub fn learners(&self) -> Vec<MemberId> {
+        self.texts().learners.clone()
+    }
+
     /// The active alarms.
     pub fn alarms(&self) -> Vec<AlarmMember> {
         self.texts().alarms.clone()
@@ -161,8 +167,9 @@ impl Summary {
         self.lost_log.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn set_learner(&self, learner: bool) {
-        self.learner.store(learner, Ordering::Relaxed);
+    pub(crate) fn set_learners(&self, learners: Vec<MemberId>) {
+        self.learner.store(learners.contains(&self.member_id), Ordering::Relaxed);
+        self.texts().learners = learners;
     }
 
     pub(crate) fn set_auth_enabled(&self, enabled: bool) {

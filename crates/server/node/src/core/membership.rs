@@ -53,9 +53,9 @@ impl Membership {
     pub(super) fn refresh(&mut self, state: &State, peers: &mut dyn Peers, local: &Local) {
         let members: Vec<Member> = state.cluster().members().cloned().collect();
         let own = members.iter().find(|member| member.id == local.member_id);
-        let learner = own.is_some_and(|member| member.is_learner);
-        local.summary.set_learner(learner);
-        metrics().server_is_learner.set(i64::from(learner));
+        let learners = members.iter().filter(|member| member.is_learner);
+        local.summary.set_learners(learners.map(|member| member.id).collect());
+        metrics().server_is_learner.set(i64::from(local.summary.is_learner()));
         let known_peers = &metrics().network_known_peers;
         let member_id = local.member_id.to_string();
         for gone in self.known.iter().filter(|old| !members.iter().any(|now| now.id == old.id)) {
