@@ -1,5 +1,7 @@
 //! Certificates, signing requests and keys, in the fields of objects that are validated.
 
+use std::sync::LazyLock;
+
 use base64::{Engine, prelude::BASE64_STANDARD};
 use kube_model::object::set;
 use serde_json::Value;
@@ -8,6 +10,8 @@ use super::{objects::EXAMPLES, writes::write};
 use crate::Target;
 
 const SEEDS: &str = include_str!("certificates.pem");
+/// A certificate and its key.
+static PAIR: LazyLock<[&str; 2]> = LazyLock::new(|| ["CERTIFICATE", "EC PRIVATE KEY"].map(block));
 
 pub(crate) const X509: Target = Target {
     name: "kube-x509",
@@ -36,7 +40,7 @@ fn blocks() -> Vec<&'static str> {
     SEEDS.match_indices("-----BEGIN").map(block).collect()
 }
 
-/// The first seed with a label. The first certificate has the key among the seeds.
+/// The first seed with a label.
 fn block(label: &str) -> &'static str {
     blocks().into_iter().find(|block| block.starts_with(&format!("-----BEGIN {label}-"))).unwrap()
 }
@@ -57,9 +61,7 @@ fn run(input: &[u8]) {
         set(object, "status.certificate", encoded(&certificate))
     });
     written("ClusterTrustBundle", "", |object| set(object, "spec.trustBundle", certificate.as_str()));
-    for (certificate, key) in
-        [(certificate.as_str(), block("EC PRIVATE KEY")), (block("CERTIFICATE"), key.as_str())]
-    {
+    for (certificate, key) in [(certificate.as_str(), PAIR[1]), (PAIR[0], key.as_str())] {
         written("Secret", "", |object| {
             object["type"] = "kubernetes.io/tls".into();
             object["data"] = Value::from_iter([("tls.crt", encoded(certificate)), ("tls.key", encoded(key))]);
