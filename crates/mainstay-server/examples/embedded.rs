@@ -10,6 +10,5 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     client.put("started", "yes").await?;
     let entry = client.get("started").await?.ok_or("the key is missing")?;
     println!("start number {}, at {}", entry.version, member.endpoints().join(","));
-    drop(client);
     Ok(member.stop()?)
 }

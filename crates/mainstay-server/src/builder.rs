@@ -5,7 +5,11 @@ use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 use config::{Command, LoadError, Notice, Settings, Sources};
 use telemetry::{log, scope::Sink};
 
-use crate::{Error, port::Port};
+use crate::{Error, port::Port, setup::Embedded};
+
+/// Much shorter than the binary's. A client often runs on the very thread that waits for the stop, and then cannot
+/// confirm that it has no more calls.
+const STOP_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Flags that concern the whole process or need the binary, by the beginning of their names, and what to do instead.
 const REFUSED: [(&str, &str); 6] = [
@@ -51,7 +55,7 @@ pub struct Config {
     flags: Vec<(String, String)>,
     pub(crate) log: Option<(log::Level, Sink)>,
     pub(crate) start_timeout: Duration,
-    pub(crate) campaigns_first: bool,
+    pub(crate) embedded: Embedded,
 }
 
 impl Config {
@@ -65,7 +69,7 @@ impl Config {
             flags: Vec::new(),
             log: None,
             start_timeout: Duration::from_secs(60),
-            campaigns_first: false,
+            embedded: Embedded { grace: Some(STOP_TIMEOUT), ..Embedded::default() },
         }
     }
 
@@ -92,6 +96,12 @@ impl Config {
     /// How long the start may take; a minute unless it is set.
     pub fn start_timeout(mut self, timeout: Duration) -> Config {
         self.start_timeout = timeout;
+        self
+    }
+
+    /// How long a stop waits for open calls and for clients to leave; 250 ms unless it is set.
+    pub fn stop_timeout(mut self, timeout: Duration) -> Config {
+        self.embedded.grace = Some(timeout);
         self
     }
 

@@ -16,7 +16,7 @@ use crate::{
     replace::{self, Promotion, Replaced},
     running::Running,
     self_signed,
-    setup::{Program, Setup},
+    setup::{Embedded, Program, Setup},
     starting,
     stop::Stop,
     storage::Storage,
@@ -46,7 +46,7 @@ pub struct Prepared {
     plan: Plan,
     backup: Option<backups::Plan>,
     held: join::Held,
-    pub(crate) campaigns_first: bool,
+    pub(crate) embedded: Embedded,
 }
 
 impl Prepared {
@@ -62,7 +62,7 @@ impl Prepared {
         directory::look(&plan.node);
         discover::find_members(&mut plan.node, &settings)?;
         starting::announce(&settings, &plan.node);
-        Ok(Prepared { settings, program, plan, backup, held, campaigns_first: false })
+        Ok(Prepared { settings, program, plan, backup, held, embedded: Embedded::default() })
     }
 
     /// Runs the member until it ends or is stopped. Returns whether it was stopped.
@@ -70,12 +70,11 @@ impl Prepared {
     /// # Errors
     /// Fails if the member does not start or cannot continue.
     pub fn run(self, stop: &Stop, host: &mut dyn Host) -> Result<bool> {
-        let Prepared { mut settings, program, mut plan, backup, mut held, campaigns_first } = self;
+        let Prepared { mut settings, program, mut plan, backup, mut held, embedded } = self;
         let Some(storage) = Storage::open(&plan.node, &settings, |pause| stop.comes_within(pause))? else {
             return Ok(true);
         };
-        let setup =
-            Setup { program, storage, backup: backup.as_ref().map(backups::Plan::known), campaigns_first };
+        let setup = Setup { program, storage, backup: backup.as_ref().map(backups::Plan::known), embedded };
         let mut repairs = 0;
         let mut lost = None;
         loop {
@@ -262,7 +261,7 @@ fn begin_or_replace(
 /// Like [`Running::from_plan`]. If another process still has the database open, this waits for it, as in etcd.
 fn begin(mut plan: Plan, setup: &Setup, stop: &Stop) -> Result<Option<Running>> {
     plan.node.start_ends = Some(Arc::clone(&stop.flag));
-    plan.node.campaigns_first = setup.campaigns_first;
+    plan.node.campaigns_first = setup.embedded.campaigns_first;
     let started = Running::from_plan(plan, setup, stop);
     let is_locked = |error: &anyhow::Error| {
         error.downcast_ref::<node::BootError>().is_some_and(node::BootError::is_locked)

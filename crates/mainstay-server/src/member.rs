@@ -80,7 +80,7 @@ impl Member {
             starting::log_notices(&std::mem::take(&mut settings.notices));
             let ended =
                 Prepared::new(settings, Program { command_line, doctor: None }).and_then(|mut prepared| {
-                    prepared.campaigns_first = config.campaigns_first;
+                    prepared.embedded = config.embedded;
                     prepared.run(&stops, &mut owner)
                 });
             owner.0.state().ended = Some(ended.map(drop).map_err(Error::failed));
@@ -158,7 +158,7 @@ impl Member {
         self.serving().map(|serving| (serving.summary.member_id, serving.summary.leader()))
     }
 
-    /// Stops the member: it lets open calls finish, hands over its leadership and closes its files. This blocks, for at
+    /// Stops the member: it lets open calls finish ([`Config::stop_timeout`]), hands over its leadership and closes its files. This blocks, for at
     /// most some seconds.
     ///
     /// # Errors

@@ -19,7 +19,7 @@ use crate::{
     peers::{self, ToLeader},
     plan::{self, Plan},
     replace,
-    setup::{Program, Setup},
+    setup::{Embedded, Program, Setup},
     site,
     stop::{Stop, WATCH_INTERVAL},
     storage::Storage,
@@ -66,7 +66,7 @@ impl Running {
             rpc::Listen { listeners: listeners.collect::<Result<_, _>>()?, ..rpc::Listen::default() };
         let network = Network { listen, ui: program.doctor.is_some(), ..plan::network_defaults() };
         let plan = Plan { node: config, peers: None, checks: corruption::Checks::default(), network };
-        let setup = Setup { program, storage: Storage::clear(), backup: None, campaigns_first: false };
+        let setup = Setup { program, storage: Storage::clear(), backup: None, embedded: Embedded::default() };
         Running::from_plan(plan, &setup, stop)
     }
 
@@ -216,7 +216,7 @@ impl Running {
             announce(listener, bound);
         }
         log!(Info, "ready to serve client requests");
-        let grace = GRACE + 2 * election_timeout;
+        let grace = setup.embedded.grace.unwrap_or(GRACE + 2 * election_timeout);
         Ok(Some(Running {
             member,
             questions,

@@ -1,6 +1,6 @@
 //! What a member keeps when it starts again in the same process.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use crate::{backups::Known, storage::Storage};
 
@@ -21,6 +21,14 @@ pub(crate) struct Setup {
     pub(crate) storage: Storage,
     /// The state of the backup, if the member keeps one.
     pub(crate) backup: Option<Arc<Known>>,
+    pub(crate) embedded: Embedded,
+}
+
+/// The settings that have no flag. The default is that of the binary.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Embedded {
     /// See [`node::Config::campaigns_first`].
     pub(crate) campaigns_first: bool,
+    /// How long a stop waits for clients, instead of etcd's time.
+    pub(crate) grace: Option<Duration>,
 }

@@ -86,7 +86,7 @@ impl TestCluster {
                 .flag("unsafe-no-fsync", true);
             let config = adjust(number, config);
             let mut first = config.clone();
-            first.campaigns_first = number == 0;
+            first.embedded.campaigns_first = number == 0;
             cluster.seats.push(Seat { config, member: Some(Member::launch(first)?), ports });
         }
         cluster.wait_ready()?;
