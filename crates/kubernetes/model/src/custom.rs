@@ -9,6 +9,7 @@ pub use defaults::{DEFAULTS_MAX, fill_in};
 pub use pruning::{prune, prune_sent};
 use serde_json::Value;
 
+use self::pruning::{FAULTS_MAX, malformed};
 use crate::{
     api::apiextensions_v1::JSONSchemaProps,
     status::Cause,
@@ -37,12 +38,23 @@ pub trait Validator: fmt::Debug + Send + Sync {
 }
 
 impl Schema {
-    /// Shapes an object that a client has sent, and adds the paths of its unknown fields to `unknown`.
+    /// Shapes an object that a client has sent, and adds the paths of its unknown fields to `unknown`. It may keep the
+    /// faults of the `stored` one, which an earlier release has accepted.
     ///
     /// # Errors
     /// When an object within it has metadata of the wrong types, or the defaults are too large.
-    pub fn shape(&self, object: &mut Value, unknown: &mut Vec<String>) -> Result<(), String> {
-        prune_sent(&self.root, object, true, unknown)?;
+    pub fn shape(
+        &self,
+        object: &mut Value,
+        stored: Option<&Value>,
+        unknown: &mut Vec<String>,
+    ) -> Result<(), String> {
+        let mut faults = malformed(&self.root, object, true, unknown);
+        if let Some(stored) = stored.filter(|_| (1..FAULTS_MAX).contains(&faults.len())) {
+            let known = malformed(&self.root, &mut stored.clone(), true, &mut Vec::new());
+            faults.retain(|fault| !known.contains(fault));
+        }
+        faults.into_iter().next().map_or(Ok(()), Err)?;
         match fill_in(&self.root, object, true) {
             true => Ok(()),
             false => Err(format!(

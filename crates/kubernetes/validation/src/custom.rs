@@ -61,7 +61,7 @@ impl Steps for Custom {
         if let Some(old) = old.filter(|_| !causes.is_empty()) {
             // An earlier release has stored parts that a write removes. That does not count as a change.
             let mut shaped = old.clone();
-            if self.schema.shape(&mut shaped, &mut Vec::new()).is_ok() && shaped != *old {
+            if self.schema.shape(&mut shaped, Some(old), &mut Vec::new()).is_ok() && shaped != *old {
                 causes = validator.values(root, new, Some(&shaped), self.is_status);
             }
         }

@@ -18,7 +18,7 @@ use kube_model::{
     status::Cause,
     view::{Located, Path, Shown, View},
 };
-pub(crate) use parts::kind_problem;
+pub(crate) use parts::{TEMPLATE_GENERATION, kind_problem};
 use serde_json::Value;
 
 /// Most errors in a response.

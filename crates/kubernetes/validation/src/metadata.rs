@@ -19,7 +19,7 @@ const SUBRESOURCE_MAX: usize = 256;
 pub(crate) fn validate(metadata: ObjectMeta<'_>, old: Option<ObjectMeta<'_>>, rules: &Rules, e: &mut Errors) {
     let Some(format) = rules.name else { return };
     let is_strict = old.is_none() || !rules.loose_updates;
-    let is_loose = !is_strict || (old.is_some() && rules.loose_prefix);
+    let is_loose = !is_strict || rules.any_prefix || (old.is_some() && rules.loose_prefix);
     prefix(metadata.generate_name(), if is_loose { Format::PathSegment } else { format }, e);
     if is_strict {
         let name =

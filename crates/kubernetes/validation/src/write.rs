@@ -11,6 +11,7 @@ use kube_model::{
     defaults,
     object::{copy, remove, set},
     served::{self, Apps, Served},
+    typed,
     types::{Kind, TYPES, TypeId},
 };
 use serde_json::Value;
@@ -124,23 +125,29 @@ impl<'r> Write<'r> {
     /// The faults of a prepared object. An earlier release may have stored an object that breaks a rule: an update
     /// may keep such a fault. Otherwise not even its finalizers could be removed.
     pub fn validate(&self, object: &Value, old: Option<&Value>, cx: &Context<'_>) -> Vec<Cause> {
-        let old = old.map(|old| self.converted(old));
-        let errors_of = |new: &Value| {
+        let errors_of = |new: &Value, old: Option<&Value>| {
             let mut errors = Errors::default();
             let [now, before] =
-                [Some(new), old.as_deref()].map(|tree| Some(PartialObjectMetadata::of(tree?).metadata()));
+                [Some(new), old].map(|tree| Some(PartialObjectMetadata::of(tree?).metadata()));
             let rules = Rules {
                 loose_prefix: self.kind.rules.loose_prefix || self.part.is_some(),
                 ..self.kind.rules
             };
             now.into_iter().for_each(|now| metadata::validate(now, before, &rules, &mut errors));
-            self.entry().steps.validate(new, old.as_deref(), cx, &mut errors);
+            self.entry().steps.validate(new, old, cx, &mut errors);
             errors
         };
-        let mut errors = errors_of(&self.converted(object));
-        if let Some(old) = old.as_deref().filter(|_| !errors.is_empty()) {
-            errors.forgive(&errors_of(old));
+        let (object, old) = (self.converted(object), old.map(|old| self.converted(old)));
+        let mut errors = errors_of(&object, old.as_deref());
+        let Some(mut old) = old.filter(|_| !errors.is_empty()) else { return errors.into_causes() };
+        // Decoding changes some values that an earlier release has stored, such as a zero time. That is no change of the client.
+        let decoded =
+            self.types.and_then(|(_, own)| typed::read(own, old.as_ref().clone(), &mut Vec::new()).ok());
+        if let Some(decoded) = decoded.filter(|decoded| *decoded != *old) {
+            errors = errors_of(&object, Some(&decoded));
+            old = Cow::Owned(decoded);
         }
+        errors.forgive(&errors_of(&old, Some(&old)));
         errors.into_causes()
     }
 

@@ -52,7 +52,7 @@ pub(super) async fn applied(
     config: &Value,
 ) -> Result<Value> {
     let merged = manager.apply(old, config, call.query.flag("force")).await?;
-    let kind = BodyKind::of(call.resource, &call.target.subresource);
+    let kind = BodyKind { stored: old, ..BodyKind::of(call.resource, &call.target.subresource) };
     let nulls = if matches!(kind.schema, Schema::Custom(_)) { nulls_of(&merged) } else { None };
     let mut object = kind.shaped(Source::Tree, merged, &mut Vec::new()).map_err(|why| {
         let (group, version) = split_api_version(&kind.api_version);

@@ -21,7 +21,7 @@ const TRIES: usize = 16;
 /// Creates an object from what a client has sent.
 pub(crate) async fn create(call: &Call<'_>, body: Body) -> Result<Written> {
     options::check(call.query, "CreateOptions", Vec::new())?;
-    let mut object = pipeline::decode(call, body)?;
+    let mut object = pipeline::decode(call, body, None)?;
     let is_stored = call.is_stored() && call.target.subresource.is_empty();
     // Through a subresource, the UID is that of the object that has it.
     if call.target.subresource.is_empty() {
@@ -77,7 +77,7 @@ async fn already_exists(call: &Call<'_>, name: &str) -> Status {
 
 /// Returns the key and the value of a new object. The server uses this for its own objects, which skip admission.
 pub(crate) fn prepared(call: &Call<'_>, body: Body) -> Result<(String, Vec<u8>)> {
-    let mut object = pipeline::decode(call, body)?;
+    let mut object = pipeline::decode(call, body, None)?;
     Owners::of(call)?.manager().create(&mut object);
     pipeline::complete(call, &call.strategy()?, &mut object, None)?;
     Ok((call.key(meta(&object).name().get()), codec::store(call.resource, &object)?))

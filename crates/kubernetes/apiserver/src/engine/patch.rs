@@ -122,8 +122,8 @@ fn unknown_fields(operations: &[Value]) -> Vec<String> {
 
 /// Applies a patch, and decodes the result as if the client had sent it.
 pub(super) fn patched(call: &Call<'_>, old: &Value, patch: &Patch) -> Result<Value> {
-    let (kind, mut object) = (BodyKind::of(call.resource, &call.target.subresource), old.clone());
-    let mut source = Source::Text;
+    let kind = BodyKind { stored: Some(old), ..BodyKind::of(call.resource, &call.target.subresource) };
+    let (mut object, mut source) = (old.clone(), Source::Text);
     match (patch.kind, &kind.schema) {
         (PatchKind::Json, _) => json_patch(&mut object, &patch.change).map_err(|why| {
             // Kubernetes does not say why.

@@ -29,8 +29,8 @@ use super::{
 use crate::engine::admission;
 
 /// Converts a body to the kind that the request is about, with its defaults and its namespace.
-pub(super) fn decode(call: &Call<'_>, body: Body) -> Result<Value> {
-    let kind = BodyKind::of(call.resource, &call.target.subresource);
+pub(super) fn decode(call: &Call<'_>, body: Body, stored: Option<&Value>) -> Result<Value> {
+    let kind = BodyKind { stored, ..BodyKind::of(call.resource, &call.target.subresource) };
     let (mut object, warnings) = kind.shape(body, call.validation)?;
     warnings.iter().for_each(|warning| call.warn(warning));
     call.strategy()?.default(&mut object);

@@ -35,7 +35,12 @@ pub(super) enum Change {
 /// Replaces an object, or a part of it through a subresource (`PUT`).
 pub(crate) async fn update(call: &Call<'_>, body: Body) -> Result<Written> {
     options::check(call.query, "UpdateOptions", Vec::new())?;
-    let object = pipeline::decode(call, body)?;
+    let again = call.resource.definition.as_ref().map(|_| body.clone());
+    let object = match (pipeline::decode(call, body, None), again) {
+        // The stored custom resource can have the same malformed parts.
+        (Err(_), Some(body)) => pipeline::decode(call, body, call.read(&call.target.name).await?.as_ref())?,
+        (decoded, _) => decoded?,
+    };
     pipeline::check_name(call, &object)?;
     Change::Replace(object).make(call).await
 }

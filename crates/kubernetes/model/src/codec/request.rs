@@ -52,7 +52,7 @@ impl Validation {
 }
 
 /// A decoded request body.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Body {
     pub object: Value,
     /// A text for each duplicate field.
@@ -73,6 +73,8 @@ pub struct BodyKind<'a> {
     pub kind: &'a str,
     pub api_version: String,
     pub schema: Schema,
+    /// The object that the body replaces, if that is known. A custom resource may keep its malformed parts.
+    pub stored: Option<&'a Value>,
 }
 
 impl<'a> BodyKind<'a> {
@@ -86,12 +88,13 @@ impl<'a> BodyKind<'a> {
                 (&own.group, &own.version)
             };
             let schema = Schema::BuiltIn(TYPES.of_kind(group, version, &own.kind)?);
-            Some(BodyKind { kind: &own.kind, api_version: api_version(group, version), schema })
+            Some(BodyKind { kind: &own.kind, api_version: api_version(group, version), schema, stored: None })
         });
         own.unwrap_or_else(|| BodyKind {
             kind: &resource.kind,
             api_version: resource.api_version(),
             schema: resource.schema.clone(),
+            stored: None,
         })
     }
 
@@ -170,7 +173,7 @@ impl<'a> BodyKind<'a> {
         unknown.extend(of_metadata.into_iter().map(|path| format!("metadata.{path}")));
         json::normalize_numbers(&mut object);
         object::set(&mut object, "metadata", metadata);
-        schema.shape(&mut object, unknown)?;
+        schema.shape(&mut object, self.stored, unknown)?;
         Ok(object)
     }
 }

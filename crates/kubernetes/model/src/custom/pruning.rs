@@ -13,11 +13,13 @@ use crate::{
 
 /// Fields that every object has, independent of its schema.
 const OF_OBJECTS: [&str; 3] = ["apiVersion", "kind", "metadata"];
+/// Most faults that are collected.
+pub(super) const FAULTS_MAX: usize = 100;
 
 /// Prunes a stored object. It keeps what earlier releases have kept: all below `additionalProperties: true`, and
 /// all metadata of the objects within it.
 pub fn prune(schema: &Value, object: &mut Value) {
-    let mut pruning = Pruning { is_sent: false, dropped: &mut Vec::new(), fault: None };
+    let mut pruning = Pruning { is_sent: false, dropped: &mut Vec::new(), faults: Vec::new() };
     pruning.value(View::of(schema), object, true, false, &mut String::new());
 }
 
@@ -31,15 +33,25 @@ pub fn prune_sent(
     is_root: bool,
     dropped: &mut Vec<String>,
 ) -> Result<(), String> {
-    let mut pruning = Pruning { is_sent: true, dropped, fault: None };
+    malformed(schema, value, is_root, dropped).into_iter().next().map_or(Ok(()), Err)
+}
+
+/// Like [`prune_sent`], but returns the first `FAULTS_MAX` faults.
+pub(super) fn malformed(
+    schema: &Value,
+    value: &mut Value,
+    is_root: bool,
+    dropped: &mut Vec<String>,
+) -> Vec<String> {
+    let mut pruning = Pruning { is_sent: true, dropped, faults: Vec::new() };
     pruning.value(View::of(schema), value, is_root, false, &mut String::new());
-    pruning.fault.map_or(Ok(()), |cause| Err(format!("{}: {}", cause.field, cause.message)))
+    pruning.faults
 }
 
 struct Pruning<'a> {
     is_sent: bool,
     dropped: &'a mut Vec<String>,
-    fault: Option<Cause>,
+    faults: Vec<String>,
 }
 
 impl Pruning<'_> {
@@ -113,8 +125,8 @@ impl Pruning<'_> {
                     _ if value.is_string() => Ok(()),
                     _ => Err("must be a string".to_owned()),
                 };
-                if let (Err(why), None) = (read, &self.fault) {
-                    self.fault = Some(Cause::invalid(path.as_str(), value, &why));
+                if let (Err(why), true) = (read, self.faults.len() < FAULTS_MAX) {
+                    self.faults.push(format!("{path}: {}", Cause::invalid("", value, &why).message));
                 }
             });
         }

@@ -11,6 +11,9 @@ use serde_json::Value;
 
 use super::Errors;
 
+/// Counts the changes of a daemon set's template. It holds a field of the versions before `apps/v1`, so the limit of
+/// annotations does not include it.
+pub(crate) const TEMPLATE_GENERATION: &str = "deprecated.daemonset.template.generation";
 const ANNOTATIONS_MAX: usize = 256 << 10;
 const REASON_MAX: usize = 1 << 10;
 const MESSAGE_MAX: usize = 32 << 10;
@@ -55,9 +58,9 @@ impl Errors {
             let problems = Format::QualifiedName.problems(&key.to_lowercase());
             problems.iter().for_each(|problem| self.invalid_value(annotations, key, problem));
         }
-        if annotations.iter().map(|(key, value)| key.len() + value.get().len()).sum::<usize>()
-            > ANNOTATIONS_MAX
-        {
+        let is_field = |key: &str, value: &str| key == TEMPLATE_GENERATION && value.parse::<i64>().is_ok();
+        let counted = annotations.iter().filter(|(key, value)| !is_field(key, value.get()));
+        if counted.map(|(key, value)| key.len() + value.get().len()).sum::<usize>() > ANNOTATIONS_MAX {
             self.too_long(annotations, ANNOTATIONS_MAX);
         }
     }

@@ -21,6 +21,8 @@ pub struct Rules {
     pub(crate) loose_updates: bool,
     /// An update checks only that `generateName` fits into a path.
     pub(crate) loose_prefix: bool,
+    /// So does a creation. The generated name is checked like any other.
+    pub(crate) any_prefix: bool,
     /// An update must name the revision that it is based on.
     pub conditional: bool,
     /// An update creates the object if it does not exist.
@@ -48,6 +50,7 @@ impl Rules {
             standard_finalizers: false,
             loose_updates: false,
             loose_prefix: false,
+            any_prefix: false,
             conditional: false,
             upsert: false,
             returned: false,
@@ -84,6 +87,10 @@ impl Rules {
 
     pub(crate) const fn loose_prefix(self) -> Rules {
         Rules { loose_prefix: true, ..self }
+    }
+
+    pub(crate) const fn any_prefix(self) -> Rules {
+        Rules { any_prefix: true, ..self }
     }
 
     pub(crate) const fn loose_updates(self) -> Rules {

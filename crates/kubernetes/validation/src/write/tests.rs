@@ -79,3 +79,39 @@ fn updates_restore_fields_and_count_generations() {
     assert_eq!(write("poddisruptionbudgets", budget(2, 2)), [5, 2, 1]);
     assert_eq!(write("poddisruptionbudgets/status", budget(2, 2)), [4, 1, 2]);
 }
+
+#[test]
+fn a_stored_zero_time_is_not_a_change() {
+    let event = |time: Value| {
+        json!({"metadata": {"name": "a", "namespace": "default"}, "eventTime": "2026-01-02T03:04:05.000006Z",
+            "series": {"count": 2, "lastObservedTime": time}})
+    };
+    let (catalog, user, options) = (&*CATALOG, Default::default(), Default::default());
+    let write = Write::of(catalog.resource("events.k8s.io", "v1", "events").unwrap(), "").unwrap();
+    let cx =
+        Context { now: Moment::now(), user: &user, group: "events.k8s.io", version: "v1", options: &options };
+    let decoded = |time| typed::read(write.types.unwrap().0, event(time), &mut Vec::new()).unwrap();
+    let (new, mut old) = (decoded(Value::Null), decoded("2026-01-02T03:04:05.000006Z".into()));
+    assert_eq!(write.validate(&new, Some(&old), &cx)[0].field, "series.lastObservedTime");
+    old["series"]["lastObservedTime"] = "0001-01-01T00:00:00.000000Z".into();
+    assert_eq!(write.validate(&new, Some(&old), &cx).len(), 0);
+}
+
+#[test]
+fn the_annotation_that_a_daemon_set_gets_does_not_count_towards_the_limit() {
+    let is_refused = |bytes: usize| {
+        let set = json!({"metadata": {"name": "a", "annotations": {"a": "a".repeat(bytes - 1)}}});
+        create("apps/v1", "daemonsets", set).fields().contains(&"metadata.annotations")
+    };
+    assert_eq!([256 << 10, (256 << 10) + 1].map(is_refused), [false, true]);
+}
+
+#[test]
+fn a_replication_controller_may_have_any_prefix_that_fits_into_a_path() {
+    let is_refused = |(plural, prefix): (&str, &str)| {
+        let object = json!({"metadata": {"name": "a", "generateName": prefix}});
+        create("v1", plural, object).fields().contains(&"metadata.generateName")
+    };
+    let cases = [("replicationcontrollers", "Made-"), ("replicationcontrollers", "a/b"), ("pods", "Made-")];
+    assert_eq!(cases.map(is_refused), [false, true, true]);
+}

@@ -4,12 +4,10 @@ use kube_model::api::apps_v1::{DaemonSet, DaemonSetMut, DaemonSetUpdateStrategy}
 
 use super::rolling;
 use crate::{
+    errors::TEMPLATE_GENERATION,
     kinds::core::{internal, pod_template, workload},
     prelude::*,
 };
-
-/// Counts the changes of the template. It holds a field of the versions before `apps/v1`.
-const TEMPLATE_GENERATION: &str = "deprecated.daemonset.template.generation";
 
 fn template_generation(set: DaemonSet<'_>) -> Option<i64> {
     set.metadata().annotations().get(TEMPLATE_GENERATION).opt().unwrap_or("0").parse().ok()

@@ -10,7 +10,7 @@ pub(super) struct ReplicationControllers;
 impl Strategy for ReplicationControllers {
     type Object<'a> = ReplicationController<'a>;
     type Mut<'a> = ReplicationControllerMut<'a>;
-    const RULES: Rules = workload::RULES.orphans();
+    const RULES: Rules = workload::RULES.orphans().any_prefix();
 
     fn defaults(mut controller: ReplicationControllerMut<'_>) {
         let labels = controller.read().spec().template().metadata().labels().json().clone();
