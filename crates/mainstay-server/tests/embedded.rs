@@ -76,9 +76,9 @@ async fn data_survives_a_stop_and_a_drop() {
         assert_eq!(client.get("key").await.unwrap().unwrap().version, start);
         let endpoint = member.endpoints().remove(0);
         if start == 1 {
-            member.stop().unwrap()
+            member.stop().unwrap();
         } else {
-            drop(member)
+            drop(member);
         }
         assert!(
             client.timeout(Duration::from_millis(100)).get("key").await.is_err(),

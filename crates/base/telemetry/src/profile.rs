@@ -126,5 +126,6 @@ fn thread_list(path: &str) -> String {
     list
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests;

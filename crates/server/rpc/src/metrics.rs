@@ -409,7 +409,7 @@ mod tests {
             shard.sent_bytes.add(7);
         }
         metrics.record_check(3, false);
-        let page = telemetry::metrics();
+        let page = &*telemetry::metrics();
         metrics.publish(page, true);
         let labels = ["unary", "etcdserverpb.KV", "Put", "InvalidArgument"];
         assert_eq!(page.grpc_server_handled_total.with(&labels).value(), 8);

@@ -55,10 +55,10 @@ fn run(input: &[u8]) {
     let encoded = |text: &str| BASE64_STANDARD.encode(text);
     let (certificate, key) = (pem("CERTIFICATE"), pem("PRIVATE KEY"));
     written("CertificateSigningRequest", "", |object| {
-        set(object, "spec.request", encoded(&pem("CERTIFICATE REQUEST")))
+        set(object, "spec.request", encoded(&pem("CERTIFICATE REQUEST")));
     });
     written("CertificateSigningRequest", "status", |object| {
-        set(object, "status.certificate", encoded(&certificate))
+        set(object, "status.certificate", encoded(&certificate));
     });
     written("ClusterTrustBundle", "", |object| set(object, "spec.trustBundle", certificate.as_str()));
     for (certificate, key) in [(certificate.as_str(), PAIR[1]), (PAIR[0], key.as_str())] {
