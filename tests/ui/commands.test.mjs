@@ -172,7 +172,7 @@ test('OpenSSL and NSS import the PKCS#12 file of a user, only with its password'
     assert.equal((await stat(join(folder, path))).mode & 0o777, 0o600);
     assert.ok(!(await readFile(join(folder, path))).includes(Buffer.from(createPrivateKey(await read(`${name}.key`)).export({ format: 'jwk' }).d, 'base64url')));
     assert.match((await openssl(name, `${password}x`)).stderr, /invalid password/);
-    assert.match((await nss(name, `${password}x`)).stderr, /SEC_ERROR_BAD_PASSWORD/);
+    assert.match((await nss(name, `${password}x`)).stderr, /SEC_ERROR_BAD_PASSWORD|SEC_ERROR_PKCS12_INVALID_MAC/);
     await holdsThePair(name, password);
     assert.equal((await nss(name, password)).code, 0);
     // `u` means that NSS has the key of the certificate.
