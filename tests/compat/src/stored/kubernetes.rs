@@ -18,6 +18,8 @@ use tls::ClientTls;
 use super::{FIRST_RELEASE, Process, Stored, TEST_KEY};
 
 const NAME: &str = "apiserver";
+/// The release that accepted many objects which Kubernetes refuses.
+pub const LENIENT_RELEASE: &str = "76e8b561";
 /// The token of an administrator.
 const TOKEN: &str = "test-token";
 /// Secrets are encrypted with the key "TEST KEY, TEST KEY, TEST KEY, 32".
@@ -41,6 +43,19 @@ pub fn of_all_releases() -> Vec<(String, Stored)> {
 /// # Panics
 /// Panics if an object is refused.
 pub fn store(release: &str) {
+    store_objects(&Stored::new(release, NAME), objects());
+}
+
+/// A store with objects that only `LENIENT_RELEASE` has accepted.
+pub fn with_invalid_objects() -> Stored {
+    Stored::new(LENIENT_RELEASE, "apiserver-invalid")
+}
+
+/// Like [`store`], for any objects with the paths of their lists.
+///
+/// # Panics
+/// Panics if an object is refused.
+pub fn store_objects(stored: &Stored, objects: Vec<(&str, Value)>) {
     let dir = TempDir::new().expect("a directory");
     let write = |name: &str, text: &str| fs::write(dir.path().join(name), text).expect("it can be written");
     write("TEST-KEYS.txt", &format!("Each key and token in this directory is a {TEST_KEY}\n"));
@@ -48,7 +63,7 @@ pub fn store(release: &str) {
     write("test-encryption.yaml", ENCRYPTION);
     let api = Api::start(dir.path());
     let mut paths = Vec::new();
-    for (list, object) in objects() {
+    for (list, object) in objects {
         // Custom resources are served a moment after their definition.
         let created =
             poll(|| Some(api.request("POST", list, &object.to_string())).filter(|(code, _)| *code != 404));
@@ -66,7 +81,7 @@ pub fn store(release: &str) {
     };
     let facts: String = paths.iter().map(describe).collect();
     api.process.stop();
-    Stored::new(release, NAME).pack(dir.path(), &facts);
+    stored.pack(dir.path(), &facts);
 }
 
 /// Objects in each encoding of the store, with the paths of their lists.
@@ -173,7 +188,10 @@ impl Api {
     }
 
     /// Returns the status and the body. HTTP/1.0 has no chunks.
-    fn request(&self, method: &str, path: &str, body: &str) -> (u16, String) {
+    ///
+    /// # Panics
+    /// Panics if the server does not answer.
+    pub fn request(&self, method: &str, path: &str, body: &str) -> (u16, String) {
         let tls = ClientTls { ca: Some(self.authority.clone()), ..ClientTls::default() };
         let mut config = tls.config().expect("the server has written its authority");
         config.alpn_protocols = vec![b"http/1.1".to_vec()];
