@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use mainstay_client::{Client, Settings, Tls};
+use mainstay_client::{Client, Settings};
 use telemetry::scope::{self, Scope};
 
 use crate::{
@@ -119,18 +119,10 @@ impl Member {
     pub fn client_settings(&self) -> Settings {
         let settings = Settings::new(self.endpoints());
         let is_secure = |url: &String| config::Url::parse(url).is_ok_and(|url| url.scheme().is_tls());
-        let Some(Serving { tls: own, .. }) = self.serving().filter(|now| now.endpoints.iter().any(is_secure))
-        else {
-            return settings;
-        };
-        let mut tls = if own.skip_verify { Tls::new().skip_verify() } else { Tls::new() };
-        if let Some(ca) = own.ca {
-            tls = tls.ca(ca);
+        match self.serving().filter(|now| now.endpoints.iter().any(is_secure)) {
+            Some(serving) => settings.tls(serving.tls.to_raw()),
+            None => settings,
         }
-        if let Some((certificate, key)) = own.cert.zip(own.key) {
-            tls = tls.identity(certificate, key);
-        }
-        settings.tls(tls)
     }
 
     /// Connects a new client to this member.

@@ -20,7 +20,8 @@ pub struct Tls {
 }
 
 impl Tls {
-    pub(crate) fn to_raw(&self) -> mainstay_client::Tls {
+    #[doc(hidden)]
+    pub fn to_raw(&self) -> mainstay_client::Tls {
         let mut tls = mainstay_client::Tls::new();
         if let Some(ca) = &self.ca {
             tls = tls.ca(ca);
