@@ -202,3 +202,28 @@ impl Drop for TestCluster {
         let _ = std::fs::remove_dir_all(&self.dir);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use proto::etcdserverpb::MemberRemoveRequest;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_follower_does_not_lead_and_a_removed_member_does_not_run() {
+        let cluster =
+            TestCluster::start_with(3, |_, config| config.flag("strict-reconfig-check", false)).unwrap();
+        let leader = cluster.leader().unwrap();
+        let endpoints = vec![cluster.endpoints().remove(leader)];
+        let client =
+            client::Client::open(&client::Settings { endpoints, ..Default::default() }).await.unwrap();
+        let follower = cluster.seats[(leader + 1) % 3].member.as_ref().unwrap();
+        assert!(follower.is_running() && !follower.is_leader());
+        client.member_remove(MemberRemoveRequest { id: follower.view().unwrap().0.0 }).await.unwrap();
+        let until = Instant::now() + ELECTION_PATIENCE;
+        while follower.is_running() {
+            assert!(Instant::now() < until, "it still runs");
+            tokio::time::sleep(LOOK_INTERVAL).await;
+        }
+    }
+}

@@ -151,6 +151,16 @@ async fn a_killed_leader_hands_nothing_over_and_loses_nothing() {
     assert_eq!(value(&endpoints[0], "after").await.as_deref(), Some("2"));
 }
 
+#[test]
+fn a_stopped_leader_hands_over() {
+    let logs: [Lines; 3] = Default::default();
+    let mut cluster = TestCluster::start_with(3, |number, config| logs[number].of(config)).unwrap();
+    let first = cluster.leader().unwrap();
+    cluster.stop(first).unwrap();
+    assert!(logs[first].has("leadership transfer"));
+    assert_ne!(cluster.leader().unwrap(), first);
+}
+
 #[tokio::test]
 async fn a_paused_leader_accepts_connections_and_answers_only_when_it_resumes() {
     let mut cluster = TestCluster::start(3).unwrap();
