@@ -15,7 +15,7 @@ use node::{NodeHandle, Peers};
 use proto::etcdserverpb as pb;
 use rpc::errors::Reason;
 use rustls::ClientConfig;
-use serve::{Routes, Streamed, Traffic};
+use serve::{Answer, DirectBody, Routes, Streamed, Traffic};
 use telemetry::log;
 use tls::{CertNames, ClientTls};
 use types::MemberId;
@@ -180,8 +180,13 @@ pub(crate) fn routes(server: &peer::Server) -> Routes {
         routes.page(&[Traffic::Peer], path, move |peer, request| {
             let server = server.clone();
             async move {
+                let is_stream = request.uri().path().starts_with(peer::Server::STREAMS)
+                    && request.version() == http::Version::HTTP_11;
                 let request = request.map(|body| Box::pin(body) as peer::Posted);
                 let response = server.answer(&peer.remote, request).await;
+                if is_stream && response.status() == http::StatusCode::OK {
+                    return Answer::direct(response.map(|body| Box::pin(body) as DirectBody));
+                }
                 response.map(|body| Box::pin(body) as Streamed).into()
             }
         })

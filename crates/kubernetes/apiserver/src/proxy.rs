@@ -190,7 +190,7 @@ pub(crate) fn relay(
     }
     let upgraded = hyper::upgrade::on(&mut response);
     let mut answer = Answer::from(response.map(|_| Bytes::new()));
-    answer.upgrade = Some(Box::new(|mut client, early| {
+    answer.upgrade = Some(serve::Upgrade::Protocol(Box::new(|mut client, early| {
         Box::pin(async move {
             let _kept = kept;
             let Ok(mut backend) = upgraded.await.map(TokioIo::new) else { return };
@@ -199,7 +199,7 @@ pub(crate) fn relay(
                 let _ = copy_bidirectional(&mut client, &mut backend).await;
             }
         })
-    }));
+    })));
     Ok(answer)
 }
 

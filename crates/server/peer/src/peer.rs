@@ -119,6 +119,11 @@ impl Peer {
         false
     }
 
+    /// Sends the queued messages.
+    pub(crate) fn flush(&self) {
+        [&self.msgapp, &self.message, &self.pipeline].into_iter().for_each(Queue::flush);
+    }
+
     pub(crate) fn count_failure(&self) {
         metrics().network_peer_sent_failures_total.with(&[&self.id.to_string()]).inc();
     }

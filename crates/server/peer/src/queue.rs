@@ -6,7 +6,7 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use consensus::Message;
+use consensus::{Message, MessageKind};
 
 /// Estimated memory of a message besides its entries and context.
 const MESSAGE_COST: usize = 128;
@@ -28,6 +28,10 @@ struct State {
     holders: u64,
     open: bool,
     wakers: Vec<Waker>,
+    /// Whether a message that cannot wait was queued since the last flush.
+    urgent: bool,
+    /// Term and index of the last acknowledgement for this reader.
+    acknowledged: (u64, u64),
 }
 
 /// Result of [`Queue::push`].
@@ -55,7 +59,7 @@ impl Queue {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues a message. An empty queue accepts a message of any size.
+    /// Queues a message, until [`Queue::flush`] is called. An empty queue accepts a message of any size.
     pub(crate) fn push(&self, message: Message) -> Pushed {
         let mut state = self.state();
         if !state.open {
@@ -67,11 +71,18 @@ impl Queue {
             return Pushed::Full;
         }
         state.bytes += cost;
+        state.urgent |= !state.repeats(&message);
         state.messages.push_back(message);
-        let wakers = std::mem::take(&mut state.wakers);
-        drop(state);
-        wakers.into_iter().for_each(Waker::wake);
         Pushed::Taken
+    }
+
+    /// Wakes the reader. A follower acknowledges each entry a second time when it is told of the commit; that goes
+    /// with the next message, at the latest with the answer to a heartbeat.
+    pub(crate) fn flush(&self) {
+        let mut state = self.state();
+        if std::mem::take(&mut state.urgent) {
+            wake(state);
+        }
     }
 
     /// Makes the caller the reader and drops all queued messages, which were meant for an earlier one.
@@ -81,28 +92,33 @@ impl Queue {
         let was_open = state.open;
         state.holders += 1;
         let lost = state.clear(true);
-        (state.holders, was_open.then_some(lost))
+        let holder = state.holders;
+        wake(state);
+        (holder, was_open.then_some(lost))
     }
 
     /// Closes the queue if `holder` is still its reader. Returns the number of dropped messages, or `None`
     /// for an earlier reader.
     pub(crate) fn detach(&self, holder: u64) -> Option<usize> {
         let mut state = self.state();
-        (state.open && state.holders == holder).then(|| state.clear(false))
+        let lost = (state.open && state.holders == holder).then(|| state.clear(false))?;
+        wake(state);
+        Some(lost)
     }
 
     pub(crate) fn is_open(&self) -> bool {
         self.state().open
     }
 
-    #[cfg(test)]
     pub(crate) fn bytes(&self) -> usize {
         self.state().bytes
     }
 
     /// Closes the queue for any reader.
     pub(crate) fn close(&self) {
-        self.state().clear(false);
+        let mut state = self.state();
+        state.clear(false);
+        wake(state);
     }
 
     /// The next message for this reader; `None` when the queue is closed or has a newer reader.
@@ -122,13 +138,29 @@ impl Queue {
     }
 }
 
+/// Unlocks the queue first, because a waker may read from it at once.
+fn wake(mut state: MutexGuard<'_, State>) {
+    let wakers = std::mem::take(&mut state.wakers);
+    drop(state);
+    wakers.into_iter().for_each(Waker::wake);
+}
+
 impl State {
+    /// Whether `message` acknowledges the same entries as the last acknowledgement.
+    fn repeats(&mut self, message: &Message) -> bool {
+        if message.kind != MessageKind::AppendResp {
+            return false;
+        }
+        let acknowledged = if message.reject { (0, 0) } else { (message.term, message.index) };
+        std::mem::replace(&mut self.acknowledged, acknowledged) == acknowledged && !message.reject
+    }
+
     fn clear(&mut self, open: bool) -> usize {
         let lost = self.messages.len();
         self.messages = VecDeque::new();
         self.bytes = 0;
         self.open = open;
-        std::mem::take(&mut self.wakers).into_iter().for_each(Waker::wake);
+        self.acknowledged = (0, 0);
         lost
     }
 }
@@ -165,6 +197,27 @@ mod tests {
         }
         assert!(next(&queue, holder).is_pending());
         assert_eq!(queue.state().bytes, 0);
+    }
+
+    #[test]
+    fn only_a_repeated_acknowledgement_waits_for_the_next_message() {
+        let queue = Queue::new(10, 10_000);
+        let (mut holder, _) = queue.attach();
+        let wakes = |holder, kind, (term, index), reject| {
+            while next(&queue, holder).is_ready() {}
+            queue.push(Message { kind, term, index, reject, ..Message::default() });
+            queue.flush();
+            queue.state().wakers.is_empty()
+        };
+        let ack = MessageKind::AppendResp;
+        assert!(wakes(holder, ack, (2, 7), false));
+        assert!(!wakes(holder, ack, (2, 7), false));
+        assert!(wakes(holder, MessageKind::HeartbeatResp, (2, 7), false));
+        assert!(wakes(holder, ack, (2, 8), false) && wakes(holder, ack, (3, 8), false));
+        assert!(wakes(holder, ack, (3, 8), true) && wakes(holder, ack, (3, 8), true));
+        assert!(wakes(holder, ack, (3, 8), false), "after a rejection");
+        (holder, _) = queue.attach();
+        assert!(wakes(holder, ack, (3, 8), false), "the first one may be lost with its connection");
     }
 
     #[test]

@@ -1,13 +1,13 @@
 //! Reads the streams that another member writes for this one, and dials again when they end.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{io, pin::pin, sync::Arc, time::Duration};
 
 use http::{Request, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use node::PeerInput;
 use telemetry::log;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::{
     Stream,
@@ -15,7 +15,7 @@ use crate::{
     dial::{Link, refusal},
     peer::Peer,
     pipeline::body_of,
-    shared::Shared,
+    shared::{Received, Shared},
     stranger::Stranger,
     turns::Turns,
     urls::Url,
@@ -218,12 +218,26 @@ async fn read(shared: &Shared, peer: &Peer, stream: Stream, mut body: Incoming) 
         Stream::Message => Decoder::Message(Framed::new(MESSAGE_BYTES_MAX)),
     };
     let turns = Turns::new();
+    let mut received = Received::default();
+    // It is moved only when it has expired, which costs less than a timer for each message.
+    let mut silence = pin!(sleep(shared.config.read_timeout));
     loop {
-        let frame = match timeout(shared.config.read_timeout, body.frame()).await {
-            Ok(Some(Ok(frame))) => frame,
-            Ok(Some(Err(error))) => return Ended::Broken(error),
-            Ok(None) => return Ended::Closed,
-            Err(_) => return Ended::Silent,
+        let ends = Instant::now() + shared.config.read_timeout;
+        let frame = loop {
+            tokio::select! {
+                biased;
+                frame = body.frame() => break frame,
+                () = &mut silence => {}
+            }
+            if Instant::now() >= ends {
+                return Ended::Silent;
+            }
+            silence.as_mut().reset(ends);
+        };
+        let frame = match frame {
+            Some(Ok(frame)) => frame,
+            Some(Err(error)) => return Ended::Broken(error),
+            None => return Ended::Closed,
         };
         let Some(bytes) = frame.data_ref() else { continue };
         // A request to an old address can fail long after the streams were opened, and these never open again.
@@ -235,7 +249,7 @@ async fn read(shared: &Shared, peer: &Peer, stream: Stream, mut body: Incoming) 
         // Messages that arrived completely before the failure are still valid.
         let error = loop {
             match decoder.next() {
-                Ok(Some((decoded, len))) => batch.extend(shared.take_in(decoded, len)),
+                Ok(Some((decoded, len))) => batch.extend(shared.take_in(decoded, len, &mut received)),
                 Ok(None) => break None,
                 Err(error) => break Some(error),
             }

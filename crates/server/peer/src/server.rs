@@ -61,7 +61,9 @@ impl Server {
     }
 
     /// The paths that are served here. A path that ends with `/` includes everything below it.
-    pub const PATHS: [&str; 4] = ["/raft", "/raft/snapshot", "/raft/stream/", repair::PREFIX];
+    pub const PATHS: [&str; 4] = ["/raft", "/raft/snapshot", Server::STREAMS, repair::PREFIX];
+    /// The path below which other members dial their streams.
+    pub const STREAMS: &str = "/raft/stream/";
 
     /// Answers one request from `remote` (`host:port`). The response to a dial continues until the member is
     /// removed or the connection closes. The owner of the connection must close it if nothing can be written
@@ -81,7 +83,7 @@ impl Server {
         let mut page = match head.uri.path() {
             "/raft" => self.message(remote, &head, body).await,
             "/raft/snapshot" => self.snapshot(remote, &head, body).await,
-            path if path.starts_with("/raft/stream/") => self.stream(&head),
+            path if path.starts_with(Server::STREAMS) => self.stream(&head),
             path if path.starts_with(repair::PREFIX) => repair::page(&self.shared, &head, body).await,
             _ => return refuse(StatusCode::NOT_FOUND, "404 page not found").page(),
         }

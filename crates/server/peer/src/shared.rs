@@ -88,6 +88,19 @@ impl Unwanted {
     }
 }
 
+/// Counts the bytes of one stream. It keeps the counter of the last sender, because that rarely changes.
+#[derive(Default)]
+pub(crate) struct Received(Option<(u64, Arc<telemetry::Counter>)>);
+
+impl Received {
+    fn add(&mut self, from: u64, bytes: usize) {
+        self.0.take_if(|(known, _)| *known != from);
+        let find =
+            || (from, metrics().network_peer_received_bytes_total.with(&[&MemberId(from).to_string()]));
+        self.0.get_or_insert_with(find).1.add(bytes as u64);
+    }
+}
+
 impl Shared {
     pub(crate) fn new(config: Config, runtime: Handle, start: StartTasks) -> Shared {
         Shared {
@@ -278,13 +291,8 @@ impl Shared {
     }
 
     /// Returns the message for raft in a decoded frame, if there is one, and counts it.
-    pub(crate) fn take_in(&self, decoded: Decoded, bytes: usize) -> Option<Message> {
-        let count = |from: u64| {
-            metrics()
-                .network_peer_received_bytes_total
-                .with(&[&MemberId(from).to_string()])
-                .add(bytes as u64);
-        };
+    pub(crate) fn take_in(&self, decoded: Decoded, bytes: usize, received: &mut Received) -> Option<Message> {
+        let mut count = |from: u64| received.add(from, bytes);
         match decoded {
             Decoded::LinkHeartbeat => {
                 count(0);

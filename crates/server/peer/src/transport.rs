@@ -91,7 +91,7 @@ impl Transport {
 
 impl Peers for Transport {
     fn send(&mut self, messages: Vec<Message>) {
-        let mut dropped = Vec::new();
+        let (mut receivers, mut dropped) = (Vec::new(), Vec::new());
         for message in messages {
             let to = MemberId(message.to);
             if message.kind == MessageKind::Snapshot {
@@ -107,7 +107,11 @@ impl Peers for Transport {
             if !receiver.send(message) && !dropped.contains(&to) {
                 dropped.push(to);
             }
+            if !receivers.iter().any(|known| Arc::ptr_eq(known, &receiver)) {
+                receivers.push(receiver);
+            }
         }
+        receivers.iter().for_each(|receiver| receiver.flush());
         for to in dropped {
             (self.shared.config.deliver)(PeerInput::Unreachable(to));
         }

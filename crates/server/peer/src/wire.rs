@@ -7,7 +7,7 @@ mod framed;
 mod message;
 mod msgapp;
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use proto::raft::WireError;
 
 pub(crate) use framed::{Framed, encode_framed, encode_framed_heartbeat};
@@ -53,7 +53,7 @@ impl Input {
     }
 
     fn byte(&mut self) -> Option<u8> {
-        self.exactly(1).map(|bytes| bytes[0])
+        self.bytes.try_get_u8().ok()
     }
 
     fn number(&self) -> Option<u64> {
@@ -62,15 +62,15 @@ impl Input {
     }
 
     fn take_number(&mut self) -> Option<u64> {
-        let number = self.number()?;
-        let _ = self.bytes.split_to(8);
-        Some(number)
+        self.bytes.try_get_u64().ok()
     }
 
     fn exactly(&mut self, len: u64) -> Option<Bytes> {
         let len = usize::try_from(len).ok().filter(|len| *len <= self.bytes.len())?;
         if len < COPY_BYTES_MAX {
-            return Some(Bytes::copy_from_slice(&self.bytes.split_to(len)));
+            let frame = Bytes::copy_from_slice(&self.bytes[..len]);
+            self.bytes.advance(len);
+            return Some(frame);
         }
         let frame = self.bytes.split_to(len).freeze();
         // Releases the memory of a large frame.
@@ -87,7 +87,7 @@ impl Input {
         if ((self.bytes.len() - 8) as u64) < len {
             return Ok(None);
         }
-        let _ = self.bytes.split_to(8);
+        self.bytes.advance(8);
         Ok(self.exactly(len))
     }
 

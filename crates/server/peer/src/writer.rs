@@ -9,7 +9,7 @@ use std::{
 
 use bytes::{Bytes, BytesMut};
 use consensus::Message;
-use hyper::body::{Body, Frame};
+use hyper::body::{Body, Frame, SizeHint};
 use telemetry::{log, metrics};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
@@ -91,7 +91,7 @@ impl Body for Writing {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
         let this = self.get_mut();
-        let mut piece = BytesMut::new();
+        let mut piece = BytesMut::with_capacity(this.peer.queue(this.stream).bytes().min(PIECE_BYTES));
         while piece.len() < PIECE_BYTES {
             match this.peer.queue(this.stream).poll_next(this.holder, cx) {
                 Poll::Ready(Some(message)) => this.encoder.encode(&message, &mut piece),
@@ -108,6 +108,13 @@ impl Body for Writing {
         }
         this.sent.add(piece.len() as u64);
         Poll::Ready(Some(Ok(Frame::data(piece.freeze()))))
+    }
+
+    /// About the size of the queued messages.
+    fn size_hint(&self) -> SizeHint {
+        let mut hint = SizeHint::new();
+        hint.set_lower(self.peer.queue(self.stream).bytes() as u64);
+        hint
     }
 }
 

@@ -79,11 +79,11 @@ async fn translated(
         match Opening::of(parts) {
             Ok(opening) => {
                 let response = opening.response().map(whole);
-                let upgrade: Upgrade = Box::new(move |stream, early| {
+                let upgrade = Upgrade::Protocol(Box::new(move |stream, early| {
                     Box::pin(async move {
                         websocket::run(&thread, &peer.remote, opening, stream, early).await;
                     })
-                });
+                }));
                 return Answer { response, in_time: false, upgrade: Some(upgrade) };
             }
             Err(status) => websocket::refusal(status).map(whole),

@@ -14,7 +14,12 @@ use http::{HeaderValue, Request, Response, StatusCode, header::CONTENT_TYPE};
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 
-use crate::{peer::Peer, thread::Thread, wire::Rewound};
+use crate::{
+    direct::{DirectBody, Withheld},
+    peer::Peer,
+    thread::Thread,
+    wire::Rewound,
+};
 
 /// Answers the requests of one network thread. Each thread has its own instance, which need not be `Send`.
 pub trait App: 'static {
@@ -37,9 +42,14 @@ type Work = Pin<Box<dyn Future<Output = ()>>>;
 /// A body that is produced while it is sent.
 pub type Streamed = Pin<Box<dyn Body<Data = Bytes, Error = io::Error>>>;
 
-/// Takes over the connection after the answer `101 Switching Protocols`. The second argument contains bytes
-/// that were already read from the connection.
-pub type Upgrade = Box<dyn FnOnce(Rewound, Bytes) -> Work>;
+/// What takes over an HTTP/1.1 connection.
+pub enum Upgrade {
+    /// Another protocol, after the answer `101 Switching Protocols`. The second argument contains bytes that were
+    /// already read from the connection.
+    Protocol(Box<dyn FnOnce(Rewound, Bytes) -> Work>),
+    /// The body of [`Answer::direct`], after the head.
+    Direct(DirectBody),
+}
 
 /// The answer to a request.
 pub struct Answer {
@@ -53,6 +63,14 @@ pub struct Answer {
 }
 
 impl Answer {
+    /// A long-lived answer whose small pieces are written by the thread that wakes its body. It must answer a GET
+    /// of HTTP/1.1, and is the last one on its connection.
+    pub fn direct(response: Response<DirectBody>) -> Answer {
+        let (head, body) = response.into_parts();
+        let response = Response::from_parts(head, Box::pin(Withheld) as Streamed);
+        Answer { response, in_time: false, upgrade: Some(Upgrade::Direct(body)) }
+    }
+
     /// A page of plain text.
     pub fn text(text: impl Into<Bytes>) -> Answer {
         let mut response = Response::new(text.into());

@@ -27,6 +27,7 @@ use tokio::{
 use crate::{
     app::{App, RequestBody, Streamed, Upgrade},
     config::Traffic,
+    direct,
     peer::Peer,
     thread::{Phase, Thread},
     wire::Rewound,
@@ -65,7 +66,10 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>
     let mut draining = false;
     loop {
         tokio::select! {
-            done = poll_fn(|cx| connection.poll_without_shutdown(cx)) => match done {
+            done = poll_fn(|cx| match connection.poll_without_shutdown(cx) {
+                Poll::Pending if served.direct_head.get() == DirectHead::Sent => Poll::Ready(Ok(())),
+                done => done,
+            }) => match done {
                 Ok(()) => break,
                 // Nothing can be sent to the client after an error.
                 Err(_) => return,
@@ -80,7 +84,13 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>
     let parts = connection.into_parts();
     let mut stream = parts.io.into_inner().stream;
     match upgrade.take() {
-        Some(upgrade) => upgrade(stream, parts.read_buf).await,
+        Some(Upgrade::Protocol(upgrade)) => upgrade(stream, parts.read_buf).await,
+        Some(Upgrade::Direct(body)) => {
+            let patience = write_patience.unwrap_or(patience);
+            if let Some(mut socket) = direct::send(stream.into_socket(), body, patience).await {
+                drop(timeout(CLOSE_TIMEOUT, socket.shutdown()).await);
+            }
+        }
         // The connection ends in any case, so errors and timeouts are ignored.
         None => drop(timeout(CLOSE_TIMEOUT, stream.shutdown()).await),
     }
@@ -95,6 +105,9 @@ async fn respond<A: App>(
     reader_patience: Duration,
 ) -> Response<Streamed> {
     let answer = app.answer(peer, request.map(RequestBody::http1)).await;
+    if matches!(answer.upgrade, Some(Upgrade::Direct(_))) {
+        serving.0.direct_head.set(DirectHead::Buffered);
+    }
     upgrade.set(answer.upgrade);
     let is_whole = answer.response.body().size_hint().exact().is_some();
     if is_whole && !answer.in_time {
@@ -137,6 +150,16 @@ struct RequestCounts {
     under_way: Cell<u64>,
     /// The write timeout, while there is one ([`crate::Answer::in_time`]).
     patience: Cell<Option<Duration>>,
+    direct_head: Cell<DirectHead>,
+}
+
+/// Where the head of a direct answer is. Hyper flushes the stream only after it has written all that it holds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum DirectHead {
+    #[default]
+    None,
+    Buffered,
+    Sent,
 }
 
 impl RequestCounts {
@@ -245,6 +268,9 @@ impl AsyncWrite for TimedStream {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let flushed = Pin::new(&mut self.stream).poll_flush(cx);
+        if flushed.is_ready() && self.served.direct_head.get() == DirectHead::Buffered {
+            self.served.direct_head.set(DirectHead::Sent);
+        }
         self.timed(cx, flushed)
     }
 

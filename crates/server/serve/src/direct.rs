@@ -1,0 +1,259 @@
+//! Sends a long-lived HTTP/1.1 body from the threads that produce it ([`crate::Answer::direct`]).
+//!
+//! Waking the network thread for a small piece costs more than writing it. So the waker of the body writes the
+//! piece. Large pieces, a full socket and the end are left to the task of the connection.
+
+use std::{
+    future::poll_fn,
+    io::{self, IoSlice},
+    pin::Pin,
+    sync::{Arc, Mutex, PoisonError},
+    task::{Context, Poll, Wake, Waker, ready},
+    time::Duration,
+};
+
+use bytes::{Buf, Bytes, buf::Chain};
+use hyper::body::{Body, Frame};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    time::{Sleep, sleep},
+};
+
+use crate::wire::Socket;
+
+/// A body that any thread may poll. The lower bound of its size says how much is ready. It must not hold a lock
+/// that it needs for a poll while it calls a waker.
+pub type DirectBody = Pin<Box<dyn Body<Data = Bytes, Error = io::Error> + Send>>;
+
+/// If more is ready, the producer does not write it, so that the threads work side by side.
+const SMALL_BYTES: u64 = 32 << 10;
+const LINE_END: &[u8] = b"\r\n";
+
+/// Sends `body` in chunks until it ends, the client disconnects, or nothing can be written for `patience`. The
+/// head of the response is already sent. Returns the socket if the body is complete.
+pub(crate) async fn send(socket: Socket, body: DirectBody, patience: Duration) -> Option<Socket> {
+    let task = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
+    let writer =
+        Writer { socket, body, unsent: chunk(None), has_ended: false, has_failed: false, written: 0 };
+    let owner = Owner(Arc::new(Shared { writer: Mutex::new(Some(writer)), task }));
+    let waker = Waker::from(Arc::clone(&owner.0));
+    // Runs while the socket is full, with the number of bytes written before.
+    let mut timer: Option<(u64, Pin<Box<Sleep>>)> = None;
+    let sent = poll_fn(|cx| {
+        let mut writer = owner.0.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let writer = writer.as_mut().expect("only the owner takes it");
+        if writer.has_failed || writer.poll_closed(cx).is_ready() {
+            return Poll::Ready(false);
+        }
+        match writer.poll_write(cx, &waker, u64::MAX) {
+            Poll::Ready(Ok(())) if !writer.has_ended => Poll::Pending,
+            Poll::Ready(result) => Poll::Ready(result.is_ok()),
+            Poll::Pending => {
+                timer.take_if(|(written, _)| *written != writer.written);
+                let (_, timer) = timer.get_or_insert_with(|| (writer.written, Box::pin(sleep(patience))));
+                timer.as_mut().poll(cx).map(|()| false)
+            }
+        }
+    });
+    sent.await.then(|| owner.take()).flatten().map(|writer| writer.socket)
+}
+
+struct Shared {
+    /// `None` after the task has ended.
+    writer: Mutex<Option<Writer>>,
+    task: Waker,
+}
+
+/// Drops the writer with the task. Otherwise the body and its waker would keep each other.
+struct Owner(Arc<Shared>);
+
+impl Owner {
+    fn take(&self) -> Option<Writer> {
+        self.0.writer.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+}
+
+impl Drop for Owner {
+    fn drop(&mut self) {
+        self.take();
+    }
+}
+
+impl Wake for Shared {
+    fn wake(self: Arc<Self>) {
+        let Ok(mut writer) = self.writer.try_lock() else { return self.task.wake_by_ref() };
+        let Some(open) = &mut *writer else { return };
+        let waker = Waker::from(Arc::clone(&self));
+        let result = open.poll_write(&mut Context::from_waker(&self.task), &waker, SMALL_BYTES);
+        open.has_failed |= matches!(result, Poll::Ready(Err(_)));
+        let needs_task = open.has_ended || open.has_failed || result.is_pending();
+        drop(writer);
+        if needs_task {
+            self.task.wake_by_ref();
+        }
+    }
+}
+
+type Chunk = Chain<Chain<Bytes, Bytes>, &'static [u8]>;
+
+/// A piece with its framing (RFC 9112, 7.1). An empty piece ends the body; `None` gives no bytes.
+fn chunk(piece: Option<Bytes>) -> Chunk {
+    match piece {
+        Some(piece) => Bytes::from(format!("{:X}\r\n", piece.len())).chain(piece).chain(LINE_END),
+        None => Bytes::new().chain(Bytes::new()).chain(&[][..]),
+    }
+}
+
+struct Writer {
+    socket: Socket,
+    body: DirectBody,
+    unsent: Chunk,
+    /// Whether the last chunk is in `unsent`, or sent.
+    has_ended: bool,
+    has_failed: bool,
+    written: u64,
+}
+
+impl Writer {
+    /// Writes what the body has ready. Pending if the socket is full, or that is more than `bytes_max`.
+    fn poll_write(&mut self, cx: &mut Context<'_>, waker: &Waker, bytes_max: u64) -> Poll<io::Result<()>> {
+        let before = self.written;
+        loop {
+            while self.unsent.has_remaining() {
+                if self.unsent.remaining() as u64 > bytes_max {
+                    return Poll::Pending;
+                }
+                let mut slices = [IoSlice::new(&[]); 3];
+                let count = self.unsent.chunks_vectored(&mut slices);
+                let written = ready!(Pin::new(&mut self.socket).poll_write_vectored(cx, &slices[..count]))?;
+                if written == 0 {
+                    return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+                }
+                self.unsent.advance(written);
+                self.written += written as u64;
+            }
+            self.unsent = chunk(None);
+            ready!(Pin::new(&mut self.socket).poll_flush(cx))?;
+            if self.has_ended || self.has_failed {
+                return Poll::Ready(Ok(()));
+            }
+            if self.written - before + self.body.size_hint().lower() > bytes_max {
+                return Poll::Pending;
+            }
+            match self.body.as_mut().poll_frame(&mut Context::from_waker(waker))? {
+                Poll::Ready(Some(frame)) => {
+                    self.unsent = chunk(frame.into_data().ok().filter(|piece| !piece.is_empty()));
+                }
+                Poll::Ready(None) => (self.unsent, self.has_ended) = (chunk(Some(Bytes::new())), true),
+                Poll::Pending => return Poll::Ready(Ok(())),
+            }
+        }
+    }
+
+    /// Ready when the client has disconnected. What it sends is ignored, because no other request follows.
+    fn poll_closed(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        loop {
+            let mut ignored = [0; 256];
+            let mut ignored = ReadBuf::new(&mut ignored);
+            if ready!(Pin::new(&mut self.socket).poll_read(cx, &mut ignored)).is_err()
+                || ignored.filled().is_empty()
+            {
+                return Poll::Ready(());
+            }
+        }
+    }
+}
+
+/// Stands for a direct body while hyper writes the head.
+pub(crate) struct Withheld;
+
+impl Body for Withheld {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        Poll::Pending
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{collections::VecDeque, io::Read, net::TcpStream};
+
+    use hyper::body::SizeHint;
+    use tokio::task::JoinHandle;
+
+    use super::*;
+
+    /// The pieces of a body, where `None` is its end, and its waker.
+    #[derive(Clone, Default)]
+    struct Pieces(Arc<Mutex<(VecDeque<Option<Bytes>>, Option<Waker>)>>);
+
+    impl Pieces {
+        fn push(&self, piece: Option<Vec<u8>>) {
+            self.0.lock().unwrap().0.push_back(piece.map(Bytes::from));
+            let waker = self.0.lock().unwrap().1.take();
+            waker.into_iter().for_each(Waker::wake);
+        }
+    }
+
+    impl Body for Pieces {
+        type Data = Bytes;
+        type Error = io::Error;
+
+        fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+            let (pieces, waker) = &mut *self.0.lock().unwrap();
+            *waker = Some(cx.waker().clone());
+            pieces.pop_front().map_or(Poll::Pending, |piece| Poll::Ready(piece.map(Frame::data).map(Ok)))
+        }
+
+        fn size_hint(&self) -> SizeHint {
+            let mut hint = SizeHint::new();
+            hint.set_lower(self.0.lock().unwrap().0.iter().flatten().map(|piece| piece.len() as u64).sum());
+            hint
+        }
+    }
+
+    /// The task returns whether the body was complete.
+    async fn start(patience: Duration) -> (Pieces, TcpStream, JoinHandle<bool>) {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        client.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        let (socket, _) = listener.accept().await.unwrap();
+        socket.writable().await.unwrap();
+        let pieces = Pieces::default();
+        let body = Box::pin(pieces.clone());
+        let task = tokio::spawn(async move { send(Socket::Tcp(socket), body, patience).await.is_some() });
+        tokio::task::yield_now().await;
+        (pieces, client, task)
+    }
+
+    #[tokio::test]
+    async fn the_producer_writes_small_pieces_and_the_task_large_ones() {
+        let (pieces, mut client, task) = start(Duration::from_secs(60)).await;
+        // The task cannot run before the next `await`.
+        pieces.push(Some(b"hello, member".to_vec()));
+        let mut small = [0; 18];
+        client.read_exact(&mut small).unwrap();
+        assert_eq!(&small, b"D\r\nhello, member\r\n");
+        for piece in [Some(vec![b'x'; 0x9000]), Some(Vec::new()), Some(b"y".to_vec()), None] {
+            pieces.push(piece);
+        }
+        assert_eq!(pieces.0.lock().unwrap().0.len(), 4);
+        let rest = std::thread::spawn(|| io::read_to_string(client).unwrap());
+        assert!(task.await.unwrap());
+        assert_eq!(rest.join().unwrap(), format!("9000\r\n{}\r\n1\r\ny\r\n0\r\n\r\n", "x".repeat(0x9000)));
+    }
+
+    #[tokio::test]
+    async fn a_client_that_leaves_or_does_not_read_ends_the_body() {
+        let (pieces, client, task) = start(Duration::from_secs(60)).await;
+        drop(client);
+        assert!(!task.await.unwrap());
+        assert_eq!(Arc::strong_count(&pieces.0), 1, "the body is dropped");
+        let (pieces, _client, task) = start(Duration::from_millis(20)).await;
+        // This is more than the kernel buffers at both ends.
+        (0..4000).for_each(|_| pieces.push(Some(vec![0; 16 << 10])));
+        assert!(!task.await.unwrap());
+    }
+}
