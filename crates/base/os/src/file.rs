@@ -42,6 +42,29 @@ pub fn write_parts_at(file: &File, parts: &[&[u8]], mut offset: u64) -> io::Resu
     Ok(())
 }
 
+/// Fills `buf` from the system's cache. Returns `false` if a part of it would have to come from the disk; the system
+/// then begins to read it. `None` if the system cannot tell, or the file is too short.
+#[cfg(target_os = "linux")]
+pub fn read_cached_at(file: &File, buf: &mut [u8], mut offset: u64) -> Option<bool> {
+    use rustix::io::{ReadWriteFlags, preadv2};
+
+    let mut rest = buf;
+    while !rest.is_empty() {
+        match preadv2(file, &mut [io::IoSliceMut::new(rest)], offset, ReadWriteFlags::NOWAIT) {
+            Err(Errno::AGAIN) => return Some(false),
+            Ok(0) | Err(_) => return None,
+            Ok(read) => (rest, offset) = (&mut rest[read..], offset + read as u64),
+        }
+    }
+    Some(true)
+}
+
+/// Returns `None`: the system does not tell what is in its cache.
+#[cfg(not(target_os = "linux"))]
+pub fn read_cached_at(_: &File, _buf: &mut [u8], _offset: u64) -> Option<bool> {
+    None
+}
+
 /// Reserves disk space for a part of a file, and extends the file to its end. Returns whether the space is reserved.
 ///
 /// # Errors

@@ -190,6 +190,14 @@ pub trait File: Send + Sync {
         Ok(bytes)
     }
 
+    /// Like [`File::read_vec_at`], but does not wait for the disk, where the system can tell that in advance.
+    ///
+    /// # Errors
+    /// Returns `WouldBlock` if the bytes are not in memory.
+    fn read_cached_at(&self, len: usize, offset: u64) -> io::Result<Vec<u8>> {
+        self.read_vec_at(len, offset)
+    }
+
     /// Whether the file is empty.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)

@@ -127,6 +127,15 @@ impl File for RealFile {
         Ok(bytes)
     }
 
+    fn read_cached_at(&self, len: usize, offset: u64) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; len];
+        match os::file::read_cached_at(&self.file, &mut bytes, offset) {
+            Some(true) => Ok(bytes),
+            Some(false) => Err(io::ErrorKind::WouldBlock.into()),
+            None => self.read_vec_at(len, offset),
+        }
+    }
+
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         self.file.write_all_at(buf, offset)
     }
@@ -165,6 +174,15 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
+
+    #[test]
+    fn cached_bytes_are_read_like_others() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = RealDisk.open(&dir.path().join("f"), OpenMode::CreateNew).unwrap();
+        file.write_all_at(b"just written", 0).unwrap();
+        assert_eq!(file.read_cached_at(7, 5).unwrap(), b"written");
+        assert_eq!(file.read_cached_at(8, 5).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
+    }
 
     #[test]
     fn parts_are_written_one_after_the_other() {

@@ -312,6 +312,15 @@ impl SimFile {
 }
 
 impl File for SimFile {
+    /// Every third block of 4 KiB is not in memory.
+    fn read_cached_at(&self, len: usize, offset: u64) -> io::Result<Vec<u8>> {
+        if (offset >> 12).is_multiple_of(3) {
+            Err(io::ErrorKind::WouldBlock.into())
+        } else {
+            self.read_vec_at(len, offset)
+        }
+    }
+
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         self.disk.lock().read(self.ino, buf, offset)
     }

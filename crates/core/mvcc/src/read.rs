@@ -9,7 +9,7 @@ use crate::{
     At, MvccError, Pin, Store, Totals,
     error::Corruption,
     index::{Changes, Key, Record},
-    rows::{fetch_stored, stored_at_hand},
+    rows::{fetch_stored, stored_at_hand, stored_cached},
     store::everything,
 };
 
@@ -326,15 +326,30 @@ impl Store {
             return Ok(bytes.clone());
         }
         match fetch_stored(&self.snapshot, row.rev, row.row_len) {
-            Err(MvccError::Corrupt(Corruption::Missing(_)))
-                if !row.key.is_empty()
-                    && row.rev.main <= self.compacted
-                    && !self.index.knows(&row.key, row.rev) =>
-            {
+            Err(MvccError::Corrupt(Corruption::Missing(_))) if self.is_compacted(row) => {
                 Err(MvccError::Compacted { compacted: self.compacted })
             }
             result => result,
         }
+    }
+
+    /// Like [`Store::fetch`], but `None` instead of waiting for the disk. A row that a compaction is about to delete
+    /// counts as compacted then.
+    ///
+    /// # Errors
+    /// As [`Store::fetch`].
+    pub fn fetch_cached(&self, row: &RowRef) -> Result<Option<Bytes>, MvccError> {
+        if let Some(bytes) = self.outbox.row(row.rev) {
+            return Ok(Some(bytes.clone()));
+        }
+        match stored_cached(&self.snapshot, row.rev, row.row_len)? {
+            None if self.is_compacted(row) => Err(MvccError::Compacted { compacted: self.compacted }),
+            found => Ok(found),
+        }
+    }
+
+    fn is_compacted(&self, row: &RowRef) -> bool {
+        !row.key.is_empty() && row.rev.main <= self.compacted && !self.index.knows(&row.key, row.rev)
     }
 
     /// Like [`Store::fetch`] for the row of an existing key, but `None` if it would have to be read from the disk.

@@ -278,6 +278,15 @@ pub(crate) fn stored_at_hand(
     snapshot.get_at_hand(bucket::KEY, &rev.encode())?.map(|row| check_len(rev, row_len, row)).transpose()
 }
 
+/// Like [`stored_at_hand`], but also looks into the system's cache.
+pub(crate) fn stored_cached(
+    snapshot: &Snapshot,
+    rev: Revision,
+    row_len: u32,
+) -> Result<Option<Bytes>, MvccError> {
+    snapshot.get_cached(bucket::KEY, &rev.encode())?.map(|row| check_len(rev, row_len, row)).transpose()
+}
+
 impl Store {
     fn lend(&self) -> Arc<Snapshot> {
         Arc::clone(self.lent.get_or_init(|| Arc::new(self.snapshot.clone())))

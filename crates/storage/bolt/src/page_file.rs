@@ -87,6 +87,14 @@ impl PageFile {
         Ok((bytes, page_versions(versions.into_iter(), page_size).collect()))
     }
 
+    /// Like [`PageFile::read_run`], but fails with `WouldBlock` instead of waiting for the disk.
+    pub(crate) fn read_cached_run(&self, run: Run, page_size: usize) -> io::Result<(Vec<u8>, Vec<u32>)> {
+        let (len, offset) = (run.len as usize * page_size, run.start * page_size as u64);
+        let Some(file) = self.encrypted() else { return Ok((self.read_cached_at(len, offset)?, Vec::new())) };
+        file.check_cached(offset / BLOCK, len / BLOCK_BYTES)?;
+        self.read_run(run, page_size)
+    }
+
     /// What the side file would have for the stored page `id`; `None` when that is missing or unreadable.
     pub(crate) fn stored_sum(&self, id: PageId, page_size: usize) -> Result<Option<u32>, BoltError> {
         let is_lost = |error: &io::Error| {

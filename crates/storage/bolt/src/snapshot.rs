@@ -118,6 +118,16 @@ impl Snapshot {
         self.find(bucket, key, |id| Ok(cache.find(id)), |page, value| page.slice_ref(value))
     }
 
+    /// Like [`Snapshot::get_at_hand`], but also uses pages in the system's cache. So the result may differ between two
+    /// members in the same state.
+    ///
+    /// # Errors
+    /// Like [`Snapshot::get`].
+    pub fn get_cached(&self, bucket: &str, key: &[u8]) -> Result<Option<Bytes>, BoltError> {
+        let load = |id| self.pinned.store.cached_page(id, self.pinned.meta.high_water);
+        self.find(bucket, key, load, |page, value| page.slice_ref(value))
+    }
+
     /// Passes the value of `key` to `read`, with the buffer that contains it. `load` returns a page by its
     /// number, or `None` to end the search.
     fn find<T>(

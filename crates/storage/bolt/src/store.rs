@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
+    io,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -32,6 +33,9 @@ pub(crate) struct Store {
     pub(crate) feed: FeedSlot,
     readers: Mutex<BTreeMap<Txid, Readers>>,
 }
+
+/// [`PageFile::read_run`], or a function like it.
+type ReadRun = fn(&PageFile, Run, usize) -> io::Result<(Vec<u8>, Vec<u32>)>;
 
 /// The number of snapshots of one state.
 #[derive(Clone, Copy, Debug)]
@@ -67,6 +71,21 @@ impl Store {
         Ok(page)
     }
 
+    /// Like [`Store::page`], but `None` instead of waiting for the disk.
+    pub(crate) fn cached_page(&self, id: PageId, high_water: PageId) -> Result<Option<Arc<Page>>, BoltError> {
+        if let Some(page) = self.cache.find(id) {
+            return Ok(Some(page));
+        }
+        let page = match self.load_by(PageFile::read_cached_run, id, high_water) {
+            Err(BoltError::Io { source, .. }) if source.kind() == io::ErrorKind::WouldBlock => {
+                return Ok(None);
+            }
+            page => Arc::new(page?),
+        };
+        self.cache.insert_missed(Arc::clone(&page));
+        Ok(Some(page))
+    }
+
     /// Like [`Store::page`], for a page that the writer is about to replace. It is not added to the cache,
     /// where it would take the place of one that is read.
     pub(crate) fn page_to_replace(&self, id: PageId, high_water: PageId) -> Result<Arc<Page>, BoltError> {
@@ -78,12 +97,16 @@ impl Store {
 
     /// Page `id` from disk, bypassing the cache. Errors like [`Store::page`].
     pub(crate) fn load(&self, id: PageId, high_water: PageId) -> Result<Page, BoltError> {
-        let head = self.read_verified(Run { start: id, len: 1 }, high_water)?;
+        self.load_by(PageFile::read_run, id, high_water)
+    }
+
+    fn load_by(&self, read: ReadRun, id: PageId, high_water: PageId) -> Result<Page, BoltError> {
+        let head = self.verified(read, Run { start: id, len: 1 }, high_water)?;
         let pages = self.run_len(id, &head, high_water)?;
         let mut bytes = head;
         if pages > 1 {
             // Two reads, because the first page contains the length. The second read gets all the rest.
-            let rest = self.read_verified(Run { start: id + 1, len: pages - 1 }, high_water)?;
+            let rest = self.verified(read, Run { start: id + 1, len: pages - 1 }, high_water)?;
             bytes.reserve_exact(rest.len());
             bytes.extend_from_slice(&rest);
         }
@@ -124,10 +147,14 @@ impl Store {
 
     /// Reads whole pages, and compares their checksums where these are known.
     pub(crate) fn read_verified(&self, run: Run, high_water: PageId) -> Result<Vec<u8>, BoltError> {
+        self.verified(PageFile::read_run, run, high_water)
+    }
+
+    fn verified(&self, read: ReadRun, run: Run, high_water: PageId) -> Result<Vec<u8>, BoltError> {
         if run.start < FIRST_DATA_PAGE || run.end() > high_water {
             return Err(BoltError::corrupt(run.start, "page lies out of bounds"));
         }
-        let read = match self.file.read_run(run, self.page_size) {
+        let read = match read(&self.file, run, self.page_size) {
             // Read again, because the transfer from the disk may have failed.
             Err(error) if vfs::is_unreadable(&error) => self.file.read_run(run, self.page_size),
             read => read,
@@ -137,7 +164,7 @@ impl Store {
             Err(e) if vfs::is_unreadable(&e) => {
                 return Err(BoltError::Damaged { page: run.start, what: "the disk cannot read it" });
             }
-            Err(e) if e.kind() == std::io::ErrorKind::UnexpectedEof => {
+            Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => {
                 return Err(BoltError::Damaged { page: run.start, what: "the file ends before this page" });
             }
             Err(e) => {

@@ -133,6 +133,16 @@ impl EncryptedFile {
         Ok(bytes)
     }
 
+    /// Checks that `count` blocks can be read without waiting for the disk.
+    ///
+    /// # Errors
+    /// As [`File::read_cached_at`].
+    pub fn check_cached(&self, first: u64, count: usize) -> io::Result<()> {
+        let start = offset_of(first);
+        let len = raw_len(first + count as u64).saturating_sub(start);
+        self.raw.read_cached_at(len as usize, start).map(drop)
+    }
+
     /// The numbers of the data keys of `count` blocks, unverified. `None` for a block without a valid trailer,
     /// and for one that the disk cannot read.
     ///

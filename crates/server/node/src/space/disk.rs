@@ -138,4 +138,8 @@ impl File for RoomyFile {
     fn read_vec_at(&self, len: usize, offset: u64) -> io::Result<Vec<u8>> {
         self.file.read_vec_at(len, offset)
     }
+
+    fn read_cached_at(&self, len: usize, offset: u64) -> io::Result<Vec<u8>> {
+        self.file.read_cached_at(len, offset)
+    }
 }
