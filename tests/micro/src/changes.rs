@@ -99,7 +99,7 @@ impl PrevRows for Unasked {
         None
     }
 
-    fn fetch(&self, _row: &RowRef) -> Result<Bytes, MvccError> {
+    fn fetch(&self, _row: &RowRef) -> Result<Option<Bytes>, MvccError> {
         Err(MvccError::Compacted { compacted: 0 })
     }
 }
@@ -123,7 +123,10 @@ pub(crate) fn event() -> Run {
             hub.notify(&Unasked).expect("nothing is read");
             effects.clear();
             hub.take_effects(&mut effects);
-            assert_eq!(black_box(&effects).len() as u64, WATCHERS);
+            let [watch::Effect::FanOut(all)] = &black_box(&effects)[..] else {
+                panic!("one list of watchers")
+            };
+            assert_eq!(all.frames().len() as u64, WATCHERS);
             (0..WATCHERS).for_each(|id| hub.sent(StreamId(id), 1));
         }
     })

@@ -4,7 +4,7 @@ use mvcc::{History, HistoryRow, MvccError, RowRef, Store};
 use types::Revision;
 
 use crate::{
-    frame::Frame,
+    frame::{FanOut, Frame},
     limits::{REST_BYTES, REST_ROWS},
     request::StreamId,
     slice::{HistoryChunk, HistoryError},
@@ -25,6 +25,8 @@ pub enum Effect {
         /// The reply.
         frame: Frame,
     },
+    /// Like [`Effect::Send`], for each of its frames.
+    FanOut(FanOut),
     /// Call [`HistoryQuery::view`] immediately, pass the result to [`HistoryQuery::read`] on another
     /// thread, and call [`crate::Hub::history_read`]. At most one read of either kind is running.
     ReadHistory(HistoryQuery),

@@ -49,10 +49,10 @@ impl Prev {
         }
     }
 
-    /// Reads a previous pair immediately.
+    /// Reads a previous pair immediately. It stays `Unknown` if it is not in memory.
     pub(crate) fn fetch(row: &RowRef, rows: &impl PrevRows) -> Result<Prev, MvccError> {
         match rows.fetch(row) {
-            Ok(row) => Ok(Prev::Row(row)),
+            Ok(row) => Ok(row.map_or(Prev::Unknown, Prev::Row)),
             Err(MvccError::Compacted { .. }) => Ok(Prev::Absent),
             Err(error) => Err(error),
         }

@@ -2,7 +2,10 @@
 
 use bytes::Bytes;
 use prost::encoding::encoded_len_varint;
+use smallvec::SmallVec;
 use types::{ClusterId, MemberId};
+
+use crate::request::StreamId;
 
 /// The fields of reply headers, except the revision (contract/semantics.md 11.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -186,12 +189,74 @@ impl std::fmt::Debug for Frame {
     }
 }
 
+/// The same events for several watchers. The threads that send them make the frames.
+#[derive(Clone, Debug)]
+pub struct FanOut {
+    /// The reply without the id of a watcher.
+    shared: Frame,
+    /// The stream and the id of each watcher.
+    watchers: SmallVec<[(StreamId, i64); 1]>,
+}
+
+impl FanOut {
+    pub(crate) fn new(header: Head, body: Bytes, events: u32) -> FanOut {
+        FanOut { shared: Frame::with_events(header, body, events), watchers: SmallVec::new() }
+    }
+
+    /// Whether it has this header, and these events in the same place in memory.
+    pub(crate) fn has(&self, header: &Head, body: &Bytes) -> bool {
+        std::ptr::eq(&self.shared.body[..], &body[..]) && self.shared.head() == &header.bytes[..header.len()]
+    }
+
+    /// Adds a watcher. Returns the [charge](Frame::charge) of its frame.
+    pub(crate) fn add(&mut self, stream: StreamId, watch_id: i64) -> usize {
+        self.watchers.push((stream, watch_id));
+        let id_len = if watch_id == 0 { 0 } else { 1 + encoded_len_varint(watch_id.cast_unsigned()) };
+        self.shared.charge() + id_len
+    }
+
+    /// Divides the watchers by the thread of their streams, in order. Those without one are dropped.
+    pub fn split<T: PartialEq>(
+        self,
+        thread_of: impl Fn(StreamId) -> Option<T>,
+    ) -> impl Iterator<Item = (T, FanOut)> {
+        let mut parts: SmallVec<[(T, FanOut); 1]> = SmallVec::new();
+        for (stream, watch_id) in self.watchers {
+            let Some(thread) = thread_of(stream) else { continue };
+            let at = parts.iter().position(|(known, _)| *known == thread).unwrap_or_else(|| {
+                parts.push((thread, FanOut { shared: self.shared.clone(), watchers: SmallVec::new() }));
+                parts.len() - 1
+            });
+            parts[at].1.watchers.push((stream, watch_id));
+        }
+        parts.into_iter()
+    }
+
+    /// The frame for each watcher, in order.
+    pub fn frames(&self) -> impl ExactSizeIterator<Item = (StreamId, Frame)> {
+        let frame = |watch_id| Frame { head: self.shared.head.watch_id(watch_id), ..self.shared.clone() };
+        self.watchers.iter().map(move |(stream, watch_id)| (*stream, frame(*watch_id)))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use prost::Message;
     use proto::etcdserverpb::{ResponseHeader, WatchResponse};
 
     use super::*;
+
+    #[test]
+    fn a_fan_out_is_split_in_order_and_charged_like_its_frames() {
+        let mut all = FanOut::new(Head::default().at(7, 2), "events".into(), 1);
+        let watchers = [(1, 0), (2, 127), (3, 5), (1, 128), (4, -2)];
+        let charges = watchers.map(|(stream, watch_id)| all.add(StreamId(stream), watch_id));
+        assert_eq!(all.frames().map(|(_, frame)| frame.charge()).collect::<Vec<_>>(), charges);
+        let parts = all.split(|stream| (stream.0 != 3).then_some(stream.0 % 2));
+        let parts: Vec<_> = parts.map(|(thread, part)| (thread, part.watchers.to_vec())).collect();
+        let [first, second, _, fourth, fifth] = watchers.map(|(stream, id)| (StreamId(stream), id));
+        assert_eq!(parts, [(1, vec![first, fourth]), (0, vec![second, fifth])]);
+    }
 
     #[test]
     fn the_encoding_equals_that_of_prost() {

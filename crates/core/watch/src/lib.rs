@@ -41,7 +41,7 @@ mod stream;
 mod watcher;
 
 pub use effect::{Effect, Extent, HistoryQuery, JobId};
-pub use frame::{Frame, HeaderFacts};
+pub use frame::{FanOut, Frame, HeaderFacts};
 pub use hub::{Behind, Hub, Stats};
 pub use limits::Limits;
 pub use request::{Create, Request, StreamId};

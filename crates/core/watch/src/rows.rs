@@ -8,13 +8,13 @@ pub trait PrevRows {
     /// The position of the last pair of `key` before revision `before_main`. Uses only memory.
     fn prev(&self, key: &[u8], before_main: i64) -> Option<RowRef>;
 
-    /// Reads the encoded `KeyValue` of such a pair. This may access the disk, so the hub uses it for few rows
-    /// ([`crate::Limits::prev_rows_inline_max`]), and has others read by another thread.
+    /// Reads the encoded `KeyValue` of such a pair, or returns `None` instead of waiting for the disk. The hub uses it
+    /// for few rows ([`crate::Limits::prev_rows_inline_max`]), and has all others read by another thread.
     ///
     /// # Errors
     /// Returns `Compacted` if the pair no longer exists. After other errors, the store can no longer be
     /// trusted.
-    fn fetch(&self, row: &RowRef) -> Result<Bytes, MvccError>;
+    fn fetch(&self, row: &RowRef) -> Result<Option<Bytes>, MvccError>;
 }
 
 impl PrevRows for Store {
@@ -22,7 +22,7 @@ impl PrevRows for Store {
         Store::prev(self, key, before_main)
     }
 
-    fn fetch(&self, row: &RowRef) -> Result<Bytes, MvccError> {
-        Store::fetch(self, row)
+    fn fetch(&self, row: &RowRef) -> Result<Option<Bytes>, MvccError> {
+        self.fetch_cached(row)
     }
 }

@@ -11,7 +11,7 @@ use types::Moment;
 use crate::{
     effect::Effect,
     event::split,
-    frame::{Frame, Head, HeaderFacts},
+    frame::{FanOut, Frame, Head, HeaderFacts},
     limits::Limits,
     request::StreamId,
     slab::{Slab, Slot},
@@ -115,13 +115,27 @@ impl Outbox {
 
     /// Queues a frame.
     pub(crate) fn send(&mut self, stream: Slot, frame: Frame) {
-        let charge = frame.charge();
+        self.charge(stream, frame.charge(), frame.events());
+        self.effects.push(Effect::Send { stream: self.streams[stream].id, frame });
+    }
+
+    /// Counts a queued frame.
+    fn charge(&mut self, stream: Slot, charge: usize, events: usize) {
         let to = &mut self.streams[stream];
         to.queued += charge;
-        to.frames.push_back((charge, frame.events()));
+        to.frames.push_back((charge, events));
         self.queued += charge;
-        self.events_total += frame.events() as u64;
-        self.effects.push(Effect::Send { stream: to.id, frame });
+        self.events_total += events as u64;
+    }
+
+    /// Queues events in one frame. If the last watcher got the same, this one is only added to a list.
+    fn fan_out(&mut self, watcher: &Watcher, header: Head, body: &Bytes, count: u32) {
+        if !matches!(self.effects.last(), Some(Effect::FanOut(last)) if last.has(&header, body)) {
+            self.effects.push(Effect::FanOut(FanOut::new(header, body.clone(), count)));
+        }
+        let Some(Effect::FanOut(last)) = self.effects.last_mut() else { unreachable!("it was just added") };
+        let charge = last.add(self.streams[watcher.stream].id, watcher.id);
+        self.charge(watcher.stream, charge, count as usize);
     }
 
     /// Queues encoded events for a watcher. Splits them if they are large and the watcher allows it.
@@ -140,11 +154,11 @@ impl Outbox {
         fragments: impl FnOnce(usize, usize) -> Vec<(Bytes, u32)>,
     ) {
         watcher.quiet = false;
-        let head = header.watch_id(watcher.id);
         let limit = self.limits.fragment_bytes;
-        if !watcher.fragment || count < 2 || head.len() + body.len() < limit {
-            return self.send(watcher.stream, Frame::with_events(head, body.clone(), count));
+        if !watcher.fragment || count < 2 || header.watch_id(watcher.id).len() + body.len() < limit {
+            return self.fan_out(watcher, header, body, count);
         }
+        let head = header.watch_id(watcher.id);
         let parts = fragments(head.fragment().len(), limit);
         let last = parts.len() - 1;
         for (at, (part, count)) in parts.into_iter().enumerate() {

@@ -96,6 +96,13 @@ impl World {
         }
     }
 
+    fn take_frame(&mut self, stream: StreamId, frame: &watch::Frame) {
+        let bytes = [frame.head(), frame.body()].concat();
+        let reply = WatchResponse::decode(&bytes[..]).expect("a reply can be read");
+        assert_eq!(reply.events.len(), frame.events());
+        self.hub.sent(stream, 1);
+    }
+
     /// Takes the messages to send, and executes the requested reads.
     fn take_effects(&mut self) {
         for _ in 0..16 {
@@ -105,11 +112,9 @@ impl World {
             }
             for effect in std::mem::take(&mut self.effects) {
                 match effect {
-                    Effect::Send { stream, frame } => {
-                        let bytes = [frame.head(), frame.body()].concat();
-                        let reply = WatchResponse::decode(&bytes[..]).expect("a reply can be read");
-                        assert_eq!(reply.events.len(), frame.events());
-                        self.hub.sent(stream, 1);
+                    Effect::Send { stream, frame } => self.take_frame(stream, &frame),
+                    Effect::FanOut(all) => {
+                        all.frames().for_each(|(stream, frame)| self.take_frame(stream, &frame))
                     }
                     Effect::ReadHistory(query) => {
                         let store = self.machine.state.store();

@@ -115,8 +115,8 @@ impl Hub {
         self.last_job
     }
 
-    /// Serves watchers that only need the revisions in memory. If few previous rows are needed, they are read
-    /// immediately, so that these watchers reach the moving head. Otherwise they are returned.
+    /// Serves watchers that only need the revisions in memory. If few previous rows are needed, and none from the
+    /// disk, they are read immediately, so that these watchers reach the moving head. Otherwise they are returned.
     pub(super) fn serve_recent(&mut self, rows: &impl PrevRows) -> Result<Vec<Missing>, MvccError> {
         if !self.registry.lagging.has_ready() {
             return Ok(Vec::new());
@@ -133,16 +133,24 @@ impl Hub {
         rows: &impl PrevRows,
     ) -> Result<Vec<Missing>, MvccError> {
         let Some((served, mut matches)) = self.match_slice(slice) else { return Ok(Vec::new()) };
-        let missing = matches.find_prev_rows(slice, self.compacted, rows);
+        let mut missing = matches.find_prev_rows(slice, self.compacted, rows);
         let few = self.outbox.limits.are_few(missing.iter().map(|missing| &missing.row));
-        let (fetched, missing) = if few { (missing, Vec::new()) } else { (Vec::new(), missing) };
-        for found in &fetched {
-            *slice.prev_mut(found.main, found.event) = Prev::fetch(&found.row, rows)?;
+        let tried = if few { &missing[..] } else { &[] };
+        let mut has_all = few;
+        for found in tried {
+            let prev = Prev::fetch(&found.row, rows)?;
+            has_all &= prev != Prev::Unknown;
+            *slice.prev_mut(found.main, found.event) = prev;
         }
         self.serve(served, slice, &mut matches);
-        for found in &fetched {
+        for found in tried {
             slice.prev_mut(found.main, found.event).forget();
         }
+        if has_all {
+            return Ok(Vec::new());
+        }
+        // Rows that were compacted need no read.
+        missing.retain(|found| *slice.prev_mut(found.main, found.event) == Prev::Unknown);
         Ok(missing)
     }
 

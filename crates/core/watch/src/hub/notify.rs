@@ -55,7 +55,7 @@ enum GroupEvents {
     None,
     /// These encoded events of the revisions from `first` to `last`.
     Events { first: i64, last: i64, header: Head, body: Bytes, count: u32 },
-    /// Too many previous rows must be read first, for the revision `first`.
+    /// Previous rows must be read by another thread, from the revision `first` on.
     Unread { first: i64 },
 }
 
@@ -265,7 +265,7 @@ impl Fresh {
     }
 
     /// Reads the previous rows of `wanted`, unless there are too many, which is only possible for a single
-    /// revision.
+    /// revision. Returns whether all are read.
     fn read_prev_rows(
         &mut self,
         wanted: &[Place],
@@ -280,10 +280,14 @@ impl Fresh {
         if self.batches.len() == 1 && !limits.are_few(found.iter().map(|(_, row)| row)) {
             return Ok(false);
         }
+        // All are tried, so that the disk reads the missing ones at the same time.
+        let mut has_all = true;
         for (place, row) in found {
-            self.event(place).prev = Prev::fetch(&row, rows)?;
+            let prev = Prev::fetch(&row, rows)?;
+            has_all &= prev != Prev::Unknown;
+            self.event(place).prev = prev;
         }
-        Ok(true)
+        Ok(has_all)
     }
 
     /// The pair before the revision. That is the one that the change replaced, unless it belongs to the same

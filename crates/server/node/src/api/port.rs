@@ -19,7 +19,10 @@ use super::{
     watch::{StreamId, WatchFrame, WatchInput, WatchOutput, WatchStreams},
     write::Buffers,
 };
-use crate::{inbox::Inbox, input::Input};
+use crate::{
+    inbox::{IfAsleep, Inbox},
+    input::Input,
+};
 
 /// A message from the core to a mailbox.
 #[derive(Debug)]
@@ -28,6 +31,8 @@ pub(crate) enum Letter {
     Reply(SlotId, Answer),
     /// The next response on a watch stream.
     Watch(StreamId, WatchFrame),
+    /// The next responses on several of them.
+    FanOut(watch::FanOut),
 }
 
 /// Identifies a waiting call of this port. The generation distinguishes it from earlier calls in the same
@@ -94,7 +99,7 @@ impl Slots {
     fn prefetch(&self, letters: &[Letter]) {
         let slot = |ahead: usize| match letters.get(ahead)? {
             Letter::Reply(id, _) => self.slots.get(id.index as usize),
-            Letter::Watch(..) => None,
+            Letter::Watch(..) | Letter::FanOut(_) => None,
         };
         slot(2 * LETTERS_AHEAD).into_iter().for_each(prefetch::value);
         if let Some(Slot { state: SlotState::Waiting(Some(waker)), .. }) = slot(LETTERS_AHEAD) {
@@ -257,14 +262,25 @@ impl Port {
     /// Exchanges requests and answers with the core. Each network thread runs exactly one; it returns when
     /// the core has stopped.
     pub async fn drive(&self) {
+        self.exchange(IfAsleep::Wake).await;
+    }
+
+    /// Like [`Port::drive`], but while the core is idle, this thread does its work for a few requests. It needs a
+    /// stack of [`proto::STACK_BYTES`].
+    pub async fn drive_and_run_turns(&self) {
+        self.exchange(IfAsleep::RunTurn).await;
+    }
+
+    async fn exchange(&self, if_asleep: IfAsleep) {
         let mut letters = Vec::new();
-        poll_fn(|context| self.turn(context, &mut letters)).await;
+        poll_fn(|context| self.turn(context, &mut letters, if_asleep)).await;
         self.shared.stop();
     }
 
-    fn turn(&self, context: &mut Context<'_>, letters: &mut Vec<Letter>) -> Poll<()> {
+    fn turn(&self, context: &mut Context<'_>, letters: &mut Vec<Letter>, if_asleep: IfAsleep) -> Poll<()> {
         let shared = &self.shared;
-        if !shared.inbox.send_all(&mut shared.outgoing.borrow_mut(), shared.urgent.take()) {
+        let if_asleep = if shared.urgent.take() { if_asleep } else { IfAsleep::Leave };
+        if !shared.inbox.send_all(&mut shared.outgoing.borrow_mut(), if_asleep) {
             return Poll::Ready(());
         }
         shared.await_inputs(context.waker());
@@ -289,6 +305,11 @@ impl Port {
                         }
                     }
                     Letter::Watch(stream, frame) => shared.streams.borrow_mut().receive(stream, frame),
+                    Letter::FanOut(events) => {
+                        let receive = |(stream, frame)| shared.streams.borrow_mut().receive(stream, frame);
+                        events.frames().filter_map(receive).for_each(Waker::wake);
+                        None
+                    }
                 };
                 if let Some(waker) = waker {
                     waker.wake();

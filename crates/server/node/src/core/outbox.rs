@@ -36,6 +36,11 @@ impl Outbox {
         self.letters(port).push(Letter::Watch(stream, frame));
     }
 
+    /// Sends the same events on several watch streams of a port.
+    pub(super) fn fan_out(&mut self, port: PortId, events: watch::FanOut) {
+        self.letters(port).push(Letter::FanOut(events));
+    }
+
     fn letters(&mut self, port: PortId) -> &mut Vec<Letter> {
         let open = self.ports.iter_mut().find(|open| open.id == port);
         &mut open.expect("ports are registered before they are used").letters

@@ -278,6 +278,10 @@ impl Watches {
                         outbox.watch(open.port, stream, frame);
                     }
                 }
+                Effect::FanOut(all) => {
+                    let parts = all.split(|stream| Some(self.streams.get(&stream)?.port));
+                    parts.for_each(|(port, part)| outbox.fan_out(port, part));
+                }
                 Effect::ReadHistory(query) => match query.view(state.store()) {
                     Ok(view) => large_reads.send(ReadJob::History { query, view }),
                     Err(_) => self.hub.read_refused(query.job),

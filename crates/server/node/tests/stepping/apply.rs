@@ -40,6 +40,46 @@ fn watchers_are_notified_before_a_compaction_of_the_same_turn() {
     assert!(poll(&port, &mut compact).is_some_and(|answer| answer.is_ok()));
 }
 
+#[test]
+fn previous_values_on_the_disk_are_left_to_the_reader_thread() {
+    const KEYS: usize = 20;
+    let uncached = Config { backend_cache_bytes: 0, ..config() };
+    let mut world = World::with(uncached, FakePeers::default(), SimDisk::new());
+    world.lead();
+    let port = world.member.handle().port();
+    let write = |world: &mut World, byte| {
+        for key in 0..KEYS {
+            let put = PutRequest {
+                key: format!("k{key}").into(),
+                value: vec![byte; 3000].into(),
+                ..PutRequest::default()
+            };
+            let mut call = pin!(port.put(Caller::default(), put));
+            assert!(poll(&port, &mut call).is_none());
+            world.wait(20);
+            world.settle_parts(&[Part::Log, Part::Backend], &mut answer);
+            assert!(poll(&port, &mut call).is_some_and(|answer| answer.is_ok()));
+        }
+    };
+    write(&mut world, 1);
+    let (input, mut output) = port.open_watch(Caller::default());
+    let create =
+        WatchCreateRequest { key: "k".into(), range_end: "l".into(), prev_kv: true, ..Default::default() };
+    input.send(WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) });
+    write(&mut world, 2);
+    let mut arrived = || {
+        let frames = std::iter::from_fn(|| output.ready()).map(|frame| [frame.head(), frame.body()].concat());
+        let events =
+            frames.flat_map(|bytes| <WatchResponse as prost::Message>::decode(&bytes[..]).unwrap().events);
+        events.inspect(|event| assert_eq!(event.prev_kv.as_ref().unwrap().value[0], 1)).count()
+    };
+    let early = arrived();
+    assert!(early < KEYS, "the core has read the disk");
+    world.settle();
+    poll(&port, &mut pin!(async {}));
+    assert_eq!(early + arrived(), KEYS);
+}
+
 /// Each member raises the alarm for its own file, whichever member accepted the writes, and repeats the
 /// proposal if it was lost.
 #[test]

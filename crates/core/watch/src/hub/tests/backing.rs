@@ -61,7 +61,7 @@ impl PrevRows for Backing {
         PrevRows::prev(&self.store, key, before_main)
     }
 
-    fn fetch(&self, row: &RowRef) -> Result<Bytes, MvccError> {
+    fn fetch(&self, row: &RowRef) -> Result<Option<Bytes>, MvccError> {
         PrevRows::fetch(&self.store, row)
     }
 }

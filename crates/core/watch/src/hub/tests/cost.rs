@@ -46,9 +46,14 @@ impl Bench {
         self.hub.take_effects(&mut self.effects);
         let mut events = 0;
         for effect in self.effects.drain(..) {
-            let Effect::Send { stream, frame } = effect else { continue };
-            events += black_box(&frame).events();
-            self.hub.sent(stream, 1);
+            match effect {
+                Effect::Send { stream, .. } => self.hub.sent(stream, 1),
+                Effect::FanOut(fan_out) => fan_out.frames().for_each(|(stream, frame)| {
+                    events += black_box(&frame).events();
+                    self.hub.sent(stream, 1);
+                }),
+                Effect::ReadHistory(_) | Effect::ReadRows { .. } => {}
+            }
         }
         events
     }
@@ -202,14 +207,18 @@ fn cost_of_10_000_slow_streams() {
         bench.hub.take_effects(&mut bench.effects);
         for effect in std::mem::take(&mut bench.effects) {
             match effect {
-                Effect::Send { stream, frame } if stream.0 == STREAMS => {
-                    fast += frame.events();
-                    bench.hub.sent(stream, 1);
+                Effect::FanOut(fan_out) => {
+                    for (stream, frame) in fan_out.frames() {
+                        if stream.0 == STREAMS {
+                            fast += frame.events();
+                            bench.hub.sent(stream, 1);
+                        } else {
+                            slow += frame.events();
+                            queued[stream.0 as usize] += 1;
+                        }
+                    }
                 }
-                Effect::Send { stream, frame } => {
-                    slow += frame.events();
-                    queued[stream.0 as usize] += 1;
-                }
+                Effect::Send { .. } => unreachable!("all replies have events, and none is split"),
                 Effect::ReadHistory(query) => {
                     let chunk = bench.store.read(&query).unwrap();
                     read.time(|| bench.hub.history_read(query.job, chunk, &bench.store));

@@ -314,6 +314,7 @@ impl Run {
             streams: vec![StreamId::default(); STREAMS as usize],
         };
         run.world.store.real = real.then(Backing::new);
+        run.world.store.is_partly_on_disk = true;
         (0..STREAMS).for_each(|stream| run.open(stream));
         run
     }

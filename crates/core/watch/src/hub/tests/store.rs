@@ -48,11 +48,20 @@ pub(super) struct Store {
     pub(super) compactions: BTreeSet<i64>,
     /// The real store, if it answers instead of this one.
     pub(super) real: Option<Backing>,
+    /// Whether only another thread can read the rows of every third revision.
+    pub(super) is_partly_on_disk: bool,
 }
 
 impl Store {
     pub(super) fn new() -> Store {
-        Store { history: BTreeMap::new(), head: 1, compacted: -1, compactions: BTreeSet::new(), real: None }
+        Store {
+            history: BTreeMap::new(),
+            head: 1,
+            compacted: -1,
+            compactions: BTreeSet::new(),
+            real: None,
+            is_partly_on_disk: false,
+        }
     }
 
     /// The pair of a key after all changes before `before`, if it exists.
@@ -171,10 +180,17 @@ impl PrevRows for Store {
         self.pair_before(key, Revision::new(before_main, 0)).map(Made::row)
     }
 
-    fn fetch(&self, row: &RowRef) -> Result<Bytes, MvccError> {
+    fn fetch(&self, row: &RowRef) -> Result<Option<Bytes>, MvccError> {
         if let Some(real) = &self.real {
             return real.fetch(row);
         }
-        Ok(self.history[&row.rev.main][row.rev.sub as usize].change.row.clone())
+        Ok((!self.is_partly_on_disk || row.rev.main % 3 != 0).then(|| self.row(row)))
+    }
+}
+
+impl Store {
+    /// Reads a row, also from the disk.
+    pub(super) fn row(&self, row: &RowRef) -> Bytes {
+        self.history[&row.rev.main][row.rev.sub as usize].change.row.clone()
     }
 }

@@ -11,9 +11,7 @@ use proto::etcdserverpb::WatchResponse;
 use types::{ClusterId, KeyRange, MemberId, Moment};
 
 use super::store::{Op, Store};
-use crate::{
-    Create, Effect, Frame, HeaderFacts, HistoryQuery, Hub, JobId, Limits, PrevRows, Request, StreamId,
-};
+use crate::{Create, Effect, Frame, HeaderFacts, HistoryQuery, Hub, JobId, Limits, Request, StreamId};
 
 pub(super) const FACTS: HeaderFacts =
     HeaderFacts { cluster_id: ClusterId(0xc1), member_id: MemberId(0x3e), raft_term: 7 };
@@ -151,7 +149,7 @@ impl World {
             Some(Read::Rows(job, rows, detached)) => {
                 let values = match detached {
                     Some(detached) => (0..detached.len()).map(|row| detached.fetch(row).unwrap()).collect(),
-                    None => rows.iter().map(|row| self.store.fetch(row).unwrap()).collect(),
+                    None => rows.iter().map(|row| self.store.row(row)).collect(),
                 };
                 self.hub.rows_read(job, values, &self.store);
             }
@@ -201,6 +199,14 @@ impl World {
                 Effect::Send { stream, frame } => {
                     if let Some(wire) = self.wires.get_mut(&stream) {
                         wire.push_back(frame);
+                    }
+                }
+                Effect::FanOut(fan_out) => {
+                    for (stream, frame) in fan_out.frames() {
+                        self.wires
+                            .get_mut(&stream)
+                            .into_iter()
+                            .for_each(|wire| wire.push_back(frame.clone()));
                     }
                 }
                 Effect::ReadHistory(query) => {
