@@ -33,8 +33,11 @@ pub(crate) const ALLOCATED_AHEAD_BYTES: u64 = 1 << 20;
 /// highest rate.
 pub(crate) const PREPARED_AT_PART: u64 = 16;
 
-/// Maximum size of the encode buffer that is kept after a batch, in bytes.
+/// Maximum size of the encode buffer that is kept for long, in bytes.
 pub(crate) const BUFFER_KEPT_BYTES: usize = 2 << 20;
+/// The same from one batch to the next. Under a load of large values, a new buffer for each batch would cost a fifth
+/// of the writer's time in page faults.
+pub(crate) const BUSY_BUFFER_KEPT_BYTES: usize = 16 << 20;
 
 /// Maximum number of rows in a block of the side file.
 pub(crate) const SIDE_BLOCK_ROWS_MAX: usize = 4096;

@@ -19,7 +19,7 @@ use crate::{
     cut,
     error::{Context, WalError},
     frame::{Encoder, RecordKind},
-    limits::{BUFFER_KEPT_BYTES, RECORD_BYTES_MAX},
+    limits::{BUFFER_KEPT_BYTES, BUSY_BUFFER_KEPT_BYTES, RECORD_BYTES_MAX},
     name::SegmentName,
     options::WalOptions,
     prepare::SegmentPreparer,
@@ -143,7 +143,9 @@ impl Wal {
 
     /// Syncs the side file. Should be called about once a second: if rows are lost in a power loss, their
     /// records are unprotected. Errors are shown by [`Wal::side_error`].
+    /// Also frees the memory that large batches have needed.
     pub fn sync_side(&mut self) {
+        self.release_buffer_above(BUFFER_KEPT_BYTES);
         let flush = !self.unsynced && self.poisoned.is_none();
         self.with_side(|side| {
             if flush {
@@ -314,10 +316,14 @@ impl Wal {
         written.map_err(|source| self.tail_failed("append to", source))?;
         self.end += bytes;
         self.preparer.observe(self.end);
-        if self.encoder.buffer.capacity() > BUFFER_KEPT_BYTES {
+        self.release_buffer_above(BUSY_BUFFER_KEPT_BYTES);
+        Ok(())
+    }
+
+    fn release_buffer_above(&mut self, bytes: usize) {
+        if self.encoder.buffer.capacity() > bytes {
             (self.encoder.buffer, self.encoder.encrypted) = (Vec::new(), Vec::new());
         }
-        Ok(())
     }
 
     pub(crate) fn sync_now(&mut self) -> Result<(), WalError> {
