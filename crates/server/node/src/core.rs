@@ -1,4 +1,4 @@
-//! The core thread: consensus, apply, leases and watches, over batches of inputs.
+//! The core: consensus, apply, leases and watches, over batches of inputs.
 //!
 //! One turn: take all inputs that have arrived, handle each, run the timers that are due, then process raft's
 //! output (writes, messages, committed entries) until none is left. Finally, all answers are delivered.
@@ -57,6 +57,7 @@ mod silence;
 mod stall;
 mod stopping;
 mod succession;
+mod thread;
 mod timers;
 mod tokens;
 mod transfer;
@@ -92,11 +93,9 @@ use self::{
 };
 use crate::{
     api::{Error, MaybeCaller, port::ReplyTo, write::Draft},
-    inbox::Inbox,
     input::Input,
     log_thread::Journal,
     peers::Peers,
-    space::Space,
 };
 
 pub(crate) use build::Parts;
@@ -106,7 +105,7 @@ pub(crate) use persist::SnapshotBase;
 
 type Raft = RawNode<MemLog>;
 
-/// Everything the core thread owns.
+/// The state of a member. One thread at a time runs its turns ([`thread`]).
 pub(crate) struct Core {
     local: Local,
     raft: Raft,
@@ -143,24 +142,6 @@ enum Stop {
 }
 
 impl Core {
-    /// Runs until it is asked to stop, was removed, or cannot continue; the error is the reason.
-    pub(crate) fn run(mut self, inbox: &Inbox<Input>, space: &Space) -> Result<(), String> {
-        self.begin();
-        let mut inputs = Vec::new();
-        while self.goes_on() {
-            let patience = self.next_wake().since(self.local.clock.now());
-            inbox.receive(&mut inputs, Some(patience));
-            self.turn(&mut inputs);
-        }
-        // A removed member may stop without anyone asking for it.
-        space.stop();
-        self.refuse_waiting();
-        while self.last_turn(&mut inputs) {
-            inbox.receive(&mut inputs, Some(persist::SEAL_POLL));
-        }
-        self.finish(inbox)
-    }
-
     /// Must be called once, before the first turn.
     pub(crate) fn begin(&mut self) {
         self.membership.refresh(&self.state, &mut *self.peers, &self.local);

@@ -1,15 +1,32 @@
 //! The queue of inputs for the core thread, which has many senders and one receiver.
 //!
 //! The receiver takes all items at once, so a burst costs one lock and at most one wake-up. A sender makes no
-//! system call while the core is awake.
+//! system call while the core is awake. While it sleeps, a sender may run its turn instead of waking it
+//! ([`lending`]).
+
+mod lending;
 
 use std::{
     sync::{
-        Condvar, Mutex, MutexGuard, PoisonError,
+        Condvar, Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
+
+pub(crate) use self::lending::FEW;
+use self::lending::LentTurn;
+
+/// What a sender does if the receiver sleeps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum IfAsleep {
+    /// The receiver finds the items when it wakes for another reason.
+    Leave,
+    Wake,
+    /// Runs the receiver's turn on this thread, which needs a stack of [`proto::STACK_BYTES`] and must hold no
+    /// lock that the turn takes.
+    RunTurn,
+}
 
 /// Moves all items to the end of `into`. If that is empty, the vectors are exchanged, so that no item is copied.
 pub(crate) fn move_all<T>(from: &mut Vec<T>, into: &mut Vec<T>) {
@@ -27,6 +44,7 @@ pub(crate) struct Inbox<T> {
     arrived: Condvar,
     /// Whether the queue has items. Changed under its lock, but readable without it.
     filled: AtomicBool,
+    lent_turn: OnceLock<LentTurn<T>>,
 }
 
 #[derive(Debug)]
@@ -34,15 +52,30 @@ struct Queue<T> {
     items: Vec<T>,
     /// Whether the receiver is waiting on `arrived`.
     asleep: bool,
+    /// When it wakes by itself.
+    wakes_at: Option<Instant>,
+    /// Whether a sender runs its turn.
+    lent: bool,
+    /// The empty list for the next turn of a sender.
+    spare: Vec<T>,
     closed: bool,
 }
 
 impl<T> Default for Inbox<T> {
     fn default() -> Self {
+        let (items, spare) = (Vec::new(), Vec::new());
         Inbox {
-            queue: Mutex::new(Queue { items: Vec::new(), asleep: false, closed: false }),
+            queue: Mutex::new(Queue {
+                items,
+                asleep: false,
+                wakes_at: None,
+                lent: false,
+                spare,
+                closed: false,
+            }),
             arrived: Condvar::new(),
             filled: AtomicBool::new(false),
+            lent_turn: OnceLock::new(),
         }
     }
 }
@@ -55,19 +88,23 @@ impl<T> Inbox<T> {
 
     /// Queues one item. Returns it as `Err` when the receiver is gone.
     pub(crate) fn send(&self, item: T) -> Result<(), T> {
+        self.send_one(item, IfAsleep::Wake)
+    }
+
+    /// Like [`Inbox::send`], with a choice of who handles the item.
+    pub(crate) fn send_one(&self, item: T, if_asleep: IfAsleep) -> Result<(), T> {
         let mut queue = self.lock();
         if queue.closed {
             return Err(item);
         }
         queue.items.push(item);
-        self.filled.store(true, Ordering::Release);
-        self.wake(queue);
+        self.sent(queue, if_asleep);
         Ok(())
     }
 
     /// Queues all of `items` and leaves the vector empty. Returns `false`, and keeps the items, when the
-    /// receiver is gone. Unless they are `urgent`, a waiting receiver finds them when it wakes for another reason.
-    pub(crate) fn send_all(&self, items: &mut Vec<T>, urgent: bool) -> bool {
+    /// receiver is gone.
+    pub(crate) fn send_all(&self, items: &mut Vec<T>, if_asleep: IfAsleep) -> bool {
         let mut queue = self.lock();
         if queue.closed {
             return false;
@@ -75,16 +112,23 @@ impl<T> Inbox<T> {
         // A network thread also calls this after it was woken for answers. That must not wake the core.
         if !items.is_empty() {
             move_all(items, &mut queue.items);
-            self.filled.store(true, Ordering::Release);
-            if urgent {
-                self.wake(queue);
-            }
+            self.sent(queue, if_asleep);
         }
         true
     }
 
+    fn sent(&self, queue: MutexGuard<'_, Queue<T>>, if_asleep: IfAsleep) {
+        self.filled.store(true, Ordering::Release);
+        match if_asleep {
+            IfAsleep::Leave => {}
+            IfAsleep::Wake => self.wake(queue),
+            IfAsleep::RunTurn => self.run_turns(queue),
+        }
+    }
+
     fn wake(&self, mut queue: MutexGuard<'_, Queue<T>>) {
-        if std::mem::take(&mut queue.asleep) {
+        // A sender that runs a turn notifies the receiver afterwards.
+        if std::mem::take(&mut queue.asleep) && !queue.lent {
             drop(queue);
             self.arrived.notify_one();
         }
@@ -92,12 +136,22 @@ impl<T> Inbox<T> {
 
     /// Moves all queued items into `into`. Waits up to `patience` for the first one; `None` waits for ever.
     pub(crate) fn receive(&self, into: &mut Vec<T>, patience: Option<Duration>) {
+        self.wait_and_take(into, patience, None);
+    }
+
+    /// Like [`Inbox::receive`], until `due`. Senders that run a turn let the receiver sleep on until then.
+    pub(crate) fn receive_until(&self, into: &mut Vec<T>, due: Instant) {
+        self.wait_and_take(into, Some(due.saturating_duration_since(Instant::now())), Some(due));
+    }
+
+    fn wait_and_take(&self, into: &mut Vec<T>, patience: Option<Duration>, due: Option<Instant>) {
         if patience == Some(Duration::ZERO) && self.is_empty() {
             return;
         }
         let mut queue = self.lock();
         if queue.items.is_empty() && patience != Some(Duration::ZERO) && !queue.closed {
             queue.asleep = true;
+            queue.wakes_at = due;
             queue = match patience {
                 None => self.arrived.wait_while(queue, |q| q.asleep).unwrap_or_else(PoisonError::into_inner),
                 Some(limit) => {
@@ -108,6 +162,8 @@ impl<T> Inbox<T> {
                 }
             };
             queue.asleep = false;
+            // The items of a sender's turn come before those that are queued.
+            queue = self.arrived.wait_while(queue, |q| q.lent).unwrap_or_else(PoisonError::into_inner);
         }
         move_all(&mut queue.items, into);
         self.filled.store(false, Ordering::Release);
@@ -171,12 +227,14 @@ mod tests {
     fn only_urgent_items_wake_the_receiver() {
         let inbox: Inbox<u8> = Inbox::default();
         inbox.lock().asleep = true;
-        assert!(inbox.send_all(&mut Vec::new(), true) && inbox.send_all(&mut vec![1], false));
+        assert!(
+            inbox.send_all(&mut Vec::new(), IfAsleep::Wake) && inbox.send_all(&mut vec![1], IfAsleep::Leave)
+        );
         assert!(inbox.lock().asleep);
-        assert!(inbox.send_all(&mut vec![2], true));
+        assert!(inbox.send_all(&mut vec![2], IfAsleep::Wake));
         assert!(!inbox.lock().asleep);
         assert_eq!(inbox.close(), [1, 2]);
-        assert!(!inbox.send_all(&mut Vec::new(), false), "the receiver is gone");
+        assert!(!inbox.send_all(&mut Vec::new(), IfAsleep::Leave), "the receiver is gone");
     }
 
     #[test]

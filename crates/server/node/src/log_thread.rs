@@ -30,7 +30,7 @@ pub(crate) use self::{
 };
 
 use crate::{
-    inbox::Inbox,
+    inbox::{FEW, IfAsleep, Inbox},
     input::{Input, LogDone, LogTiming},
     worker::{JobHandler, Worker},
 };
@@ -77,6 +77,8 @@ pub(crate) struct LogThread {
 
 impl JobHandler for LogThread {
     type Job = LogJob;
+    /// It runs turns of the core.
+    const STACK_BYTES: usize = proto::STACK_BYTES;
 
     fn turn(&mut self, batch: &mut Vec<LogJob>) -> bool {
         match self.handle(batch) {
@@ -164,7 +166,9 @@ impl LogThread {
             // The log becomes shorter when its last entries are replaced.
             timing.bytes = self.wal.size().saturating_sub(before);
         }
-        self.report(LogDone::Appended { works, hard_state, synced: must_sync, timing });
+        let if_asleep = if entries.len() <= FEW { IfAsleep::RunTurn } else { IfAsleep::Wake };
+        let done = LogDone::Appended { works, hard_state, synced: must_sync, timing };
+        let _ = self.core.send_one(Input::Log(done), if_asleep);
         self.held = (!must_sync).then_some(hard_state);
         if must_sync && self.preparer.needed() {
             self.segments.send(SegmentJob::Prepare);

@@ -41,7 +41,11 @@ pub(crate) use self::{
 use self::{gauge::WaitingWrite, marks::Marks};
 use types::mutant::{self, Mutant};
 
-use crate::{config::Config, inbox::Inbox, input::Input};
+use crate::{
+    config::Config,
+    inbox::{IfAsleep, Inbox},
+    input::Input,
+};
 
 /// Pause between two attempts of a write that waits for space.
 const RETRY: Duration = Duration::from_millis(100);
@@ -344,7 +348,9 @@ impl Phase {
             Phase::Stepped => steps::are_taken(),
             // Sending nothing checks whether the inbox is closed. A core that has failed joins the threads
             // that wait here, so they must notice.
-            Phase::Serving(core) => core.upgrade().is_some_and(|core| core.send_all(&mut Vec::new(), false)),
+            Phase::Serving(core) => {
+                core.upgrade().is_some_and(|core| core.send_all(&mut Vec::new(), IfAsleep::Leave))
+            }
         }
     }
 }

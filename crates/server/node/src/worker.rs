@@ -9,6 +9,8 @@ use crate::inbox::Inbox;
 pub(crate) trait JobHandler {
     /// One job.
     type Job: Send + 'static;
+    /// The stack of its thread.
+    const STACK_BYTES: usize = 2 << 20;
 
     /// Runs all jobs in `batch` and leaves it empty. Returns `false` when the worker has ended, because of a
     /// stop job or a failure that it has reported. While [`JobHandler::has_more`] is true, this is also
@@ -39,15 +41,15 @@ impl<J: Send + 'static> Worker<J> {
     ///
     /// # Errors
     /// When the process cannot start another thread.
-    pub(crate) fn start(
+    pub(crate) fn start<H: JobHandler<Job = J> + Send + 'static>(
         &mut self,
         name: &str,
-        handler: impl JobHandler<Job = J> + Send + 'static,
+        handler: H,
     ) -> io::Result<()> {
         let jobs = Arc::clone(&self.jobs);
         let body = move || run(&jobs, handler);
-        self.thread =
-            Some(thread::Builder::new().name(name.to_string()).spawn(telemetry::scope::inherit(body))?);
+        let thread = thread::Builder::new().name(name.to_string()).stack_size(H::STACK_BYTES);
+        self.thread = Some(thread.spawn(telemetry::scope::inherit(body))?);
         Ok(())
     }
 

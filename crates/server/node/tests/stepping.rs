@@ -6,6 +6,7 @@ mod databases;
 mod elections;
 mod encryption;
 mod failover;
+mod kept_log;
 mod large;
 mod leases;
 mod persistence;

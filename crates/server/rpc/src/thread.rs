@@ -129,7 +129,7 @@ impl App for Thread {
     async fn run(self: Rc<Self>) {
         let mut tasks = JoinSet::new();
         let member = self.member.clone();
-        tasks.spawn_local(async move { member.port.drive().await });
+        tasks.spawn_local(async move { member.port.drive_and_run_turns().await });
         tasks.spawn_local(watch_leader(
             self.member.summary.clone(),
             self.common.election_timeout,

@@ -12,7 +12,13 @@ use proto::etcdserverpb::AlarmMember;
 use types::{ClusterId, MemberId};
 
 use super::{Outages, Port, SlowWatcher, holders::Holders};
-use crate::{core::Events, inbox::Inbox, input::Input, peers::PeerInput, release::Release};
+use crate::{
+    core::Events,
+    inbox::{FEW, IfAsleep, Inbox},
+    input::Input,
+    peers::PeerInput,
+    release::Release,
+};
 
 /// Facts and figures that every thread may read at any time without asking the core.
 #[derive(Debug, Default)]
@@ -219,8 +225,13 @@ impl NodeHandle {
     /// Passes messages and events of the network to the core. Returns `false` when the member has stopped.
     ///
     /// The transport limits the number of messages in transit: it passes one batch per connection at a time.
+    /// While the core is idle, the calling thread does its work for a small batch, so it needs a stack of
+    /// [`proto::STACK_BYTES`].
     pub fn peer_input(&self, input: PeerInput) -> bool {
-        self.inbox.send(Input::Peer(input)).is_ok()
+        let is_small = matches!(&input, PeerInput::Batch(messages, _)
+            if messages.iter().map(|message| message.entries.len().max(1)).sum::<usize>() <= FEW);
+        let if_asleep = if is_small { IfAsleep::RunTurn } else { IfAsleep::Wake };
+        self.inbox.send_one(Input::Peer(input), if_asleep).is_ok()
     }
 
     /// Reports that, according to another member, this one was removed from the cluster permanently. It then

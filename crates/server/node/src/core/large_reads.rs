@@ -2,10 +2,7 @@
 //! short one does not wait for a long one either. The reader thread does the parts that need no state: reading rows
 //! and sorting.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    rc::Rc,
-};
+use std::collections::{BTreeMap, VecDeque};
 
 use mvcc::{HashPlan, HashStep};
 use proto::etcdserverpb::{RangeRequest, ResponseHeader, TxnRequest};
@@ -15,7 +12,7 @@ use super::{
     local::Local,
     meters::Meters,
     outbox::Outbox,
-    ranges::{Ranges, Reader},
+    ranges::{OldState, Ranges, Reader, with_state},
 };
 use crate::{
     api::{
@@ -57,7 +54,7 @@ struct Reading {
     /// The job that the next step needs.
     finished: Option<Job>,
     /// The original state, if it was replaced meanwhile.
-    state: Option<Rc<State>>,
+    state: Option<OldState>,
 }
 
 enum Work {
@@ -175,7 +172,7 @@ impl LargeReads {
     }
 
     /// Queues the next step of a read. There is no answer yet.
-    fn queue(&mut self, reply_to: ReplyTo, work: Work, state: Option<Rc<State>>) -> Option<Answer> {
+    fn queue(&mut self, reply_to: ReplyTo, work: Work, state: Option<OldState>) -> Option<Answer> {
         self.ready.push_back(Reading { reply_to, work, finished: None, state });
         None
     }
@@ -183,7 +180,6 @@ impl LargeReads {
     /// Runs one step of the next read.
     pub(super) fn step(&mut self, current: &State, local: &Local) -> Option<Answer> {
         let Reading { reply_to, mut work, finished, state: old } = self.ready.pop_front()?;
-        let state = old.as_deref().unwrap_or(current);
         /// The result of the last step. Returns from this function after any other.
         macro_rules! last {
             ($step:expr) => {
@@ -203,7 +199,7 @@ impl LargeReads {
         }
         match &mut work {
             Work::Range(reader, listing) => {
-                let answer = last!(state.list_on(listing, finished));
+                let answer = last!(with_state(&old, current, |state| state.list_on(listing, finished)));
                 let judged = reader.judge_again(current);
                 Some((
                     reply_to,
@@ -211,7 +207,8 @@ impl LargeReads {
                 ))
             }
             Work::Compare(txn) => {
-                let (mut reply, unread) = last!(state.compare_on(txn, finished));
+                let (mut reply, unread) =
+                    last!(with_state(&old, current, |state| state.compare_on(txn, finished)));
                 local.complete(&mut reply.header, current);
                 self.queue(
                     reply_to,
@@ -220,7 +217,7 @@ impl LargeReads {
                 )
             }
             Work::Unread { unread, .. } => {
-                last!(state.list_unread(unread, finished));
+                last!(with_state(&old, current, |state| state.list_unread(unread, finished)));
                 let Work::Unread { reply, unread, .. } = work else { unreachable!("it was just matched") };
                 self.send_listed(reply_to, reply, unread, old, local)
             }
@@ -257,7 +254,7 @@ impl LargeReads {
         &mut self,
         reader: Reader,
         answer: RangeAnswer,
-        old: Option<Rc<State>>,
+        old: Option<OldState>,
         state: &State,
         local: &Local,
     ) -> Reply {
@@ -276,7 +273,7 @@ impl LargeReads {
         reply_to: ReplyTo,
         reply: Box<Reply>,
         unread: Unread,
-        old: Option<Rc<State>>,
+        old: Option<OldState>,
         local: &Local,
     ) -> Option<Answer> {
         if unread.is_small() {
@@ -315,10 +312,10 @@ impl LargeReads {
     /// The state was replaced: reads continue with `old`, which is dropped with the last of them. Returns the plans,
     /// which the caller must start again.
     pub(super) fn keep_state(&mut self, old: State) -> VecDeque<(ReplyTo, Box<HashPlan>)> {
-        let old = Rc::new(old);
+        let old = OldState::new(old.into());
         self.ranges.keep_state(&old);
         for reading in self.ready.iter_mut().chain(self.waiting.values_mut()) {
-            reading.state.get_or_insert_with(|| Rc::clone(&old));
+            reading.state.get_or_insert_with(|| old.clone());
         }
         std::mem::take(&mut self.plans)
     }

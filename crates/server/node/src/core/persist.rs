@@ -16,8 +16,13 @@ use types::{
 };
 
 use super::{
-    Raft, after_flush::AfterFlush, install::Installation, local::Local, raft_log,
-    raft_snapshots::RaftSnapshots, sent_databases::SentDatabases,
+    Raft,
+    after_flush::AfterFlush,
+    install::Installation,
+    local::Local,
+    raft_log::{self, HeldByAll},
+    raft_snapshots::RaftSnapshots,
+    sent_databases::SentDatabases,
 };
 use crate::{
     backend_thread::BackendJob,
@@ -71,6 +76,7 @@ pub(super) struct Persist {
     snapshots_due: VecDeque<SnapshotBase>,
     pub(super) installation: Installation,
     pub(super) sent: SentDatabases,
+    pub(super) held_by_all: HeldByAll,
     /// Reports the free space of the disk.
     gauge: Gauge,
 }
@@ -122,6 +128,7 @@ impl Persist {
             snapshots_due: VecDeque::new(),
             installation: Installation::default(),
             sent: SentDatabases::default(),
+            held_by_all: HeldByAll::default(),
             gauge,
         }
     }
@@ -370,6 +377,7 @@ impl Persist {
             // The log already begins after this index.
             return Ok(());
         }
+        self.held_by_all.count(raft);
         let base = self.base.clone();
         while let Some(due) = self.snapshots_due.pop_front_if(|due| due.meta.index <= base.meta.index) {
             self.snapshot_if_due(due, raft, journal, local)?;
@@ -391,7 +399,7 @@ impl Persist {
         let forced = self.snapshots.take_forced(index) && applied_since > 0;
         let many = journal.bytes_since_snapshot() > SNAPSHOT_BYTES && applied_since > 0;
         let due = applied_since > local.config.snapshot_count || many || forced;
-        raft_log::trim(raft.store_mut(), (&meta, &data), due, &mut self.sent, local)?;
+        raft_log::trim(raft.store_mut(), (&meta, &data), due, self.held_by_all, &mut self.sent, local)?;
         if due {
             log!(Info, "triggering snapshot",
                 "local-member-id" => local.member_id.to_string(),

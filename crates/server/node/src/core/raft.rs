@@ -60,15 +60,18 @@ impl Core {
             self.barrier.confirm(&read.context, read.index);
         }
         self.send_to_peers(ready.messages);
-        if let Some(work) = ready.append {
+        let finished = ready.append.and_then(|work| {
             if work.snapshot.is_some() {
                 self.proposals.entries_skipped();
                 self.apply_queue.drop_works(&mut self.raft);
             }
-            self.journal.append(work, ready.must_sync, self.local.now);
-        }
+            self.journal.append(work, ready.must_sync, self.local.now)
+        });
         if let Some(work) = ready.apply {
             self.apply_in_turn(work);
+        }
+        if let Some(work) = finished {
+            self.appended(work);
         }
         for entry in self.raft.take_log_lines() {
             // Each batch confirms all earlier ones, so this message is normal when several are in progress.
@@ -163,6 +166,7 @@ impl Core {
             messages.extract_if(.., |message| message.kind == MessageKind::Snapshot).collect();
         if !messages.is_empty() {
             events::explain_hand_over(&mut messages, &self.local);
+            self.persist.held_by_all.tell(&mut messages);
             self.peers.send(messages);
         }
         for message in snapshots {
@@ -202,7 +206,8 @@ impl Core {
     }
 
     /// Passes another member's message to raft. Proposals that raft cannot accept now are kept.
-    fn take_message(&mut self, message: Message) {
+    fn take_message(&mut self, mut message: Message) {
+        self.persist.held_by_all.hear(&mut message);
         if message.from != self.raft.leader() && self.is_outgrown(&message) {
             return self.lose_log(&format!(
                 "member {} leads this cluster, in which this member is the only voter according to its log",

@@ -1,10 +1,10 @@
 //! Decides how much of raft's log is kept in memory, for members that are slightly behind.
 //!
 //! A member that is further behind gets the database instead, so no entry is dropped before the backend
-//! contains it. Only a single member does not wait for that.
+//! contains it. Only a single member does not wait for that. Entries that every member has are not kept.
 
 use bytes::Bytes;
-use consensus::{LogStore, MemLog};
+use consensus::{LogStore, MemLog, Message, MessageKind};
 use state::State;
 use telemetry::log;
 use types::raft::{ConfState, Entry, SnapshotMeta, data_len};
@@ -20,6 +20,30 @@ const SENDING_BYTES_MAX: u64 = 1 << 30;
 /// Entries are dropped in groups of this size (contract/semantics.md 14.12).
 const STEP: u64 = 100;
 
+/// The index up to which every member has the log; 0 if that is unknown. The leader tells the others in a field of
+/// its heartbeats that raft does not use, because each of them may be the next leader.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct HeldByAll(u64);
+
+impl HeldByAll {
+    /// Has no effect on a follower.
+    pub(super) fn count(&mut self, raft: &Raft) {
+        self.0 = raft.status().progress.values().map(|member| member.matched).min().unwrap_or(self.0);
+    }
+
+    pub(super) fn tell(self, messages: &mut [Message]) {
+        let heartbeats = messages.iter_mut().filter(|message| message.kind == MessageKind::Heartbeat);
+        heartbeats.for_each(|heartbeat| heartbeat.index = self.0);
+    }
+
+    /// If the number is wrong, the only consequence is that a member gets a database instead of entries.
+    pub(super) fn hear(&mut self, message: &mut Message) {
+        if message.kind == MessageKind::Heartbeat {
+            self.0 = std::mem::take(&mut message.index);
+        }
+    }
+}
+
 /// Tells raft that the backend contains everything up to the index of `snapshot`: raft can send that to
 /// others, and drops much older entries. `is_saved`: a raft snapshot is also written to the disk, after which
 /// the log is always shortened.
@@ -30,6 +54,7 @@ pub(super) fn trim(
     log: &mut MemLog,
     (meta, data): (&SnapshotMeta, &Bytes),
     is_saved: bool,
+    HeldByAll(held): HeldByAll,
     sent: &mut SentDatabases,
     local: &Local,
 ) -> Result<(), String> {
@@ -43,7 +68,11 @@ pub(super) fn trim(
         .map_err(|error| format!("raft's log does not accept a snapshot at {index}: {error}"))?;
     let (entries_max, bytes_max) = match sent.needed_after(local.now) {
         None if serves_nobody(log, conf_state) => (0, 0),
-        None => (local.config.snapshot_catchup_entries, KEPT_BYTES_MAX),
+        None => {
+            // A new member gets the whole log for as long as it would from etcd.
+            let lacking = if log.first_index() > 1 { index.saturating_sub(held) } else { u64::MAX };
+            (local.config.snapshot_catchup_entries.min(lacking), KEPT_BYTES_MAX)
+        }
         Some(_) if log.bytes() <= SENDING_BYTES_MAX => return Ok(()),
         Some(_) => (u64::MAX, SENDING_BYTES_MAX),
     };
@@ -77,7 +106,7 @@ pub(super) fn trim_applied(
     if log.term(index) != Ok(meta.term) || !serves_nobody(log, &meta.conf_state) {
         return Ok(());
     }
-    trim(log, (&meta, &state.membership()), false, sent, local)
+    trim(log, (&meta, &state.membership()), false, HeldByAll::default(), sent, local)
 }
 
 /// Whether no other member can use the entries. A new one needs the database anyway, once the first entry is gone.

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{HashMap, VecDeque},
-    rc::Rc,
+    sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
@@ -29,9 +29,21 @@ struct OpenRange {
     /// `None` for transactions and deletions, whose permissions count when they are executed.
     reader: Option<Reader>,
     /// The original state, if it was replaced meanwhile.
-    state: Option<Rc<State>>,
+    state: Option<OldState>,
     begun_at: Moment,
     used_at: Moment,
+}
+
+/// A replaced state, shared by the reads that began with it. Nobody waits for the lock: it lets the core move
+/// between threads.
+pub(super) type OldState = Arc<Mutex<State>>;
+
+/// Calls `read` with `old` if there is one, and otherwise with `current`.
+pub(super) fn with_state<T>(old: &Option<OldState>, current: &State, read: impl FnOnce(&State) -> T) -> T {
+    match old {
+        Some(old) => read(&old.lock().unwrap_or_else(PoisonError::into_inner)),
+        None => read(current),
+    }
 }
 
 /// A range request and its user.
@@ -63,7 +75,7 @@ impl Ranges {
         &mut self,
         rests: VecDeque<Box<RangeRest>>,
         reader: Option<Reader>,
-        state: Option<Rc<State>>,
+        state: Option<OldState>,
         now: Moment,
     ) -> RangeId {
         self.last_id += 1;
@@ -85,8 +97,7 @@ impl Ranges {
             return Err(error);
         }
         range.used_at = now;
-        let state = range.state.as_deref().unwrap_or(state);
-        let rows = state.next_rows(&mut range.rests[0])?;
+        let rows = with_state(&range.state, state, |state| state.next_rows(&mut range.rests[0]))?;
         range.rests.pop_front_if(|rest| rest.framed_bytes == 0);
         if range.rests.is_empty() {
             self.forget(id);
@@ -100,9 +111,9 @@ impl Ranges {
     }
 
     /// The state was replaced: open ranges continue with `old`, which is dropped with the last of them.
-    pub(super) fn keep_state(&mut self, old: &Rc<State>) {
+    pub(super) fn keep_state(&mut self, old: &OldState) {
         for range in self.open.values_mut() {
-            range.state.get_or_insert_with(|| Rc::clone(old));
+            range.state.get_or_insert_with(|| old.clone());
         }
     }
 

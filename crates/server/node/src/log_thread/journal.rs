@@ -34,6 +34,8 @@ pub(crate) struct Journal {
     bytes_since_snapshot: u64,
     /// Bytes of entries since old files were last removed.
     bytes_since_purge: u64,
+    /// Whether the side file may have changed since it was last synced.
+    side_has_changed: bool,
 }
 
 impl Journal {
@@ -48,20 +50,22 @@ impl Journal {
             bytes: 0,
             bytes_since_snapshot,
             bytes_since_purge: 0,
+            side_has_changed: true,
         }
     }
 
-    /// Passes entries and hard state to the log thread.
-    pub(crate) fn append(&mut self, work: AppendWork, must_sync: bool, now: Moment) {
+    /// Passes entries and hard state to the log thread. Returns `work` if its responses wait for nothing, because it
+    /// needs no write and all earlier appends are durable.
+    pub(crate) fn append(&mut self, work: AppendWork, must_sync: bool, now: Moment) -> Option<AppendWork> {
         if let Some(hard_state) = work.hard_state {
             self.hard_state = hard_state;
         }
-        let only_commits = work.entries.is_empty() && work.snapshot.is_none() && work.responses.is_empty();
-        if only_commits && !must_sync {
+        let only_commits = work.entries.is_empty() && work.snapshot.is_none() && !must_sync;
+        if only_commits && (work.responses.is_empty() || self.is_idle()) {
             // The next append writes it. Passing it on alone would wake both threads after each batch, for
             // nothing: its acknowledgement only repeats those of earlier appends of this term.
             self.is_held = true;
-            return;
+            return (!work.responses.is_empty()).then_some(work);
         }
         let bytes = data_len(&work.entries);
         self.entries += work.entries.len() as u64;
@@ -69,6 +73,7 @@ impl Journal {
         self.bytes_since_snapshot += bytes;
         self.bytes_since_purge += bytes;
         self.send(work, must_sync, now);
+        None
     }
 
     /// Makes the current hard state durable, without new entries.
@@ -78,6 +83,7 @@ impl Journal {
 
     fn send(&mut self, work: AppendWork, must_sync: bool, now: Moment) {
         self.is_held = false;
+        self.side_has_changed = true;
         self.appends.push_back(now);
         self.thread.send(LogJob::Append { work: Box::new(work), hard_state: self.hard_state, must_sync });
     }
@@ -133,6 +139,7 @@ impl Journal {
     /// Saves a raft snapshot, so that the log can begin there afterwards.
     pub(crate) fn save_snapshot(&mut self, snapshot: Snapshot) {
         self.bytes_since_snapshot = 0;
+        self.side_has_changed = true;
         self.thread.send(LogJob::Snapshot(Box::new(snapshot)));
     }
 
@@ -154,13 +161,16 @@ impl Journal {
     }
 
     /// See [`LogJob::LeaveOldKeys`].
-    pub(crate) fn leave_old_keys(&self, data_key: u32, below: u64, may_retire: bool) {
+    pub(crate) fn leave_old_keys(&mut self, data_key: u32, below: u64, may_retire: bool) {
+        self.side_has_changed = true;
         self.thread.send(LogJob::LeaveOldKeys { data_key, below, may_retire });
     }
 
     /// Makes the side file durable.
-    pub(crate) fn sync_side(&self) {
-        self.thread.send(LogJob::SyncSide);
+    pub(crate) fn sync_side(&mut self) {
+        if std::mem::take(&mut self.side_has_changed) {
+            self.thread.send(LogJob::SyncSide);
+        }
     }
 
     /// Stops the log thread after all earlier jobs. Returns `false` when it has panicked.

@@ -105,9 +105,13 @@ const ALONE: &str = "a=http://a:2380";
 
 /// As long as the log begins with its first entry, a new member can do without a database, as in etcd.
 #[test]
-fn a_single_member_keeps_no_entries_for_others_once_the_first_is_gone() {
+fn no_entries_that_nobody_lacks_are_kept_once_the_first_is_gone() {
     let kept = |mut world| [(); 3].map(|()| kept_after_a_batch(&mut world));
-    assert_eq!(kept(leader_of(&config().initial_cluster)), [None, Some(200), Some(200)]);
+    assert_eq!(
+        kept(leader_of(&config().initial_cluster)),
+        [None, Some(200), Some(0)],
+        "all members have them"
+    );
     // Entries are dropped in groups of 101.
     assert_eq!(kept(leader_of(ALONE)), [None, Some(200), Some(150 - 101)]);
 }

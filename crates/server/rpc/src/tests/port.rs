@@ -65,9 +65,9 @@ calls! {
 }
 
 impl Port {
-    pub(crate) async fn drive(&self) {
+    pub(crate) async fn drive_and_run_turns(&self) {
         match self {
-            Port::Member(port) => port.drive().await,
+            Port::Member(port) => port.drive_and_run_turns().await,
             Port::Script(_) => std::future::pending().await,
         }
     }
