@@ -18,9 +18,9 @@ use crate::{
     tokens,
 };
 
-/// Maximum number of network threads. More only help if there are more processors than the core and log
-/// threads use.
-const NETWORK_THREADS_MAX: usize = 4;
+/// Maximum number of network threads without `--network-threads`. They need up to ten times as long for a request as
+/// the core, so more would rarely have work.
+const NETWORK_THREADS_MAX: usize = 16;
 
 /// Minimum limit for the size of all requests and replies, however little memory there is.
 const BYTES_IN_FLIGHT_MIN: usize = 32 << 20;
@@ -211,7 +211,7 @@ fn network(settings: &Settings) -> Network {
             peer_write_timeout: settings.raft.write_timeout,
             ..rpc::Limits::default()
         },
-        network_threads: network_threads(),
+        network_threads: settings.limits.network_threads.unwrap_or_else(network_threads),
         keepalive: rpc::Keepalive {
             min_time: keepalive.min_time,
             interval: keepalive.interval,

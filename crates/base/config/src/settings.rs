@@ -163,6 +163,8 @@ pub struct Limits {
     pub request_bytes_max: u64,
     /// Maximum number of streams per connection; `u32::MAX` for no limit.
     pub streams_max: u32,
+    /// Number of threads for connections; `None` if it depends on the machine.
+    pub network_threads: Option<usize>,
 }
 
 /// The listeners, and which clients they accept.

@@ -32,7 +32,8 @@ fn rows(command: &str) -> Vec<Row> {
 }
 
 /// Flags that etcd does not have.
-const OWN: [&str; 19] = [
+const OWN: [&str; 20] = [
+    "network-threads",
     "emulate-version",
     "join",
     "replace-lost-member",

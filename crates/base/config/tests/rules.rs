@@ -9,6 +9,13 @@ use common::{World, lines, refusal, settings};
 use config::{AutoCompaction, LogLevel, LogOutput, Tls};
 
 #[test]
+fn the_number_of_network_threads_has_a_limit() {
+    let threads = |args: &[&str]| settings(args).limits.network_threads;
+    assert_eq!([threads(&[]), threads(&["--network-threads=256"])], [None, Some(256)]);
+    assert!(refusal(&["--network-threads=257"]).to_string().contains("at most 256"));
+}
+
+#[test]
 fn mistakes_in_values() {
     for (arg, text) in [
         ("--snapshot-count=abc", r#"invalid value "abc" for flag -snapshot-count: parse error"#),

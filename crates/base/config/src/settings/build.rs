@@ -92,7 +92,7 @@ pub(crate) fn build(
     let auth = auth(&values, notices).map_err(with_log)?;
     Ok(Settings {
         storage: storage(&values, notices),
-        limits: limits(&values, notices),
+        limits: limits(&values, notices).map_err(with_log)?,
         monitoring: monitoring(&values, &log),
         backup: backup(&values),
         encryption,
@@ -311,7 +311,16 @@ fn storage(values: &Values, notices: &mut Vec<Notice>) -> Storage {
     }
 }
 
-fn limits(values: &Values, notices: &mut Vec<Notice>) -> Limits {
+/// # Errors
+/// Fails if there are too many network threads.
+fn limits(values: &Values, notices: &mut Vec<Notice>) -> Result<Limits, Problem> {
+    const THREADS_MAX: u64 = 256;
+    let threads = values.unsigned("network-threads");
+    if threads > THREADS_MAX {
+        return Err(Problem::Flags(format!(
+            "--network-threads is {threads}, but at most {THREADS_MAX} are allowed; with 0, the number depends on the processors"
+        )));
+    }
     let request_bytes_max = values.unsigned("max-request-bytes");
     if request_bytes_max > REQUEST_BYTES_ADVISED {
         notices.push(
@@ -322,11 +331,12 @@ fn limits(values: &Values, notices: &mut Vec<Notice>) -> Limits {
     }
     // In gRPC, zero means no limit.
     let streams_max = values.unsigned_or("max-concurrent-streams", u64::MAX);
-    Limits {
+    Ok(Limits {
+        network_threads: (threads > 0).then_some(threads as usize),
         txn_ops_max: values.unsigned("max-txn-ops"),
         request_bytes_max,
         streams_max: u32::try_from(streams_max).unwrap_or(u32::MAX),
-    }
+    })
 }
 
 /// # Errors

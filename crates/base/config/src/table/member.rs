@@ -125,6 +125,12 @@ pub(super) const MEMBER: &[Flag] = &[
         "Maximum number of open streams per client connection.",
     ),
     Flag::new(
+        "network-threads",
+        Kind::Unsigned32,
+        "0",
+        "Number of threads for the connections of clients, at most 256; 0 for two fewer than there are processors, from 1 to 16. Not available in etcd.",
+    ),
+    Flag::new(
         "grpc-keepalive-min-time",
         Kind::Duration,
         "5s",
