@@ -18,7 +18,14 @@ const FLOORS: [(&str, &[&str]); 10] = [
     ("crates/core", &["mvcc", "lease", "auth", "cluster", "consensus", "watch", "state"]),
     (
         "crates/clients",
-        &["mainstay-client", "mainstay-cache", "mainstay-controller", "mainstay-registry", "client"],
+        &[
+            "mainstay-client",
+            "mainstay-cache",
+            "mainstay-controller",
+            "mainstay-registry",
+            "client",
+            "load-client",
+        ],
     ),
     ("crates/server", &["serve", "node", "peer", "rpc", "ui", "traces"]),
     ("crates/programs", &["discovery", "keysource", "etcdutl", "backup", "etcdctl", "cli", "proxy"]),

@@ -30,6 +30,23 @@ pub async fn post(endpoint: &Endpoint, settings: &Settings, path: &str) -> Resul
     exchange(endpoint, settings, "POST", path).await
 }
 
+/// Opens a connection with the TLS of `settings`. `protocol` is its ALPN name.
+///
+/// # Errors
+/// Fails if the certificates are invalid, or the server cannot be reached in time.
+pub async fn connect(
+    endpoint: &Endpoint,
+    settings: &Settings,
+    protocol: &[u8],
+) -> Result<Box<dyn raw::Io>, Error> {
+    let connected =
+        raw::connect(&endpoint.to_raw(), &settings.tls.to_raw(), protocol, settings.dial_timeout).await;
+    connected.map_err(|error| match error {
+        Unconnected::Tls(text) => Error::Tls(text),
+        Unconnected::Gone(reason) => Status::unavailable(reason).into(),
+    })
+}
+
 async fn exchange(
     endpoint: &Endpoint,
     settings: &Settings,
@@ -44,12 +61,7 @@ async fn exchange(
         Some(token) => format!("Authorization: {token}\r\n"),
         None => String::new(),
     };
-    let connected =
-        raw::connect(&endpoint.to_raw(), &settings.tls.to_raw(), b"http/1.1", settings.dial_timeout).await;
-    let mut stream = connected.map_err(|error| match error {
-        Unconnected::Tls(text) => Error::Tls(text),
-        Unconnected::Gone(reason) => Status::unavailable(reason).into(),
-    })?;
+    let mut stream = connect(endpoint, settings, b"http/1.1").await?;
     // In HTTP/1.0 the body ends with the connection, so no parser for it is necessary.
     let request = format!("{method} {path} HTTP/1.0\r\nHost: {}\r\n{authorization}\r\n", host(endpoint));
     let mut answer = Vec::new();

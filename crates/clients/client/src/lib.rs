@@ -29,7 +29,7 @@ pub use client::Client;
 pub use election::{Election, Observer};
 pub use endpoint::{Endpoint, endpoint_entries};
 pub use error::Error;
-pub use fetch::{fetch, post};
+pub use fetch::{connect, fetch, post};
 pub use interrupt::Interrupt;
 pub use keepalive::KeepAlive;
 pub use lock::Mutex;

@@ -48,6 +48,19 @@ func TestFullQuota(t *testing.T) {
 	})
 }
 
+// TestBenchWithLimits has an endpoint that is down, and more requests at once than the server allows.
+func TestBenchWithLimits(t *testing.T) {
+	ours := harness.MustTarget(t)
+	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
+		s := harness.Start(t, bin, harness.Options{Args: []string{"--max-concurrent-streams=2"}})
+		c := tool{ours.Path, "127.0.0.1:1," + s.Addr}
+		out, stderr, code := c.run(t, "", "bench", "put", "--requests", "200", "--clients", "2", "-o", "json")
+		if code != 0 || !strings.Contains(out, `"requests": 200`) || !strings.Contains(stderr, "127.0.0.1:1 is left out") {
+			t.Error(code, out, stderr)
+		}
+	})
+}
+
 // TestInterruptedBench interrupts a benchmark, which must delete its keys.
 func TestInterruptedBench(t *testing.T) {
 	each(t, func(t *testing.T, c tool) {

@@ -1,20 +1,27 @@
 //! `bench`: measures how fast any etcd answers under load.
 
+mod calls;
+mod everyday;
+mod report;
+mod times;
+
 use std::{
     cell::{Cell, RefCell},
     rc::Rc,
     time::{Duration, Instant},
 };
 
+use bytes::Bytes;
 use client::{Client, Interrupt, Watches, prefix_end};
 use proto::etcdserverpb::{self as pb, compare, request_op::Request as Operation};
-use serde_json::json;
 use tokio::task::{JoinError, JoinSet, LocalSet};
 
+pub(super) use self::times::Times;
+use self::{calls::Caller, report::Stopwatch};
 use crate::{
     context::Context,
     fail::{Done, Failed},
-    output::{self, Row},
+    output,
     progress::Progress,
 };
 
@@ -30,6 +37,7 @@ pub(crate) enum Kind {
     Txn,
     Watch,
     Lease,
+    Everyday,
 }
 
 /// The value of a flag that must be above zero.
@@ -40,44 +48,17 @@ pub(super) fn positive(context: &Context, flag: &str) -> Done<usize> {
         .ok_or_else(|| Failed::misused(format!("--{flag} must be above 0")))
 }
 
-/// Latencies of calls.
-#[derive(Debug, Default)]
-pub(super) struct Times {
-    micros: Vec<u32>,
-    sorted: bool,
-}
-
-impl Times {
-    pub(super) fn add(&mut self, time: Duration) {
-        self.sorted = false;
-        self.micros.push(u32::try_from(time.as_micros()).unwrap_or(u32::MAX));
-    }
-
-    /// A quantile: `share` is from 0 to 1. Zero if there are no calls.
-    pub(super) fn at(&mut self, share: f64) -> Duration {
-        if !self.sorted {
-            self.micros.sort_unstable();
-            self.sorted = true;
-        }
-        let place = ((self.micros.len() as f64 * share) as usize).min(self.micros.len().saturating_sub(1));
-        Duration::from_micros(self.micros.get(place).copied().unwrap_or(0).into())
-    }
-
-    /// Milliseconds, rounded to two decimal places.
-    pub(super) fn ms(time: Duration) -> f64 {
-        (time.as_secs_f64() * 1e5).round() / 100.0
-    }
-}
-
 /// State that all workers share.
 struct Load {
     kind: Kind,
     prefix: String,
     keys: usize,
-    value: Vec<u8>,
+    value: Bytes,
     left: Cell<usize>,
     random: Cell<u64>,
     times: RefCell<Times>,
+    /// Those of the gets beside updates.
+    get_times: RefCell<Times>,
     progress: RefCell<Progress>,
     leases: RefCell<Vec<i64>>,
 }
@@ -87,17 +68,47 @@ impl Load {
         format!("{}{number:08}", self.prefix).into_bytes()
     }
 
-    fn draw(&self) -> Vec<u8> {
+    fn random_below(&self, end: usize) -> usize {
         let mut x = self.random.get();
         x ^= x << 13;
         x ^= x >> 7;
         x ^= x << 17;
         self.random.set(x);
-        self.key((x % self.keys as u64) as usize)
+        (x % end as u64) as usize
+    }
+
+    fn draw(&self) -> Vec<u8> {
+        self.key(self.random_below(self.keys))
+    }
+
+    fn get(key: Vec<u8>) -> pb::RangeRequest {
+        pb::RangeRequest { key: key.into(), ..Default::default() }
+    }
+
+    /// The transaction of Kubernetes: a put if the key still has this revision, and otherwise a get.
+    fn update(&self, key: Vec<u8>, revision: i64) -> pb::TxnRequest {
+        let operation = |request| pb::RequestOp { request: Some(request) };
+        let compare = pb::Compare {
+            result: compare::CompareResult::Equal.into(),
+            target: compare::CompareTarget::Mod.into(),
+            key: key.clone().into(),
+            target_union: Some(compare::TargetUnion::ModRevision(revision)),
+            ..Default::default()
+        };
+        pb::TxnRequest {
+            compare: vec![compare],
+            success: vec![operation(Operation::RequestPut(self.put(key.clone())))],
+            failure: vec![operation(Operation::RequestRange(Load::get(key)))],
+        }
+    }
+
+    fn finished(&self, time: Duration) {
+        self.times.borrow_mut().add(time);
+        self.progress.borrow_mut().add(1);
     }
 
     fn put(&self, key: Vec<u8>) -> pb::PutRequest {
-        pb::PutRequest { key: key.into(), value: self.value.clone().into(), ..Default::default() }
+        pb::PutRequest { key: key.into(), value: self.value.clone(), ..Default::default() }
     }
 
     fn take(&self) -> bool {
@@ -115,8 +126,11 @@ impl Load {
 }
 
 pub(crate) async fn run(context: Context, kind: Kind) -> Done {
-    let (requests, clients) = (positive(&context, "requests")?, positive(&context, "clients")?);
-    let in_flight = positive(&context, "in-flight")?;
+    let requests =
+        if kind == Kind::Everyday { everyday::updates(&context)? } else { positive(&context, "requests")? };
+    if kind != Kind::Everyday {
+        positive(&context, "clients").and(positive(&context, "in-flight"))?;
+    }
     let prefix = context.flags.text("prefix").to_owned();
     if prefix.is_empty() {
         return Err(Failed::misused("--prefix cannot be empty: all keys below it are deleted in the end"));
@@ -126,10 +140,11 @@ pub(crate) async fn run(context: Context, kind: Kind) -> Done {
         kind,
         prefix,
         keys: positive(&context, "keys")?,
-        value: vec![b'v'; positive(&context, "value-size")?],
+        value: vec![b'v'; positive(&context, "value-size")?].into(),
         left: Cell::new(requests),
         random: Cell::new(0x9e37_79b9_7f4a_7c15),
         times: RefCell::default(),
+        get_times: RefCell::default(),
         progress: RefCell::new(Progress::new(requests)),
         leases: RefCell::default(),
     });
@@ -141,21 +156,10 @@ pub(crate) async fn run(context: Context, kind: Kind) -> Done {
             load.prefix
         )));
     }
-    // Each worker needs its own connection. Clones of a client would share one.
-    let mut all = Vec::new();
-    for _ in 0..clients {
-        all.push(context.connect().await?);
-    }
-    output::tell(&format!(
-        "{} from {}, {in_flight} at once on each, below {:?}\n",
-        output::count(requests as i64, "request"),
-        output::count(clients as i64, "connection"),
-        load.prefix
-    ));
     let mut interrupt =
         Interrupt::new().map_err(|error| Failed::new(format!("signals cannot be handled: {error}")))?;
     let local = LocalSet::new();
-    let mut running = std::pin::pin!(local.run_until(drive(Rc::clone(&load), first.clone(), all, in_flight)));
+    let mut running = std::pin::pin!(local.run_until(drive(&context, &load, &first)));
     let mut interrupted = false;
     let ran = loop {
         tokio::select! {
@@ -174,38 +178,46 @@ pub(crate) async fn run(context: Context, kind: Kind) -> Done {
         }
     };
     load.progress.borrow_mut().wipe();
-    let (elapsed, failed) = match ran {
-        Ok(elapsed) => (elapsed, None),
-        Err(failed) => (Duration::ZERO, Some(failed)),
-    };
     clean(&first, &load).await?;
-    if let Some(failed) = failed {
-        return Err(failed);
-    }
+    let spent = ran?;
     if interrupted {
         return Err(Failed::new("interrupted; the keys of this run were removed"));
     }
-    report(&context, &load, requests, elapsed)
+    report::print(&context, &load, spent)
 }
 
-async fn drive(load: Rc<Load>, first: Client, all: Vec<Client>, in_flight: usize) -> Done<Duration> {
+async fn drive(context: &Context, load: &Rc<Load>, first: &Client) -> Done<report::Spent> {
+    if load.kind == Kind::Everyday {
+        return everyday::drive(context, load, first).await;
+    }
+    let (clients, in_flight) = (positive(context, "clients")?, positive(context, "in-flight")?);
+    output::tell(&format!(
+        "{} from {}, {in_flight} at once on each, below {:?}\n",
+        output::count(load.left.get() as i64, "request"),
+        output::count(clients as i64, "connection"),
+        load.prefix
+    ));
     if matches!(load.kind, Kind::Get | Kind::List | Kind::Txn) {
-        output::tell(&format!("writing {} first\n", output::count(load.keys as i64, "key")));
-        prepare(&load, &first).await?;
+        prepare(load, first).await?;
     }
-    let begun = Instant::now();
-    let mut workers = JoinSet::new();
-    for client in all {
-        // With a watch, each put waits for the event of the previous one.
-        let streams = if load.kind == Kind::Watch { 1 } else { in_flight };
-        for _ in 0..streams {
-            let (load, client) = (Rc::clone(&load), client.clone());
-            let own = workers.len();
-            workers.spawn_local(work(load, client, own));
+    // Each worker needs its own connection. Clones of a client would share one.
+    let (mut watching, mut callers) = (Vec::new(), Vec::new());
+    if load.kind == Kind::Watch {
+        for _ in 0..clients {
+            watching.push(context.connect().await?);
         }
+    } else {
+        callers = Caller::connect_all(first, load, clients).await?;
     }
-    end(&load, workers).await?;
-    Ok(begun.elapsed())
+    let (stopwatch, mut workers) = (Stopwatch::start(), JoinSet::new());
+    for (own, client) in watching.into_iter().enumerate() {
+        workers.spawn_local(watch(Rc::clone(load), client, own));
+    }
+    for caller in callers.iter().flat_map(|caller| std::iter::repeat_n(caller, in_flight)) {
+        workers.spawn_local(caller.clone().work(Rc::clone(load)));
+    }
+    end(load, workers).await?;
+    Ok(stopwatch.stop())
 }
 
 /// Waits for all workers, and returns the first failure. After a failure, no new requests start: the keys of
@@ -229,6 +241,7 @@ fn ended_as(load: &Load, ended: Result<Done, JoinError>) -> Done {
 
 /// Writes the keys that are read later.
 async fn prepare(load: &Load, client: &Client) -> Done {
+    output::tell(&format!("writing {} first\n", output::count(load.keys as i64, "key")));
     let mut puts = JoinSet::new();
     let mut result = Ok(());
     for number in 0..load.keys {
@@ -250,61 +263,28 @@ async fn prepare(load: &Load, client: &Client) -> Done {
     result.and(end(load, puts).await)
 }
 
-async fn work(load: Rc<Load>, client: Client, own: usize) -> Done {
-    let mut watches = Watches::new(&client, true);
-    let watched = load.key(load.keys + own);
-    if load.kind == Kind::Watch {
-        // Starts right after the newest revision, so that no event is missed.
-        let now =
-            client.range(pb::RangeRequest { key: watched.clone().into(), ..Default::default() }).await?;
-        let start_revision = now.header.map_or(0, |header| header.revision) + 1;
-        let key = watched.clone().into();
-        watches.add(pb::WatchCreateRequest { key, start_revision, ..Default::default() }).await;
-    }
+/// Each put waits for the event of the previous one.
+async fn watch(load: Rc<Load>, client: Client, own: usize) -> Done {
+    let key = load.key(load.keys + own);
+    let mut watches =
+        watch_from_now(&client, pb::WatchCreateRequest { key: key.clone().into(), ..Default::default() })
+            .await?;
     while load.take() {
         let begun = Instant::now();
-        match load.kind {
-            Kind::Put => drop(client.put(load.put(load.draw())).await?),
-            Kind::Get => {
-                drop(client.range(pb::RangeRequest { key: load.draw().into(), ..Default::default() }).await?);
-            }
-            Kind::List => drop(client.range(load.all()).await?),
-            Kind::Txn => update(&client, &load).await?,
-            Kind::Watch => {
-                client.put(load.put(watched.clone())).await?;
-                while watches.next().await?.reply.events.is_empty() {}
-            }
-            Kind::Lease => {
-                let granted = client.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 0 }).await?;
-                load.leases.borrow_mut().push(granted.id);
-            }
-        }
-        load.times.borrow_mut().add(begun.elapsed());
-        load.progress.borrow_mut().add(1);
+        client.put(load.put(key.clone())).await?;
+        while watches.next().await?.reply.events.is_empty() {}
+        load.finished(begun.elapsed());
     }
     Ok(())
 }
 
-/// A read and a write that depends on it.
-async fn update(client: &Client, load: &Load) -> Done {
-    let key = load.draw();
-    let get = pb::RangeRequest { key: key.clone().into(), ..Default::default() };
-    let now = client.range(get.clone()).await?.kvs.first().map_or(0, |pair| pair.mod_revision);
-    let operation = |request| pb::RequestOp { request: Some(request) };
-    let compare = pb::Compare {
-        result: compare::CompareResult::Equal.into(),
-        target: compare::CompareTarget::Mod.into(),
-        key: key.clone().into(),
-        target_union: Some(compare::TargetUnion::ModRevision(now)),
-        ..Default::default()
-    };
-    let request = pb::TxnRequest {
-        compare: vec![compare],
-        success: vec![operation(Operation::RequestPut(load.put(key)))],
-        failure: vec![operation(Operation::RequestRange(get))],
-    };
-    client.txn(request).await?;
-    Ok(())
+/// Starts right after the newest revision, so that no event is missed.
+async fn watch_from_now(client: &Client, request: pb::WatchCreateRequest) -> Done<Watches> {
+    let now = client.range(Load::get(request.key.to_vec())).await?;
+    let start_revision = now.header.map_or(0, |header| header.revision) + 1;
+    let mut watches = Watches::new(client, true);
+    watches.add(pb::WatchCreateRequest { start_revision, ..request }).await;
+    Ok(watches)
 }
 
 async fn clean(client: &Client, load: &Load) -> Done {
@@ -315,39 +295,6 @@ async fn clean(client: &Client, load: &Load) -> Done {
         client.lease_revoke(pb::LeaseRevokeRequest { id }).await?;
     }
     Ok(())
-}
-
-fn report(context: &Context, load: &Load, requests: usize, elapsed: Duration) -> Done {
-    let rate = requests as f64 / elapsed.as_secs_f64();
-    let mut times = load.times.borrow_mut();
-    let [p50, p90, p99, longest] = [0.5, 0.9, 0.99, 1.0].map(|share| Times::ms(times.at(share)));
-    let name = format!("{:?}", load.kind).to_lowercase();
-    let row = Row::new(
-        [
-            ("kind", json!(name)),
-            ("requests", json!(requests)),
-            ("seconds", json!((elapsed.as_secs_f64() * 1e3).round() / 1e3)),
-            ("per_second", json!(rate.round())),
-            ("p50_ms", json!(p50)),
-            ("p90_ms", json!(p90)),
-            ("p99_ms", json!(p99)),
-            ("max_ms", json!(longest)),
-        ],
-        vec![
-            name.clone(),
-            requests.to_string(),
-            format!("{rate:.0}"),
-            p50.to_string(),
-            p90.to_string(),
-            p99.to_string(),
-            longest.to_string(),
-        ],
-    );
-    output::rows(
-        context.format,
-        &["KIND", "REQUESTS", "PER SECOND", "P50 ms", "P90 ms", "P99 ms", "MAX ms"],
-        vec![row],
-    )
 }
 
 #[cfg(test)]
@@ -361,10 +308,11 @@ mod tests {
             kind: Kind::Put,
             prefix: "bench/".to_owned(),
             keys: 1,
-            value: Vec::new(),
+            value: Bytes::new(),
             left: Cell::new(1_000_000),
             random: Cell::new(1),
             times: RefCell::default(),
+            get_times: RefCell::default(),
             progress: RefCell::new(Progress::new(1)),
             leases: RefCell::default(),
         });
@@ -389,17 +337,5 @@ mod tests {
         });
         assert_eq!(result.unwrap_err().what, "the disk is full");
         assert!(begun.get() < 200, "{} requests", begun.get());
-    }
-
-    #[test]
-    fn shares_of_times() {
-        let mut times = Times::default();
-        assert_eq!(times.at(0.5), Duration::ZERO);
-        for ms in (1..=100).rev() {
-            times.add(Duration::from_millis(ms));
-        }
-        assert_eq!(Times::ms(times.at(0.5)), 51.0);
-        assert_eq!(Times::ms(times.at(0.99)), 100.0);
-        assert_eq!(Times::ms(times.at(1.0)), 100.0);
     }
 }

@@ -175,7 +175,16 @@ pub(super) static BENCH: Command<Run> = Command {
     name: "bench",
     short: "Measure a cluster, or a disk",
     group: CLUSTER,
-    commands: &[&BENCH_PUT, &BENCH_GET, &BENCH_LIST, &BENCH_TXN, &BENCH_WATCH, &BENCH_LEASE, &BENCH_DISK],
+    commands: &[
+        &BENCH_PUT,
+        &BENCH_GET,
+        &BENCH_LIST,
+        &BENCH_TXN,
+        &BENCH_WATCH,
+        &BENCH_LEASE,
+        &BENCH_EVERYDAY,
+        &BENCH_DISK,
+    ],
     ..Command::NEW
 };
 
@@ -192,20 +201,35 @@ macro_rules! bench {
     };
 }
 
+const BENCH_PREFIX: Flag = Flag::new(
+    "prefix",
+    Kind::Text,
+    "mainstay-bench/",
+    "prefix of the keys of the run; they are deleted at the end",
+);
 const BENCH_FLAGS: &[Flag] = &[
     Flag::new("requests", Kind::Int, "10000", "number of requests"),
     Flag::new("clients", Kind::Int, "10", "connections"),
     Flag::new("in-flight", Kind::Int, "10", "requests at once on each connection"),
     Flag::new("value-size", Kind::Int, "256", "size of a value in bytes"),
     Flag::new("keys", Kind::Int, "1000", "number of different keys; a list reads all of them"),
-    Flag::new(
-        "prefix",
-        Kind::Text,
-        "mainstay-bench/",
-        "prefix of the keys of the run; they are deleted at the end",
-    ),
+    BENCH_PREFIX,
 ];
 
+static BENCH_EVERYDAY: Command<Run> = Command {
+    flags: &[
+        Flag::new("rate", Kind::Int, "300", "updates a second; there are half as many gets"),
+        Flag::new("duration", Kind::Duration, "10s", "how long the load runs"),
+        Flag::new("value-size", Kind::Int, "4096", "size of a value in bytes"),
+        Flag::new("keys", Kind::Int, "2000", "number of different keys"),
+        BENCH_PREFIX,
+    ],
+    ..bench!(
+        "everyday",
+        Everyday,
+        "The load of a control plane: updates, gets, and a watcher at each endpoint"
+    )
+};
 static BENCH_PUT: Command<Run> = bench!("put", Put, "Puts of random keys");
 static BENCH_GET: Command<Run> = bench!("get", Get, "Linearizable gets of random keys");
 static BENCH_LIST: Command<Run> = bench!("list", List, "Lists of all keys");

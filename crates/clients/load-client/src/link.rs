@@ -30,7 +30,7 @@ const FIELDS: usize = 6;
 /// The status with which the server ended a call.
 #[derive(Debug)]
 pub(super) struct Status {
-    pub(super) code: String,
+    pub(super) code: i32,
     pub(super) text: String,
 }
 
@@ -55,6 +55,10 @@ pub(super) struct Stream {
 
 /// The state that the calls of a connection share with its driver.
 pub(super) struct Link {
+    authority: &'static str,
+    scheme: &'static str,
+    /// The server's limit for concurrent calls.
+    streams_max: usize,
     out: Vec<u8>,
     encoder: Encoder,
     /// The path and the header block of the last call, if the same block is valid again.
@@ -67,7 +71,7 @@ pub(super) struct Link {
     /// The client's own windows, for each stream and for the connection.
     own_windows: (u32, u32),
     owed: u32,
-    /// Calls that wait for a window.
+    /// Calls that wait for a window, or for another call to end.
     waiting: Vec<Waker>,
     driver: Option<Waker>,
     /// The reason why the connection has ended.
@@ -98,8 +102,11 @@ struct Reader {
 
 impl Link {
     /// Creates a connection with these windows, for each stream and for the whole connection.
-    pub(super) fn new(stream_window: u32, window: u32) -> Link {
+    pub(super) fn new(authority: &'static str, secure: bool, (stream_window, window): (u32, u32)) -> Link {
         let mut link = Link {
+            authority,
+            scheme: if secure { "https" } else { "http" },
+            streams_max: usize::MAX,
             out: PREFACE.to_vec(),
             encoder: Encoder::default(),
             repeated: None,
@@ -128,8 +135,21 @@ impl Link {
         }
     }
 
-    /// Starts a call.
-    pub(super) fn open(&mut self, path: &'static str, secure: bool, token: Option<&str>) -> u32 {
+    /// Starts a call when the server allows another one.
+    pub(super) fn poll_open(
+        &mut self,
+        cx: &mut Context<'_>,
+        path: &'static str,
+        token: Option<&str>,
+    ) -> Poll<u32> {
+        if self.streams.len() >= self.streams_max && self.gone.is_none() {
+            self.waiting.push(cx.waker().clone());
+            return Poll::Pending;
+        }
+        Poll::Ready(self.open(path, token))
+    }
+
+    fn open(&mut self, path: &'static str, token: Option<&str>) -> u32 {
         let id = self.next_stream;
         self.next_stream += 2;
         self.streams.insert(id, Stream { window: self.window_initial, ..Stream::default() });
@@ -140,12 +160,11 @@ impl Link {
         let mut block = Vec::with_capacity(64);
         let encoder = &mut self.encoder;
         encoder.begin(&mut block);
-        let scheme = if secure { "https" } else { "http" };
         let fields: [_; FIELDS] = [
             (":method", "POST"),
-            (":scheme", scheme),
+            (":scheme", self.scheme),
             (":path", path),
-            (":authority", "localhost"),
+            (":authority", self.authority),
             ("content-type", "application/grpc"),
             ("te", "trailers"),
         ];
@@ -225,6 +244,9 @@ impl Link {
 
     /// Called when the reply is no longer read.
     pub(super) fn forget(&mut self, id: u32) {
+        if self.streams.len() >= self.streams_max {
+            self.waiting.drain(..).for_each(Waker::wake);
+        }
         if let Some(stream) = self.streams.remove(&id) {
             self.owed += stream.data.len() as u32;
             if !stream.ended && self.gone.is_none() {
@@ -242,6 +264,7 @@ impl Link {
                     self.encoder.resize(value);
                     self.repeated = None;
                 }
+                frame::SET_MAX_CONCURRENT_STREAMS => self.streams_max = value as usize,
                 frame::SET_INITIAL_WINDOW_SIZE => {
                     let by = i64::from(value) - self.window_initial;
                     self.window_initial += by;
@@ -272,7 +295,7 @@ impl Reader {
         let string = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let before = self.decoder.changes();
         let read = self.decoder.read(block, |field| match &field.name[..] {
-            b"grpc-status" => code = Some(string(&field.value)),
+            b"grpc-status" => code = string(&field.value).parse().ok(),
             b"grpc-message" => text = string(&field.value),
             _ => {}
         });
@@ -295,6 +318,12 @@ impl Reader {
 
     fn frame(&mut self, link: &mut Link, head: Head, payload: &[u8]) -> Result<(), Fault> {
         let id = head.stream;
+        if matches!(head.kind, frame::HEADERS | frame::DATA) && head.has(frame::PADDED | frame::PRIORITIZED) {
+            return Err(Fault::new(
+                Code::INTERNAL_ERROR,
+                "replies with padding or a priority are not supported",
+            ));
+        }
         match head.kind {
             frame::HEADERS => {
                 if !head.has(frame::END_HEADERS) {
@@ -334,7 +363,7 @@ impl Reader {
             frame::RST_STREAM => {
                 if let Some(stream) = link.streams.get_mut(&id) {
                     let text = format!("reset by the server: {payload:?}");
-                    stream.status = Some(Rc::new(Status { code: "reset".into(), text }));
+                    stream.status = Some(Rc::new(Status { code: crate::UNAVAILABLE, text }));
                     stream.ended = true;
                     stream.waker.take().into_iter().for_each(Waker::wake);
                 }
