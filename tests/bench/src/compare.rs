@@ -1,6 +1,7 @@
 //! Runs the same loads on two clusters in turn, and compares the results in one table.
 
 mod clusters;
+mod everyday;
 mod plot;
 mod report;
 mod works;
@@ -12,9 +13,9 @@ use anyhow::{Context, Result, bail};
 pub(crate) use self::report::Spread;
 use self::{
     report::{Report, Side},
-    works::{Bench, WORKS, Work},
+    works::{Bench, Needs, WORKS, Work},
 };
-use crate::{authority::Authority, process};
+use crate::{authority::Authority, floor, process};
 
 /// The options of a comparison.
 pub(crate) struct Plan {
@@ -36,6 +37,8 @@ pub(crate) struct Plan {
     pub(crate) pinned: bool,
     /// Names of the benchmarks to run; empty for all.
     pub(crate) only: Vec<String>,
+    /// The program of `tests/interop/suite/cmd/everyday`.
+    pub(crate) clients: Option<PathBuf>,
     /// The directory for `bench.json` and plots.
     pub(crate) out: Option<PathBuf>,
 }
@@ -56,6 +59,7 @@ impl Plan {
             tls: false,
             pinned: true,
             only: Vec::new(),
+            clients: None,
             out: None,
         }
     }
@@ -67,7 +71,12 @@ impl Plan {
         }
         let wanted = |work: &&Work| {
             let named = self.only.iter().any(|name| name == work.name);
-            named || self.only.is_empty() && (self.keys > 0 || !work.needs_keys)
+            let is_possible = match work.needs {
+                Needs::Nothing => true,
+                Needs::Keys => self.keys > 0,
+                Needs::Clients => self.clients.is_some(),
+            };
+            named || self.only.is_empty() && is_possible
         };
         Ok(WORKS.iter().filter(wanted).collect())
     }
@@ -83,6 +92,7 @@ pub(crate) fn run(plan: &Plan) -> Result<()> {
     if plan.pinned {
         process::pin(CORES.1)?;
     }
+    let floor = format!("{} {}", std::env::current_exe()?.display(), floor::COMMAND);
     let mut report = Report::new(plan);
     // The maximum rate of etcd. Loads below it are the same for both.
     let mut etcd_rate = None;
@@ -91,10 +101,14 @@ pub(crate) fn run(plan: &Plan) -> Result<()> {
             // etcd is measured first, so that its rate is known. After that they take turns.
             let sides =
                 if round % 2 == 0 { [Side::Etcd, Side::Mainstay] } else { [Side::Mainstay, Side::Etcd] };
-            for side in sides {
+            for side in sides.into_iter().chain((work.needs == Needs::Clients).then_some(Side::Floor)) {
                 eprintln!("round {} of {}: {} of {}", round + 1, plan.rounds, work.name, side.name());
                 let dir = scratch.path().join("run");
-                let command = if side == Side::Etcd { &plan.etcd } else { &plan.mainstay };
+                let command = match side {
+                    Side::Mainstay => &plan.mainstay,
+                    Side::Etcd => &plan.etcd,
+                    Side::Floor => &floor,
+                };
                 let core = plan.pinned.then_some(CORES.0);
                 let authority = authority.as_ref().map(|authority| (authority, certificates.as_path()));
                 let bench = Bench { plan, command, dir: &dir, authority, core, etcd_rate };

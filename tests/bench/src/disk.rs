@@ -18,18 +18,33 @@ const PAUSE: Duration = Duration::from_millis(2);
 /// The longest time that one of [`WRITES`] small writes needed to become durable. They overwrite existing
 /// space, like records of a log.
 pub(crate) fn worst_sync(dir: &Path) -> Result<Duration> {
+    let mut worst = Duration::ZERO;
+    probe(dir, PAUSE, |number, took| {
+        worst = worst.max(took);
+        number + 1 < WRITES
+    })?;
+    Ok(worst)
+}
+
+/// Makes such writes for as long as `goes_on` says so, which gets the number and the time of each.
+pub(crate) fn probe(
+    dir: &Path,
+    pause: Duration,
+    mut goes_on: impl FnMut(u64, Duration) -> bool,
+) -> Result<()> {
     let path = dir.join("alone");
     let file = File::create(&path)?;
-    file.write_all_at(&vec![0; (WRITES * BYTES) as usize], 0)?;
+    // In small writes: the system would sync a large one as a whole, whenever a part of it changes.
+    (0..WRITES).try_for_each(|number| file.write_all_at(&[0; BYTES as usize], number * BYTES))?;
     file.sync_all()?;
-    let mut worst = Duration::ZERO;
-    for number in 0..WRITES {
+    for number in 0.. {
         let begun = Instant::now();
-        file.write_all_at(&[1; BYTES as usize], number * BYTES)?;
+        file.write_all_at(&[1; BYTES as usize], number % WRITES * BYTES)?;
         file.sync_data()?;
-        worst = worst.max(begun.elapsed());
-        thread::sleep(PAUSE);
+        if !goes_on(number, begun.elapsed()) {
+            break;
+        }
+        thread::sleep(pause);
     }
-    std::fs::remove_file(path)?;
-    Ok(worst)
+    Ok(std::fs::remove_file(path)?)
 }

@@ -22,6 +22,14 @@ pub(crate) struct Watched {
     pub(crate) key: String,
     /// Empty for a single key.
     pub(crate) range_end: String,
+    /// Whether events have the previous value.
+    pub(crate) prev_kv: bool,
+}
+
+impl Watched {
+    pub(crate) fn key(key: String) -> Watched {
+        Watched { key, range_end: String::new(), prev_kv: false }
+    }
 }
 
 /// The number of events that all watchers have received.
@@ -57,7 +65,7 @@ impl Crowd {
         let arrived = Rc::new(Arrived::default());
         let mut readers = Vec::new();
         for (number, target) in targets.iter().cycle().take(connections).enumerate() {
-            let client = Client::to(target).await?;
+            let client = target.connect().await?;
             let own: Vec<_> = watched.iter().skip(number).step_by(connections).collect();
             let Some((first, others)) = own.split_first() else { break };
             let mut body = client.begin("/etcdserverpb.Watch/Watch", &create(first), false).await?;
@@ -147,6 +155,7 @@ fn create(watched: &Watched) -> Vec<u8> {
     let create = WatchCreateRequest {
         key: watched.key.clone().into(),
         range_end: watched.range_end.clone().into(),
+        prev_kv: watched.prev_kv,
         ..WatchCreateRequest::default()
     };
     WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }.encode_to_vec()

@@ -115,8 +115,7 @@ fn watched(server: &str, watchers: u64, keys: u64, puts: u64) -> Result<(f64, f6
     let cluster = start(server, scratch.path(), 1)?;
     let load = Load { keys, requests: puts, connections: CONNECTIONS, ..Load::new(Kind::Put) };
     load::run(&cluster.targets, &Load { requests: 1_000, ..load })?;
-    let watched: Vec<Watched> =
-        (0..watchers).map(|n| Watched { key: key(n % keys), range_end: String::new() }).collect();
+    let watched: Vec<Watched> = (0..watchers).map(|n| Watched::key(key(n % keys))).collect();
     let idle = cluster.resident_bytes()?;
     let (cpu, held) = load::blocking(async {
         let crowd = Crowd::open(&cluster.targets, CONNECTIONS, &watched).await?;

@@ -225,7 +225,7 @@ pub(crate) async fn drive_while(targets: &[Target], load: Load, busy: &dyn Fn() 
     let progress = Rc::new(Progress::new(&load));
     let mut clients = Vec::new();
     for target in targets.iter().cycle().take(load.connections) {
-        clients.push(Client::to(target).await?);
+        clients.push(target.connect().await?);
     }
     if load.kind == Kind::Login {
         let first = clients.first().context("the load has no connections")?;

@@ -9,7 +9,7 @@
 //!
 //! `bench growth` measures how the cost of an operation depends on the number of keys, watchers and members.
 //!
-//! `bench ranges`, `bench stream`, `bench slow`, `bench storm` and `bench scale` test a server under
+//! `bench ranges`, `bench stream`, `bench slow`, `bench storm`, `bench scale` and `bench soak` test a server under
 //! excessive load. They fail if it exceeds its limits.
 
 mod alarm;
@@ -18,6 +18,7 @@ mod client;
 mod compare;
 mod disk;
 mod fanout;
+mod floor;
 mod followers;
 mod growth;
 mod load;
@@ -28,6 +29,7 @@ mod redis;
 mod requests;
 mod scale;
 mod slow;
+mod soak;
 mod storm;
 mod stream;
 mod threads;
@@ -47,7 +49,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const USAGE: &str = "usage:
   bench load ADDRESS[,ADDRESS...] KIND [--connections N] [--in-flight N] [--rate N] [--requests N] [--value BYTES] [--keys N]
-  bench compare MAINSTAY ETCD [--requests N] [--secs N] [--rounds N] [--keys N] [--members N] [--tls 1] [--pinned 0] [--only WORK,...] [--out DIR]
+  bench compare MAINSTAY ETCD [--requests N] [--secs N] [--rounds N] [--keys N] [--members N] [--tls 1] [--pinned 0] [--only WORK,...] [--clients PROGRAM] [--out DIR]
   bench threads SERVER [--requests N]                    processor time of each thread of a member
   bench redis SERVER [--requests N]                      puts beside the SETs of Redis
   bench growth SERVER... [--keys N] [--watchers N] [--requests N]   cost of an operation, from few to so many
@@ -57,10 +59,11 @@ const USAGE: &str = "usage:
   bench storm SERVER [--requests N]                      logins beside other requests
   bench followers ADDRESS PREFIX WATCHERS SECS           readers of one cache, for tests/interop/suite/cmd/caches
   bench scale SERVER [--keys N] [--value BYTES] [--rate N]   ten million keys; 60 GB free at TMPDIR
+  bench soak SERVER [--gb N] [--minutes N] [--compaction-secs N]   the load of 100,000 nodes; 55 GB free at TMPDIR
 KIND: put, get (linearizable), serializable, update (a transaction), list, pages, stream (of all keys), grant (a lease), kubernetes
 (a mix), login (as root; makes the user and enables authentication). With --rate so many a second are asked, and timed from when due.
 WORK: put, put-4k, latency, steady, get, serializable, update, list, kubernetes, watch-100, watch-1000, watch-keys, leases,
-catch-up, compactions; with --keys also memory and stalls";
+catch-up, compactions; with --keys also memory and stalls; with --clients, --members 3 and --tls 1 also everyday-0, -50 and -300";
 
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -90,6 +93,7 @@ fn main() -> Result<()> {
             let mut rest = rest.to_vec();
             plan.only = take(&mut rest, "--only")
                 .map_or(Vec::new(), |names| names.split(',').map(str::to_string).collect());
+            plan.clients = take(&mut rest, "--clients").map(PathBuf::from);
             plan.out = take(&mut rest, "--out").map(PathBuf::from);
             options(&rest, |name, value| {
                 match name {
@@ -133,6 +137,20 @@ fn main() -> Result<()> {
                 Ok(())
             })?;
             scale::run(server, &plan)
+        }
+        ["soak", server, rest @ ..] => {
+            let mut plan = soak::Plan::default();
+            options(rest, |name, value| {
+                ensure!(value > 0, "{name} must be above 0");
+                match name {
+                    "--gb" => plan.bytes = value * 1_000_000_000,
+                    "--minutes" => plan.minutes = value,
+                    "--compaction-secs" => plan.compaction_secs = value,
+                    _ => bail!("unknown option {name}\n{USAGE}"),
+                }
+                Ok(())
+            })?;
+            soak::run(server, &plan)
         }
         ["ranges", server, rest @ ..] => {
             let mut plan = ranges::Plan::default();
@@ -180,6 +198,7 @@ fn main() -> Result<()> {
         ["followers", address, prefix, watchers, seconds] => {
             followers::run(address, prefix, watchers.parse()?, seconds.parse()?)
         }
+        [floor::COMMAND, flags @ ..] => floor::run(flags),
         [process::MEMBER, member @ ..] => process::become_member(member),
         _ => bail!("{USAGE}"),
     }

@@ -1,5 +1,7 @@
 //! Maintenance requests, which run at the same time as a load.
 
+use std::io;
+
 use anyhow::{Context, Result};
 use bytes::BytesMut;
 use prost::Message;
@@ -9,13 +11,13 @@ use proto::etcdserverpb::{
 };
 
 use crate::{
-    client::{Client, Target},
+    client::Target,
     requests::{key, message},
 };
 
 /// Compacts the whole history, and waits until it is deleted.
 pub(crate) async fn compact(target: &Target) -> Result<()> {
-    let client = Client::to(target).await?;
+    let client = target.connect().await?;
     let range = RangeRequest { key: key(0).into(), ..RangeRequest::default() };
     let reply = client.call("/etcdserverpb.KV/Range", &range.encode_to_vec()).await?;
     let revision = RangeResponse::decode(message(reply)?)?.header.context("no header")?.revision;
@@ -25,7 +27,7 @@ pub(crate) async fn compact(target: &Target) -> Result<()> {
 }
 
 pub(crate) async fn defragment(target: &Target) -> Result<()> {
-    let client = Client::to(target).await?;
+    let client = target.connect().await?;
     let path = "/etcdserverpb.Maintenance/Defragment";
     client.call(path, &DefragmentRequest {}.encode_to_vec()).await?;
     Ok(())
@@ -33,27 +35,26 @@ pub(crate) async fn defragment(target: &Target) -> Result<()> {
 
 /// The status of a member. This needs no leader.
 pub(crate) async fn status(target: &Target) -> Result<StatusResponse> {
-    let client = Client::to(target).await?;
+    let client = target.connect().await?;
     let path = "/etcdserverpb.Maintenance/Status";
     let reply = client.call(path, &StatusRequest {}.encode_to_vec()).await?;
     Ok(StatusResponse::decode(message(reply)?)?)
 }
 
-/// Reads a whole snapshot and returns its length.
-pub(crate) async fn snapshot(target: &Target) -> Result<u64> {
-    let client = Client::to(target).await?;
+/// Passes the replies with a whole snapshot to `save`.
+pub(crate) async fn snapshot(target: &Target, mut save: impl FnMut(&[u8]) -> io::Result<()>) -> Result<()> {
+    let client = target.connect().await?;
     let path = "/etcdserverpb.Maintenance/Snapshot";
     let mut body = client.begin(path, &SnapshotRequest {}.encode_to_vec(), true).await?;
-    let mut bytes = 0;
     while let Some(chunk) = body.chunk().await? {
-        bytes += chunk.len() as u64;
+        save(&chunk)?;
     }
-    Ok(bytes)
+    Ok(())
 }
 
 /// Renews every lease once, with `in_flight` requests at a time on one stream. Returns the number of leases.
 pub(crate) async fn renew_all(target: &Target, in_flight: usize) -> Result<u64> {
-    let client = Client::to(target).await?;
+    let client = target.connect().await?;
     let path = "/etcdserverpb.Lease/LeaseLeases";
     let reply = client.call(path, &LeaseLeasesRequest {}.encode_to_vec()).await?;
     let leases = LeaseLeasesResponse::decode(message(reply)?)?.leases;

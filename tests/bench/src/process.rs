@@ -147,6 +147,11 @@ impl Cluster {
         self.members[0].child.id()
     }
 
+    /// The processes of all members.
+    pub(crate) fn pids(&self) -> Vec<u32> {
+        self.members.iter().map(|member| member.child.id()).collect()
+    }
+
     /// Processor time of all members so far, user and system, in seconds.
     pub(crate) fn cpu_secs(&self) -> Result<f64> {
         self.members.iter().map(Member::cpu_secs).sum()

@@ -12,7 +12,7 @@ use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse};
 use tokio::task::LocalSet;
 
 use crate::{
-    client::{Client, PREFIX},
+    client::{Client, PREFIX, Target},
     process::Cluster,
 };
 
@@ -59,7 +59,7 @@ fn key(n: u64) -> Vec<u8> {
 }
 
 async fn fill(address: &str, mib: u64) -> Result<()> {
-    let client = Client::connect(address).await?;
+    let client = Target::plain(address).connect().await?;
     for n in 0..mib {
         // All blocks differ, so that a misplaced block is noticed.
         let value: Vec<u8> = (0..1u64 << 17)
@@ -110,7 +110,7 @@ async fn expected(client: &Client, mib: u64) -> Result<Sum> {
 
 async fn read(cluster: &Cluster, plan: &Plan) -> Result<()> {
     let address = &cluster.addresses[0];
-    let client = Client::connect(address).await?;
+    let client = Target::plain(address).connect().await?;
     let expected = expected(&client, plan.mib).await?;
     // By now the server has released the memory that its start needed.
     let idle = cluster.resident_bytes()?;
@@ -143,7 +143,7 @@ async fn read(cluster: &Cluster, plan: &Plan) -> Result<()> {
 async fn connect(address: &str, count: usize) -> Result<Vec<Rc<Client>>> {
     let mut clients = Vec::new();
     for _ in 0..count {
-        clients.push(Rc::new(Client::connect(address).await?));
+        clients.push(Rc::new(Target::plain(address).connect().await?));
     }
     Ok(clients)
 }

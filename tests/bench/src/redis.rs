@@ -10,6 +10,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use serde_json::json;
 
 use crate::{
     compare::{CORES, Spread},
@@ -22,7 +23,7 @@ const PAIRS: usize = 9;
 const BAR: f64 = 0.9;
 const START_MAX: Duration = Duration::from_secs(10);
 
-/// Measures both in turn, on the same processor and disk, and prints a table.
+/// Measures both in turn, on the same processor and disk, and prints the figures as JSON.
 pub(crate) fn run(server: &str, requests: u64) -> Result<()> {
     process::pin(CORES.1)?;
     let load = Load { requests, ..Load::new(Kind::Put) };
@@ -38,10 +39,11 @@ pub(crate) fn run(server: &str, requests: u64) -> Result<()> {
     }
     let [puts, sets, ratios] =
         [0, 1, 2].map(|column| Spread::of(pairs.iter().map(|pair| pair[column]).collect()));
-    let verdict = if ratios.median >= BAR { "reached" } else { "missed" };
-    println!("`redis-benchmark -c 100 -P 10 -d 256`, {PAIRS} pairs; median (least–most)\n");
-    println!("| mainstay, puts/s | Redis, SETs/s | ratio | bar |\n|---|---|---|---|");
-    println!("| {} | {} | {} | ≥ {BAR:.2}: {verdict} |", puts.text(), sets.text(), ratios.text());
+    let (is_reached, what) =
+        (ratios.median >= BAR, format!("redis-benchmark -c 100 -P 10 -d 256, {PAIRS} pairs"));
+    let [puts, sets, ratio] = [puts, sets, ratios].map(|spread| spread.json());
+    let figures = json!({ "what": what, "puts/s": puts, "SETs/s": sets, "ratio": ratio, "bar": BAR, "reached": is_reached });
+    println!("{figures}");
     Ok(())
 }
 

@@ -21,7 +21,7 @@ use crate::{
 const PUT: &str = "/etcdserverpb.KV/Put";
 const RANGE: &str = "/etcdserverpb.KV/Range";
 const STREAM: &str = "/etcdserverpb.KV/RangeStream";
-const TXN: &str = "/etcdserverpb.KV/Txn";
+pub(crate) const TXN: &str = "/etcdserverpb.KV/Txn";
 const GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
 const PAGE: i64 = 500;
 const HOUR: i64 = 3600;
@@ -114,7 +114,8 @@ impl Worker {
 
     async fn repeat(&mut self, path: &'static str, drawn: u64) -> Result<()> {
         renumber(&mut self.request, drawn);
-        self.client.count(path, &self.request).await.map(drop)
+        self.client.count(path, &self.request).await?;
+        Ok(())
     }
 
     async fn grant(&self) -> Result<()> {
@@ -124,21 +125,7 @@ impl Worker {
     }
 
     async fn update(&mut self) -> Result<()> {
-        let key = Bytes::from(key(self.number));
-        let compare = Compare {
-            result: CompareResult::Equal as i32,
-            target: CompareTarget::Mod as i32,
-            key: key.clone(),
-            target_union: Some(TargetUnion::ModRevision(self.revision)),
-            ..Compare::default()
-        };
-        let put = PutRequest { key: key.clone(), value: self.value(), ..PutRequest::default() };
-        let range = RangeRequest { key, ..RangeRequest::default() };
-        let txn = TxnRequest {
-            compare: vec![compare],
-            success: vec![RequestOp { request: Some(Request::RequestPut(put)) }],
-            failure: vec![RequestOp { request: Some(Request::RequestRange(range)) }],
-        };
+        let txn = update(key(self.number).into(), self.revision, self.value());
         let reply = self.client.call(TXN, &txn.encode_to_vec()).await?;
         let reply = TxnResponse::decode(message(reply)?)?;
         self.revision = if reply.succeeded {
@@ -171,6 +158,24 @@ impl Worker {
         }
         ensure!(read >= 1_000, "the list has only {read} keys");
         Ok(())
+    }
+}
+
+/// The transaction of kube-apiserver: a put if the key still has this revision, and otherwise a get.
+pub(crate) fn update(key: Bytes, revision: i64, value: Bytes) -> TxnRequest {
+    let compare = Compare {
+        result: CompareResult::Equal as i32,
+        target: CompareTarget::Mod as i32,
+        key: key.clone(),
+        target_union: Some(TargetUnion::ModRevision(revision)),
+        ..Compare::default()
+    };
+    let put = PutRequest { key: key.clone(), value, ..PutRequest::default() };
+    let range = RangeRequest { key, ..RangeRequest::default() };
+    TxnRequest {
+        compare: vec![compare],
+        success: vec![RequestOp { request: Some(Request::RequestPut(put)) }],
+        failure: vec![RequestOp { request: Some(Request::RequestRange(range)) }],
     }
 }
 

@@ -47,7 +47,7 @@ const RUN_SECS: u64 = 5;
 pub(crate) fn run(server: &str, plan: &Plan) -> Result<()> {
     ensure!(plan.keys > FEW, "more than {FEW} keys are needed to compare");
     let scratch = tempfile::tempdir()?;
-    check_room(scratch.path(), plan)?;
+    check_room(scratch.path(), DISK_SHARE * bytes(plan))?;
     let quota = format!("--quota-backend-bytes={}", DISK_SHARE * bytes(plan) + (8 << 30));
     let setup = Setup { flags: &[&quota], ..Setup::new(server, scratch.path(), 1) };
     let mut cluster = Cluster::set_up(&setup)?;
@@ -98,9 +98,10 @@ fn bytes(plan: &Plan) -> u64 {
     plan.keys * plan.value_bytes as u64
 }
 
-fn check_room(dir: &Path, plan: &Plan) -> Result<()> {
+/// Fails unless `needed` bytes are free.
+pub(crate) fn check_room(dir: &Path, needed: u64) -> Result<()> {
     let found = rustix::fs::statvfs(dir)?;
-    let (free, needed) = (found.f_bavail * found.f_frsize, DISK_SHARE * bytes(plan));
+    let free = found.f_bavail * found.f_frsize;
     ensure!(
         free >= needed,
         "{} has {} GiB free, but {} GiB are needed: set TMPDIR to a larger disk",

@@ -25,7 +25,10 @@ use tokio::{
 };
 
 use self::watcher::Watcher;
-use crate::{client::Client, process::Cluster};
+use crate::{
+    client::{Client, Target},
+    process::Cluster,
+};
 
 /// The options.
 #[derive(Clone, Copy)]
@@ -93,7 +96,7 @@ struct Times {
 
 async fn drive(cluster: &Cluster, plan: &Plan) -> Result<()> {
     let address = &cluster.addresses[0];
-    let writer = Client::connect(address).await?;
+    let writer = Target::plain(address).connect().await?;
     let first = put(&writer, plan, 0, Duration::ZERO).await?;
     let test = Arc::new(Test {
         begun: Instant::now(),
@@ -119,7 +122,7 @@ async fn drive(cluster: &Cluster, plan: &Plan) -> Result<()> {
     });
     let mut fast = Vec::new();
     for _ in 0..FAST {
-        let client = Client::connect(address).await?;
+        let client = Target::plain(address).connect().await?;
         let watcher = Watcher::open(&client, first).await?;
         fast.push(tokio::task::spawn_local(read_fast(watcher, Rc::clone(&times))));
     }

@@ -13,7 +13,7 @@ use proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, PutRequest,
 use tokio::task::LocalSet;
 
 use crate::{
-    client::{Client, PREFIX},
+    client::{PREFIX, Target},
     load::{self, Kind, LOGIN, Load},
     process::Cluster,
 };
@@ -44,7 +44,7 @@ pub(crate) fn run(server: &str, requests: u64) -> Result<()> {
 }
 
 async fn beside(address: &str) -> Result<()> {
-    let client = Client::connect(address).await?;
+    let client = Target::plain(address).connect().await?;
     let reply = client.call(LOGIN, &load::login()).await?;
     let token = AuthenticateResponse::decode(&reply[PREFIX..])?.token;
     let before = callers(address, &token).await?;
@@ -52,7 +52,7 @@ async fn beside(address: &str) -> Result<()> {
     let tried = Rc::new(Cell::new(0_u64));
     let mut guessers = Vec::new();
     for n in 0..GUESSERS {
-        let client = Client::connect(address).await?;
+        let client = Target::plain(address).connect().await?;
         let (stop, tried) = (Rc::clone(&stop), Rc::clone(&tried));
         guessers.push(tokio::task::spawn_local(async move {
             for guess in 0_u64.. {
@@ -112,7 +112,7 @@ impl std::fmt::Display for Times {
 async fn callers(address: &str, token: &str) -> Result<Times> {
     let mut tasks = Vec::new();
     for n in 0..CALLERS {
-        let client = Client::connect(address).await?.with_token(token)?;
+        let client = Target::plain(address).connect().await?.with_token(token);
         tasks.push(tokio::task::spawn_local(async move {
             let key = format!("/storm/{n}").into_bytes();
             let range = RangeRequest { key: key.clone().into(), ..RangeRequest::default() }.encode_to_vec();

@@ -1,53 +1,93 @@
-//! Processor time of each thread of a member, for a put and for a get.
+//! Processor time of each thread of a member, for each kind of request.
 
 use std::{collections::BTreeMap, fs};
 
-use anyhow::Result;
+use anyhow::{Result, bail};
+use serde_json::json;
 
 use crate::{
     compare::CORES,
+    fanout::{Crowd, Watched},
     load::{self, Kind, Load},
     process::{self, Cluster, Setup},
+    requests::key,
 };
 
-/// Threads that need less for both are not listed, in µs.
+/// Threads that need less for all requests are not listed, in µs.
 const LISTED_MIN: f64 = 0.05;
 
-/// Measures `server` on one processor, and prints a table.
+/// Measures `server` on one processor, and prints the microseconds of each thread for each kind of request, as JSON.
 pub(crate) fn run(server: &str, requests: u64) -> Result<()> {
     let scratch = tempfile::tempdir()?;
     process::pin(CORES.1)?;
     let cluster = Cluster::set_up(&Setup { core: Some(CORES.0), ..Setup::new(server, scratch.path(), 1) })?;
-    let load = |kind| load::run(&cluster.targets, &Load { requests, ..Load::new(kind) });
-    load(Kind::Put)?;
-    let mut rows: BTreeMap<String, [f64; 2]> = BTreeMap::new();
-    for (column, kind) in [Kind::Put, Kind::Get].into_iter().enumerate() {
-        let before = nanos(cluster.pid())?;
-        load(kind)?;
-        for (thread, nanos) in nanos(cluster.pid())? {
-            let spent = nanos - before.get(&thread).copied().unwrap_or(0);
-            rows.entry(thread).or_default()[column] = spent as f64 / 1e3 / requests as f64;
-        }
+    let of = |kind| Load { requests, ..Load::new(kind) };
+    load::run(&cluster.targets, &of(Kind::Put))?;
+    let kinds = [
+        ("get", of(Kind::Get), 0),
+        ("put", of(Kind::Put), 0),
+        ("put of 4 KiB", Load { value_bytes: 4096, requests: requests / 4, ..of(Kind::Put) }, 0),
+        ("update", Load { value_bytes: 1024, ..of(Kind::Update) }, 0),
+        ("lease", of(Kind::Grant), 0),
+        ("put with 100 watchers", Load { keys: 1, connections: 10, ..of(Kind::Put) }, 100),
+    ];
+    let mut table = Vec::new();
+    for (name, load, watchers) in kinds {
+        let watched: Vec<_> = (0..watchers).map(|_| Watched::key(key(0))).collect();
+        let before = by_name(cluster.pid())?;
+        load::blocking(async {
+            let crowd = Crowd::open(&cluster.targets, watchers.min(10) as usize, &watched).await?;
+            load::drive(&cluster.targets, load).await?;
+            crowd.arrived.wait_for(load.requests * watchers).await;
+            Ok(())
+        })?;
+        let micros = by_name(cluster.pid())?.into_iter().map(|(thread, used)| {
+            let spent = used.nanos.saturating_sub(before.get(&thread).map_or(0, |used| used.nanos));
+            (thread, (spent as f64 / 10.0 / load.requests as f64).round() / 100.0)
+        });
+        let micros: BTreeMap<_, _> = micros.filter(|(_, micros)| *micros >= LISTED_MIN).collect();
+        table.push(json!({ "request": name, "microseconds": micros }));
     }
-    println!("| thread | put, µs | get, µs |\n|---|---|---|");
-    for (thread, [put, get]) in rows.iter().filter(|(_, row)| row.iter().any(|time| *time >= LISTED_MIN)) {
-        println!("| {thread} | {put:.2} | {get:.2} |");
-    }
-    let sum = |column: usize| rows.values().map(|row| row[column]).sum::<f64>();
-    println!("| all | {:.2} | {:.2} |", sum(0), sum(1));
+    println!("{}", json!(table));
     cluster.stop()
 }
 
-/// Processor time of the threads of a process so far, by name, in nanoseconds.
-fn nanos(pid: u32) -> Result<BTreeMap<String, u64>> {
-    let mut threads = BTreeMap::new();
+/// What threads have used so far.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Used {
+    /// Processor time.
+    pub(crate) nanos: u64,
+    /// How often they got a processor.
+    pub(crate) switches: u64,
+}
+
+impl Used {
+    fn add(&mut self, other: Used) {
+        self.nanos += other.nanos;
+        self.switches += other.switches;
+    }
+}
+
+/// What all threads of these processes have used.
+pub(crate) fn total(pids: &[u32]) -> Result<Used> {
+    let mut total = Used::default();
+    for pid in pids {
+        by_name(*pid)?.into_values().for_each(|used| total.add(used));
+    }
+    Ok(total)
+}
+
+/// What the threads of a process have used, by their names.
+fn by_name(pid: u32) -> Result<BTreeMap<String, Used>> {
+    let mut threads = BTreeMap::<String, Used>::new();
     for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
         let path = thread?.path();
         let file = |name: &str| fs::read_to_string(path.join(name));
         // A thread may have ended since it was listed.
         let (Ok(name), Ok(times)) = (file("comm"), file("schedstat")) else { continue };
-        let spent: u64 = times.split(' ').next().unwrap_or_default().parse()?;
-        *threads.entry(name.trim_end().to_owned()).or_default() += spent;
+        let numbers: Vec<u64> = times.split_whitespace().map(str::parse).collect::<Result<_, _>>()?;
+        let [nanos, _, switches] = numbers[..] else { bail!("{} has no statistics", path.display()) };
+        threads.entry(name.trim_end().to_owned()).or_default().add(Used { nanos, switches });
     }
     Ok(threads)
 }

@@ -14,6 +14,8 @@ use super::{
 pub(crate) enum Side {
     Mainstay,
     Etcd,
+    /// See [`crate::floor`].
+    Floor,
 }
 
 impl Side {
@@ -21,6 +23,7 @@ impl Side {
         match self {
             Side::Mainstay => "mainstay",
             Side::Etcd => "etcd",
+            Side::Floor => "floor",
         }
     }
 }
@@ -32,35 +35,47 @@ const BARS: &[(&str, &str, f64)] = &[
     ("put", "CPU per put, µs", 0.1),
     ("put", "bytes to disk per put", 1.0),
     ("latency", "put p99 at 50 % of etcd's rate, ms", 0.35),
-    ("steady", "CPU per put, µs", 0.08),
+    ("put-4k", "puts/s", 7.0),
+    ("update", "updates/s", 10.0),
     ("get", "gets/s", 10.0),
     ("list", "lists/s", 6.0),
     ("list", "paged lists/s", 6.0),
-    ("list", "streamed lists/s", 6.0),
     ("kubernetes", "requests/s", 15.0),
-    ("watch-100", "watched puts/s", 12.0),
-    ("watch-100", "CPU per event, µs", 1.0 / 15.0),
     ("memory", "resident after loading, MiB", 0.17),
     ("memory", "resident after restart, MiB", 0.17),
     ("memory", "restart to healthy, s", 0.15),
+    ("everyday-0", "CPU of all members, %", 0.2),
+    ("everyday-50", "CPU of all members, %", 0.33),
+    ("everyday-50", "update p50, ms", 0.4),
+    ("everyday-50", "get p50, ms", 0.4),
+    ("everyday-300", "CPU of all members, %", 0.33),
+    ("everyday-300", "resident, MiB", 0.35),
 ];
+/// A bar for processor time or latency is at least this multiple of the floor.
+const ABOVE_FLOOR: f64 = 1.5;
+/// Maximum number of context switches of all members for one of 300 updates a second.
+const SWITCHES_MAX: f64 = 20.0;
 /// Maximum duration of any put during maintenance, in milliseconds.
 const STALL_MAX: f64 = 100.0;
 /// Maximum processor usage of the load generator, in percent. Above it, the generator was measured and not
 /// the server.
-const OWN_SHARE_MAX: f64 = 95.0;
+const OWN_SHARE_MAX: f64 = 80.0;
 
 /// One figure in all rounds.
 struct Row {
     work: &'static Work,
     name: String,
     /// Values by server.
-    values: [Vec<f64>; 2],
+    values: [Vec<f64>; 3],
 }
 
 impl Row {
     fn spread(&self, side: Side) -> Spread {
         Spread::of(self.values[side as usize].clone())
+    }
+
+    fn floor(&self) -> Option<Spread> {
+        Some(self.spread(Side::Floor)).filter(|floor| !floor.median.is_nan())
     }
 
     fn ratio(&self) -> f64 {
@@ -74,14 +89,20 @@ impl Row {
         {
             return Some((format!("≤ {STALL_MAX} ms"), self.spread(Side::Mainstay).median <= STALL_MAX));
         }
+        if self.work.name == "everyday-300" && self.name.starts_with("context switches") {
+            return Some((format!("≤ {SWITCHES_MAX}"), self.spread(Side::Mainstay).median <= SWITCHES_MAX));
+        }
         let (.., bar) = BARS.iter().find(|(work, name, _)| *work == self.work.name && *name == self.name)?;
         if self.ratio().is_nan() {
             return None;
         }
+        // Without a floor this is not a number, which `max` ignores.
+        let floor = ABOVE_FLOOR * self.spread(Side::Floor).median / self.spread(Side::Etcd).median;
+        let bar = if self.name.starts_with("resident") { *bar } else { bar.max(floor) };
         let (sign, reached) = if self.name.ends_with("/s") {
-            ("≥", self.ratio() >= *bar)
+            ("≥", self.ratio() >= bar)
         } else {
-            ("≤", self.ratio() <= *bar)
+            ("≤", self.ratio() <= bar)
         };
         Some((format!("{sign} {bar:.2}"), reached))
     }
@@ -101,11 +122,11 @@ impl Spread {
         Spread { median: at(values.len() / 2), least: at(0), most: at(values.len().saturating_sub(1)) }
     }
 
-    pub(crate) fn text(&self) -> String {
+    fn text(&self) -> String {
         format!("{} ({}–{})", short(self.median), short(self.least), short(self.most))
     }
 
-    fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         json!({ "median": self.median, "min": self.least, "max": self.most })
     }
 }
@@ -132,7 +153,7 @@ impl Report {
             match self.rows.iter_mut().find(known) {
                 Some(row) => row.values[side as usize].push(value),
                 None => {
-                    let mut values = [Vec::new(), Vec::new()];
+                    let mut values = <[Vec<f64>; 3]>::default();
                     values[side as usize].push(value);
                     self.rows.push(Row { work, name, values });
                 }
@@ -142,15 +163,16 @@ impl Report {
 
     pub(crate) fn table(&self) -> String {
         let mut text = format!("{}; median (least–most)\n\n", self.heading);
-        text += "| work | figure | mainstay | etcd | ratio | bar |\n|---|---|---|---|---|---|\n";
+        text += "| work | figure | mainstay | etcd | ratio | bar | floor |\n|---|---|---|---|---|---|---|\n";
         for row in &self.rows {
             let bar = row.bar().map_or(String::new(), |(bar, reached)| {
                 format!("{bar}: {}", if reached { "reached" } else { "missed" })
             });
             let (ours, theirs) = (row.spread(Side::Mainstay).text(), row.spread(Side::Etcd).text());
+            let floor = row.floor().map(|floor| floor.text()).unwrap_or_default();
             let _ = writeln!(
                 text,
-                "| {} | {} | {ours} | {theirs} | {:.2} | {bar} |",
+                "| {} | {} | {ours} | {theirs} | {:.2} | {bar} | {floor} |",
                 row.work.what,
                 row.name,
                 row.ratio()
@@ -164,24 +186,12 @@ impl Report {
 
     /// Figures that depend more on the load generator than on a server.
     fn void(&self) -> Vec<String> {
-        let mut void = Vec::new();
-        for row in &self.rows {
-            let (ours, theirs) = (row.spread(Side::Mainstay).median, row.spread(Side::Etcd).median);
-            let most = ours.max(theirs);
-            if row.name.starts_with("generator's processor") && most > OWN_SHARE_MAX {
-                void.push(format!("{}, {}: {most:.0}", row.work.what, row.name));
-            }
-            let Some(one) = row.name.strip_prefix("generator's CPU per ") else { continue };
-            let server = format!("CPU per {one}");
-            let same = |other: &&Row| other.work.name == row.work.name && other.name == server;
-            let Some(server) = self.rows.iter().find(same) else { continue };
-            let least = server.spread(Side::Mainstay).median.min(server.spread(Side::Etcd).median);
-            if most > least {
-                let (what, name) = (row.work.what, &row.name);
-                void.push(format!("{what}, {name}: {most:.1}, and the faster server needs {least:.1}"));
-            }
-        }
-        void
+        let void =
+            self.rows.iter().filter(|row| row.name.starts_with("generator's processor")).filter_map(|row| {
+                let most = row.spread(Side::Mainstay).median.max(row.spread(Side::Etcd).median);
+                (most > OWN_SHARE_MAX).then(|| format!("{}, {}: {most:.0}", row.work.what, row.name))
+            });
+        void.collect()
     }
 
     pub(crate) fn json(&self) -> String {
@@ -197,6 +207,7 @@ impl Report {
             "figure": row.name,
             "mainstay": row.spread(Side::Mainstay).json(),
             "etcd": row.spread(Side::Etcd).json(),
+            "floor": row.floor().map(|floor| floor.json()),
             "ratio": row.ratio(),
             "bar": bar.as_ref().map(|(bar, _)| bar),
             "reached": bar.as_ref().map(|(_, reached)| reached),
@@ -256,14 +267,25 @@ mod tests {
     }
 
     #[test]
-    fn an_expensive_load_generator_is_reported() {
-        let costs = |server, own| [("CPU per put, µs", server), ("generator's CPU per put, µs", own)];
-        let light = report(&[&costs(10.0, 9.0)], &[&costs(70.0, 9.5)]);
-        assert!(light.void().is_empty());
-        let heavy = report(&[&costs(10.0, 9.0)], &[&costs(70.0, 10.5)]);
-        assert!(heavy.table().contains("Void: put, 256 B, generator's CPU per put, µs: 10.5"));
-        let busy = [("generator's processor, puts, %", 99.0)];
-        assert_eq!(report(&[&busy], &[&busy]).void().len(), 1);
+    fn a_busy_load_generator_makes_a_comparison_void() {
+        let void = |share| {
+            let busy = [("generator's processor, puts, %", share)];
+            report(&[&busy], &[&[("generator's processor, puts, %", 5.0)]]).void().len()
+        };
+        assert_eq!([void(79.0), void(81.0)], [0, 1]);
+    }
+
+    #[test]
+    fn the_floor_raises_a_bar_for_time_but_never_lowers_it() {
+        let bar = |name, [ours, floor]: [f64; 2]| {
+            let work = WORKS.iter().find(|work| work.name == "everyday-300").unwrap();
+            Row { work, name: String::from(name), values: [vec![ours], vec![100.0], vec![floor]] }
+                .bar()
+                .unwrap()
+        };
+        assert_eq!(bar("CPU of all members, %", [40.0, 30.0]), ("≤ 0.45".into(), true));
+        assert_eq!(bar("CPU of all members, %", [40.0, 10.0]), ("≤ 0.33".into(), false));
+        assert_eq!(bar("resident, MiB", [40.0, 30.0]), ("≤ 0.35".into(), false));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::{cell::Cell, fs, path::Path, time::Instant};
 
 use anyhow::{Context, Result};
 
-use super::{Plan, clusters};
+use super::{Plan, clusters, everyday};
 use crate::{
     authority::Authority,
     disk,
@@ -20,9 +20,17 @@ pub(crate) struct Work {
     pub(crate) name: &'static str,
     /// Description for the table.
     pub(crate) what: &'static str,
-    /// Whether it needs many keys, and is skipped without them.
-    pub(crate) needs_keys: bool,
+    pub(crate) needs: Needs,
     pub(crate) run: fn(&Bench<'_>) -> Result<Vec<Figure>>,
+}
+
+/// The option without which a benchmark is skipped.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Needs {
+    Nothing,
+    Keys,
+    /// These benchmarks also run on the [floor](crate::floor).
+    Clients,
 }
 
 /// A measured number.
@@ -51,43 +59,76 @@ pub(crate) const LEVELS: [u32; 5] = [10, 25, 50, 75, 90];
 
 /// All benchmarks, in the order in which they run.
 pub(crate) const WORKS: &[Work] = &[
-    Work { name: SATURATION, what: "put, 256 B", needs_keys: false, run: |bench| puts(bench, 256, 1) },
-    Work { name: "put-4k", what: "put, 4 KiB", needs_keys: false, run: |bench| puts(bench, 4096, 4) },
-    Work { name: "latency", what: "put, 256 B, at a fixed rate", needs_keys: false, run: latencies },
-    Work { name: "steady", what: "put, 256 B, at half of etcd's rate", needs_keys: false, run: steady },
-    Work { name: "get", what: "linearizable get", needs_keys: false, run: |bench| gets(bench, Kind::Get) },
+    Work { name: SATURATION, what: "put, 256 B", needs: Needs::Nothing, run: |bench| puts(bench, 256, 1) },
+    Work { name: "put-4k", what: "put, 4 KiB", needs: Needs::Nothing, run: |bench| puts(bench, 4096, 4) },
+    Work { name: "latency", what: "put, 256 B, at a fixed rate", needs: Needs::Nothing, run: latencies },
+    Work { name: "steady", what: "put, 256 B, at half of etcd's rate", needs: Needs::Nothing, run: steady },
+    Work {
+        name: "get",
+        what: "linearizable get",
+        needs: Needs::Nothing,
+        run: |bench| gets(bench, Kind::Get),
+    },
     Work {
         name: "serializable",
         what: "serializable get",
-        needs_keys: false,
+        needs: Needs::Nothing,
         run: |bench| gets(bench, Kind::SerializableGet),
     },
-    Work { name: "update", what: "update as kube-apiserver does it", needs_keys: false, run: updates },
-    Work { name: "list", what: "list of 10,000 × 1 KiB", needs_keys: false, run: lists },
-    Work { name: "kubernetes", what: "mixed load of a control plane", needs_keys: false, run: kubernetes },
+    Work { name: "update", what: "update as kube-apiserver does it", needs: Needs::Nothing, run: updates },
+    Work { name: "list", what: "list of 10,000 × 1 KiB", needs: Needs::Nothing, run: lists },
+    Work {
+        name: "kubernetes",
+        what: "mixed load of a control plane",
+        needs: Needs::Nothing,
+        run: kubernetes,
+    },
     Work {
         name: "watch-100",
         what: "100 watchers of one key",
-        needs_keys: false,
+        needs: Needs::Nothing,
         run: |bench| one_key(bench, 100),
     },
     Work {
         name: "watch-1000",
         what: "1,000 watchers of one key",
-        needs_keys: false,
+        needs: Needs::Nothing,
         run: |bench| one_key(bench, 1_000),
     },
-    Work { name: "watch-keys", what: "10,000 watchers of 10,000 keys", needs_keys: false, run: own_keys },
-    Work { name: "leases", what: "leases", needs_keys: false, run: leases },
-    Work { name: "catch-up", what: "a third member comes back", needs_keys: false, run: clusters::catch_up },
+    Work { name: "watch-keys", what: "10,000 watchers of 10,000 keys", needs: Needs::Nothing, run: own_keys },
+    Work { name: "leases", what: "leases", needs: Needs::Nothing, run: leases },
+    Work {
+        name: "catch-up",
+        what: "a third member comes back",
+        needs: Needs::Nothing,
+        run: clusters::catch_up,
+    },
     Work {
         name: "compactions",
         what: "puts during repeated compactions",
-        needs_keys: false,
+        needs: Needs::Nothing,
         run: clusters::compactions,
     },
-    Work { name: "memory", what: "memory and restart", needs_keys: true, run: memory },
-    Work { name: "stalls", what: "puts beside maintenance", needs_keys: true, run: stalls },
+    Work { name: "memory", what: "memory and restart", needs: Needs::Keys, run: memory },
+    Work { name: "stalls", what: "puts beside maintenance", needs: Needs::Keys, run: stalls },
+    Work {
+        name: "everyday-0",
+        what: "idle, three watchers",
+        needs: Needs::Clients,
+        run: |bench| everyday::run(bench, 0),
+    },
+    Work {
+        name: "everyday-50",
+        what: "50 updates a second",
+        needs: Needs::Clients,
+        run: |bench| everyday::run(bench, 50),
+    },
+    Work {
+        name: "everyday-300",
+        what: "300 updates a second",
+        needs: Needs::Clients,
+        run: |bench| everyday::run(bench, 300),
+    },
 ];
 
 impl Bench<'_> {
@@ -230,6 +271,7 @@ fn kubernetes(bench: &Bench<'_>) -> Result<Vec<Figure>> {
     let prefix = |n: usize| Watched {
         key: format!("{PREFIX_KEY}namespace/object-{n:09}"),
         range_end: format!("{PREFIX_KEY}namespace/object-{n:09}:"),
+        prev_kv: false,
     };
     let watched: Vec<Watched> = (0..PREFIXES).map(prefix).collect();
     let load = bench.lasting(2, Load { value_bytes: 1024, ..Load::new(Kind::Kubernetes) });
@@ -253,8 +295,7 @@ fn kubernetes(bench: &Bench<'_>) -> Result<Vec<Figure>> {
 
 /// All watchers watch the same key.
 fn one_key(bench: &Bench<'_>, watchers: u64) -> Result<Vec<Figure>> {
-    let watched: Vec<Watched> =
-        (0..watchers).map(|_| Watched { key: key(0), range_end: String::new() }).collect();
+    let watched: Vec<Watched> = (0..watchers).map(|_| Watched::key(key(0))).collect();
     let puts = (bench.requests(1) * 10 / watchers).max(100);
     watch(
         bench,
@@ -267,8 +308,7 @@ fn one_key(bench: &Bench<'_>, watchers: u64) -> Result<Vec<Figure>> {
 /// Each watcher watches a different key.
 fn own_keys(bench: &Bench<'_>) -> Result<Vec<Figure>> {
     const KEYS: u64 = 10_000;
-    let watched: Vec<Watched> =
-        (0..KEYS).map(|n| Watched { key: key(n), range_end: String::new() }).collect();
+    let watched: Vec<Watched> = (0..KEYS).map(|n| Watched::key(key(n))).collect();
     watch(bench, &watched, Load { requests: bench.requests(1), keys: KEYS, ..Load::new(Kind::Put) }, 1)
 }
 
@@ -310,7 +350,7 @@ fn leases(bench: &Bench<'_>) -> Result<Vec<Figure>> {
     Ok(figures)
 }
 
-const MIB: f64 = (1 << 20) as f64;
+pub(super) const MIB: f64 = (1 << 20) as f64;
 
 fn memory(bench: &Bench<'_>) -> Result<Vec<Figure>> {
     let mut cluster = bench.start()?;
@@ -349,7 +389,7 @@ fn stalls(bench: &Bench<'_>) -> Result<Vec<Figure>> {
             let job = async {
                 let begun = Instant::now();
                 match what {
-                    "a snapshot" => drop(maintenance::snapshot(target).await?),
+                    "a snapshot" => maintenance::snapshot(target, |_| Ok(())).await?,
                     "a compaction" => maintenance::compact(target).await?,
                     "a defragmentation" => maintenance::defragment(target).await?,
                     _ => {}

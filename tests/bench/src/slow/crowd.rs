@@ -10,7 +10,7 @@ use anyhow::{Context, Result};
 use tokio::{task::LocalSet, time::sleep};
 
 use super::{Plan, Test, watcher::Watcher};
-use crate::client::{Client, Target};
+use crate::client::Target;
 
 /// Number of watchers that continue to read after the last write until they have received everything.
 const DRAINED: usize = 10;
@@ -32,7 +32,7 @@ pub(super) fn run(
     LocalSet::new().block_on(&runtime, async {
         let mut tasks = Vec::new();
         for connection in 0..plan.connections {
-            let client = Rc::new(Client::with_windows(&Target::plain(address), STREAM_WINDOW).await?);
+            let client = Rc::new(Target::plain(address).connect_with_window(STREAM_WINDOW).await?);
             for n in (connection..plan.watchers).step_by(plan.connections) {
                 let watcher = Watcher::open(&client, first).await?;
                 // The watchers' pauses end at different times within the second.

@@ -1,0 +1,235 @@
+//! The floor of the everyday load: what its messages and syncs cost on this machine, without a store.
+//!
+//! Three processes with one thread each answer the same clients over the same TLS. They send each other the
+//! messages that raft needs for an update and for a linearizable get, and sync as often as a member must. They
+//! keep no keys, check nothing and elect nobody: the first one leads.
+
+mod clients;
+mod files;
+mod wire;
+
+use std::{
+    collections::VecDeque,
+    future::poll_fn,
+    io::{Read, Write},
+    path::Path,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use anyhow::{Context as _, Result, bail};
+use bytes::{Buf, BufMut, Bytes};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{TcpListener, TcpStream},
+    time::{Interval, MissedTickBehavior, interval, sleep},
+};
+
+use self::{
+    clients::{Call, Client},
+    files::Files,
+    wire::{Tls, Wire},
+};
+use crate::load;
+
+/// The command that makes this program a process of the floor.
+pub(crate) const COMMAND: &str = "floor";
+/// The defaults of `--heartbeat-interval` and `--backend-batch-interval`.
+const TICK: Duration = Duration::from_millis(100);
+const FOLLOWERS: usize = 2;
+
+const PROPOSE: u8 = 0;
+const APPEND: u8 = 1;
+const APPENDED: u8 = 2;
+const COMMIT: u8 = 3;
+const READ: u8 = 4;
+const READ_CONFIRMED: u8 = 5;
+const HEARTBEAT: u8 = 6;
+const HEARTBEAT_ANSWER: u8 = 7;
+/// A message has a kind, a number, and the length of its data.
+const HEAD_BYTES: usize = 1 + 8 + 4;
+
+/// Runs one process, with the flags of a member, until it is killed.
+pub(crate) fn run(flags: &[&str]) -> Result<()> {
+    let flag = |name: &str| {
+        let value = flags.iter().find_map(|flag| flag.strip_prefix(name)?.strip_prefix('='));
+        value.with_context(|| format!("the floor needs {name}"))
+    };
+    let address = |url: &str| url.rsplit('/').next().unwrap_or_default().to_owned();
+    let number: u8 = flag("--name")?.trim_start_matches('m').parse()?;
+    let tls = Tls::read(Path::new(flag("--cert-file")?).parent().context("no directory")?)?;
+    let files = Files::create(Path::new(flag("--data-dir")?))?;
+    load::blocking(async {
+        let listener = TcpListener::bind(address(flag("--listen-client-urls")?)).await?;
+        let leader = address(flag("--initial-cluster")?.split(',').next().unwrap_or_default());
+        let peers =
+            if number == 0 { accept(&leader, &tls).await? } else { dial(&leader, number, &tls).await? };
+        report_health(&address(flag("--listen-metrics-urls")?))?;
+        let mut ticks = interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut member = Member { number, peers, files, ticks, client: None, log: Log::default() };
+        loop {
+            tokio::select! {
+                biased;
+                ended = poll_fn(|cx| member.poll(cx)) => return ended,
+                accepted = listener.accept() => member.client = Some(Client::accept(accepted?.0, &tls).await?),
+            }
+        }
+    })
+}
+
+/// The connections of the leader, in the order of its followers.
+async fn accept(address: &str, tls: &Tls) -> Result<Vec<Wire>> {
+    let listener = TcpListener::bind(address).await?;
+    let mut followers = Vec::new();
+    for _ in 0..FOLLOWERS {
+        let mut stream = tls.accept(listener.accept().await?.0).await?;
+        followers.push((stream.read_u8().await?, Wire::new(stream)));
+    }
+    followers.sort_by_key(|(number, _)| *number);
+    Ok(followers.into_iter().map(|(_, wire)| wire).collect())
+}
+
+/// The connection of a follower.
+async fn dial(leader: &str, number: u8, tls: &Tls) -> Result<Vec<Wire>> {
+    for _ in 0..1000 {
+        if let Ok(socket) = TcpStream::connect(leader).await {
+            let mut stream = tls.connect(socket).await?;
+            stream.write_u8(number).await?;
+            stream.flush().await?;
+            return Ok(vec![Wire::new(stream)]);
+        }
+        sleep(Duration::from_millis(10)).await;
+    }
+    bail!("nothing listens at {leader}")
+}
+
+fn report_health(address: &str) -> Result<()> {
+    let listener = std::net::TcpListener::bind(address)?;
+    std::thread::spawn(move || {
+        for mut socket in listener.incoming().flatten() {
+            // The asker tries again after a failure.
+            let _ = socket.read(&mut [0; 1024]).and_then(|_| socket.write_all(br#"{"health":"true"}"#));
+        }
+    });
+    Ok(())
+}
+
+#[derive(Default)]
+struct Log {
+    /// The first process that each entry was sent to, from the one after `applied` on.
+    origins: VecDeque<u8>,
+    applied: u64,
+    /// The last entry that a follower has synced. The leader syncs before it reads that.
+    acknowledged: u64,
+    /// Who waits for a round of heartbeats, with the number of that round.
+    readers: VecDeque<(u64, u8)>,
+    rounds: u64,
+}
+
+struct Member {
+    number: u8,
+    peers: Vec<Wire>,
+    files: Files,
+    ticks: Interval,
+    client: Option<Client>,
+    log: Log,
+}
+
+impl Member {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<()>> {
+        while let Some(call) = self.client.as_mut().and_then(|client| client.next_call(cx)) {
+            match call {
+                Call::Update(data) => self.take(self.number, PROPOSE, 0, &data),
+                Call::Get => self.take(self.number, READ, 0, &[]),
+            }
+        }
+        for peer in 0..self.peers.len() {
+            self.peers[peer].read(cx)?;
+            while let Some((kind, number, data)) = next_message(&mut self.peers[peer]) {
+                self.take(peer as u8 + 1, kind, number, &data);
+            }
+        }
+        while self.ticks.poll_tick(cx).is_ready() {
+            self.files.commit()?;
+            if self.number == 0 {
+                self.send(HEARTBEAT, 0, &[]);
+            }
+        }
+        self.flush(cx)?;
+        // After the followers have their appends, so that all sync at the same time.
+        if self.files.sync_log()? && self.number != 0 {
+            self.send(APPENDED, self.log.applied + self.log.origins.len() as u64, &[]);
+            self.flush(cx)?;
+        }
+        Poll::Pending
+    }
+
+    fn take(&mut self, from: u8, kind: u8, number: u64, data: &[u8]) {
+        match kind {
+            PROPOSE | READ if self.number != 0 => self.send(kind, 0, data),
+            PROPOSE => {
+                self.send(APPEND, from.into(), data);
+                self.take(from, APPEND, from.into(), data);
+            }
+            APPEND => {
+                self.files.append(data);
+                self.log.origins.push_back(number as u8);
+            }
+            APPENDED if number > self.log.acknowledged => {
+                self.log.acknowledged = number;
+                self.send(COMMIT, number, &[]);
+                self.take(from, COMMIT, number, &[]);
+            }
+            COMMIT => {
+                for origin in self.log.origins.drain(..(number - self.log.applied) as usize) {
+                    self.log.applied += 1;
+                    if let Some(client) = &mut self.client {
+                        client.applied(self.log.applied as i64, origin == self.number);
+                    }
+                }
+            }
+            READ => {
+                self.log.rounds += 1;
+                self.log.readers.push_back((self.log.rounds, from));
+                self.send(HEARTBEAT, self.log.rounds, &[]);
+            }
+            HEARTBEAT => self.send(HEARTBEAT_ANSWER, number, &[]),
+            HEARTBEAT_ANSWER => {
+                while let Some((_, reader)) = self.log.readers.pop_front_if(|(round, _)| *round <= number) {
+                    match reader.checked_sub(1) {
+                        Some(peer) => put_message(&mut self.peers[usize::from(peer)], READ_CONFIRMED, 0, &[]),
+                        None => self.take(from, READ_CONFIRMED, 0, &[]),
+                    }
+                }
+            }
+            READ_CONFIRMED => self.client.iter_mut().for_each(Client::answer_get),
+            _ => {}
+        }
+    }
+
+    /// The leader sends to all followers, and a follower to the leader.
+    fn send(&mut self, kind: u8, number: u64, data: &[u8]) {
+        self.peers.iter_mut().for_each(|peer| put_message(peer, kind, number, data));
+    }
+
+    fn flush(&mut self, cx: &mut Context<'_>) -> Result<()> {
+        self.peers.iter_mut().try_for_each(|peer| peer.write(cx))?;
+        self.client.take_if(|client| client.write(cx).is_err());
+        Ok(())
+    }
+}
+
+fn put_message(wire: &mut Wire, kind: u8, number: u64, data: &[u8]) {
+    wire.output.put_u8(kind);
+    wire.output.put_u64(number);
+    wire.output.put_u32(data.len() as u32);
+    wire.output.put_slice(data);
+}
+
+fn next_message(wire: &mut Wire) -> Option<(u8, u64, Bytes)> {
+    let mut head = wire.input.get(..HEAD_BYTES)?;
+    let (kind, number, len) = (head.get_u8(), head.get_u64(), head.get_u32() as usize);
+    wire.input.get(..HEAD_BYTES + len)?;
+    Some((kind, number, wire.input.split_to(HEAD_BYTES + len).freeze().slice(HEAD_BYTES..)))
+}

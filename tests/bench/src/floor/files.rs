@@ -1,0 +1,66 @@
+//! The writes and syncs of the floor: a log with one sync for each batch, and a database with two for each commit.
+
+use std::{
+    fs::{self, File},
+    os::unix::fs::FileExt,
+    path::Path,
+};
+
+use anyhow::Result;
+
+/// The log is written over and over, because a sync costs least where the disk has blocks already.
+const LOG_BYTES: u64 = 64 << 20;
+const PAGE: [u8; 4096] = [0; 4096];
+
+pub(super) struct Files {
+    log: File,
+    log_end: u64,
+    unsynced: Vec<u8>,
+    database: File,
+    database_end: u64,
+    uncommitted: Vec<u8>,
+}
+
+impl Files {
+    pub(super) fn create(dir: &Path) -> Result<Files> {
+        fs::create_dir_all(dir)?;
+        let (log, database) = (File::create(dir.join("log"))?, File::create(dir.join("database"))?);
+        // Page by page: after a large write, the system would keep the file in large pieces, and sync them whole.
+        (0..LOG_BYTES).step_by(PAGE.len()).try_for_each(|at| log.write_all_at(&PAGE, at))?;
+        log.sync_all()?;
+        let database_end = PAGE.len() as u64;
+        Ok(Files { log, log_end: 0, unsynced: Vec::new(), database, database_end, uncommitted: Vec::new() })
+    }
+
+    pub(super) fn append(&mut self, entry: &[u8]) {
+        self.unsynced.extend_from_slice(entry);
+        self.uncommitted.extend_from_slice(entry);
+    }
+
+    /// Returns whether there were new entries.
+    pub(super) fn sync_log(&mut self) -> Result<bool> {
+        if self.unsynced.is_empty() {
+            return Ok(false);
+        }
+        self.log.write_all_at(&self.unsynced, self.log_end)?;
+        self.log.sync_data()?;
+        self.log_end = (self.log_end + self.unsynced.len() as u64) % LOG_BYTES;
+        self.unsynced.clear();
+        Ok(true)
+    }
+
+    /// Writes the rows, and then the page that points to them.
+    pub(super) fn commit(&mut self) -> Result<()> {
+        if self.uncommitted.is_empty() {
+            return Ok(());
+        }
+        self.uncommitted.resize(self.uncommitted.len().next_multiple_of(PAGE.len()), 0);
+        for (bytes, at) in [(&self.uncommitted[..], self.database_end), (&PAGE[..], 0)] {
+            self.database.write_all_at(bytes, at)?;
+            self.database.sync_data()?;
+        }
+        self.database_end += self.uncommitted.len() as u64;
+        self.uncommitted.clear();
+        Ok(())
+    }
+}

@@ -1,0 +1,237 @@
+//! The load of a cluster with 100,000 nodes on one member, for long enough that growth would show.
+
+mod verdict;
+
+use std::{
+    cell::{Cell, RefCell},
+    fs::{self, File},
+    io::Write,
+    path::Path,
+    rc::Rc,
+    sync::atomic::{AtomicBool, Ordering},
+    thread,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
+use prost::Message;
+use proto::etcdserverpb::{CompactionRequest, TxnResponse};
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+
+use self::verdict::Minute;
+use crate::{
+    alarm::Alarm,
+    client::{Client, Target},
+    disk,
+    fanout::{Crowd, Watched},
+    load, maintenance,
+    process::{Cluster, Setup},
+    requests::{TXN, message, update},
+    scale,
+};
+
+/// The options.
+pub(crate) struct Plan {
+    /// Size of all pods, in bytes.
+    pub(crate) bytes: u64,
+    pub(crate) minutes: u64,
+    pub(crate) compaction_secs: u64,
+}
+
+impl Default for Plan {
+    fn default() -> Plan {
+        Plan { bytes: 20_000_000_000, minutes: 30, compaction_secs: 300 }
+    }
+}
+
+const NODES: u64 = 100_000;
+const LEASE_BYTES: usize = 400;
+const POD_BYTES: usize = 8 << 10;
+/// For each pod. One is updated in every millisecond.
+const LEASE_UPDATES: u64 = 10;
+/// Pods are updated in steps of this prime, which scatters them over the file.
+const POD_STEP: u64 = 1_000_003;
+const WATCHERS: usize = 3;
+const FILLING: u64 = 256;
+/// Pause between two syncs that measure the disk.
+const PROBE_PAUSE: Duration = Duration::from_millis(10);
+/// The system would write gigabytes of the backup at once, and the disk would do nothing else for seconds.
+const UNSYNCED_MAX: usize = 2 << 20;
+/// Pause before a refused update is sent again. Its latency includes that.
+const RETRY: Duration = Duration::from_millis(20);
+/// Time for the watchers to receive the last events.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// The objects of one resource.
+struct Objects {
+    resource: &'static str,
+    value: Bytes,
+    revisions: Vec<Cell<i64>>,
+}
+
+impl Objects {
+    fn new(resource: &'static str, count: u64, bytes: usize) -> Rc<Objects> {
+        Rc::new(Objects {
+            resource,
+            value: vec![b'v'; bytes].into(),
+            revisions: vec![Cell::new(0); count as usize],
+        })
+    }
+
+    /// Creates or updates an object, and returns the revision.
+    async fn write(&self, client: &Client, number: u64) -> Result<i64> {
+        let number = number as usize % self.revisions.len();
+        let key = format!("/registry/{}/namespace/object-{number:010}", self.resource);
+        let txn = update(key.into(), self.revisions[number].get(), self.value.clone());
+        let reply = TxnResponse::decode(message(client.call(TXN, &txn.encode_to_vec()).await?)?)?;
+        ensure!(reply.succeeded, "an object was due again before its last update was answered");
+        self.revisions[number].set(reply.header.context("a reply without a header")?.revision);
+        Ok(self.revisions[number].get())
+    }
+
+    async fn fill(self: &Rc<Self>, client: &Client) -> Result<()> {
+        let mut writers = JoinSet::new();
+        for first in 0..FILLING {
+            let (objects, client) = (Rc::clone(self), client.clone());
+            writers.spawn_local(async move {
+                for number in (first..objects.revisions.len() as u64).step_by(FILLING as usize) {
+                    objects.write(&client, number).await?;
+                }
+                anyhow::Ok(())
+            });
+        }
+        writers.join_all().await.into_iter().collect()
+    }
+}
+
+/// Runs the load, and prints the figures of each minute and of the whole time as JSON.
+///
+/// # Errors
+/// Fails if there is too little disk space, if a request or the backup fails, or if a bar is missed.
+pub(crate) fn run(server: &str, plan: &Plan) -> Result<()> {
+    let scratch = tempfile::tempdir()?;
+    // The database with ten minutes of history, and its copy.
+    let changes = 60_000 * (POD_BYTES as u64 + LEASE_UPDATES * (LEASE_BYTES as u64 + 100));
+    scale::check_room(scratch.path(), plan.bytes / 4 * 9 + changes * plan.minutes.min(10))?;
+    let setup = Setup { flags: &["--quota-backend-bytes=-1"], ..Setup::new(server, scratch.path(), 1) };
+    let cluster = Cluster::set_up(&setup)?;
+    let leases = Objects::new("leases", NODES, LEASE_BYTES);
+    let pods = Objects::new("pods", plan.bytes / POD_BYTES as u64, POD_BYTES);
+    load::blocking(async {
+        let client = cluster.targets[0].connect().await?;
+        pods.fill(&client).await.and(leases.fill(&client).await)
+    })?;
+    scale::settle(&cluster)?;
+    let (begun, has_ended) = (Instant::now(), AtomicBool::new(false));
+    let (minutes, syncs, backup) = thread::scope(|scope| {
+        let target = &cluster.targets[0];
+        let backup = scope.spawn(|| load::blocking(back_up(target, &scratch.path().join("backup"))));
+        let probe = scope.spawn(|| {
+            let mut syncs = Vec::new();
+            let note = |_, took| {
+                syncs.push((begun.elapsed().as_secs() / 60, took));
+                !has_ended.load(Ordering::Relaxed)
+            };
+            disk::probe(scratch.path(), PROBE_PAUSE, note).map(|()| syncs)
+        });
+        let minutes = load::blocking(drive(&cluster, plan, &leases, &pods));
+        has_ended.store(true, Ordering::Relaxed);
+        (minutes, probe.join().expect("it does not panic"), backup.join().expect("it does not panic"))
+    });
+    let mut minutes = minutes?;
+    for (minute, took) in syncs? {
+        minutes.get_mut(minute as usize).into_iter().for_each(|minute| minute.syncs.push(took));
+    }
+    let database = cluster.metric(0, "etcd_mvcc_db_total_size_in_bytes")?;
+    cluster.stop()?;
+    verdict::print(minutes, database, backup?)
+}
+
+/// Saves a snapshot on the member's disk, a moment after the load has begun. Returns how long that took.
+async fn back_up(target: &Target, path: &Path) -> Result<Duration> {
+    sleep(PATIENCE).await;
+    let (begun, mut file, mut unsynced) = (Instant::now(), File::create(path)?, 0);
+    let save = |bytes: &[u8]| {
+        unsynced += bytes.len();
+        if unsynced > UNSYNCED_MAX {
+            unsynced = 0;
+            file.sync_data()?;
+        }
+        file.write_all(bytes)
+    };
+    maintenance::snapshot(target, save).await?;
+    file.sync_all()?;
+    let took = begun.elapsed();
+    fs::remove_file(path)?;
+    Ok(took)
+}
+
+async fn drive(
+    cluster: &Cluster,
+    plan: &Plan,
+    leases: &Rc<Objects>,
+    pods: &Rc<Objects>,
+) -> Result<Vec<Minute>> {
+    let all = || Watched { key: "/registry/".into(), range_end: "/registry0".into(), prev_kv: true };
+    let crowd = Crowd::open(&cluster.targets, WATCHERS, &[(); WATCHERS].map(|()| all())).await?;
+    let mut clients = Vec::new();
+    for _ in 0..WATCHERS {
+        clients.push(cluster.targets[0].connect().await?);
+    }
+    let minutes = Rc::new(RefCell::new(vec![Minute::default(); plan.minutes as usize]));
+    let (newest, mut compactable) = (Rc::new(Cell::new(0)), 1);
+    let (mut alarm, mut calls, begun) = (Alarm::new()?, JoinSet::<Result<()>>::new(), Instant::now());
+    let ticks = plan.minutes * 60_000;
+    for tick in 0..ticks {
+        let (due, minute) = (begun + Duration::from_millis(tick), (tick / 60_000) as usize);
+        alarm.wait_until(due).await?;
+        while let Some(ended) = calls.try_join_next() {
+            ended??;
+        }
+        let client = &clients[tick as usize % WATCHERS];
+        let of_leases = (0..LEASE_UPDATES).map(|number| (leases, tick * LEASE_UPDATES + number));
+        for (objects, number) in of_leases.chain([(pods, tick * POD_STEP)]) {
+            let (objects, client) = (Rc::clone(objects), client.clone());
+            let (minutes, newest) = (Rc::clone(&minutes), Rc::clone(&newest));
+            calls.spawn_local(async move {
+                let revision = loop {
+                    match objects.write(&client, number).await {
+                        Err(error) if error.to_string().ends_with("too many requests") => {
+                            minutes.borrow_mut()[minute].refusals += 1;
+                            sleep(RETRY).await;
+                        }
+                        written => break written?,
+                    }
+                };
+                newest.set(revision);
+                minutes.borrow_mut()[minute].add_update(due.elapsed());
+                Ok(())
+            });
+        }
+        if tick % 60_000 == 0 && minute > 0 {
+            eprintln!("minute {minute}: {}", minutes.borrow_mut()[minute - 1].json());
+        }
+        if tick % 1000 == 0 {
+            minutes.borrow_mut()[minute].add_resident(cluster.resident_peak()?);
+            cluster.reset_peak()?;
+        }
+        // Like kube-apiserver, which compacts up to the revision of its last compaction.
+        if tick % (plan.compaction_secs * 1000) == 1000 {
+            let (client, revision) = (client.clone(), std::mem::replace(&mut compactable, newest.get()));
+            let compact = CompactionRequest { revision, physical: false }.encode_to_vec();
+            calls.spawn_local(async move {
+                Ok(client.call("/etcdserverpb.KV/Compact", &compact).await.map(drop)?)
+            });
+        }
+    }
+    calls.join_all().await.into_iter().collect::<Result<()>>()?;
+    let events = ticks * (LEASE_UPDATES + 1) * WATCHERS as u64;
+    timeout(PATIENCE, crowd.arrived.wait_for(events))
+        .await
+        .context("the watchers have not received all events")?;
+    Ok(minutes.take())
+}

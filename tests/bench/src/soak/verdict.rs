@@ -1,0 +1,120 @@
+//! The figures of a long run, and its bars.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+
+/// How much the p99 of updates may exceed that of the disk's syncs, in milliseconds.
+const BEYOND_DISK_MAX: f64 = 25.0;
+const RESIDENT_MIB_MAX: u64 = 1024;
+/// Memory is flat if the last third of the run needs at most this multiple of the most before it.
+const GROWTH_MAX: f64 = 1.1;
+
+/// What happened in one minute.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Minute {
+    /// In microseconds, from when each was due.
+    updates: Vec<u32>,
+    pub(super) syncs: Vec<Duration>,
+    /// How often the member has refused an update as one of too many.
+    pub(super) refusals: u64,
+    resident_mib: u64,
+}
+
+impl Minute {
+    pub(super) fn add_update(&mut self, took: Duration) {
+        self.updates.push(u32::try_from(took.as_micros()).unwrap_or(u32::MAX));
+    }
+
+    pub(super) fn add_resident(&mut self, bytes: u64) {
+        self.resident_mib = self.resident_mib.max(bytes >> 20);
+    }
+
+    fn update_ms(&mut self, share: f64) -> f64 {
+        f64::from(quantile(&mut self.updates, share)) / 1e3
+    }
+
+    fn sync_ms(&mut self, share: f64) -> f64 {
+        quantile(&mut self.syncs, share).as_micros() as f64 / 1e3
+    }
+
+    pub(super) fn json(&mut self) -> Value {
+        json!({
+            "p50_ms": self.update_ms(0.5),
+            "p99_ms": self.update_ms(0.99),
+            "worst_ms": self.update_ms(1.0),
+            "disk_p99_ms": self.sync_ms(0.99),
+            "disk_worst_ms": self.sync_ms(1.0),
+            "refusals": self.refusals,
+            "resident_mib": self.resident_mib,
+        })
+    }
+}
+
+fn quantile<T: Ord + Copy + Default>(values: &mut [T], share: f64) -> T {
+    let Some(last) = values.len().checked_sub(1) else { return T::default() };
+    *values.select_nth_unstable((last as f64 * share) as usize).1
+}
+
+fn whole(minutes: &[Minute]) -> Minute {
+    Minute {
+        updates: minutes.iter().flat_map(|minute| &minute.updates).copied().collect(),
+        syncs: minutes.iter().flat_map(|minute| &minute.syncs).copied().collect(),
+        refusals: minutes.iter().map(|minute| minute.refusals).sum(),
+        resident_mib: most_resident(minutes),
+    }
+}
+
+fn most_resident(minutes: &[Minute]) -> u64 {
+    minutes.iter().map(|minute| minute.resident_mib).max().unwrap_or(0)
+}
+
+/// The bars that were missed.
+fn missed(minutes: &[Minute]) -> Vec<&'static str> {
+    let (earlier, last) = minutes.split_at(minutes.len() - minutes.len() / 3);
+    let is_slow = |minutes| {
+        let mut all = whole(minutes);
+        all.update_ms(0.99) - all.sync_ms(0.99) > BEYOND_DISK_MAX
+    };
+    let bars = [
+        (is_slow(minutes), "p99"),
+        (is_slow(last), "p99 in the last third"),
+        (most_resident(minutes) > RESIDENT_MIB_MAX, "resident memory"),
+        (most_resident(last) as f64 > GROWTH_MAX * most_resident(earlier) as f64, "flat memory"),
+    ];
+    bars.into_iter().filter(|(is_missed, _)| *is_missed).map(|(_, bar)| bar).collect()
+}
+
+/// Prints the figures, and fails if a bar was missed. `database` is its size at the end, in bytes.
+pub(super) fn print(mut minutes: Vec<Minute>, database: f64, backup: Duration) -> Result<()> {
+    let (missed, all) = (missed(&minutes), whole(&minutes).json());
+    let minutes: Vec<Value> = minutes.iter_mut().map(Minute::json).collect();
+    println!(
+        "{}",
+        json!({ "database_gb": (database / 1e8).round() / 10.0, "backup_seconds": backup.as_secs(), "all": all, "minutes": minutes, "missed": missed })
+    );
+    ensure!(missed.is_empty(), "missed: {}", missed.join(", "));
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_bar_can_be_missed() {
+        let minute = |(update, sync, resident_mib): (u32, u64, u64)| Minute {
+            updates: vec![update * 1000; 100],
+            syncs: vec![Duration::from_millis(sync); 100],
+            refusals: 0,
+            resident_mib,
+        };
+        let missed = |first, last| missed(&[first, first, last].map(minute));
+        assert!(missed((30, 5, 1000), (30, 5, 1024)).is_empty());
+        assert_eq!(missed((31, 5, 500), (1, 5, 500)), ["p99"]);
+        assert_eq!(missed((1, 40, 500), (31, 5, 500)), ["p99 in the last third"]);
+        assert_eq!(missed((1, 1, 1025), (1, 1, 500)), ["resident memory"]);
+        assert_eq!(missed((1, 1, 500), (1, 1, 551)), ["flat memory"]);
+    }
+}
