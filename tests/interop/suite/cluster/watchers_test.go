@@ -28,7 +28,8 @@ const (
 	// installTries is the maximum number of pauses until the paused member needs a snapshot.
 	installTries = 8
 	// bulkBytes is the size of the values that a paused member misses, and bulk is their number.
-	// Together they are larger than the buffers of the connections.
+	// Together they are larger than the buffers of the connections, and 16 times as many are larger
+	// than the queue of a Mainstay leader.
 	bulkBytes, bulk = 64 << 10, 200
 )
 
@@ -161,7 +162,7 @@ func (g *group) pauseUntilSnapshot(i int) {
 	c := g.Members[(i+1)%len(g.Members)].Client(g.T)
 	for try := range installTries {
 		g.must(g.Members[i].Pause())
-		for n := range bulk << min(try, 3) {
+		for n := range bulk << min(try, 4) {
 			g.put(c, fmt.Sprintf("bulk/%d", n%20), value)
 			if n%20 == 0 {
 				g.put(c, watchedPrefix(n)+"paused", nil)
