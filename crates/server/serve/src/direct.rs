@@ -186,8 +186,10 @@ mod tests {
     use super::*;
 
     /// The pieces of a body, where `None` is its end, and its waker.
+    type Waiting = (VecDeque<Option<Bytes>>, Option<Waker>);
+
     #[derive(Clone, Default)]
-    struct Pieces(Arc<Mutex<(VecDeque<Option<Bytes>>, Option<Waker>)>>);
+    struct Pieces(Arc<Mutex<Waiting>>);
 
     impl Pieces {
         fn push(&self, piece: Option<Vec<u8>>) {

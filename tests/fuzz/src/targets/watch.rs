@@ -114,7 +114,7 @@ impl World {
                 match effect {
                     Effect::Send { stream, frame } => self.take_frame(stream, &frame),
                     Effect::FanOut(all) => {
-                        all.frames().for_each(|(stream, frame)| self.take_frame(stream, &frame))
+                        all.frames().for_each(|(stream, frame)| self.take_frame(stream, &frame));
                     }
                     Effect::ReadHistory(query) => {
                         let store = self.machine.state.store();
