@@ -36,7 +36,7 @@ use crate::{
 
 /// The options.
 pub(crate) struct Plan {
-    /// Size of all pods, in bytes.
+    /// Size of the database before the load begins, in bytes. History is added to it.
     pub(crate) bytes: u64,
     pub(crate) minutes: u64,
     pub(crate) compaction_secs: u64,
@@ -51,6 +51,8 @@ impl Default for Plan {
 const NODES: u64 = 100_000;
 const LEASE_BYTES: usize = 400;
 const POD_BYTES: usize = 8 << 10;
+/// With its key, a pod takes three pages of the database.
+const STORED_POD_BYTES: u64 = 12 << 10;
 /// For each pod. One is updated in every millisecond.
 const LEASE_UPDATES: u64 = 10;
 /// Pods are updated in steps of this prime, which scatters them over the file.
@@ -115,12 +117,12 @@ impl Objects {
 pub(crate) fn run(server: &str, plan: &Plan) -> Result<()> {
     let scratch = tempfile::tempdir()?;
     // The database with ten minutes of history, and its copy.
-    let changes = 60_000 * (POD_BYTES as u64 + LEASE_UPDATES * (LEASE_BYTES as u64 + 100));
+    let changes = 60_000 * (STORED_POD_BYTES + LEASE_UPDATES * (LEASE_BYTES as u64 + 100));
     scale::check_room(scratch.path(), plan.bytes / 4 * 9 + changes * plan.minutes.min(10))?;
     let setup = Setup { flags: &["--quota-backend-bytes=-1"], ..Setup::new(server, scratch.path(), 1) };
     let cluster = Cluster::set_up(&setup)?;
     let leases = Objects::new("leases", NODES, LEASE_BYTES);
-    let pods = Objects::new("pods", plan.bytes / POD_BYTES as u64, POD_BYTES);
+    let pods = Objects::new("pods", plan.bytes / STORED_POD_BYTES, POD_BYTES);
     load::blocking(async {
         let client = cluster.targets[0].connect().await?;
         pods.fill(&client).await.and(leases.fill(&client).await)
