@@ -57,7 +57,8 @@ pub struct Server {
     ended: std_mpsc::Receiver<()>,
 }
 
-/// Starts threads that serve connections to `sockets`. `make_app` is called once on each thread.
+/// Starts threads that serve connections to `sockets`. `make_app` is called once on each thread, before
+/// this returns.
 ///
 /// # Errors
 /// Fails if a thread cannot be started. No thread is left running then.
@@ -120,6 +121,7 @@ impl Server {
             .unzip();
         // The first thread accepts connections for all.
         let mut listening = Some(listening);
+        let (starting, started) = std_mpsc::channel::<()>();
         for (index, (inbox, load)) in inboxes.into_iter().enumerate() {
             let runtime = runtime::Builder::new_current_thread()
                 .enable_all()
@@ -129,7 +131,11 @@ impl Server {
                 .map_err(StartError::Thread)?;
             let (shared, queues, make_app) = (shared.clone(), queues.clone(), make_app.clone());
             let (ended, sockets) = (ended.clone(), listening.take().unwrap_or_default());
-            let stack_bytes = shared.stack_bytes;
+            let (stack_bytes, starting) = (shared.stack_bytes, starting.clone());
+            let make_app = move |thread: &Rc<Thread>| {
+                let _starting = starting;
+                make_app(thread)
+            };
             let body = move || {
                 let thread = NetworkThread { index, inbox, load, queues, sockets };
                 LocalSet::new().block_on(&runtime, thread.run(shared, make_app));
@@ -142,6 +148,9 @@ impl Server {
                 .spawn(telemetry::scope::inherit(body));
             self.threads.push(thread.map_err(StartError::Thread)?);
         }
+        drop(starting);
+        // Nothing is sent: this ends when each thread has made its app, or has panicked.
+        let _ = started.recv();
         Ok(())
     }
 
@@ -204,7 +213,7 @@ struct NetworkThread {
 }
 
 impl NetworkThread {
-    async fn run<A: App>(self, shared: Shared, make_app: impl Fn(&Rc<Thread>) -> A) {
+    async fn run<A: App>(self, shared: Shared, make_app: impl FnOnce(&Rc<Thread>) -> A) {
         let NetworkThread { index, mut inbox, load, queues, sockets } = self;
         let (detached_sender, mut detached_new) = mpsc::unbounded_channel();
         let thread = Rc::new(Thread {
@@ -308,6 +317,19 @@ mod tests {
         async fn run(self: Rc<Self>) {
             panic!("a part of the test");
         }
+    }
+
+    #[test]
+    fn all_apps_are_made_before_the_start_returns() {
+        let made = Arc::new(AtomicUsize::new(0));
+        let count = Arc::clone(&made);
+        let make_app = move |_: &Rc<Thread>| {
+            count.fetch_add(1, Relaxed);
+            crate::Routes::default()
+        };
+        let sockets = crate::open(&Listen::default()).unwrap();
+        let _server = start(Config { threads: 8, ..Config::default() }, sockets, make_app).unwrap();
+        assert_eq!(made.load(Relaxed), 8);
     }
 
     #[test]
