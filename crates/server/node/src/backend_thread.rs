@@ -15,9 +15,10 @@ use types::Write;
 
 pub(crate) use self::reencryptor::Reencryptor;
 use crate::{
+    clock::Clock,
     file_size::FileSize,
     inbox::Inbox,
-    input::{BackendDone, Input},
+    input::{BackendDone, Deletes, Input},
     worker::JobHandler,
 };
 
@@ -68,6 +69,7 @@ pub(crate) struct BackendThread {
     db: Db,
     install: Install,
     reencryptor: Reencryptor,
+    clock: Clock,
     core: Arc<Inbox<Input>>,
 }
 
@@ -139,20 +141,29 @@ impl BackendThread {
         db: Db,
         install: Install,
         reencryptor: Reencryptor,
+        clock: Clock,
         core: Arc<Inbox<Input>>,
     ) -> BackendThread {
-        BackendThread { db, install, reencryptor, core }
+        BackendThread { db, install, reencryptor, clock, core }
     }
 
     fn commit(&mut self, mut list: Vec<Write>, batch: u64) -> Result<BackendDone, Failure> {
         let begun = Instant::now();
         let mut turn = begun;
-        let mut ops = list.drain(..);
+        let (mut ops, mut deletes, mut deleting_since) = (list.drain(..), Deletes::default(), None);
         while let Some(op) = ops.next() {
             if let Some(later) = ops.as_slice().get(OPS_AHEAD) {
                 prefetch::value(&*later.key);
             }
+            if op.value.is_none() {
+                deletes.count += 1;
+                deleting_since.get_or_insert_with(|| self.clock.now());
+            }
             self.db.change(op.bucket.as_bytes(), op.key, op.value)?;
+            let is_last_delete = |_: &mut _| ops.as_slice().first().is_none_or(|next| next.value.is_some());
+            if let Some(since) = deleting_since.take_if(is_last_delete) {
+                deletes.took += self.clock.now().since(since);
+            }
             if !ops.len().is_multiple_of(OPS_BETWEEN_LOOKS) {
                 continue;
             }
@@ -181,6 +192,7 @@ impl BackendThread {
             snapshot: self.db.snapshot(),
             size: FileSize::of(&self.db),
             secs: begun.elapsed().as_secs_f64(),
+            deletes,
             ops: list,
         })
     }

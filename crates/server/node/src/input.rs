@@ -106,7 +106,14 @@ pub(crate) struct LogTiming {
 #[derive(Debug)]
 pub(crate) enum BackendDone {
     /// Batch number `batch` is durable. `ops` is its list, now empty.
-    Committed { batch: u64, snapshot: Snapshot, size: FileSize, secs: f64, ops: Vec<types::Write> },
+    Committed {
+        batch: u64,
+        snapshot: Snapshot,
+        size: FileSize,
+        secs: f64,
+        deletes: Deletes,
+        ops: Vec<types::Write>,
+    },
     /// A step of a defragmentation is finished; `done` tells whether it was the last.
     Defragmented { done: bool, snapshot: Snapshot, size: FileSize },
     /// A step of a rotation of the data key is finished.
@@ -116,6 +123,13 @@ pub(crate) enum BackendDone {
     /// The file is no longer reliable, so the member must stop. `damaged` tells whether its content differs
     /// from what was written.
     Failed { error: String, damaged: bool },
+}
+
+/// The deletes of a batch, and how long they took.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Deletes {
+    pub(crate) count: usize,
+    pub(crate) took: std::time::Duration,
 }
 
 /// A report of the reader thread.

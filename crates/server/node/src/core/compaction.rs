@@ -1,5 +1,7 @@
 //! Runs compactions in steps, and answers the calls that wait for them.
 
+mod pace;
+
 use std::time::Duration;
 
 use mvcc::CompactStep;
@@ -7,6 +9,7 @@ use state::State;
 use telemetry::{log, metrics};
 use types::Moment;
 
+use self::pace::Pace;
 use super::{
     auto_compaction::AutoCompactor, defragment::Defragmentation, large_reads::LargeReads, local::Local,
     outbox::Outbox, persist::Persist, ranges::Ranges,
@@ -14,6 +17,7 @@ use super::{
 use crate::{
     api::{Error, call::Reply, port::ReplyTo},
     file_size::FileSize,
+    input::Deletes,
     reader_thread::ReadJob,
 };
 
@@ -50,6 +54,7 @@ struct Running {
     rows_before: u64,
     /// The hash computed by the last compaction.
     hash: Option<mvcc::KvHash>,
+    pace: Pace,
 }
 
 #[derive(Debug)]
@@ -120,6 +125,7 @@ impl Compaction {
         running.next.get_or_insert(now);
         if running.since.is_none() {
             running.since = Some(now);
+            running.pace = Pace::default();
             running.rows_before = state.store().rows_compacted();
         }
         metrics().debugging_mvcc_compact_revision.set(state.store().compacted());
@@ -151,12 +157,18 @@ impl Compaction {
         if self.running.next.is_none_or(|at| at > local.now) {
             return Ok(());
         }
-        let begun = local.clock.now();
+        if self.running.pace.left() == 0 {
+            persist.want_commit();
+            self.running.next = None;
+            return Ok(());
+        }
+        let (begun, deleted) = (local.clock.now(), state.store().rows_compacted());
         // The operator limits the number of rows per pause. They are processed in parts that each take a
         // fraction of a millisecond.
         let batch = local.config.compaction_batch_limit.max(1);
-        let rows = batch.min(STEP_ROWS_MAX);
+        let rows = batch.min(STEP_ROWS_MAX).min(self.running.pace.left());
         let step = state.store_mut().compact_step(rows);
+        self.running.pace.deleted((state.store().rows_compacted() - deleted) as usize);
         match step {
             Ok(CompactStep::Pinned { .. }) => _ = self.running.held_since.get_or_insert(local.now),
             _ => self.running.held_since = None,
@@ -267,6 +279,14 @@ impl Compaction {
             "current-db-size" => log::size(size.total),
             "current-db-size-in-use-bytes" => size.in_use,
             "current-db-size-in-use" => log::size(size.in_use));
+    }
+
+    /// A batch with `deletes` was committed, so more of them may follow.
+    pub(super) fn committed(&mut self, deletes: Deletes, now: Moment) {
+        if self.running.pace.left() == 0 {
+            self.running.next.get_or_insert(now);
+        }
+        self.running.pace.committed(deletes);
     }
 
     /// Batch `batch` is durable: runs the work that waited for it.

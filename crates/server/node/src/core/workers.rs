@@ -63,7 +63,7 @@ impl Core {
     pub(super) fn backend_done(&mut self, done: BackendDone) {
         self.proposals.room = None;
         match done {
-            BackendDone::Committed { batch, snapshot, size, secs, ops } => {
+            BackendDone::Committed { batch, snapshot, size, secs, deletes, ops } => {
                 telemetry::metrics().disk_backend_commit_duration_seconds.observe(secs);
                 match self.state.committed(batch, snapshot.clone()) {
                     Some(rows) => self.large_reads.discard((rows, ops)),
@@ -76,6 +76,7 @@ impl Core {
                 while let Some(after) = self.persist.next_flushed(batch) {
                     self.run_after_flush(after);
                 }
+                self.compaction.committed(deletes, self.local.now);
                 self.compaction.flushed(batch, &self.persist, &mut self.outbox);
             }
             BackendDone::Defragmented { done, snapshot, size } => {

@@ -7,7 +7,7 @@ use node::{
     Caller, Config,
     stepping::{ManualClock, Part, Stepped},
 };
-use proto::etcdserverpb::{MemberAddRequest, PutRequest};
+use proto::etcdserverpb::{CompactionRequest, MemberAddRequest, PutRequest};
 use vfs::{CrashPlan, Disk, Fault, SimDisk};
 
 use crate::stepping::{FakePeers, World, answer, config, poll};
@@ -67,6 +67,31 @@ fn large_values_are_committed_before_the_interval_ends() {
         put_at_once(&mut world, 1, 600 << 10);
         assert_eq!(has_grown(), is_committed, "with a limit of {backend_batch_limit}");
     }
+}
+
+/// New writes would wait behind all of its deletes, which can take minutes if their pages are not in memory.
+#[test]
+fn a_compaction_waits_for_a_slow_backend() {
+    const ROWS: usize = 2500;
+    telemetry::scope::within(Some(telemetry::scope::Scope::new(None)), || {
+        let deleted = || telemetry::metrics().debugging_mvcc_db_compaction_keys_total.value();
+        let mut world = World::new();
+        world.lead();
+        put_at_once(&mut world, ROWS + 1, 1);
+        let port = world.member.handle().port();
+        let request = CompactionRequest { revision: ROWS as i64 + 2, physical: true };
+        let mut call = pin!(port.compact(Caller::default(), request));
+        let others: Vec<Part> = Part::ALL.into_iter().filter(|part| *part != Part::Backend).collect();
+        for (parts, rows, is_done) in [(&others[..], 1000, false), (&Part::ALL[..], ROWS as u64, true)] {
+            assert!(poll(&port, &mut call).is_none());
+            for _ in 0..100 {
+                world.settle_parts(parts, &mut answer);
+                world.wait(10);
+            }
+            assert_eq!(deleted(), rows);
+            assert_eq!(poll(&port, &mut call).is_some_and(|answer| answer.is_ok()), is_done);
+        }
+    });
 }
 
 #[test]
