@@ -8,12 +8,12 @@ use std::{
     io::Write,
     path::Path,
     rc::Rc,
-    sync::atomic::{AtomicBool, Ordering},
+    sync::mpsc::{Receiver, channel},
     thread,
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use bytes::Bytes;
 use prost::Message;
 use proto::etcdserverpb::{CompactionRequest, TxnResponse};
@@ -22,7 +22,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use self::verdict::Minute;
+use self::verdict::{Minute, PROBE_PAUSE};
 use crate::{
     alarm::Alarm,
     client::{Client, Target},
@@ -59,8 +59,6 @@ const LEASE_UPDATES: u64 = 10;
 const POD_STEP: u64 = 1_000_003;
 const WATCHERS: usize = 3;
 const FILLING: u64 = 256;
-/// Pause between two syncs that measure the disk.
-const PROBE_PAUSE: Duration = Duration::from_millis(10);
 /// The system would write gigabytes of the backup at once, and the disk would do nothing else for seconds.
 const UNSYNCED_MAX: usize = 2 << 20;
 /// Pause before a refused update is sent again. Its latency includes that.
@@ -84,15 +82,17 @@ impl Objects {
         })
     }
 
-    /// Creates or updates an object, and returns the revision.
-    async fn write(&self, client: &Client, number: u64) -> Result<i64> {
+    /// Creates or updates an object, and returns the revision; `None` if its last update is not answered yet.
+    async fn write(&self, client: &Client, number: u64) -> Result<Option<i64>> {
         let number = number as usize % self.revisions.len();
         let key = format!("/registry/{}/namespace/object-{number:010}", self.resource);
         let txn = update(key.into(), self.revisions[number].get(), self.value.clone());
         let reply = TxnResponse::decode(message(client.call(TXN, &txn.encode_to_vec()).await?)?)?;
-        ensure!(reply.succeeded, "an object was due again before its last update was answered");
+        if !reply.succeeded {
+            return Ok(None);
+        }
         self.revisions[number].set(reply.header.context("a reply without a header")?.revision);
-        Ok(self.revisions[number].get())
+        Ok(Some(self.revisions[number].get()))
     }
 
     async fn fill(self: &Rc<Self>, client: &Client) -> Result<()> {
@@ -101,7 +101,7 @@ impl Objects {
             let (objects, client) = (Rc::clone(self), client.clone());
             writers.spawn_local(async move {
                 for number in (first..objects.revisions.len() as u64).step_by(FILLING as usize) {
-                    objects.write(&client, number).await?;
+                    objects.write(&client, number).await?.context("an object exists already")?;
                 }
                 anyhow::Ok(())
             });
@@ -128,26 +128,18 @@ pub(crate) fn run(server: &str, plan: &Plan) -> Result<()> {
         pods.fill(&client).await.and(leases.fill(&client).await)
     })?;
     scale::settle(&cluster)?;
-    let (begun, has_ended) = (Instant::now(), AtomicBool::new(false));
-    let (minutes, syncs, backup) = thread::scope(|scope| {
+    let (measured, syncs) = channel();
+    let (minutes, probed, backup) = thread::scope(|scope| {
         let target = &cluster.targets[0];
         let backup = scope.spawn(|| load::blocking(back_up(target, &scratch.path().join("backup"))));
-        let probe = scope.spawn(|| {
-            let mut syncs = Vec::new();
-            let note = |_, took| {
-                syncs.push((begun.elapsed().as_secs() / 60, took));
-                !has_ended.load(Ordering::Relaxed)
-            };
-            disk::probe(scratch.path(), PROBE_PAUSE, note).map(|()| syncs)
-        });
-        let minutes = load::blocking(drive(&cluster, plan, &leases, &pods));
-        has_ended.store(true, Ordering::Relaxed);
+        // It ends when the load has ended, and has dropped the receiver.
+        let probe =
+            scope.spawn(|| disk::probe(scratch.path(), PROBE_PAUSE, |_, took| measured.send(took).is_ok()));
+        let minutes = load::blocking(drive(&cluster, plan, (&leases, &pods), syncs));
         (minutes, probe.join().expect("it does not panic"), backup.join().expect("it does not panic"))
     });
-    let mut minutes = minutes?;
-    for (minute, took) in syncs? {
-        minutes.get_mut(minute as usize).into_iter().for_each(|minute| minute.syncs.push(took));
-    }
+    let minutes = minutes?;
+    probed?;
     let database = cluster.metric(0, "etcd_mvcc_db_total_size_in_bytes")?;
     cluster.stop()?;
     verdict::print(minutes, database, backup?)
@@ -175,8 +167,8 @@ async fn back_up(target: &Target, path: &Path) -> Result<Duration> {
 async fn drive(
     cluster: &Cluster,
     plan: &Plan,
-    leases: &Rc<Objects>,
-    pods: &Rc<Objects>,
+    (leases, pods): (&Rc<Objects>, &Rc<Objects>),
+    syncs: Receiver<Duration>,
 ) -> Result<Vec<Minute>> {
     let all = || Watched { key: "/registry/".into(), range_end: "/registry0".into(), prev_kv: true };
     let crowd = Crowd::open(&cluster.targets, WATCHERS, &[(); WATCHERS].map(|()| all())).await?;
@@ -202,18 +194,18 @@ async fn drive(
             calls.spawn_local(async move {
                 let revision = loop {
                     match objects.write(&client, number).await {
-                        Err(error) if error.to_string().ends_with("too many requests") => {
-                            minutes.borrow_mut()[minute].refusals += 1;
-                            sleep(RETRY).await;
-                        }
-                        written => break written?,
+                        Ok(Some(revision)) => break revision,
+                        Err(error) if !error.to_string().ends_with("too many requests") => return Err(error),
+                        Ok(None) | Err(_) => minutes.borrow_mut()[minute].refusals += 1,
                     }
+                    sleep(RETRY).await;
                 };
                 newest.set(revision);
                 minutes.borrow_mut()[minute].add_update(due.elapsed());
                 Ok(())
             });
         }
+        syncs.try_iter().for_each(|took| minutes.borrow_mut()[minute].add_sync(took));
         if tick % 60_000 == 0 && minute > 0 {
             eprintln!("minute {minute}: {}", minutes.borrow_mut()[minute - 1].json());
         }

@@ -11,13 +11,17 @@ const RESIDENT_MIB_MAX: u64 = 1024;
 /// Memory is flat if the last third of the run needs at most this multiple of the most before it.
 const GROWTH_MAX: f64 = 1.1;
 
+/// Pause between two syncs that measure the disk.
+pub(super) const PROBE_PAUSE: Duration = Duration::from_millis(10);
+
 /// What happened in one minute.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Minute {
     /// In microseconds, from when each was due.
     updates: Vec<u32>,
-    pub(super) syncs: Vec<Duration>,
-    /// How often the member has refused an update as one of too many.
+    /// Of the probe of the disk, also from when each was due.
+    syncs: Vec<Duration>,
+    /// How often the member has refused an update: as one of too many, or because the one before it was late.
     pub(super) refusals: u64,
     resident_mib: u64,
 }
@@ -25,6 +29,12 @@ pub(super) struct Minute {
 impl Minute {
     pub(super) fn add_update(&mut self, took: Duration) {
         self.updates.push(u32::try_from(took.as_micros()).unwrap_or(u32::MAX));
+    }
+
+    /// The probe makes one sync at a time. Those that were due meanwhile count, too, as the updates do: otherwise a
+    /// disk that stands still for a second would be one slow sync, but thousands of slow updates.
+    pub(super) fn add_sync(&mut self, took: Duration) {
+        self.syncs.extend(std::iter::successors(Some(took), |took| took.checked_sub(PROBE_PAUSE)));
     }
 
     pub(super) fn add_resident(&mut self, bytes: u64) {
@@ -101,6 +111,13 @@ pub(super) fn print(mut minutes: Vec<Minute>, database: f64, backup: Duration) -
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_sync_delays_those_that_were_due() {
+        let mut minute = Minute::default();
+        [1, 25].map(Duration::from_millis).into_iter().for_each(|took| minute.add_sync(took));
+        assert_eq!(minute.syncs, [1, 25, 15, 5].map(Duration::from_millis));
+    }
 
     #[test]
     fn each_bar_can_be_missed() {
