@@ -32,7 +32,7 @@ fn signer(options: &BTreeMap<&str, &str>) -> Result<rpc::Signer> {
     if !unknown.is_empty() {
         log!(Warn, "unknown JWT options", "keys" => unknown.join(","));
     }
-    let ttl = match option("ttl").map(config::duration::parse) {
+    let ttl = match option("ttl").map(golang::duration::parse) {
         None => SIGNED_TTL_NANOS,
         Some(Ok(ttl)) => ttl,
         Some(Err(error)) => {

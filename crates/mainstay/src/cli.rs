@@ -10,7 +10,7 @@ use std::{
 
 use apiserver::{Program, Settings};
 use cmdline::words;
-use config::{Command, LoadError, Notice, Sources, golang};
+use config::{Command, LoadError, Notice, Sources};
 use mainstay_server::program::{certificate_for_proxy, log_notices, text_of};
 
 use crate::logging;

@@ -12,7 +12,19 @@ use std::{
 const FLOORS: [(&str, &[&str]); 10] = [
     (
         "crates/base",
-        &["types", "prefetch", "os", "vfs", "telemetry", "http2", "tls", "proto", "config", "cmdline"],
+        &[
+            "types",
+            "golang",
+            "prefetch",
+            "os",
+            "vfs",
+            "telemetry",
+            "http2",
+            "tls",
+            "proto",
+            "config",
+            "cmdline",
+        ],
     ),
     ("crates/storage", &["cipher", "wal", "bolt"]),
     ("crates/core", &["mvcc", "lease", "auth", "cluster", "consensus", "watch", "state"]),
@@ -49,8 +61,9 @@ const FORBIDDEN: [(&str, &str); 6] = [
 ];
 
 /// Crates that must be deterministic: the same inputs produce the same outputs.
-const DETERMINISTIC: [&str; 13] = [
+const DETERMINISTIC: [&str; 14] = [
     "types",
+    "golang",
     "prefetch",
     "http2",
     "proto",

@@ -1,9 +1,6 @@
 //! Flags as static data, and their values.
 
-use config::{
-    duration,
-    golang::{NumberError, parse_bool, parse_signed, parse_unsigned, quote},
-};
+use golang::{NumberError, duration, parse_bool, parse_signed, parse_unsigned, quote};
 
 use crate::csv;
 

@@ -21,7 +21,7 @@ pub mod words;
 
 pub use command::{Action, Command, Group, Positional, Program};
 pub use completion::{Shell, Word, script, script_of_words, script_with};
-pub use config::{golang, value_of};
+pub use config::value_of;
 pub use flag::{Flag, Kind, Value};
 pub use flags::{Call, Entry, Flags};
 pub use parse::{Failure, Outcome, parse_flags};

@@ -63,7 +63,7 @@ pub fn is_text(word: &str) -> bool {
 
 /// Quotes a word like Go's `%q`.
 pub(crate) fn quote(word: &str) -> String {
-    config::golang::quote_bytes(&to_bytes(word))
+    golang::quote_bytes(&to_bytes(word))
 }
 
 #[cfg(test)]

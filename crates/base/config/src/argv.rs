@@ -3,9 +3,10 @@
 
 use std::{collections::BTreeSet, iter::once};
 
+use golang::quote;
+
 use crate::{
     flag::Kind,
-    golang::quote,
     table::{self, GONE, Named},
     values::Given,
 };

@@ -3,13 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::{
-    flag::variable,
-    golang::quote,
-    notice::Notice,
-    table::{self},
-    values::Given,
-};
+use golang::quote;
+
+use crate::{flag::variable, notice::Notice, table, values::Given};
 
 /// The version can only be requested on the command line.
 const VERSION: &str = "ETCD_VERSION";

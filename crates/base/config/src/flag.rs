@@ -1,11 +1,10 @@
 //! Flags and the values that they accept.
 
+use golang::{NumberError, duration, quote};
 use serde_json::Value as Json;
 
 use crate::{
-    duration,
     gates::Gates,
-    golang::{self, NumberError, quote},
     url::{self, Url},
 };
 

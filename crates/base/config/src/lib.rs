@@ -12,13 +12,11 @@
 
 mod argv;
 pub mod certs_dir;
-pub mod duration;
 pub mod encoding;
 mod env;
 mod file;
 mod flag;
 mod gates;
-pub mod golang;
 mod help;
 mod load;
 mod notice;

@@ -7,11 +7,12 @@ use std::{
     path::Path,
 };
 
+use golang::quote;
+
 use crate::{
     argv::{self, Stop},
     env::{self, EnvError},
     file::{self, FileError},
-    golang::quote,
     notice::Notice,
     settings::{self, Context, Failure, Log, Problem, Settings},
     values::Values,

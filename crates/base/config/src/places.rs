@@ -6,10 +6,9 @@ use std::{
     net::{IpAddr, SocketAddr},
 };
 
-use crate::{
-    golang::{quote, quote_list},
-    url::Url,
-};
+use golang::{quote, quote_list};
+
+use crate::url::Url;
 
 /// Checks whether two lists of URLs refer to the same addresses. `resolve` returns the addresses of
 /// `host:port`, and is only called if the texts differ. `localhost` and unix sockets are not resolved.

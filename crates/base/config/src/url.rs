@@ -2,7 +2,7 @@
 
 use std::{cmp::Ordering, fmt, net::IpAddr};
 
-use crate::golang::quote;
+use golang::quote;
 
 /// The protocol of a URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,8 +2,9 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use golang::duration;
+
 use crate::{
-    duration,
     flag::{Effect, Flag, Kind, Value},
     gates::{GATES, Gates},
     notice::Notice,

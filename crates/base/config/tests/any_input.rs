@@ -3,7 +3,8 @@
 mod common;
 
 use common::World;
-use config::{Url, duration, flags};
+use config::{Url, flags};
+use golang::duration;
 use proptest::prelude::*;
 
 /// The name of a flag, possibly misspelled.

@@ -158,7 +158,7 @@ fn in_file(key: &str, value: &str) -> String {
 fn json_default(flag: &Flag) -> String {
     match flag.kind {
         Kind::Bool | Kind::Unsigned | Kind::Unsigned32 | Kind::Signed => flag.default.into(),
-        Kind::Duration => config::duration::parse(flag.default).expect("defaults are durations").to_string(),
+        Kind::Duration => golang::duration::parse(flag.default).expect("defaults are durations").to_string(),
         Kind::List | Kind::Set if flag.default.is_empty() => "[]".into(),
         Kind::List | Kind::Set => format!("[{:?}]", flag.default),
         _ => format!("{:?}", flag.default),

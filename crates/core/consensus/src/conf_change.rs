@@ -206,7 +206,7 @@ impl fmt::Display for ConfChangeV2 {
             write!(f, " changes:{{type:{} node_id:{}}}", change.kind, change.id)?;
         }
         if !self.context.is_empty() {
-            write!(f, " context:{}", crate::describe::quoted(&self.context))?;
+            write!(f, " context:{}", golang::quote_bytes(&self.context))?;
         }
         Ok(())
     }

@@ -41,7 +41,7 @@ pub fn snapshot(snapshot: &Snapshot) -> String {
 /// change is the list of its steps.
 pub fn entry(entry: &Entry) -> String {
     let (name, payload) = match entry.kind {
-        EntryKind::Normal => ("EntryNormal", quoted(&entry.data)),
+        EntryKind::Normal => ("EntryNormal", golang::quote_bytes(&entry.data)),
         EntryKind::ConfChange => ("EntryConfChange", steps(entry)),
         EntryKind::ConfChangeV2 => ("EntryConfChangeV2", steps(entry)),
     };
@@ -105,37 +105,10 @@ fn member(id: u64) -> String {
     }
 }
 
-/// Formats bytes in double quotes. Everything except readable text is escaped.
-pub fn quoted(bytes: &[u8]) -> String {
-    let mut out = String::from('"');
-    for chunk in bytes.utf8_chunks() {
-        for c in chunk.valid().chars() {
-            match c {
-                '"' | '\\' => out.extend(['\\', c]),
-                '\n' => out.push_str("\\n"),
-                '\r' => out.push_str("\\r"),
-                '\t' => out.push_str("\\t"),
-                c if c.is_ascii_control() => out.push_str(&format!("\\x{:02x}", u32::from(c))),
-                c => out.push(c),
-            }
-        }
-        for byte in chunk.invalid() {
-            out.push_str(&format!("\\x{byte:02x}"));
-        }
-    }
-    out.push('"');
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use bytes::Bytes;
-
-    #[test]
-    fn bytes_that_are_not_text_are_escaped() {
-        assert_eq!(quoted(b"a\"b\\c\n\x00\xff\xc3\xa9"), "\"a\\\"b\\\\c\\n\\x00\\xff\u{e9}\"");
-    }
 
     #[test]
     fn an_undecodable_conf_change_is_described_by_its_error() {

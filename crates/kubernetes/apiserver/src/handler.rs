@@ -27,7 +27,6 @@ use tokio::time::timeout;
 use self::{passed_on::Original, reply::Reply, resources::Incoming, weight::Weighed};
 use crate::{
     catalog::{Catalog, Encoding, Resource, Schema},
-    cel::span,
     engine::{Engine, is_long_running, is_passed_on},
     flow_control::{Class, Seat},
     health,
@@ -421,9 +420,8 @@ fn check_method(resource: &Resource, target: &Target, method: &Method) -> Result
 fn time_of(query: &Query, most: Duration) -> Result<Duration> {
     let most = if most.is_zero() { Duration::MAX } else { most };
     let Some(text) = query.get("timeout") else { return Ok(most) };
-    let nanos = span(text).ok_or_else(|| {
-        let why = format!("invalid timeout specified in the request URL - time: invalid duration {text:?}");
-        Status::bad_request(why)
+    let nanos = golang::duration::parse(text).map_err(|why| {
+        Status::bad_request(format!("invalid timeout specified in the request URL - {why}"))
     })?;
     let wanted = u64::try_from(nanos).ok().filter(|nanos| *nanos > 0);
     Ok(wanted.map_or(most, |nanos| Duration::from_nanos(nanos).min(most)))

@@ -11,7 +11,6 @@ mod cluster;
 mod discovery;
 mod encryption;
 mod engine;
-mod flag_values;
 mod flow_control;
 mod handler;
 mod health;
@@ -35,7 +34,6 @@ mod testing;
 mod view;
 mod workers;
 
-use kube_cel as cel;
 use kube_model::{
     catalog, clock, codec, conversion, jsonpath, object, openapi, protobuf, query, request, selector, status,
     tables, types, version, yaml,

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::{
-    catalog::{Catalog, Resource},
-    flag_values::boolean,
-};
+use golang::parse_bool;
+
+use crate::catalog::{Catalog, Resource};
 
 /// Whether APIs are on, by keys such as `api/all`, `batch/v1` and `batch/v1/jobs`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,7 +28,7 @@ impl RuntimeConfig {
             versions.flat_map(|version| &version.resources).flat_map(|resource| keys(resource)).collect();
         for entry in entries {
             let (key, value) = entry.split_once('=').unwrap_or((entry, ""));
-            let is_on = if value.is_empty() { Some(true) } else { boolean(value.trim()) };
+            let is_on = if value.is_empty() { Some(true) } else { parse_bool(value.trim()) };
             let is_on = is_on
                 .ok_or_else(|| format!("--runtime-config: {key} must be true or false, not {value:?}"))?;
             // The core group has several spellings.

@@ -8,6 +8,7 @@ mod overrides;
 
 use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, time::Duration};
 
+use golang::{duration, parse_bool};
 pub use kube_access::authorization::Mode as Authorization;
 use kube_access::{
     admission,
@@ -22,7 +23,6 @@ use self::{
     overrides::Override,
 };
 use crate::{
-    flag_values::{boolean, duration},
     ranges::{PortRange, ServiceRanges},
     runtime_config::RuntimeConfig,
     tables::rows,
@@ -226,7 +226,7 @@ impl Settings {
     /// When it is neither true nor false.
     pub fn choose_controllers(&mut self, value: &str) -> Result<(), String> {
         if !value.trim().is_empty() {
-            self.controllers = boolean(value.trim())
+            self.controllers = parse_bool(value.trim())
                 .ok_or_else(|| format!("{CONTROLLERS_VARIABLE} must be true or false, not {value:?}"))?;
         }
         Ok(())
@@ -338,7 +338,7 @@ impl Given {
 
     /// The longest lifetime of a token, within the limits of Kubernetes.
     fn token_time_max(&mut self) -> Result<Duration, String> {
-        let time = duration(&self.text("service-account-max-token-expiration", "0"));
+        let time = duration::parse_length(&self.text("service-account-max-token-expiration", "0"));
         time.filter(|time| time.is_zero() || (TOKEN_TIME_LEAST..=TOKEN_TIME_MOST).contains(time)).ok_or_else(
             || "--service-account-max-token-expiration must be a time between 1h and 2^32 seconds".to_owned(),
         )

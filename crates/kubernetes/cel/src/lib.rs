@@ -36,7 +36,7 @@ pub use json::{config, operations};
 pub use meter::{Patterns, Trouble};
 pub use patterns::{Pattern, compiled, problem_of_pattern};
 pub use types::{BINDINGS, Fields, Form, MUTATING, Type};
-pub use value::{ANY, Authority, Judge, Val, span};
+pub use value::{ANY, Authority, Judge, Val};
 
 use lexer::Fault;
 use serde_json::Value;

@@ -6,11 +6,13 @@ mod link;
 mod span;
 mod version;
 
-pub use self::{
-    authority::{Authority, Judge},
-    span::span,
+pub use self::authority::{Authority, Judge};
+pub(crate) use self::{
+    format::Format,
+    link::Link,
+    span::{span, span_text},
+    version::Version,
 };
-pub(crate) use self::{format::Format, link::Link, span::span_text, version::Version};
 use std::{cell::Cell, cmp::Ordering, net::IpAddr, rc::Rc};
 
 use base64::{Engine, engine::general_purpose::STANDARD};

@@ -86,33 +86,7 @@ fn shown(value: &Value) -> String {
     }
 }
 
-/// A string in quotation marks, with the escapes of Go.
-pub fn quoted(text: &str) -> String {
-    const SHORT: [(char, char); 9] = [
-        ('"', '"'),
-        ('\\', '\\'),
-        ('\x07', 'a'),
-        ('\x08', 'b'),
-        ('\x0c', 'f'),
-        ('\n', 'n'),
-        ('\r', 'r'),
-        ('\t', 't'),
-        ('\x0b', 'v'),
-    ];
-    let mut out = String::from('"');
-    for letter in text.chars() {
-        let is_invisible = letter.is_control()
-            || (letter.is_whitespace() && letter != ' ')
-            || matches!(letter, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{feff}');
-        match SHORT.iter().find(|(own, _)| *own == letter) {
-            Some((_, short)) => out.extend(['\\', *short]),
-            None if !is_invisible => out.push(letter),
-            None if letter.is_ascii() => out += &format!("\\x{:02x}", u32::from(letter)),
-            None => out += &format!("\\u{:04x}", u32::from(letter)),
-        }
-    }
-    out + "\""
-}
+pub use golang::quote as quoted;
 
 /// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -70,7 +70,7 @@ pub(crate) fn serializable(consistency: &str, of_get: &str) -> Result<bool, Fail
         "l" => Ok(false),
         _ => {
             // etcdctl always prints the value of `get`'s flag, whatever the command is.
-            let text = format!("unknown consistency flag {}", cmdline::golang::quote(of_get));
+            let text = format!("unknown consistency flag {}", golang::quote(of_get));
             Err(Failed::new(crate::fail::BAD_FEATURE, text))
         }
     }

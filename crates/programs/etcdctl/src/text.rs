@@ -2,10 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use cmdline::{
-    golang::quote,
-    words::{from_bytes, to_bytes},
-};
+use cmdline::words::{from_bytes, to_bytes};
+use golang::quote;
 
 /// Parses a number like `strconv.ParseInt`.
 ///
@@ -37,7 +35,7 @@ fn number_error(function: &str, text: &str, error: &std::num::ParseIntError) -> 
 
 /// Formats the time since `since` as Go does.
 pub(crate) fn took(since: Instant) -> String {
-    config::duration::format(i64::try_from(since.elapsed().as_nanos()).unwrap_or(i64::MAX))
+    golang::duration::format_length(since.elapsed())
 }
 
 /// Converts nanoseconds to a duration. Negative values become zero.

@@ -9,11 +9,11 @@ use std::{io::Write, path::Path};
 
 use bolt::Snapshot;
 use cmdline::{Action, Call, Command, Flag, Kind, Outcome, Positional, Program};
+use golang::quote_bytes;
 
 use crate::{
     dbfile::{self, For, Patience},
     failure::Failure,
-    golang::quote_bytes,
 };
 
 /// The function of a command.
@@ -156,7 +156,7 @@ pub(crate) fn run(words: &[String], out: &mut dyn Write, complaints: &mut dyn Wr
 
 /// The error when standard output cannot be written.
 fn unwritten(error: std::io::Error) -> Failure {
-    Failure::new(format!("write: {}", crate::golang::io_text(&error)))
+    Failure::new(format!("write: {}", golang::io_text(&error)))
 }
 
 fn check_source(path: &str) -> Result<&Path, Failure> {
@@ -168,7 +168,7 @@ fn check_source(path: &str) -> Result<&Path, Failure> {
         }
         Err(error) => Err(Failure::new(format!(
             "failed to open source database file {shown}: {}",
-            crate::golang::path_error("stat", Path::new(path), &error)
+            golang::path_error("stat", Path::new(path), &error)
         ))),
     }
 }

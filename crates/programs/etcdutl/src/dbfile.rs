@@ -9,15 +9,11 @@ use std::{
 };
 
 use bolt::{BoltError, Db, Lock, Options};
+use golang::{io_text, path_error};
 use vfs::{Disk, RealDisk};
 use wal::{Recovered, WalError};
 
-use crate::{
-    failure::Failure,
-    golang::{io_text, path_error},
-    kind,
-    local::LocalFile,
-};
+use crate::{failure::Failure, kind, local::LocalFile};
 
 /// Interval between attempts to lock a file that another process has locked. There is no notification when it
 /// is released.
@@ -61,7 +57,7 @@ pub(crate) fn check_data_dir(path: &Path) -> Result<(), Failure> {
 
 /// The path `member/snap/db` in a data directory.
 pub(crate) fn db_path(data_dir: &str) -> PathBuf {
-    PathBuf::from(crate::golang::join(data_dir, "member/snap/db"))
+    PathBuf::from(golang::join(data_dir, "member/snap/db"))
 }
 
 /// Reads a member's log, and compares it with its checksums if it has them.

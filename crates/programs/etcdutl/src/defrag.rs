@@ -12,13 +12,13 @@ use std::{
 };
 
 use bolt::{BoltError, Db, Element, Options};
+use golang::path_error;
 use rustix::fs::{Mode, OFlags};
 use vfs::Disk;
 
 use crate::{
     dbfile::{self, For, Patience, text_of},
     failure::Failure,
-    golang::path_error,
     keys::{self, Key},
     local::LocalFile,
     logs::Log,

@@ -2,13 +2,13 @@
 
 use std::{io, path::Path, sync::Arc};
 
+use golang::{byte_list, path_error};
 use sha2::{Digest, Sha256};
 use vfs::{File, OpenMode};
 
 use crate::{
     dbfile::{self, For},
     failure::Failure,
-    golang::{byte_list, path_error},
     local::LocalFile,
     progress::Progress,
 };

@@ -40,7 +40,7 @@ pub(crate) fn check_rows(snapshot: &Snapshot) -> Result<(), Failure> {
     let mut last = None;
     while let Some((key, row)) = cursor.next_ref().map_err(|e| broken(text_of(&e)))? {
         let Some((revision, _)) = Revision::decode(key) else {
-            return Err(broken(format!("bucket key: {} is not a revision", crate::golang::hex(key))));
+            return Err(broken(format!("bucket key: {} is not a revision", golang::hex(key))));
         };
         if last.is_some_and(|last| revision <= last) {
             return Err(broken(format!("bucket key: revision {revision} comes twice or too late")));

@@ -18,7 +18,6 @@ mod dbfile;
 mod defrag;
 mod digest;
 mod failure;
-mod golang;
 mod hashkv;
 mod intact;
 mod keys;

@@ -172,7 +172,7 @@ fn stretch(gap: &Gap) -> String {
     let Some(name) = &gap.bucket else { return "any bucket may be lost".to_owned() };
     let shown = |key: &[u8]| match Revision::decode(key) {
         Some((revision, _)) if name == bucket::KEY => format!("revision {}.{}", revision.main, revision.sub),
-        _ => format!("key {}", cmdline::golang::quote(&String::from_utf8_lossy(key))),
+        _ => format!("key {}", golang::quote(&String::from_utf8_lossy(key))),
     };
     match (&gap.from, &gap.to) {
         (None, None) => format!("bucket {name}: everything is lost"),

@@ -5,6 +5,7 @@ use std::path::Path;
 use bolt::Db;
 use bytes::Bytes;
 use cluster::{V2Request, Version, migrate_storage, read_storage_version};
+use golang::join;
 use proto::etcdserverpb::InternalRaftRequest;
 use types::{
     Write, bucket,
@@ -15,7 +16,6 @@ use types::{
 use crate::{
     dbfile::{self, For, Patience, text_of},
     failure::Failure,
-    golang::join,
     keys::{self, Key},
     local::LocalFile,
     logs::Log,
@@ -43,14 +43,11 @@ pub(crate) struct Migrate {
 pub(crate) fn parse_target(text: &str) -> Result<Version, Failure> {
     let bad = |what: String| Err(Failure::bad_args(what));
     if text.matches('.').count() != 1 {
-        return bad(format!(
-            "wrong target version format, expected \"X.Y\", got {}",
-            cmdline::golang::quote(text)
-        ));
+        return bad(format!("wrong target version format, expected \"X.Y\", got {}", golang::quote(text)));
     }
     for part in text.split('.') {
         if let Err(why) = number(part) {
-            let part = cmdline::golang::quote(part);
+            let part = golang::quote(part);
             return bad(format!("failed to parse target version: strconv.ParseInt: parsing {part}: {why}"));
         }
     }
@@ -59,7 +56,7 @@ pub(crate) fn parse_target(text: &str) -> Result<Version, Failure> {
         Err(error) => return bad(format!("failed to parse target version: {error}")),
     };
     if target < LOWEST {
-        let target = cmdline::golang::quote(&target.cluster_text());
+        let target = golang::quote(&target.cluster_text());
         return bad(format!("target version {target} not supported. Minimal \"3.5\""));
     }
     Ok(target)

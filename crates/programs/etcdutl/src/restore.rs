@@ -15,12 +15,12 @@ pub use member::NewMember;
 use std::{fs, io, path::Path};
 
 use cluster::{InitialCluster, Member, parse_urls};
+use golang::{join, quote_bytes};
 
 use crate::{
     dbfile::{self, For},
     digest::SnapshotFile,
     failure::Failure,
-    golang::{join, quote_bytes},
     intact,
     keys::{self, Key},
     kind,

@@ -5,13 +5,13 @@ use std::{collections::HashSet, path::Path};
 use bolt::{Element, Snapshot};
 use bytes::Bytes;
 use cluster::Version;
+use golang::quote_bytes;
 use types::{Revision, bucket, bucket::meta};
 
 use crate::{
     dbfile::{self, For, Patience, text_of},
     digest::SnapshotFile,
     failure::Failure,
-    golang::quote_bytes,
     intact::check_pages,
     keys::{self, Key},
     progress::Progress,

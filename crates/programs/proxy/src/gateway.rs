@@ -11,7 +11,7 @@ use std::{
 };
 
 use cmdline::Flags;
-use config::golang::quote;
+use golang::quote;
 use telemetry::{
     log,
     log::{Format, Level, Output},
@@ -46,7 +46,7 @@ async fn serve(context: &Context) -> Result<i32, Failure> {
     let retry_delay = match flags.nanos("retry-delay") {
         0 => RETRY_DELAY,
         nanos => u64::try_from(nanos).map(Duration::from_nanos).map_err(|_| {
-            let given = config::duration::format(nanos);
+            let given = golang::duration::format(nanos);
             Failure::stderr(format!("invalid retry-delay {given}: it must not be negative"))
         })?,
     };

@@ -106,7 +106,7 @@ pub(crate) const CLUSTER: Target = Target {
         let _ = cluster::parse_downgrade_target(&text);
         let _ = config::Url::parse(&text);
         let _ = config::url::parse_list(&text);
-        let _ = config::duration::parse(&text);
+        let _ = golang::duration::parse(&text);
     },
     seeds: || {
         [

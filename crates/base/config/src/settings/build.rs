@@ -2,14 +2,15 @@
 
 use std::{io, path::Path, time::Duration};
 
+use golang::{duration, quote};
+
 use super::{
     Audit, Auth, Backup, Checks, Cluster, ClusterState, Discovery, Emulate, Encryption, Keepalive, Limits,
     Listeners, Log, MemberSettings, Monitoring, Problem, Raft, Settings, Storage, Tls, TlsPolicy, Tracing,
     compaction, log, validate,
 };
 use crate::{
-    certs_dir, duration,
-    golang::quote,
+    certs_dir,
     notice::Notice,
     url::{self, Url},
     values::Values,

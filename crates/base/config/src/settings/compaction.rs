@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use golang::duration;
+
 use super::Problem;
-use crate::{duration, golang, values::Values};
+use crate::values::Values;
 
 /// The number of nanoseconds in an hour.
 const HOUR: i64 = 3_600_000_000_000;

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use golang::duration;
 use serde_json::Value as Json;
 
 use super::{AutoCompaction, ClusterState, Settings};
-use crate::{duration, url::Url};
+use crate::url::Url;
 
 fn show(time: Duration) -> Json {
-    duration::format(i64::try_from(time.as_nanos()).unwrap_or(i64::MAX)).into()
+    duration::format_length(time).into()
 }
 
 fn urls(urls: &[Url]) -> Json {

@@ -1,9 +1,10 @@
 //! The settings of the log.
 
+use golang::quote_list;
 use serde_json::{Map, Value as Json, error::Category};
 
 use super::Problem;
-use crate::{file::child, flag::describe, golang::quote_list, values::Values};
+use crate::{file::child, flag::describe, values::Values};
 
 /// The settings of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -106,7 +107,7 @@ pub(super) fn build(values: &Values) -> Result<Log, Problem> {
         "zap" => {}
         "capnslog" => return Err(Problem::Flags("--logger=capnslog is removed in v3.5".into())),
         other => {
-            return Err(Problem::Flags(format!("unknown logger option {}", crate::golang::quote(other))));
+            return Err(Problem::Flags(format!("unknown logger option {}", golang::quote(other))));
         }
     }
     let names = values.list("log-outputs");
@@ -114,7 +115,7 @@ pub(super) fn build(values: &Values) -> Result<Log, Problem> {
     let outputs = outputs(&names)?;
     let level = values.text("log-level");
     let level = LogLevel::from_name(&level)
-        .ok_or_else(|| Problem::Flags(format!("unrecognized level: {}", crate::golang::quote(&level))))?;
+        .ok_or_else(|| Problem::Flags(format!("unrecognized level: {}", golang::quote(&level))))?;
     let format = match values.text("log-format").as_str() {
         "json" | "" => LogFormat::Json,
         "console" => LogFormat::Console,

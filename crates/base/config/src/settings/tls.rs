@@ -5,12 +5,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use golang::{quote, quote_list};
+
 use super::Problem;
-use crate::{
-    golang::{quote, quote_list},
-    notice::Notice,
-    values::Values,
-};
+use crate::{notice::Notice, values::Values};
 
 /// The TLS settings for clients or for members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
+use golang::{duration, quote};
+
 use super::{Listeners, Tls, build};
 use crate::{
-    duration,
     gates::{Gate, Gates},
-    golang::quote,
     notice::Notice,
     url::{self, Url},
     values::Values,

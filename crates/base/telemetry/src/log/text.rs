@@ -1,6 +1,8 @@
 //! Times, durations and sizes in the format of etcd's log.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+pub use golang::duration::format_length as duration;
 
 /// Formats a time as `2006-01-02T15:04:05.000000Z` in UTC.
 pub fn timestamp(time: SystemTime) -> String {
@@ -10,24 +12,6 @@ pub fn timestamp(time: SystemTime) -> String {
     let (year, month, day) = civil(days);
     let (hour, minute, second) = (rest / 3600, rest % 3600 / 60, rest % 60);
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{micros:06}Z")
-}
-
-/// Formats a duration like Go: `1.5s`, `2m0s`.
-pub fn duration(time: Duration) -> String {
-    let secs = time.as_secs();
-    match secs {
-        0 if time.is_zero() => "0s".to_owned(),
-        0..60 => format!("{time:?}"),
-        _ => {
-            let rest = time - Duration::from_secs(secs / 60 * 60);
-            // Formats whole seconds and their fraction without a unit.
-            let rest = format!("{}", rest.as_secs_f64());
-            match secs / 60 {
-                minutes @ 0..60 => format!("{minutes}m{rest}s"),
-                minutes => format!("{}h{}m{rest}s", minutes / 60, minutes % 60),
-            }
-        }
-    }
 }
 
 /// Formats a size with decimal units: `37 kB`, `2.1 GB`.
@@ -58,6 +42,8 @@ fn civil(days: u64) -> (u64, u64, u64) {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]

@@ -14,7 +14,7 @@
 //! scripts.
 
 use bytes::Bytes;
-use consensus::{RoleKind, describe};
+use consensus::RoleKind;
 
 use crate::{
     datadriven::{Case, parse_line},
@@ -106,7 +106,7 @@ fn summary(node: &Node) -> String {
         format!(" of {}", soft.leader)
     };
     let last_term = node.raw.term(basic.last_index).unwrap_or_default();
-    let applied = describe::quoted(&node.raw.store().newest.data);
+    let applied = golang::quote_bytes(&node.raw.store().newest.data);
     let (id, term, last, commit) =
         (basic.id, basic.hard_state.term, basic.last_index, basic.hard_state.commit);
     format!("{id}: {role}{of}, term {term}, log {last_term}/{last}, commit {commit}, applied {applied}\n")

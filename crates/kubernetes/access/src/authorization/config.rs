@@ -151,7 +151,7 @@ fn one_of(holder: &Value, field: &str, words: &[&'static str]) -> Result<&'stati
 /// `None` if it is absent or zero.
 fn duration(holder: &Value, field: &str) -> Result<Option<Duration>, String> {
     let Some(value) = holder.get(field) else { return Ok(None) };
-    let nanos = value.as_str().and_then(kube_cel::span).and_then(|nanos| u64::try_from(nanos).ok());
-    let nanos = nanos.ok_or_else(|| format!("{field} must be a time such as 30s"))?;
-    Ok((nanos > 0).then(|| Duration::from_nanos(nanos)))
+    let time = value.as_str().and_then(golang::duration::parse_length);
+    let time = time.ok_or_else(|| format!("{field} must be a time such as 30s"))?;
+    Ok(Some(time).filter(|time| !time.is_zero()))
 }

@@ -12,6 +12,7 @@ use std::{
 };
 
 use cipher::{KeyBytes, WrapError, WrappedKey};
+use golang::duration;
 use keysource::Kms;
 use kube_access::files::check_fields;
 use kube_model::object::text;
@@ -20,7 +21,6 @@ use ring::hkdf::{HKDF_SHA256, Prk};
 use serde_json::Value;
 
 use super::modes::{Mode, fill_randomly};
-use crate::flag_values::duration;
 
 /// How long a seed encrypts after the plugin has last confirmed its key, as in Kubernetes.
 const CONFIRMED_FOR: Duration = Duration::from_secs(180);
@@ -110,7 +110,7 @@ impl Envelope {
             return Err("kms needs a name without colons".to_owned());
         }
         let timeout = if settings["timeout"].is_null() { "3s" } else { text(settings, "timeout") };
-        let timeout = duration(timeout)
+        let timeout = duration::parse_length(timeout)
             .filter(|time| !time.is_zero())
             .ok_or("the timeout of kms must be a time such as 3s")?;
         let plugin = Kms::new(endpoint, timeout).ok().filter(|_| endpoint.starts_with("unix://"));

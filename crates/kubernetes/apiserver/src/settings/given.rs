@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
-use crate::flag_values::{boolean, duration};
+use golang::{duration, parse_bool};
 
 /// The specified flags with all their values.
 pub(super) struct Given(pub(super) BTreeMap<String, Vec<String>>);
@@ -56,13 +56,13 @@ impl Given {
     }
 
     pub(super) fn time(&mut self, name: &str, default: &str) -> Result<Duration, String> {
-        duration(&self.text(name, default))
+        duration::parse_length(&self.text(name, default))
             .ok_or_else(|| format!("--{name} must be a time such as {default}"))
     }
 
     pub(super) fn switch(&mut self, name: &str, default: bool) -> Result<bool, String> {
         self.last(name)
-            .map_or(Some(default), |text| boolean(&text))
+            .map_or(Some(default), |text| parse_bool(&text))
             .ok_or_else(|| format!("--{name} must be true or false"))
     }
 }

@@ -5,9 +5,9 @@ use kube_model::clock::Moment;
 use crate::{
     lexer::Fault,
     patterns::is_well_formed,
-    span,
     syntax::{Expr, Literal, Node},
     types::Type,
+    value::span,
 };
 
 pub(super) fn text(node: &Node) -> Option<&str> {

@@ -112,7 +112,8 @@ fn is_duration(text: &str) -> bool {
         let unit = unit.unwrap_or_default().to_ascii_lowercase();
         unit == "wk" || SHORT.contains(&unit.as_str()) || LONG.iter().any(|long| unit.starts_with(long))
     };
-    kube_cel::span(text).is_some() || text.split(|letter: char| letter.is_ascii_digit()).skip(1).any(has_unit)
+    golang::duration::parse(text).is_ok()
+        || text.split(|letter: char| letter.is_ascii_digit()).skip(1).any(has_unit)
 }
 
 /// `local@domain`, alone or in angle brackets after a name (RFC 5322, 3.4).

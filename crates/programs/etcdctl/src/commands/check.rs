@@ -6,7 +6,7 @@ mod memory;
 use std::{collections::BTreeMap, time::Duration};
 
 use client::{Client, Settings, prefix_end};
-use cmdline::golang::quote;
+use golang::quote;
 use proto::etcdserverpb as pb;
 
 use self::load::{Load, Pace};

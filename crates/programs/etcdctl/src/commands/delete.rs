@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use cmdline::{Flags, golang::quote};
+use cmdline::Flags;
+use golang::quote;
 use proto::etcdserverpb as pb;
 
 use super::get::range;

@@ -1,6 +1,6 @@
 //! `member`: manages the members of a cluster.
 
-use cmdline::golang::quote;
+use golang::quote;
 use proto::etcdserverpb as pb;
 
 use crate::{

@@ -2,12 +2,9 @@
 
 use std::{collections::VecDeque, io::BufRead};
 
-use cmdline::{
-    Command, Outcome, Program,
-    golang::{quote, quote_bytes},
-    words::from_bytes,
-};
+use cmdline::{Command, Outcome, Program, words::from_bytes};
 use config::encoding;
+use golang::{quote, quote_bytes};
 use proto::etcdserverpb::{self as pb, compare, request_op::Request};
 
 use super::{delete, get, put};

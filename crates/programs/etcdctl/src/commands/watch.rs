@@ -6,10 +6,8 @@ mod args;
 use std::{io::BufRead, process::Stdio};
 
 use client::{Watches, prefix_end};
-use cmdline::{
-    golang::{quote, quote_bytes},
-    words::{to_bytes, to_os},
-};
+use cmdline::words::{to_bytes, to_os};
+use golang::{quote, quote_bytes};
 use proto::{etcdserverpb as pb, mvccpb::Event};
 use tokio::sync::mpsc;
 
@@ -197,7 +195,7 @@ fn execute(command: &[String], revision: i64, event: &Event) -> Done {
         Ok(status) => status_text(status),
         Err(error) => not_started(&command[0], &error).text.unwrap_or_default(),
     };
-    let command = cmdline::golang::quote_list(command);
+    let command = golang::quote_list(command);
     tell(&format!("command {command} error ({problem})\n"));
     Err(Failed::quietly(ERROR))
 }

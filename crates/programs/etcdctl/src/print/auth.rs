@@ -1,7 +1,7 @@
 //! Prints users and roles.
 
 use client::prefix_end;
-use cmdline::golang::quote;
+use golang::quote;
 use proto::{
     authpb::{Permission, permission::Type},
     etcdserverpb as pb,

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use cmdline::golang::quote_bytes;
+use golang::quote_bytes;
 use proto::{etcdserverpb::ResponseHeader, mvccpb::KeyValue};
 
 /// Collects the lines.

@@ -1,11 +1,9 @@
 //! Formats bytes like bbolt.
 
+use golang::{hex, quote_bytes};
 use sha2::{Digest, Sha256};
 
-use crate::{
-    failure::Failure,
-    golang::{hex, quote_bytes},
-};
+use crate::failure::Failure;
 
 /// Formats bytes. The result is not a string, since one format leaves the bytes unchanged.
 pub(super) fn format_bytes(bytes: &[u8], format: &str) -> Result<Vec<u8>, Failure> {
@@ -48,9 +46,8 @@ fn parse_hex(text: &str) -> Result<Vec<u8>, String> {
 
 /// Whether the bytes are printable text.
 pub(super) fn is_printable(bytes: &[u8]) -> bool {
-    let shows = |c: char| {
-        matches!(c, '"' | '\\') || !cmdline::golang::quote(c.encode_utf8(&mut [0; 4])).starts_with("\"\\")
-    };
+    let shows =
+        |c: char| matches!(c, '"' | '\\') || !golang::quote(c.encode_utf8(&mut [0; 4])).starts_with("\"\\");
     std::str::from_utf8(bytes).is_ok_and(|text| text.chars().all(shows))
 }
 

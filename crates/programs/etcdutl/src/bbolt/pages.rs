@@ -3,14 +3,18 @@
 use std::io::Write;
 
 use bolt::{BoltError, PageKind, Pages, RawPage};
-use cmdline::{Call, golang::quote};
+use cmdline::Call;
+use golang::{hex, quote};
 
 use super::{
     Run, check_source,
     format::{format_bytes, page_key},
     open, unwritten,
 };
-use crate::{dbfile::disk, dbfile::text_of, failure::Failure, golang::hex};
+use crate::{
+    dbfile::{disk, text_of},
+    failure::Failure,
+};
 
 const SEPARATOR: &str = "===============================================\n";
 /// Bytes per line of a dump.

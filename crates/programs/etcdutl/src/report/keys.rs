@@ -51,7 +51,7 @@ pub(super) fn read(snapshot: &Snapshot) -> Result<Keys, String> {
     let mut cursor = snapshot.cursor(bucket::KEY).map_err(|e| text_of(&e))?;
     while let Some((key, row)) = cursor.next_ref().map_err(|e| text_of(&e))? {
         let (revision, tombstone) = Revision::decode(key)
-            .ok_or_else(|| format!("bucket key: {} is not a revision", crate::golang::hex(key)))?;
+            .ok_or_else(|| format!("bucket key: {} is not a revision", golang::hex(key)))?;
         let bytes = (key.len() + row.len()) as u64;
         let row = mvcc::KeyValue::decode(row)
             .ok_or_else(|| format!("bucket key: the row of revision {revision} cannot be read"))?;

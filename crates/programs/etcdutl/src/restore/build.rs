@@ -9,6 +9,7 @@ use std::{
 use bolt::Db;
 use bytes::Bytes;
 use cluster::{Member, Rows, cluster_id, conf_state_row, reset_rows, succession_rows};
+use golang::path_error;
 use prost::Message;
 use proto::etcdserverpb::AlarmMember;
 use types::{MemberId, Revision, Write, bucket, bucket::meta, raft::ConfState};
@@ -20,7 +21,6 @@ use crate::{
     dbfile::{self, For, text_of},
     digest::SnapshotFile,
     failure::Failure,
-    golang::path_error,
     local::LocalFile,
     logs::Log,
     progress::Progress,

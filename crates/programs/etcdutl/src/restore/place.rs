@@ -12,6 +12,7 @@ use std::{
 };
 
 use cluster::{Cluster, Member, Rows, bootstrap_entries, cluster_id, member_row};
+use golang::{io_text, join, path_error};
 use types::{
     Write,
     raft::{HardState, Snapshot, SnapshotMeta},
@@ -20,10 +21,7 @@ use vfs::Disk;
 use wal::{Metadata, SnapshotRecord, Wal, WalError, WalOptions, snap};
 
 use super::Restore;
-use crate::{
-    failure::Failure,
-    golang::{io_text, join, path_error},
-};
+use crate::failure::Failure;
 
 /// Part of the names of incomplete directories. If one exists, an interrupted restore has left it.
 pub(super) const UNFINISHED: &str = "restore.tmp";

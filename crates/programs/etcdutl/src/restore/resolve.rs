@@ -2,7 +2,9 @@
 
 use std::net::{SocketAddr, ToSocketAddrs};
 
-use crate::{golang::io_text, golang::quote_bytes, logs::Log};
+use golang::{io_text, quote_bytes};
+
+use crate::logs::Log;
 
 /// Compares two lists. If their texts differ, host names are resolved once. etcdutl repeats this for half a
 /// minute.

@@ -10,6 +10,7 @@ use std::{
 
 use bolt::Db;
 use cluster::Member;
+use golang::path_error;
 use node::{BootError, DbFacts};
 use state::{Settings, State};
 use types::raft::Entry;
@@ -20,7 +21,6 @@ use super::{Peer, Survivor, identity, salvage};
 use crate::{
     dbfile::{self, For},
     failure::Failure,
-    golang::path_error,
     keys::{self, Key},
     local::LocalFile,
 };

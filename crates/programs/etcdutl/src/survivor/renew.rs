@@ -12,6 +12,7 @@ use std::{
 };
 
 use bolt::Db;
+use golang::path_error;
 use rustix::{
     fs::{CWD, RenameFlags, renameat_with},
     io::Errno,
@@ -26,7 +27,6 @@ use super::{
 use crate::{
     dbfile::{self, For, text_of},
     failure::Failure,
-    golang::path_error,
     keys::{self, Key},
     local::LocalFile,
     restore::NewMember,

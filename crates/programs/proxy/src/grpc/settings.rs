@@ -50,7 +50,7 @@ pub(super) fn check(flags: &Flags) -> Result<(), Failure> {
         .chain(["grpc-keepalive-min-time", "grpc-keepalive-interval", "grpc-keepalive-timeout"])
     {
         if flags.nanos(name) < 0 {
-            let given = config::duration::format(flags.nanos(name));
+            let given = golang::duration::format(flags.nanos(name));
             return refuse(format!("invalid {name} {given}: it must not be negative"));
         }
     }

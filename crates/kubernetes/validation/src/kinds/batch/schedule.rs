@@ -4,8 +4,6 @@
 
 use std::num::IntErrorKind;
 
-use kube_cel::span;
-
 const MONTHS: [&str; 12] =
     ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 const DAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
@@ -22,9 +20,9 @@ pub(super) fn problem(schedule: &str) -> Option<String> {
         return time_zone_problem(zone).map(|why| format!("provided bad location {zone}: {why}"));
     }
     if let Some(time) = schedule.strip_prefix("@every ") {
-        return span(time)
-            .is_none()
-            .then(|| format!("failed to parse duration {schedule}: time: {}", duration_problem(time)));
+        return golang::duration::parse(time)
+            .err()
+            .map(|why| format!("failed to parse duration {schedule}: {why}"));
     }
     if schedule.starts_with('@') {
         return (!NAMED.contains(&schedule)).then(|| format!("unrecognized descriptor: {schedule}"));
@@ -87,21 +85,6 @@ fn number(text: &str) -> Result<u64, String> {
         Err(_) => "invalid syntax",
     };
     Err(format!("failed to parse int from {text}: strconv.Atoi: parsing {text:?}: {why}"))
-}
-
-/// Why a text is not a duration.
-fn duration_problem(text: &str) -> String {
-    let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
-    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
-    let unknown =
-        unsigned.split(is_numeric).find(|unit| !unit.is_empty() && span(&format!("1{unit}")).is_none());
-    match unknown {
-        Some(unit) if unsigned.starts_with(is_numeric) => {
-            format!("unknown unit {unit:?} in duration {text:?}")
-        }
-        None if unsigned.ends_with(is_numeric) => format!("missing unit in duration {text:?}"),
-        _ => format!("invalid duration {text:?}"),
-    }
 }
 
 /// Returns the error message of Kubernetes if a name is not in the time zone database. The copy of the database

@@ -136,9 +136,7 @@ fn cluster(
         _ => return Err("`user` and `password-file` must be given together".into()),
     };
     let age = |age: &str| {
-        let nanos = config::duration::parse(age).ok().and_then(|nanos| u64::try_from(nanos).ok());
-        nanos
-            .map(Duration::from_nanos)
+        golang::duration::parse_length(age)
             .ok_or_else(|| format!("`backup-age` {age:?} is not a time such as 26h"))
     };
     let backup_age = text("backup-age")?.map(age).transpose()?;

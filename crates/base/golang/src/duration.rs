@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::golang::quote;
+/// The size of the most negative duration.
+const SIZE_MAX: u64 = i64::MIN.unsigned_abs();
 
 /// The units and their nanoseconds.
 const UNITS: [(&str, u64); 8] = [
@@ -35,20 +36,20 @@ pub fn parse(text: &str) -> Result<i64, String> {
     let mut rest = body;
     let mut nanos: u64 = 0;
     while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
-        let (number, tail) = rest.split_at(digits);
+        let (whole, tail) = split_digits(rest);
+        let (fraction, tail) = tail.strip_prefix('.').map_or(("", tail), split_digits);
         let unit_end = tail.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(tail.len());
         let (unit, tail) = tail.split_at(unit_end);
-        if !is_number(number) {
-            return Err(invalid());
-        }
+        let whole = if whole.is_empty() && !fraction.is_empty() { Some(0) } else { whole.parse().ok() };
+        let whole = whole.filter(|whole| *whole <= SIZE_MAX).ok_or_else(invalid)?;
         if unit.is_empty() {
             return Err(format!("time: missing unit in duration {}", quote(text)));
         }
         let Some((_, scale)) = UNITS.iter().find(|(name, _)| *name == unit) else {
             return Err(format!("time: unknown unit {} in duration {}", quote(unit), quote(text)));
         };
-        nanos = scaled(number, *scale).and_then(|n| nanos.checked_add(n)).ok_or_else(invalid)?;
+        let sum = u128::from(whole) * u128::from(*scale) + u128::from(part_of(*scale, fraction) + nanos);
+        nanos = u64::try_from(sum).ok().filter(|sum| *sum <= SIZE_MAX).ok_or_else(invalid)?;
         rest = tail;
     }
     if negative {
@@ -58,27 +59,49 @@ pub fn parse(text: &str) -> Result<i64, String> {
     }
 }
 
-/// Whether the text consists of at least one digit and at most one point.
-fn is_number(text: &str) -> bool {
-    text.matches('.').count() <= 1 && text.bytes().any(|b| b.is_ascii_digit())
+/// The digits at the start of a text, and the rest.
+fn split_digits(text: &str) -> (&str, &str) {
+    text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()))
 }
 
-/// `number` multiplied by `scale`, rounded down; `None` if it is too large.
-fn scaled(number: &str, scale: u64) -> Option<u64> {
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let whole: u64 = if whole.is_empty() { 0 } else { whole.parse().ok()? };
-    let mut nanos = whole.checked_mul(scale)?;
-    let mut weight = scale;
-    // More digits than nanoseconds need do not matter, so this ends after 13 digits.
-    for digit in fraction.bytes() {
-        let part = u64::from(digit - b'0') * weight;
-        weight /= 10;
-        if part == 0 && weight == 0 {
-            break;
-        }
-        nanos = nanos.checked_add(part / 10)?;
+/// The part of `unit` that the digits after a point mean. With floats, because Go's result can differ from the
+/// exact one by a nanosecond.
+fn part_of(unit: u64, digits: &str) -> u64 {
+    let (mut numerator, mut denominator) = (0_u64, 1.0);
+    for digit in digits.bytes() {
+        let longer = numerator.checked_mul(10).and_then(|tens| tens.checked_add(u64::from(digit - b'0')));
+        let Some(longer) = longer.filter(|longer| *longer <= SIZE_MAX) else { break };
+        (numerator, denominator) = (longer, denominator * 10.0);
     }
-    Some(nanos)
+    (numerator as f64 * (unit as f64 / denominator)) as u64
+}
+
+/// Quotes a text for an error of [`parse`]. Unlike `%q`, this escapes each byte that is not printable ASCII.
+fn quote(text: &str) -> String {
+    let escaped = text.bytes().map(|byte| match byte {
+        b'"' | b'\\' => format!("\\{}", char::from(byte)),
+        b' '..=0x7f => char::from(byte).to_string(),
+        _ => format!("\\x{byte:02x}"),
+    });
+    format!("\"{}\"", escaped.collect::<String>())
+}
+
+/// Like [`parse`], for a time that cannot be negative.
+#[must_use]
+pub fn parse_length(text: &str) -> Option<Duration> {
+    u64::try_from(parse(text).ok()?).ok().map(Duration::from_nanos)
+}
+
+/// Like [`format()`]. Times of more than 292 years are cut to that.
+#[must_use]
+pub fn format_length(time: Duration) -> String {
+    format(i64::try_from(time.as_nanos()).unwrap_or(i64::MAX))
+}
+
+/// Converts nanoseconds to a time to wait; zero if negative.
+#[must_use]
+pub fn wait(nanos: i64) -> Duration {
+    Duration::from_nanos(u64::try_from(nanos).unwrap_or(0))
 }
 
 /// Prints nanoseconds like Go: `0s`, `1.5s`, `100ms`, `2h0m0s`.
@@ -115,11 +138,6 @@ fn decimal(value: u64, scale: u64) -> String {
     format!("{whole}.{}", format!("{rest:0width$}").trim_end_matches('0'))
 }
 
-/// Converts nanoseconds to a time to wait; zero if negative.
-pub(crate) fn wait(nanos: i64) -> Duration {
-    Duration::from_nanos(u64::try_from(nanos).unwrap_or(0))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -151,7 +169,7 @@ mod tests {
             ("s", r#"time: invalid duration "s""#),
             (".s", r#"time: invalid duration ".s""#),
             ("--1s", r#"time: invalid duration "--1s""#),
-            ("1.2.3s", r#"time: invalid duration "1.2.3s""#),
+            ("1.2.3s", r#"time: missing unit in duration "1.2.3s""#),
             ("99999999h", r#"time: invalid duration "99999999h""#),
             ("-1", r#"time: missing unit in duration "-1""#),
             ("1x", r#"time: unknown unit "x" in duration "1x""#),
@@ -159,6 +177,15 @@ mod tests {
         ] {
             assert_eq!(parse(text), Err(reason.to_string()), "{text}");
         }
+    }
+
+    #[test]
+    fn lengths_are_not_negative() {
+        assert_eq!(parse_length("1h0m0s"), Some(Duration::from_secs(3600)));
+        assert_eq!(parse_length("0"), Some(Duration::ZERO));
+        assert_eq!(["-1s", "5", "99999999999h"].map(parse_length), [None; 3]);
+        assert_eq!(format_length(Duration::from_millis(3_725_500)), "1h2m5.5s");
+        assert_eq!(format_length(Duration::MAX), format(i64::MAX));
     }
 
     #[test]

@@ -1,0 +1,11 @@
+//! Parses and prints values like Go's standard library. Users of etcd and Kubernetes rely on these rules in error
+//! texts and in accepted values (`1h30m`, `0x10`, `T` for true).
+
+pub mod duration;
+mod files;
+mod number;
+mod text;
+
+pub use files::{io_text, join, path_error};
+pub use number::{NumberError, parse_bool, parse_signed, parse_unsigned};
+pub use text::{byte_list, hex, quote, quote_bytes, quote_list};
