@@ -2,7 +2,10 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-const DAY: i64 = 24 * 60 * 60;
+use tz::UtcDateTime;
+
+/// A billion years. Protobuf can carry times beyond that, which no calendar can write.
+const SECONDS_MAX: i64 = 1 << 55;
 
 /// A moment, in seconds and nanoseconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,9 +25,10 @@ impl Moment {
 
     /// As `2026-12-21T08:30:00Z`, without fractions of a second.
     pub fn text(self) -> String {
-        let (days, rest) = (self.seconds.div_euclid(DAY), self.seconds.rem_euclid(DAY));
-        let (year, month, day) = date_of(days);
-        format!("{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}Z", rest / 3600, rest / 60 % 60, rest % 60)
+        let time = UtcDateTime::from_timespec(self.seconds.clamp(-SECONDS_MAX, SECONDS_MAX), 0);
+        let time = time.expect("the year has 32 bits");
+        let (year, month, day) = (time.year(), time.month(), time.month_day());
+        format!("{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}Z", time.hour(), time.minute(), time.second())
     }
 
     /// As `2026-12-21T08:30:00.000000Z`.
@@ -37,21 +41,20 @@ impl Moment {
         let number = |from: usize, to: usize| {
             let digits =
                 text.get(from..to).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()))?;
-            digits.parse::<i64>().ok()
+            digits.parse::<i32>().ok()
         };
         let sign =
             |at: usize, wanted: &str| text.get(at..=at).filter(|sign| wanted.contains(*sign)).map(drop);
-        let (year, month, day) = (number(0, 4)?, number(5, 7)?, number(8, 10)?);
-        let (hour, minute, second) = (number(11, 13)?, number(14, 16)?, number(17, 19)?);
+        let [month, day, hour, minute, second] =
+            [5, 8, 11, 14, 17].map(|at| u8::try_from(number(at, at + 2)?).ok());
+        // The calendar would accept a leap second.
+        let second = second.filter(|second| *second < 60)?;
+        let local = UtcDateTime::new(number(0, 4)?, month?, day?, hour?, minute?, second, 0).ok()?;
         sign(4, "-")?;
         sign(7, "-")?;
         sign(10, "Tt")?;
         sign(13, ":")?;
         sign(16, ":")?;
-        let fits = (1..=12).contains(&month) && (1..=days_in(year, month)).contains(&day);
-        if !fits || hour > 23 || minute > 59 || second > 59 {
-            return None;
-        }
         let mut rest = text.get(19..)?;
         let mut nanos = 0;
         if let Some(fraction) = rest.strip_prefix('.') {
@@ -70,36 +73,7 @@ impl Moment {
             }
             _ => return None,
         };
-        let seconds = days_before(year, month, day) * DAY + hour * 3600 + minute * 60 + second - offset;
-        Some(Moment { seconds, nanos })
-    }
-}
-
-/// Days from 1970 to a date. Years begin in March here, so that a leap day is the last day of its year.
-fn days_before(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let (era, of_era) = (year.div_euclid(400), year.rem_euclid(400));
-    let of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468
-}
-
-fn date_of(days: i64) -> (i64, i64, i64) {
-    let days = days + 719_468;
-    let (era, of_era) = (days.div_euclid(146_097), days.rem_euclid(146_097));
-    let year_of_era = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * month + 2) / 5 + 1;
-    let month = if month < 10 { month + 3 } else { month - 9 };
-    (era * 400 + year_of_era + i64::from(month <= 2), month, day)
-}
-
-fn days_in(year: i64, month: i64) -> i64 {
-    match month {
-        2 if year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
+        Some(Moment { seconds: local.unix_time() - offset, nanos })
     }
 }
 
@@ -119,6 +93,9 @@ mod tests {
             let moment = Moment::parse(text).unwrap();
             assert_eq!((moment.seconds, moment.text().as_str()), (seconds, text));
         }
+        for seconds in [i64::MIN, i64::MAX] {
+            assert_eq!(Moment::parse(&Moment { seconds, nanos: 0 }.text()), None);
+        }
         let local = Moment::parse("2026-12-21T04:18:06.123456789+02:00").unwrap();
         assert_eq!(local.micro_text(), "2026-12-21T02:18:06.123456Z");
     }
@@ -134,6 +111,7 @@ mod tests {
             "2026-12-21 02:18:06Z",
             "2026-12-21T02:18:06.Z",
             "2026-12-21T24:00:00Z",
+            "2016-12-31T23:59:60Z",
             "2026-12-21T02:18:06+2:00",
             "2026-12-21T02:18:0éZ",
             "+026-12-21T02:18:06Z",

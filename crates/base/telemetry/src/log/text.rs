@@ -3,14 +3,19 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 pub use golang::duration::format_length as duration;
+use tz::UtcDateTime;
+
+/// The last second of the year 9999.
+const SECONDS_MAX: u64 = 253_402_300_799;
 
 /// Formats a time as `2006-01-02T15:04:05.000000Z` in UTC.
 pub fn timestamp(time: SystemTime) -> String {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-    let (secs, micros) = (since.as_secs(), since.subsec_micros());
-    let (days, rest) = (secs / 86_400, secs % 86_400);
-    let (year, month, day) = civil(days);
-    let (hour, minute, second) = (rest / 3600, rest % 3600 / 60, rest % 60);
+    let time =
+        UtcDateTime::from_timespec(since.as_secs().min(SECONDS_MAX).cast_signed(), since.subsec_nanos());
+    let time = time.expect("the year is below 10,000");
+    let (year, month, day) = (time.year(), time.month(), time.month_day());
+    let (hour, minute, second, micros) = (time.hour(), time.minute(), time.second(), since.subsec_micros());
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{micros:06}Z")
 }
 
@@ -26,20 +31,6 @@ pub fn size(bytes: u64) -> String {
     format!("{value:.digits$} {}", UNITS[exponent])
 }
 
-/// Converts days since 1970-01-01 to year, month and day (proleptic Gregorian calendar, in periods of 400
-/// years that start in March).
-fn civil(days: u64) -> (u64, u64, u64) {
-    let days = days + 719_468;
-    let era = days / 146_097;
-    let day_of_era = days % 146_097;
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * shifted + 2) / 5 + 1;
-    let month = if shifted < 10 { shifted + 3 } else { shifted - 9 };
-    (year_of_era + era * 400 + u64::from(month <= 2), month, day)
-}
-
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
@@ -50,6 +41,7 @@ mod tests {
     fn timestamps() {
         for (secs, text) in [
             (0, "1970-01-01T00:00:00.000000Z"),
+            (1 << 62, "9999-12-31T23:59:59.000000Z"),
             (951_782_400, "2000-02-29T00:00:00.000000Z"),
             (1_767_225_599, "2025-12-31T23:59:59.000000Z"),
         ] {
