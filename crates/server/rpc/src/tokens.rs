@@ -6,7 +6,6 @@ use node::Claims;
 use crate::{errors::Reason, passwords::random};
 
 mod keys;
-mod pem;
 mod signed;
 
 #[cfg(test)]

@@ -10,7 +10,6 @@ use ring::{
     },
 };
 
-use super::pem::first_block;
 use tls::der;
 
 const INTEGER: u8 = 0x02;
@@ -289,4 +288,30 @@ fn sec1(der: &[u8]) -> Option<(&[u8], Option<Vec<u8>>)> {
         }
     }
     Some((number, point))
+}
+
+/// The content of the first block of a PEM file, whatever its label, as Go reads keys. Only encrypted ones have headers.
+fn first_block(text: &[u8]) -> Option<Vec<u8>> {
+    pem::parse(text).ok().filter(|block| block.headers().iter().next().is_none()).map(pem::Pem::into_contents)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_block_is_used() {
+        let text = b"x\n-----BEGIN A B-----\r\nAQID\r\nBA==\r\n-----END A B-----\n-----BEGIN C-----\nBQ==\n-----END C-----\n";
+        assert_eq!(first_block(text), Some(vec![1, 2, 3, 4]));
+        for wrong in [
+            &b""[..],
+            b"-----BEGIN A-----",
+            b"-----BEGIN A-----\nAQID\n-----END B-----",
+            b"-----BEGIN A-----\n?\n-----END A-----",
+            b"-----BEGIN A-----\nProc-Type: 4,ENCRYPTED\n\nAQID\n-----END A-----",
+            b"\xff",
+        ] {
+            assert_eq!(first_block(wrong), None);
+        }
+    }
 }
