@@ -23,9 +23,9 @@ use std::{
 
 use serde_json::Value;
 
-use self::{journal::Journal, rotate::RotatingFile};
+use self::journal::Journal;
 pub use self::{
-    rotate::Rotation,
+    rotate::{RotatingFile, Rotation},
     text::{duration, size, timestamp},
     zone::local_timestamp,
 };

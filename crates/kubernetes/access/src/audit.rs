@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use file::LogFile;
 use policy::Policy;
 pub use record::Record;
+use telemetry::log::Rotation;
 
 use crate::files::{self, FileError};
 
@@ -19,10 +20,8 @@ pub struct AuditSettings {
     pub policy: Option<PathBuf>,
     /// `--audit-log-path`; `-` is the standard output.
     pub log: Option<PathBuf>,
-    /// `--audit-log-maxsize`, in megabytes.
-    pub megabytes_max: u64,
-    /// `--audit-log-maxbackup`: the number of old files that are kept; 0 for all.
-    pub backups_max: usize,
+    /// `--audit-log-maxsize`, `--audit-log-maxbackup`, `--audit-log-maxage` and `--audit-log-compress`.
+    pub rotation: Rotation,
     /// `--audit-log-mode=blocking-strict`: a request fails if its receipt cannot be logged.
     pub strict: bool,
 }
@@ -43,7 +42,7 @@ impl Audit {
     pub fn open(settings: &AuditSettings) -> Result<Option<Audit>, FileError> {
         let (Some(policy), Some(log)) = (&settings.policy, &settings.log) else { return Ok(None) };
         let policy = Policy::parse(&files::text(policy)?).map_err(|why| FileError::new(policy, why))?;
-        let opened = LogFile::open(log, settings.megabytes_max, settings.backups_max);
+        let opened = LogFile::open(log, settings.rotation);
         let log = opened.map_err(|error| FileError::new(log, error))?;
         Ok(Some(Audit { policy, log, strict: settings.strict }))
     }

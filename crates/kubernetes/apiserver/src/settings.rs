@@ -15,6 +15,7 @@ use kube_access::{
     audit::AuditSettings,
     authentication::{AccountSettings, FrontProxy},
 };
+use telemetry::log::Rotation;
 
 pub(crate) use self::access::Issuers;
 use self::{
@@ -293,8 +294,13 @@ impl Given {
             audit: AuditSettings {
                 policy: self.path("audit-policy-file"),
                 log: self.path("audit-log-path"),
-                megabytes_max: self.parsed("audit-log-maxsize", "100", "a number of megabytes")?,
-                backups_max: self.parsed("audit-log-maxbackup", "0", "a number of files")?,
+                rotation: Rotation {
+                    megabytes_max: self.parsed("audit-log-maxsize", "100", "a number of megabytes")?,
+                    backups_max: self.parsed("audit-log-maxbackup", "0", "a number of files")?,
+                    days_max: self.parsed("audit-log-maxage", "0", "a number of days")?,
+                    compress: self.switch("audit-log-compress", false)?,
+                    local_time: false,
+                },
                 strict: self.text("audit-log-mode", "blocking") == "blocking-strict",
             },
             event_ttl: self.time("event-ttl", "1h0m0s")?,

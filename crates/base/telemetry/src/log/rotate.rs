@@ -1,4 +1,4 @@
-//! Log rotation like in lumberjack, the library that etcd uses: the names of old files, when a file is
+//! Log rotation like in lumberjack, the library of etcd and kube-apiserver: the names of old files, when a file is
 //! replaced, and which files are deleted or compressed.
 
 use std::{
@@ -41,7 +41,8 @@ pub struct Rotation {
 }
 
 /// A log file that is replaced with a new one when it is full.
-pub(super) struct RotatingFile {
+#[derive(Debug)]
+pub struct RotatingFile {
     path: PathBuf,
     rotation: Rotation,
     bytes_max: u64,
@@ -54,7 +55,10 @@ pub(super) struct RotatingFile {
 
 impl RotatingFile {
     /// Opens the file. Creates it and its folder if they are missing.
-    pub(super) fn open(path: &Path, rotation: Rotation) -> io::Result<RotatingFile> {
+    ///
+    /// # Errors
+    /// Those of the system.
+    pub fn open(path: &Path, rotation: Rotation) -> io::Result<RotatingFile> {
         let megabytes = if rotation.megabytes_max == 0 { MEGABYTES_DEFAULT } else { rotation.megabytes_max };
         if let Some(folder) = path.parent() {
             fs::create_dir_all(folder)?;
@@ -74,6 +78,14 @@ impl RotatingFile {
         };
         opened.clean();
         Ok(opened)
+    }
+
+    /// Begins a new file if a line of this length does not fit. Each write does so, too, but ignores errors.
+    ///
+    /// # Errors
+    /// Those of the system. Lines are then still written to the old file.
+    pub fn make_room(&mut self, bytes: usize) -> io::Result<()> {
+        if self.len > 0 && self.len + bytes as u64 > self.bytes_max { self.rotate() } else { Ok(()) }
     }
 
     /// Renames the file and creates a new one with the same owner and permissions.
@@ -104,10 +116,8 @@ impl RotatingFile {
 impl Write for RotatingFile {
     /// Writes a line. If it does not fit, a new file is created first.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        if self.len > 0 && self.len + line.len() as u64 > self.bytes_max {
-            // A file that is too long is better than lost lines.
-            let _ = self.rotate();
-        }
+        // A file that is too long is better than lost lines.
+        let _ = self.make_room(line.len());
         let written = self.file.write(line)?;
         self.len += written as u64;
         Ok(written)
