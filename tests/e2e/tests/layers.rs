@@ -40,7 +40,10 @@ const FLOORS: [(&str, &[&str]); 10] = [
         ],
     ),
     ("crates/server", &["serve", "node", "peer", "rpc", "ui", "traces"]),
-    ("crates/programs", &["discovery", "keysource", "etcdutl", "backup", "etcdctl", "cli", "proxy"]),
+    (
+        "crates/programs",
+        &["discovery", "keysource", "snapshots", "etcdutl", "backup", "etcdctl", "cli", "proxy"],
+    ),
     (
         "crates/kubernetes",
         &["kube-model", "kube-cel", "kube-validation", "kube-storage", "kube-access", "apiserver"],
@@ -51,13 +54,17 @@ const FLOORS: [(&str, &[&str]); 10] = [
 ];
 
 /// Dependencies that the folders would allow, but that are not wanted.
-const FORBIDDEN: [(&str, &str); 6] = [
+const FORBIDDEN: [(&str, &str); 10] = [
     ("lease", "mvcc"), // `lease` hands keys to `state`, `state` deletes them in `mvcc`
     ("mvcc", "lease"),
     ("consensus", "wal"), // the caller syncs
     ("watch", "bolt"),    // history comes through `mvcc`
     ("rpc", "mvcc"),
-    ("rpc", "peer"), // the binary mounts one on the other
+    ("rpc", "peer"),       // the binary mounts one on the other
+    ("backup", "etcdutl"), // backups are those of any cluster, and need no member
+    ("backup", "node"),
+    ("snapshots", "node"),
+    ("snapshots", "cmdline"),
 ];
 
 /// Crates that must be deterministic: the same inputs produce the same outputs.

@@ -277,7 +277,7 @@ impl Archive {
             return Err(Error::Misused(format!("{} exists", to.display())));
         }
         // The file gets its final name once it is complete.
-        let draft = Draft(etcdutl::LocalFile::clear(to).beside("part"));
+        let draft = Draft(snapshots::LocalFile::clear(to).beside("part"));
         crate::full::fetch(&self.target, &full, &draft.0)?;
         std::fs::rename(&draft.0.path, to).map_err(file(to))?;
         Ok(full)

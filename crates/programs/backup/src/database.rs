@@ -7,8 +7,8 @@ use std::{path::Path, sync::Arc};
 
 use bolt::{BoltError, Db, Lock, Options};
 use bytes::Bytes;
-use etcdutl::LocalFile;
 use mvcc::{MvccError, Store};
+use snapshots::LocalFile;
 use types::{KeyRange, LeaseId, Revision, bucket};
 
 use crate::{

@@ -5,7 +5,7 @@ use std::{
     path::Path,
 };
 
-use etcdutl::LocalFile;
+use snapshots::LocalFile;
 use types::{bucket, bucket::auth};
 
 use crate::{
@@ -140,7 +140,7 @@ fn check(snapshot: &LocalFile, ask: impl FnOnce(i64) -> Result<Option<HashRecord
 /// # Errors
 /// Describes the damage.
 fn digest(snapshot: &LocalFile) -> std::result::Result<String, String> {
-    let whole = etcdutl::check_whole(snapshot).map_err(|failure| failure.text)?;
+    let whole = snapshots::check_whole(snapshot).map_err(|failure| failure.text)?;
     Ok(packing::hexadecimal(&whole.sha256))
 }
 

@@ -7,7 +7,7 @@ mod users;
 
 use std::path::{Path, PathBuf};
 
-use etcdutl::{LocalFile, NewMember};
+use snapshots::{LocalFile, NewMember};
 
 use self::{build::Built, plan::Chosen};
 use crate::{
@@ -80,7 +80,7 @@ const DATABASE: &str = "db";
 /// # Errors
 /// `Misused`, `Missing`, `Target` and `Damaged`.
 pub fn restore(restore: &Restore, tell: &dyn Fn(&str)) -> Result<Restored> {
-    let misused = |failure: etcdutl::Failure| Error::Misused(failure.text);
+    let misused = |failure: snapshots::Failure| Error::Misused(failure.text);
     let data_dir =
         std::path::absolute(&restore.member.data_dir).map_err(file(Path::new(&restore.member.data_dir)))?;
     let workshop = Workshop::new(&data_dir)?;

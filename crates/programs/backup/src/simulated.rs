@@ -5,9 +5,9 @@ use std::path::Path;
 
 use bolt::Db;
 use bytes::Bytes;
-pub use etcdutl::LocalFile;
 use prost::Message;
 use proto::mvccpb;
+pub use snapshots::LocalFile;
 
 use crate::{
     Archive, Full, History, Inspector, Lineage, Seal, Time,

@@ -7,9 +7,9 @@ use std::{
 
 use bytes::Bytes;
 use client::{Client, Replies};
-use etcdutl::LocalFile;
 use proto::etcdserverpb as pb;
 use ring::digest;
+use snapshots::LocalFile;
 use types::ClusterId;
 
 use crate::{

@@ -17,9 +17,9 @@ use std::{
 
 use bucket::{Bucket, Provider};
 use directory::Directory;
-use etcdutl::{LocalFile, Stream};
 pub use packing::Packing;
 use scratch::Scratch;
+use snapshots::{LocalFile, Stream};
 
 use crate::{
     decide::{

@@ -10,10 +10,9 @@ use std::{io::Write, path::Path};
 use bolt::Snapshot;
 use cmdline::{Action, Call, Command, Flag, Kind, Outcome, Positional, Program};
 use golang::quote_bytes;
-
-use crate::{
+use snapshots::{
+    Failure,
     dbfile::{self, For, Patience},
-    failure::Failure,
 };
 
 /// The function of a command.
@@ -162,7 +161,7 @@ fn unwritten(error: std::io::Error) -> Failure {
 fn check_source(path: &str) -> Result<&Path, Failure> {
     let shown = quote_bytes(path.as_bytes());
     match std::fs::metadata(path) {
-        Ok(_) => crate::keys::check_clear(Path::new(path)).map(|()| Path::new(path)),
+        Ok(_) => snapshots::keys::check_clear(Path::new(path)).map(|()| Path::new(path)),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             Err(Failure::new(format!("source database file {shown} doesn't exist")))
         }
@@ -177,5 +176,5 @@ fn check_source(path: &str) -> Result<&Path, Failure> {
 const PATIENCE: Patience = None;
 
 fn open(path: &str) -> Result<Snapshot, Failure> {
-    Ok(dbfile::open(&crate::LocalFile::clear(check_source(path)?), For::Reading, PATIENCE)?.snapshot())
+    Ok(dbfile::open(&snapshots::LocalFile::clear(check_source(path)?), For::Reading, PATIENCE)?.snapshot())
 }

@@ -10,18 +10,15 @@ use std::{
 };
 
 use cmdline::{Call, Flag, Flags, Outcome, Program, Shell, script};
+use snapshots::{Failure, Key, dbfile::Patience, logs::Log, restore::Restore};
 
 use self::commands::{PROGRAM, RESTORE_FLAGS};
 pub use self::{check::migrate_check, repair::repair};
 
 use crate::{
-    Failure, Key,
-    dbfile::Patience,
     defrag, hashkv,
-    logs::Log,
     migrate::{Migrate, parse_target},
     print::{self, Format},
-    restore::Restore,
     status,
 };
 
@@ -195,7 +192,7 @@ fn snapshot_status(
     let [path] = args else {
         return Err(Failure::bad_args("snapshot status requires exactly one argument"));
     };
-    crate::dbfile::check_there(path.as_ref())?;
+    snapshots::dbfile::check_there(path.as_ref())?;
     let format = Format::from_name(write_out)?;
     print::status(format, &status::status(path.as_ref(), patience, key)?)
 }

@@ -14,16 +14,13 @@ use std::{
 use bolt::{BoltError, Db, Element, Options};
 use golang::path_error;
 use rustix::fs::{Mode, OFlags};
-use vfs::Disk;
-
-use crate::{
+use snapshots::{
+    Failure, Key, LocalFile,
     dbfile::{self, For, Patience, text_of},
-    failure::Failure,
-    keys::{self, Key},
-    local::LocalFile,
     logs::Log,
     progress::Progress,
 };
+use vfs::Disk;
 
 /// Servers remove files with this name when they start.
 const BUILDING: &str = "tmp.defrag.db";
@@ -37,7 +34,7 @@ const COMMIT_BYTES: u64 = 16 << 20;
 pub(crate) fn defrag(data_dir: &str, patience: Patience, key: Key<'_>, log: Log) -> Result<(), Failure> {
     let path = dbfile::db_path(data_dir);
     let done = dbfile::check_there(&path)
-        .and_then(|()| keys::for_writing(&dbfile::member(data_dir.as_ref(), None), key))
+        .and_then(|()| crate::data_dir::for_writing(&crate::data_dir::member(data_dir.as_ref(), None), key))
         .and_then(|disk| replace(disk, &path, patience, log));
     done.map_err(|error| Failure::new(format!("Failed to defragment etcd data[{data_dir}] ({error})")))
 }

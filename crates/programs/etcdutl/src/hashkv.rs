@@ -3,11 +3,10 @@
 use std::path::Path;
 
 use mvcc::{KvHash, MvccError, Store};
-
-use crate::{
+use snapshots::{
+    Failure, Key,
     dbfile::{self, For, Patience},
-    failure::Failure,
-    keys::{self, Key},
+    keys,
 };
 
 /// Returns the hash over all changes up to `revision`; 0 means the newest one. Only reads the file, whereas

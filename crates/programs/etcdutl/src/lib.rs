@@ -6,7 +6,7 @@
 //! - [`migrate_check`] reports what a data directory or snapshot contains, and what may surprise the operator
 //!   when another server uses it.
 //!
-//! They are built on functions that work on files.
+//! They are built on the crate `snapshots`.
 //!
 //! Some commands of etcdutl write to files that they should only read, or write before they have made all
 //! checks. The commands here do not: those that read never write, and the others write only after all checks
@@ -14,33 +14,22 @@
 
 mod bbolt;
 mod cli;
-mod dbfile;
+mod data_dir;
 mod defrag;
-mod digest;
-mod failure;
 mod hashkv;
-mod intact;
-mod keys;
-mod kind;
-mod local;
-mod logs;
 mod loss;
 mod migrate;
 mod print;
-mod progress;
 mod report;
-mod restore;
 mod status;
 mod survivor;
-mod whole;
+#[cfg(test)]
+mod tests;
 
 pub use cli::{
     check_words, migrate_check, repair, run, run_bbolt, snapshot_restore_flags, snapshot_restore_with,
     snapshot_status_with,
 };
-pub use failure::{Code, Failure};
-pub use keys::{Conversion, Key, convert, stored_status};
-pub use local::{LocalFile, Stream};
-pub use restore::NewMember;
+pub use data_dir::{Conversion, convert, stored_status};
+pub use snapshots::{Code, Failure};
 pub use survivor::{Peer, Renewal, Survivor, are_alike};
-pub use whole::{Whole, check_whole};

@@ -4,14 +4,10 @@
 use std::{collections::BTreeSet, fmt::Write, path::Path, sync::Arc};
 
 use bolt::{Db, Gap, Options};
+use snapshots::{Failure, Key, dbfile};
 use types::{Revision, bucket};
 use vfs::Disk;
 use wal::{LostRecord, Recovered, WalError};
-
-use crate::{
-    Failure, dbfile,
-    keys::{self, Key},
-};
 
 /// Type of the log records that contain entries (contract/semantics.md 14.9).
 const ENTRY: u8 = 2;
@@ -31,8 +27,8 @@ pub(crate) struct Loss {
 pub(crate) fn read(data_dir: &Path, wal_dir: Option<&Path>, key: Key<'_>) -> Result<Loss, Failure> {
     dbfile::check_data_dir(data_dir)?;
     let mut loss = Loss { text: String::new(), any: false };
-    let member = dbfile::member(data_dir, wal_dir);
-    let disk = keys::for_reading(&member, key)?;
+    let member = crate::data_dir::member(data_dir, wal_dir);
+    let disk = crate::data_dir::for_reading(&member, key)?;
     let applied = loss.database(&disk, data_dir)?;
     loss.log(&disk, &member, applied)?;
     Ok(loss)

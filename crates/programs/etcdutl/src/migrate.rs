@@ -7,18 +7,15 @@ use bytes::Bytes;
 use cluster::{V2Request, Version, migrate_storage, read_storage_version};
 use golang::join;
 use proto::etcdserverpb::InternalRaftRequest;
+use snapshots::{
+    Failure, Key, LocalFile,
+    dbfile::{self, For, Patience, text_of},
+    logs::Log,
+};
 use types::{
     Write, bucket,
     bucket::meta,
     raft::{Entry, EntryKind},
-};
-
-use crate::{
-    dbfile::{self, For, Patience, text_of},
-    failure::Failure,
-    keys::{self, Key},
-    local::LocalFile,
-    logs::Log,
 };
 
 /// The first storage version that is recorded in the file.
@@ -78,7 +75,7 @@ impl Migrate {
     pub(crate) fn run(&self, key: Key<'_>, log: Log) -> Result<(), Failure> {
         let path = dbfile::db_path(&self.data_dir);
         dbfile::check_there(&path)?;
-        let disk = keys::for_writing(&dbfile::member(self.data_dir.as_ref(), None), key)?;
+        let disk = crate::data_dir::for_writing(&crate::data_dir::member(self.data_dir.as_ref(), None), key)?;
         let database = LocalFile::on(disk, &path);
         let mut db = dbfile::open(&database, For::Writing, self.patience)?;
         let current = self.current(&db, log)?;
@@ -211,7 +208,7 @@ fn needed_by(entry: &Entry) -> Result<Option<Version>, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Code;
+    use snapshots::Code;
 
     /// The texts were recorded from etcdutl 3.7.1.
     #[test]

@@ -1,9 +1,10 @@
 //! Prints results to standard output in the formats of `--write-out`.
 
 use mvcc::KvHash;
+use snapshots::Failure;
 use telemetry::log::size;
 
-use crate::{failure::Failure, status::Status};
+use crate::status::Status;
 
 /// An output format of `--write-out`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -144,7 +145,7 @@ mod tests {
              │ 2cdef370 │       62 │         59 │      41 kB │   3.7.0 │\n\
              └──────────┴──────────┴────────────┴────────────┴─────────┘\n"
         );
-        assert_eq!(status(Format::Protobuf, &sample()).unwrap_err().code, crate::Code::BadFeature);
+        assert_eq!(status(Format::Protobuf, &sample()).unwrap_err().code, snapshots::Code::BadFeature);
     }
 
     /// The texts were recorded from etcdutl 3.7.1.

@@ -12,19 +12,10 @@ mod show;
 
 use std::path::{Path, PathBuf};
 
-use auth::Auth;
-use bolt::Snapshot;
-use bytes::Bytes;
-use cluster::{Cluster, Rows};
-use lease::Leases;
-use types::bucket;
-
-use crate::{
-    dbfile::{self, For, text_of},
+use snapshots::{
+    Failure, Key, LocalFile,
+    dbfile::{self, For},
     digest::SnapshotFile,
-    failure::Failure,
-    keys::Key,
-    local::LocalFile,
     progress::Progress,
 };
 
@@ -95,10 +86,11 @@ pub(crate) fn read(path: &Path, start: Start<'_>, key: Key<'_>) -> Result<Report
     }
     let db_path = if is_dir { path.join("member/snap/db") } else { path.to_owned() };
     dbfile::check_there(&db_path)?;
-    let member = node::Config { learners_max: start.learners_max, ..dbfile::member(path, start.wal_dir) };
+    let member =
+        node::Config { learners_max: start.learners_max, ..crate::data_dir::member(path, start.wal_dir) };
     let database = match is_dir {
-        true => LocalFile::on(crate::keys::for_reading(&member, key)?, db_path),
-        false => crate::keys::file(path, key)?,
+        true => LocalFile::on(crate::data_dir::for_reading(&member, key)?, db_path),
+        false => snapshots::keys::file(path, key)?,
     };
     let db = dbfile::open(&database, For::Reading, Some(std::time::Duration::ZERO))?;
     let snapshot = db.snapshot();
@@ -145,47 +137,4 @@ fn origin(
     };
     facts.push(("SHA-256", digest.into()));
     Ok(Group { name: "origin", facts })
-}
-
-/// Returns the rows of a bucket.
-///
-/// # Errors
-/// When they cannot be read.
-pub(crate) fn rows_of(snapshot: &Snapshot, name: &str) -> Result<Vec<(Bytes, Bytes)>, String> {
-    let mut cursor = snapshot.cursor(name).map_err(|e| text_of(&e))?;
-    let mut rows = Vec::new();
-    while let Some((key, value)) = cursor.next().map_err(|e| text_of(&e))? {
-        rows.push((Bytes::copy_from_slice(&key), Bytes::copy_from_slice(&value)));
-    }
-    Ok(rows)
-}
-
-/// The state of a member except its keys.
-pub(crate) struct SmallState {
-    pub(crate) cluster: Cluster,
-    pub(crate) leases: Leases,
-    pub(crate) auth: Auth,
-}
-
-/// Reads all state except keys.
-///
-/// # Errors
-/// For the first row that cannot be read.
-pub(crate) fn small_state(snapshot: &Snapshot) -> Result<SmallState, String> {
-    let rows = |name| rows_of(snapshot, name);
-    let cluster = Rows {
-        members: rows(bucket::MEMBERS)?,
-        removed: rows(bucket::MEMBERS_REMOVED)?,
-        cluster: rows(bucket::CLUSTER)?,
-    };
-    let auth = auth::Rows {
-        auth: rows(bucket::AUTH)?,
-        users: rows(bucket::AUTH_USERS)?,
-        roles: rows(bucket::AUTH_ROLES)?,
-    };
-    Ok(SmallState {
-        cluster: Cluster::restore(usize::MAX, &cluster).map_err(|e| e.to_string())?,
-        leases: Leases::restore(lease::Config::default(), rows(bucket::LEASE)?).map_err(|e| e.to_string())?,
-        auth: Auth::restore(&auth).map_err(|e| e.to_string())?.0,
-    })
 }

@@ -6,16 +6,15 @@ use bolt::{Element, Snapshot};
 use bytes::Bytes;
 use cluster::Version;
 use golang::quote_bytes;
-use types::{Revision, bucket, bucket::meta};
-
-use crate::{
+use snapshots::{
+    Failure, Key,
     dbfile::{self, For, Patience, text_of},
     digest::SnapshotFile,
-    failure::Failure,
     intact::check_pages,
-    keys::{self, Key},
+    keys,
     progress::Progress,
 };
+use types::{Revision, bucket, bucket::meta};
 
 /// The result of the command.
 #[derive(Clone, Debug, PartialEq, Eq)]

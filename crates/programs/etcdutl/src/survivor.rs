@@ -13,9 +13,9 @@ mod salvage;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use snapshots::{Failure, Key};
 
 use self::files::{Files, replay};
-use crate::{failure::Failure, keys::Key};
 
 pub use self::renew::Renewal;
 

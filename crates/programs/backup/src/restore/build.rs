@@ -6,9 +6,9 @@ use std::{
 };
 
 use bolt::{BoltError, Db};
-use etcdutl::LocalFile;
 use prost::Message;
 use proto::leasepb;
+use snapshots::LocalFile;
 use types::{LeaseId, Revision, Write, bucket, bucket::meta};
 
 use super::{rows, users};

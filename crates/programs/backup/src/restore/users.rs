@@ -1,7 +1,7 @@
 //! Gives a restored database the users, roles and permissions of its moment, or says that it cannot.
 
 use bolt::{BoltError, Db};
-use etcdutl::LocalFile;
+use snapshots::LocalFile;
 use types::{Write, bucket};
 
 use super::{build::damaged, rows::Told};

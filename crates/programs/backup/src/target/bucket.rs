@@ -22,7 +22,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use etcdutl::LocalFile;
+use snapshots::LocalFile;
 use tokio::{runtime, sync::mpsc as queue};
 
 use self::{location::Location, objects::Objects, variables::Variables};

@@ -9,7 +9,7 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
-use etcdutl::LocalFile;
+use snapshots::LocalFile;
 
 use super::{COPY_BYTES, Draft, Listed, Store, is_left};
 

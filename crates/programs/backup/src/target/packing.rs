@@ -5,9 +5,9 @@ use std::{
     path::Path,
 };
 
-use etcdutl::{LocalFile, Stream};
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use ring::digest::{Context, SHA256};
+use snapshots::{LocalFile, Stream};
 
 use super::{COPY_BYTES, Target};
 use crate::{

@@ -10,7 +10,7 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
-use etcdutl::LocalFile;
+use snapshots::LocalFile;
 
 use super::is_left;
 

@@ -15,8 +15,8 @@ use backup::{
     Target, Time, Until, Verdict,
 };
 use client::Interrupt;
-use etcdutl::NewMember;
 use serde_json::json;
+use snapshots::NewMember;
 
 use self::told::Told;
 pub(super) use self::told::span;

@@ -12,9 +12,10 @@ use std::{
 
 use client::{Client, Endpoint};
 use cmdline::words;
-use etcdutl::{Failure, Key, Peer, Renewal, Survivor, are_alike};
+use etcdutl::{Peer, Renewal, Survivor, are_alike};
 use proto::etcdserverpb as pb;
 use serde_json::{Value, json};
+use snapshots::{Failure, Key};
 use tokio::{net::TcpStream, time::timeout};
 
 pub(super) use self::steps::quoted;

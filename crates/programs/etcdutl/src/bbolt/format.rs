@@ -2,8 +2,7 @@
 
 use golang::{hex, quote_bytes};
 use sha2::{Digest, Sha256};
-
-use crate::failure::Failure;
+use snapshots::Failure;
 
 /// Formats bytes. The result is not a string, since one format leaves the bytes unchanged.
 pub(super) fn format_bytes(bytes: &[u8], format: &str) -> Result<Vec<u8>, Failure> {

@@ -5,15 +5,15 @@ use std::io::Write;
 use bolt::{BoltError, PageKind, Pages, RawPage};
 use cmdline::Call;
 use golang::{hex, quote};
+use snapshots::{
+    Failure,
+    dbfile::{disk, text_of},
+};
 
 use super::{
     Run, check_source,
     format::{format_bytes, page_key},
     open, unwritten,
-};
-use crate::{
-    dbfile::{disk, text_of},
-    failure::Failure,
 };
 
 const SEPARATOR: &str = "===============================================\n";

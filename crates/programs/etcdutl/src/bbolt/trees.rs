@@ -5,13 +5,13 @@ use std::io::Write;
 use bolt::{BoltError, Bucket, BucketStats, Element, Snapshot};
 use cmdline::Call;
 use golang::{hex, quote_bytes};
+use snapshots::{Failure, dbfile::text_of, intact};
 
 use super::{
     Run,
     format::{format_bytes, parse_bytes},
     open, unwritten,
 };
-use crate::{dbfile::text_of, failure::Failure, intact};
 
 fn failed(error: BoltError) -> Failure {
     Failure::new(text_of(&error))

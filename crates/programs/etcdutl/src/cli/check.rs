@@ -1,9 +1,10 @@
 //! `mainstay migrate check`: reports whether a server would start with existing files.
 
 use cmdline::{Action, Call, Command, Flag, Kind, Positional, Program};
+use snapshots::Failure;
 
 use super::{Run, answer, print};
-use crate::{Failure, report};
+use crate::report;
 
 const HELP: Command<Run> = Command::help("");
 

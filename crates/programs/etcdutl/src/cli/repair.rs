@@ -1,9 +1,10 @@
 //! `mainstay repair`: reports what a damaged data directory has lost.
 
 use cmdline::{Action, Call, Command, Flag, Kind, Positional, Program};
+use snapshots::Failure;
 
 use super::{Run, answer, print};
-use crate::{Failure, loss};
+use crate::loss;
 
 pub(super) static PROGRAM: Program<Run> = Program {
     root: &Command {

@@ -5,16 +5,19 @@ use cluster::Version;
 use prost::Message;
 use proto::etcdserverpb::{AlarmMember, AlarmType};
 use serde_json::{Value, json};
+use snapshots::{
+    dbfile::text_of,
+    intact,
+    small_state::{SmallState, rows_of, small_state},
+};
 use telemetry::log::size;
 use types::{Revision, bucket, bucket::meta};
 
 use super::{
-    Group, SmallState,
+    Group,
     keys::{self, Keys},
     remarks::{FREE_PERCENT, QUOTA_BYTES, Remarks, SMALL_BYTES},
-    rows_of, small_state,
 };
-use crate::{dbfile::text_of, intact};
 
 /// Facts from the database.
 pub(super) struct Facts {

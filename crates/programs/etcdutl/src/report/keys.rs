@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, HashMap};
 
 use bolt::Snapshot;
+use snapshots::dbfile::text_of;
 use types::{Revision, bucket};
-
-use crate::dbfile::text_of;
 
 /// Number of prefixes that the report contains.
 const PREFIXES: usize = 5;

@@ -6,13 +6,13 @@ use cluster::{V2Request, V2Tree};
 use node::{Config, DbFacts};
 use proto::etcdserverpb::InternalRaftRequest;
 use serde_json::Value;
+use snapshots::dbfile::{self, read_log};
 use telemetry::log::size;
 use types::raft::{Entry, EntryKind};
 use vfs::Disk;
 use wal::{Recovered, SegmentName, WalError, snap};
 
 use super::{Group, db::Facts, remarks::Remarks};
-use crate::dbfile::{self, read_log};
 
 /// Reads the log and lists the directory.
 pub(super) fn read(disk: &Arc<dyn Disk>, member: &Config, db: &Facts, remarks: &mut Remarks) -> Vec<Group> {

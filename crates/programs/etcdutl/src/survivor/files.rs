@@ -12,18 +12,16 @@ use bolt::Db;
 use cluster::Member;
 use golang::path_error;
 use node::{BootError, DbFacts};
+use snapshots::{
+    Failure, Key, LocalFile,
+    dbfile::{self, For},
+};
 use state::{Settings, State};
 use types::raft::Entry;
 use vfs::Disk;
 use wal::{Recovered, WalError};
 
 use super::{Peer, Survivor, identity, salvage};
-use crate::{
-    dbfile::{self, For},
-    failure::Failure,
-    keys::{self, Key},
-    local::LocalFile,
-};
 
 /// The open files. While they are open, no member can start with them.
 pub(super) struct Files {
@@ -52,18 +50,19 @@ impl Files {
     ) -> Result<(Files, State), Failure> {
         dbfile::check_data_dir(data_dir).map_err(|error| {
             // A start knows how to finish an `apply` that was interrupted before its last step.
-            match node::is_new(&dbfile::member(data_dir, wal_dir), &*dbfile::disk()) {
+            match node::is_new(&crate::data_dir::member(data_dir, wal_dir), &*dbfile::disk()) {
                 Err(BootError::Mismatch(why)) => Failure::new(why),
                 _ => error,
             }
         })?;
         let own = data_dir.join("member/snap/db");
         dbfile::check_there(&own)?;
-        let disk = keys::for_reading(&dbfile::member(data_dir, wal_dir), key)?;
+        let disk = crate::data_dir::for_reading(&crate::data_dir::member(data_dir, wal_dir), key)?;
         let lock = dbfile::open(&LocalFile::on(Arc::clone(&disk), &own), For::Reading, Some(Duration::ZERO))?;
         let wal_dir = separate_log(data_dir, wal_dir)?;
         // All other members are removed later, so an outdated member list is harmless.
-        let member = node::Config { force_new_cluster: true, ..dbfile::member(data_dir, wal_dir.as_deref()) };
+        let member =
+            node::Config { force_new_cluster: true, ..crate::data_dir::member(data_dir, wal_dir.as_deref()) };
         let state = state_in(&disk, &own)?;
         let pair =
             dbfile::read_log(&*disk, data_dir, &member.wal_dir()).map_err(BootError::from).and_then(|log| {

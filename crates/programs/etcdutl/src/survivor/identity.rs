@@ -3,10 +3,9 @@
 use cluster::{Change, Changed, Cluster, ConfChange, Member, V2Tree};
 use prost::Message;
 use proto::{etcdserverpb::InternalRaftRequest, raftpb};
+use snapshots::dbfile;
 use types::{MemberId, raft::EntryKind};
 use wal::{Record, snap};
-
-use crate::dbfile;
 
 /// The address of a member about which the files say nothing: etcd's default.
 const PEER_URL: &str = "http://localhost:2380";

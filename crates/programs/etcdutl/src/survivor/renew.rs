@@ -17,19 +17,16 @@ use rustix::{
     fs::{CWD, RenameFlags, renameat_with},
     io::Errno,
 };
+use snapshots::{
+    Failure, Key, LocalFile, NewMember,
+    dbfile::{self, For, text_of},
+};
 use state::State;
 use vfs::{Disk, RealDisk};
 
 use super::{
     Survivor,
     files::{Files, open_state, replay, saved_name},
-};
-use crate::{
-    dbfile::{self, For, text_of},
-    failure::Failure,
-    keys::{self, Key},
-    local::LocalFile,
-    restore::NewMember,
 };
 
 /// The temporary directory inside the data directory. If a run is interrupted, the next run removes it.
@@ -59,7 +56,7 @@ impl Renewal {
         let (files, state_now) = Files::open(data_dir, wal_dir, key)?;
         if key.is_some() {
             // It refuses a directory in clear, of which this would write another copy.
-            keys::for_writing(&files.member, key)?;
+            crate::data_dir::for_writing(&files.member, key)?;
         }
         let survivor = files.survivor(state_now)?;
         if survivor.state != state {

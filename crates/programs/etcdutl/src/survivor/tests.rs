@@ -7,6 +7,7 @@ use std::{fs, path::PathBuf};
 use bolt::{Db, Options};
 use prost::Message;
 use proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest, PutRequest};
+use snapshots::{NewMember, dbfile::disk};
 use types::{
     MemberId, bucket,
     raft::{Entry, EntryKind, HardState},
@@ -14,7 +15,6 @@ use types::{
 use wal::{Wal, WalOptions};
 
 use super::*;
-use crate::{NewMember, dbfile::disk};
 
 fn survivor(terms: &[(u64, u64)], committed: u64) -> Survivor {
     Survivor { terms: terms.to_vec(), committed, ..Survivor::default() }
@@ -146,7 +146,7 @@ fn apply_log(data_dir: &Path) {
     let (files, _) = Files::open(data_dir, None, None).unwrap();
     let copy = data_dir.join("copy");
     fs::copy(&files.database, &copy).unwrap();
-    renew::catch_up(&crate::LocalFile::clear(&copy), &files).unwrap();
+    renew::catch_up(&snapshots::LocalFile::clear(&copy), &files).unwrap();
     fs::rename(copy, &files.database).unwrap();
 }
 

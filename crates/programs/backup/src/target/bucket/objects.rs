@@ -6,7 +6,6 @@ use std::{
 };
 
 use bytes::Bytes;
-use etcdutl::Stream;
 use http::{Method, StatusCode};
 use object_store::{
     GetOptions, GetRange, GetResult, MultipartId, ObjectStore, PutMode,
@@ -16,6 +15,7 @@ use object_store::{
 };
 use reqwest::Url;
 use serde::Deserialize;
+use snapshots::Stream;
 
 use super::{
     Provider,

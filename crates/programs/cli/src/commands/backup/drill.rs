@@ -13,9 +13,9 @@ use std::{
 
 use backup::{Archive, Drill, Restore, Restored, Target, Until};
 use client::{Client, Settings};
-use etcdutl::NewMember;
 use proto::etcdserverpb as pb;
 use serde_json::json;
+use snapshots::NewMember;
 
 use self::key::DrillKey;
 use super::{answer, bytes, span, target};

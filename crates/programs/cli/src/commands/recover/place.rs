@@ -4,9 +4,10 @@ use std::{fs, path::Path};
 
 use client::Client;
 use cmdline::words;
-use etcdutl::{Key, Survivor};
+use etcdutl::Survivor;
 use proto::etcdserverpb as pb;
 use serde_json::{Value, json};
+use snapshots::Key;
 
 use super::judge;
 use crate::{

@@ -5,7 +5,7 @@
 //! under a temporary name, and is renamed last. No server starts with a log that has no database. A crash
 //! therefore never leaves a directory in which a server would create a new cluster.
 
-mod build;
+pub mod build;
 mod member;
 mod place;
 mod resolve;
@@ -31,23 +31,31 @@ use crate::{
 
 /// The settings of `snapshot restore`, by flag.
 #[derive(Clone, Debug)]
-pub(crate) struct Restore {
-    pub(crate) snapshot: String,
-    pub(crate) name: String,
-    pub(crate) data_dir: String,
+pub struct Restore {
+    /// The path of the snapshot file.
+    pub snapshot: String,
+    /// `--name`.
+    pub name: String,
+    /// `--data-dir`; if empty, it is named after the member.
+    pub data_dir: String,
     /// If empty, the log is inside the data directory.
-    pub(crate) wal_dir: String,
-    pub(crate) advertise_peer_urls: String,
-    pub(crate) initial_cluster: String,
-    pub(crate) initial_cluster_token: String,
-    pub(crate) skip_hash_check: bool,
+    pub wal_dir: String,
+    /// `--initial-advertise-peer-urls`.
+    pub advertise_peer_urls: String,
+    /// `--initial-cluster`.
+    pub initial_cluster: String,
+    /// `--initial-cluster-token`.
+    pub initial_cluster_token: String,
+    /// `--skip-hash-check`.
+    pub skip_hash_check: bool,
     /// Only logged: this implementation does not map files into memory.
-    pub(crate) memory_map_bytes: u64,
+    pub memory_map_bytes: u64,
     /// 0 leaves revisions unchanged.
-    pub(crate) bump_revision: u64,
-    pub(crate) mark_compacted: bool,
+    pub bump_revision: u64,
+    /// `--mark-compacted`.
+    pub mark_compacted: bool,
     /// Keep the ids of the old members as removed ones. etcdutl has no flag for this.
-    pub(crate) keep_old_ids: bool,
+    pub keep_old_ids: bool,
 }
 
 impl Restore {
@@ -55,7 +63,8 @@ impl Restore {
         if self.data_dir.is_empty() { format!("{}.etcd", self.name) } else { self.data_dir.clone() }
     }
 
-    fn wal_dir(&self) -> String {
+    /// The directory of the log.
+    pub fn wal_dir(&self) -> String {
         if self.wal_dir.is_empty() { join(&self.data_dir(), "member/wal") } else { self.wal_dir.clone() }
     }
 
@@ -68,7 +77,7 @@ impl Restore {
     /// # Errors
     /// With the message of etcdutl, if it has one. If the flags, the target directories or the snapshot are
     /// invalid, nothing has been written.
-    pub(crate) fn run(&self, key: Key<'_>, log: Log) -> Result<(), Failure> {
+    pub fn run(&self, key: Key<'_>, log: Log) -> Result<(), Failure> {
         if (self.bump_revision > 0) != self.mark_compacted {
             return Err(Failure::bad_args("--mark-compacted required if --revision-bump > 0"));
         }
@@ -98,7 +107,7 @@ impl Restore {
     }
 
     /// The members of the new cluster, by id.
-    fn members(&self, log: Log) -> Result<Vec<Member>, Failure> {
+    pub fn members(&self, log: Log) -> Result<Vec<Member>, Failure> {
         let failed = |error: &dyn std::fmt::Display| Failure::new(error.to_string());
         let texts: Vec<&str> = self.advertise_peer_urls.split(',').collect();
         let advertised = parse_urls(&texts).map_err(|e| failed(&e))?;
@@ -124,7 +133,8 @@ impl Restore {
         Ok(members)
     }
 
-    fn check_targets(&self) -> Result<(), Failure> {
+    /// Fails if a directory to be created is in use.
+    pub fn check_targets(&self) -> Result<(), Failure> {
         let data_dir = self.data_dir();
         let is_left = |entry: io::Result<fs::DirEntry>| {
             entry.is_ok_and(|entry| entry.file_name().to_string_lossy().contains(place::UNFINISHED))
@@ -142,7 +152,7 @@ impl Restore {
     }
 
     /// Checks the snapshot and returns the digest of its database.
-    fn check_snapshot(&self, snapshot: &LocalFile) -> Result<[u8; 32], Failure> {
+    pub fn check_snapshot(&self, snapshot: &LocalFile) -> Result<[u8; 32], Failure> {
         let (path, file) = (&snapshot.path, SnapshotFile::open_to_restore(snapshot)?);
         if !file.has_digest && !self.skip_hash_check {
             let text = "snapshot missing hash but --skip-hash-check=false";
@@ -165,6 +175,3 @@ impl Restore {
         Ok(digest)
     }
 }
-
-#[cfg(test)]
-mod tests;

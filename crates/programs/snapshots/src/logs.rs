@@ -10,7 +10,7 @@ use serde_json::Value;
 
 /// The destination of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Log {
+pub enum Log {
     /// To standard error.
     Stderr,
     /// Log lines are discarded.
@@ -23,19 +23,19 @@ type Fields<'a> = &'a [(&'a str, Value)];
 impl Log {
     /// Logs information for operators.
     #[track_caller]
-    pub(crate) fn info(self, message: &str, fields: Fields<'_>) {
+    pub fn info(self, message: &str, fields: Fields<'_>) {
         self.write("info", message, fields);
     }
 
     /// Logs a warning.
     #[track_caller]
-    pub(crate) fn warn(self, message: &str, fields: Fields<'_>) {
+    pub fn warn(self, message: &str, fields: Fields<'_>) {
         self.write("warn", message, fields);
     }
 
     /// Logs an error.
     #[track_caller]
-    pub(crate) fn error(self, message: &str, fields: Fields<'_>) {
+    pub fn error(self, message: &str, fields: Fields<'_>) {
         self.write("error", message, fields);
     }
 

@@ -14,19 +14,19 @@ use crate::{
 };
 
 /// Length of the digest in bytes.
-pub(crate) const DIGEST_LEN: u64 = 32;
+pub const DIGEST_LEN: u64 = 32;
 /// Size of a sector in bytes. A snapshot from a server consists of whole sectors, followed by the digest.
 const SECTOR: u64 = 512;
 /// Number of bytes per read.
 const PIECE: usize = 1 << 20;
 
 /// An open snapshot file.
-pub(crate) struct SnapshotFile {
+pub struct SnapshotFile {
     contents: Contents,
     /// Length of the database, in bytes.
-    pub(crate) db_len: u64,
+    pub db_len: u64,
     /// Whether a digest follows the database.
-    pub(crate) has_digest: bool,
+    pub has_digest: bool,
 }
 
 /// Where its bytes come from.
@@ -50,7 +50,7 @@ impl SnapshotFile {
     ///
     /// # Errors
     /// As [`SnapshotFile::open`].
-    pub(crate) fn open_to_restore(snapshot: &LocalFile) -> Result<SnapshotFile, Failure> {
+    pub fn open_to_restore(snapshot: &LocalFile) -> Result<SnapshotFile, Failure> {
         if snapshot.is_clear() {
             return SnapshotFile::open(snapshot);
         }
@@ -62,7 +62,7 @@ impl SnapshotFile {
     ///
     /// # Errors
     /// With Go's message. A file shorter than a digest is refused.
-    pub(crate) fn open(snapshot: &LocalFile) -> Result<SnapshotFile, Failure> {
+    pub fn open(snapshot: &LocalFile) -> Result<SnapshotFile, Failure> {
         let path = &snapshot.path;
         let failed = |doing| move |e: io::Error| Failure::new(path_error(doing, path, &e));
         let file = snapshot.open_as(OpenMode::Read).map_err(failed("open"))?;
@@ -82,7 +82,7 @@ impl SnapshotFile {
     ///
     /// # Errors
     /// When the file cannot be read, and those of `each`.
-    pub(crate) fn read_db(
+    pub fn read_db(
         &self,
         progress: &mut Progress,
         mut each: impl FnMut(&[u8], u64) -> io::Result<()>,
@@ -105,7 +105,7 @@ impl SnapshotFile {
     ///
     /// # Errors
     /// When the file cannot be read.
-    pub(crate) fn digest(&self, path: &Path, progress: &mut Progress) -> Result<[u8; 32], Failure> {
+    pub fn digest(&self, path: &Path, progress: &mut Progress) -> Result<[u8; 32], Failure> {
         self.read_db(progress, |_, _| Ok(())).map_err(|e| Failure::new(path_error("read", path, &e)))
     }
 
@@ -113,7 +113,7 @@ impl SnapshotFile {
     ///
     /// # Errors
     /// With etcdutl's message if they differ, or when the file cannot be read.
-    pub(crate) fn verify(&self, path: &Path, progress: &mut Progress) -> Result<[u8; 32], Failure> {
+    pub fn verify(&self, path: &Path, progress: &mut Progress) -> Result<[u8; 32], Failure> {
         let found = self.digest(path, progress)?;
         let mut expected = [0; 32];
         self.contents

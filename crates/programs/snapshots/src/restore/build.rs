@@ -38,7 +38,7 @@ const TERM: u64 = 1;
 /// # Errors
 /// When a file cannot be written. The files that exist so far are kept: no server starts with a log that has
 /// no database, but in an empty directory it would create a new cluster.
-pub(super) fn build(
+pub fn build(
     restore: &Restore,
     members: &[Member],
     checked: Option<(&LocalFile, [u8; 32])>,
@@ -126,7 +126,7 @@ fn edit(
 }
 
 fn membership(db: &Db) -> Result<Rows, Failure> {
-    let rows = |name| crate::report::rows_of(&db.snapshot(), name).map_err(Failure::new);
+    let rows = |name| crate::small_state::rows_of(&db.snapshot(), name).map_err(Failure::new);
     Ok(Rows {
         members: rows(bucket::MEMBERS)?,
         removed: rows(bucket::MEMBERS_REMOVED)?,
@@ -137,7 +137,7 @@ fn membership(db: &Db) -> Result<Rows, Failure> {
 /// Removes the alarms of ids that are not among `members`. They would block the writes of the new cluster.
 fn disarmed(db: &Db, members: &[Member], log: Log) -> Result<Vec<Write>, Failure> {
     let mut writes = Vec::new();
-    for (key, _) in crate::report::rows_of(&db.snapshot(), bucket::ALARM).map_err(Failure::new)? {
+    for (key, _) in crate::small_state::rows_of(&db.snapshot(), bucket::ALARM).map_err(Failure::new)? {
         let Ok(alarm) = AlarmMember::decode(key.clone()) else { continue };
         let id = MemberId(alarm.member_id);
         if members.iter().all(|member| member.id != id) {

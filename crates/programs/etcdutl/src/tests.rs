@@ -1,20 +1,28 @@
+//! Restores snapshots, and checks the result with the other tools and with a member.
 #![allow(clippy::unwrap_used, reason = "a failed test panics")]
 
 mod pairs;
 mod stops;
 
-use std::path::PathBuf;
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
 
 use bolt::{Db, Options};
 use cluster::Version;
 use prost::Message;
 use sha2::{Digest, Sha256};
+use snapshots::{
+    Code, LocalFile,
+    dbfile::{self, For},
+    logs::Log,
+    restore::{Restore, build},
+};
 use types::{Revision, Write, bucket, bucket::meta, raft::Entry};
 use wal::{Wal, WalOptions};
 
-use super::*;
 use crate::{
-    Code,
     hashkv::hash_kv,
     report::{self, Start},
     status::status,
@@ -129,8 +137,8 @@ fn a_member_of_a_new_cluster() {
     assert_eq!(hash_kv(&db, 0, None, None).unwrap(), hash_kv(&bench.path("s.db"), 0, None, None).unwrap());
 
     let log = wal::read(&*dbfile::disk(), &bench.path("r/member/wal"), None).unwrap();
-    let opened = dbfile::open(&crate::LocalFile::clear(&db), For::Reading, None).unwrap();
-    let state = crate::report::small_state(&opened.snapshot()).unwrap();
+    let opened = dbfile::open(&LocalFile::clear(&db), For::Reading, None).unwrap();
+    let state = snapshots::small_state::small_state(&opened.snapshot()).unwrap();
     let ids: Vec<u64> = state.cluster.members().map(|member| member.id.0).collect();
     assert_eq!(ids.len(), 3);
     assert_eq!(log.start.conf_state.voters, ids);
@@ -171,7 +179,7 @@ fn damage_is_refused_before_anything_is_written() {
         assert!(restore.run(None, Log::Silent).is_err(), "{what}");
         assert!(!bench.path("target").exists(), "{what}: something was written");
     };
-    let opened = dbfile::open(&crate::LocalFile::clear(bench.path("s.db")), For::Reading, None).unwrap();
+    let opened = dbfile::open(&LocalFile::clear(bench.path("s.db")), For::Reading, None).unwrap();
     let unused = opened.snapshot().unused_pages().unwrap();
     drop(opened);
     let mut in_use = 0;
@@ -225,7 +233,7 @@ fn defragmented_files_are_smaller_with_the_same_rows() {
     let after = (hash_kv(&path, 0, None, None).unwrap(), status(&path, None, None).unwrap());
     assert_eq!((before.0, before.1.hash), (after.0, after.1.hash));
     assert!(after.1.total_size <= before.1.total_size);
-    let db = dbfile::open(&crate::LocalFile::clear(&path), For::Reading, None).unwrap();
+    let db = dbfile::open(&LocalFile::clear(&path), For::Reading, None).unwrap();
     let held =
         crate::defrag::defrag(&data_dir, Some(std::time::Duration::ZERO), None, Log::Silent).unwrap_err();
     assert!(held.text.contains("timeout"), "{held}");

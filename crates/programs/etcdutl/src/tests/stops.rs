@@ -74,7 +74,7 @@ fn restore_until(restore: &Restore, stop: usize) -> bool {
     let disk: Arc<dyn Disk> = Arc::new(Stopping { changes: AtomicUsize::new(0), stop });
     let members = restore.members(Log::Silent).unwrap();
     restore.check_targets().unwrap();
-    let snapshot = crate::LocalFile::clear(&restore.snapshot);
+    let snapshot = LocalFile::clear(&restore.snapshot);
     let checked = (&snapshot, restore.check_snapshot(&snapshot).unwrap());
     build::build(restore, &members, Some(checked), &disk, Log::Silent).is_ok()
 }
@@ -100,7 +100,7 @@ fn stop_everywhere(is_there: bool, wal_dir: &str) {
         if log.exists() {
             refused += 1;
             assert!(restore.run(None, Log::Silent).is_err(), "stopped at {stop}: restored over a log");
-            let config = dbfile::member(&data_dir, Some(&log));
+            let config = crate::data_dir::member(&data_dir, Some(&log));
             // The first attempt to start also writes files.
             for _ in 0..2 {
                 let started = node::start(config.clone(), dbfile::disk());
@@ -129,7 +129,7 @@ fn only_the_checked_snapshot_is_restored() {
     let bench = Bench::new();
     let restore = bench.restore("s.db", "r");
     let members = restore.members(Log::Silent).unwrap();
-    let snapshot = crate::LocalFile::clear(&restore.snapshot);
+    let snapshot = LocalFile::clear(&restore.snapshot);
     let checked = (&snapshot, restore.check_snapshot(&snapshot).unwrap());
     let mut bytes = fs::read(&restore.snapshot).unwrap();
     let value = bytes.windows(100).position(|bytes| bytes == [b'v'; 100]).unwrap();

@@ -9,7 +9,7 @@ use crate::{dbfile::text_of, failure::Failure};
 ///
 /// # Errors
 /// With etcdutl's message and all problems found.
-pub(crate) fn check_pages(snapshot: &Snapshot) -> Result<(), Failure> {
+pub fn check_pages(snapshot: &Snapshot) -> Result<(), Failure> {
     let mut problems = bolt::check_metas(snapshot);
     problems.extend(bolt::check(snapshot));
     if problems.is_empty() {
@@ -24,7 +24,7 @@ pub(crate) fn check_pages(snapshot: &Snapshot) -> Result<(), Failure> {
 }
 
 /// Formats a problem as one line.
-pub(crate) fn line_of(problem: &Problem) -> String {
+pub fn line_of(problem: &Problem) -> String {
     let Problem { page, what } = problem;
     let prefix = format!("page {page}: ");
     if what.starts_with(&prefix) || what.starts_with("page ID (") { what.clone() } else { prefix + what }
@@ -34,7 +34,7 @@ pub(crate) fn line_of(problem: &Problem) -> String {
 ///
 /// # Errors
 /// Names the row that cannot be read.
-pub(crate) fn check_rows(snapshot: &Snapshot) -> Result<(), Failure> {
+pub fn check_rows(snapshot: &Snapshot) -> Result<(), Failure> {
     let broken = |what: String| Failure::new(format!("snapshot file integrity check failed: {what}"));
     let mut cursor = snapshot.cursor(bucket::KEY).map_err(|e| broken(text_of(&e)))?;
     let mut last = None;
@@ -50,5 +50,5 @@ pub(crate) fn check_rows(snapshot: &Snapshot) -> Result<(), Failure> {
         }
         last = Some(revision);
     }
-    crate::report::small_state(snapshot).map(drop).map_err(broken)
+    crate::small_state::small_state(snapshot).map(drop).map_err(broken)
 }

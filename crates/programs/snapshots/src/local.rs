@@ -30,7 +30,7 @@ impl LocalFile {
     }
 
     /// A file that is encrypted if the disk has keys.
-    pub(crate) fn on(disk: Arc<dyn Disk>, path: impl Into<PathBuf>) -> LocalFile {
+    pub fn on(disk: Arc<dyn Disk>, path: impl Into<PathBuf>) -> LocalFile {
         LocalFile { path: path.into(), disk }
     }
 

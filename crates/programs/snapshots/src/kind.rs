@@ -24,7 +24,7 @@ const BEGINNINGS: [(&[u8], &str); 12] = [
 const TAR: (usize, &[u8]) = (257, b"ustar");
 
 /// Describes the type of the file at `path`, if it is recognized, and what to do with it.
-pub(crate) fn of(path: &Path) -> Option<&'static str> {
+pub fn of(path: &Path) -> Option<&'static str> {
     let mut head = Vec::new();
     File::open(path).ok()?.take(HEAD).read_to_end(&mut head).ok()?;
     if let Some((_, what)) = BEGINNINGS.iter().find(|(beginning, _)| head.starts_with(beginning)) {
@@ -50,7 +50,7 @@ fn is_text(head: &[u8]) -> bool {
 }
 
 /// Appends the type of the file to `text`, if it is recognized.
-pub(crate) fn explain(text: &str, path: &Path) -> String {
+pub fn explain(text: &str, path: &Path) -> String {
     match of(path) {
         Some(what) => format!("{text}: {} seems to be {what}", path.display()),
         None => text.to_owned(),

@@ -14,7 +14,7 @@ const WIDTH: usize = 30;
 
 /// The progress of one task.
 #[derive(Debug)]
-pub(crate) struct Progress {
+pub struct Progress {
     label: &'static str,
     total: u64,
     /// Time of the next update; `None` if standard error is not a terminal.
@@ -24,13 +24,13 @@ pub(crate) struct Progress {
 
 impl Progress {
     /// Starts a bar for `total` bytes.
-    pub(crate) fn new(label: &'static str, total: u64) -> Progress {
+    pub fn new(label: &'static str, total: u64) -> Progress {
         let next = io::stderr().is_terminal().then(|| Instant::now() + QUIET);
         Progress { label, total, next, drawn: false }
     }
 
     /// Reports how many bytes are done.
-    pub(crate) fn moved_to(&mut self, done: u64) {
+    pub fn moved_to(&mut self, done: u64) {
         let now = Instant::now();
         if self.next.is_some_and(|next| next <= now) {
             self.next = Some(now + STEP);

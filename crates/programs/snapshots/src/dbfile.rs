@@ -22,11 +22,11 @@ const LOCK_RETRY: Duration = Duration::from_millis(50);
 const CACHE_BYTES: usize = 64 << 20;
 
 /// How long to wait for a lock; `None` means no limit.
-pub(crate) type Patience = Option<Duration>;
+pub type Patience = Option<Duration>;
 
 /// The purpose of opening a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum For {
+pub enum For {
     /// To read, while no process writes.
     Reading,
     /// To read a file that no process will write, without a lock.
@@ -36,17 +36,17 @@ pub(crate) enum For {
 }
 
 /// The disk of this machine, without keys. `keys` has those with which databases and logs are opened.
-pub(crate) fn disk() -> Arc<dyn Disk> {
+pub fn disk() -> Arc<dyn Disk> {
     Arc::new(RealDisk)
 }
 
 /// Fails like `stat` if nothing exists at `path`.
-pub(crate) fn check_there(path: &Path) -> Result<(), Failure> {
+pub fn check_there(path: &Path) -> Result<(), Failure> {
     std::fs::metadata(path).map(drop).map_err(|e| Failure::new(path_error("stat", path, &e)))
 }
 
 /// Fails unless `path` is the data directory of a member.
-pub(crate) fn check_data_dir(path: &Path) -> Result<(), Failure> {
+pub fn check_data_dir(path: &Path) -> Result<(), Failure> {
     let what = match (path.join("member").is_dir(), path.exists()) {
         (true, _) => return Ok(()),
         (false, true) => "there is no directory `member` in it",
@@ -56,7 +56,7 @@ pub(crate) fn check_data_dir(path: &Path) -> Result<(), Failure> {
 }
 
 /// The path `member/snap/db` in a data directory.
-pub(crate) fn db_path(data_dir: &str) -> PathBuf {
+pub fn db_path(data_dir: &str) -> PathBuf {
     PathBuf::from(golang::join(data_dir, "member/snap/db"))
 }
 
@@ -64,19 +64,14 @@ pub(crate) fn db_path(data_dir: &str) -> PathBuf {
 ///
 /// # Errors
 /// As [`wal::read`].
-pub(crate) fn read_log(disk: &dyn Disk, data_dir: &Path, wal_dir: &Path) -> Result<Recovered, WalError> {
+pub fn read_log(disk: &dyn Disk, data_dir: &Path, wal_dir: &Path) -> Result<Recovered, WalError> {
     let side_dir = data_dir.join("member/mainstay/wal");
     let side_dir = side_dir.exists().then_some(side_dir);
     wal::read(disk, wal_dir, side_dir.as_deref())
 }
 
-/// The configuration with which a start finds and checks the files of a member. `wal_dir` is `--wal-dir`.
-pub(crate) fn member(data_dir: &Path, wal_dir: Option<&Path>) -> node::Config {
-    node::Config { wal_dir: wal_dir.map(Path::to_owned), ..node::Config::new("", data_dir) }
-}
-
 /// The directory with the checksums of `db`. `None` if there are none.
-pub(crate) fn side_dir(db: &Path) -> Option<PathBuf> {
+pub fn side_dir(db: &Path) -> Option<PathBuf> {
     db.file_name().filter(|name| *name == "db")?;
     let dir = db.parent()?.parent()?.join("mainstay");
     dir.join(bolt::SUMS_FILE_NAME).exists().then_some(dir)
@@ -86,7 +81,7 @@ pub(crate) fn side_dir(db: &Path) -> Option<PathBuf> {
 ///
 /// # Errors
 /// With the message of bbolt, if it has one.
-pub(crate) fn open(file: &LocalFile, purpose: For, patience: Patience) -> Result<Db, Failure> {
+pub fn open(file: &LocalFile, purpose: For, patience: Patience) -> Result<Db, Failure> {
     open_raw(file, purpose, patience).map_err(|error| {
         let text = text_of(&error);
         let is_none = matches!(&error, BoltError::Invalid { .. }) || text == "unexpected EOF";
@@ -98,7 +93,7 @@ pub(crate) fn open(file: &LocalFile, purpose: For, patience: Patience) -> Result
 ///
 /// # Errors
 /// Those of `bolt`.
-pub(crate) fn open_raw(file: &LocalFile, purpose: For, patience: Patience) -> Result<Db, BoltError> {
+pub fn open_raw(file: &LocalFile, purpose: For, patience: Patience) -> Result<Db, BoltError> {
     let begun = Instant::now();
     loop {
         let options = Options {
@@ -122,7 +117,7 @@ pub(crate) fn open_raw(file: &LocalFile, purpose: For, patience: Patience) -> Re
 }
 
 /// bbolt's message for an error, or else that of `bolt`.
-pub(crate) fn text_of(error: &BoltError) -> String {
+pub fn text_of(error: &BoltError) -> String {
     match error {
         BoltError::Locked { path } => {
             format!("timeout: another process has {} open (is a member running on it?)", path.display())

@@ -1,0 +1,23 @@
+//! Snapshot and database files on this machine: opens and checks them, and builds a member's data directory from them.
+//!
+//! Backups and the commands of `etcdutl` share this. Errors have etcdutl's texts. Nothing here starts a member, so
+//! the tests that start one from restored files are in `etcdutl`.
+
+pub mod dbfile;
+pub mod digest;
+mod failure;
+pub mod intact;
+pub mod keys;
+pub mod kind;
+mod local;
+pub mod logs;
+pub mod progress;
+pub mod restore;
+pub mod small_state;
+mod whole;
+
+pub use failure::{Code, Failure};
+pub use keys::Key;
+pub use local::{LocalFile, Stream};
+pub use restore::NewMember;
+pub use whole::{Whole, check_whole};
