@@ -12,7 +12,8 @@ use types::bucket::meta;
 
 use crate::{
     MvccError, Store,
-    hash::{HashJob, KvHash},
+    compactions::{KvHash, Phase, Running, Target},
+    hash::HashJob,
     read::Search,
     revision_set::RevisionSet,
 };
@@ -39,80 +40,6 @@ pub enum CompactStep {
         /// The lowest pinned revision.
         oldest: i64,
     },
-}
-
-/// The state of compaction.
-pub(crate) struct Compaction {
-    running: Option<Running>,
-    /// The next compaction. A later one replaces it.
-    queued: Option<Target>,
-    /// The last finished compaction; -1 before the first.
-    finished: i64,
-    /// The number of operations after which the backend contains none of the rows deleted by `finished`.
-    finished_ops: u64,
-    /// Whether a hash job is running elsewhere.
-    hashing: bool,
-    /// Rows deleted since this store was opened.
-    deleted: u64,
-}
-
-#[derive(Clone, Copy)]
-struct Target {
-    revision: i64,
-    /// The revision compacted before this one, for the hash.
-    previous: i64,
-    /// Whether to compute a hash: only if the previous compaction was finished when this one was requested
-    /// (contract/semantics.md 9.7; upstream: server/storage/mvcc/kvstore.go, `prevCompactionCompleted`).
-    hash: bool,
-}
-
-struct Running {
-    target: Target,
-    phase: Phase,
-    /// Rows to delete.
-    victims: RevisionSet,
-    /// Whether some key has a tombstone at the target revision itself.
-    tombstone_at_target: bool,
-}
-
-enum Phase {
-    /// Continues with this key.
-    Sweep(Vec<u8>),
-    /// Continues with this key.
-    Survivor(Vec<u8>),
-    /// `survivors`: whether any row at or below the target remains.
-    Hash {
-        survivors: bool,
-    },
-    Delete,
-}
-
-impl Compaction {
-    /// The state after a restart: the revisions of the last finished and the last requested compaction, as
-    /// stored.
-    pub(crate) fn restored(finished: i64, scheduled: i64) -> Compaction {
-        let queued =
-            (scheduled > finished).then_some(Target { revision: scheduled, previous: finished, hash: false });
-        Compaction { running: None, queued, finished, finished_ops: 0, hashing: false, deleted: 0 }
-    }
-
-    pub(crate) fn finished(&self) -> i64 {
-        self.finished
-    }
-
-    /// The number of operations after which the backend contains no row that the finished compaction deleted.
-    pub(crate) fn finished_ops(&self) -> u64 {
-        self.finished_ops
-    }
-
-    /// Rows deleted since this store was opened.
-    pub(crate) fn deleted(&self) -> u64 {
-        self.deleted
-    }
-
-    fn is_idle(&self) -> bool {
-        self.running.is_none() && self.queued.is_none()
-    }
 }
 
 impl Store {

@@ -6,8 +6,6 @@
 //! index under a lock. Here a bounded walk finds the few rows that do *not* count ([`HashPlan`]), and the
 //! rows are then read elsewhere ([`HashJob`]).
 
-use std::collections::BTreeMap;
-
 use bolt::{Cursor, Snapshot};
 use types::{
     Revision,
@@ -15,20 +13,8 @@ use types::{
 };
 
 use crate::{
-    History, MvccError, Pin, Store, index::Changes, limits::COMPACTION_HASHES_MAX, read::Search,
-    revision_set::RevisionSet,
+    History, KvHash, MvccError, Pin, Store, index::Changes, read::Search, revision_set::RevisionSet,
 };
-
-/// A hash with its revisions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KvHash {
-    /// CRC32C.
-    pub hash: u32,
-    /// It covers all changes up to this revision.
-    pub revision: i64,
-    /// The compacted revision at the time of the calculation; -1 for none.
-    pub compacted: i64,
-}
 
 /// The answer to a request for a hash.
 #[derive(Debug)]
@@ -251,21 +237,6 @@ impl HashJob {
             crc32c::crc32c_append(self.result.hash, &revision.encode())
         };
         self.result.hash = crc32c::crc32c_append(hash, row);
-    }
-}
-
-/// The hashes computed by compactions, by revision.
-#[derive(Default)]
-pub(crate) struct CompactionHashes {
-    by_revision: BTreeMap<i64, KvHash>,
-}
-
-impl CompactionHashes {
-    pub(crate) fn store(&mut self, hash: KvHash) {
-        self.by_revision.insert(hash.revision, hash);
-        while self.by_revision.len() > COMPACTION_HASHES_MAX {
-            self.by_revision.pop_first();
-        }
     }
 }
 

@@ -16,14 +16,16 @@
 //! snapshot of the backend and the few rows that it lacks. A [`Walk`] reads a long range in slices, protected
 //! by a [`Pin`].
 //!
-//! The modules: [`Store`] (`store`, `restore`), reads (`read`, `rows`, `pins`), writes (`txn`, `parts`), compaction
-//! (`compact`), hashes (`hash`), history (`history`). They use the index (`index`: a counted B+tree of packed
-//! leaves, and the older changes), the row format (`row`) and the operations that are not written yet
-//! (`outbox`).
+//! The modules, from the top down: opening (`restore`), compaction (`compact`), hashes (`hash`), history (`history`),
+//! writes (`parts`, `txn`) and reads (`rows`, `read`) work on the [`Store`] (`store`). It owns the index (`index`: a
+//! counted B+tree of packed leaves, and the older changes), the operations that are not written yet (`outbox`), `pins`
+//! and `compactions`. `row` has the format of rows.
 //!
 //! Not here: requests with their compares and limits (`state`), leases, watches, permissions, the log.
 
+mod change;
 mod compact;
+mod compactions;
 mod error;
 mod hash;
 mod history;
@@ -38,22 +40,24 @@ mod revision_set;
 mod row;
 mod rows;
 mod store;
+mod stored;
 mod txn;
 mod varint;
 
 #[cfg(test)]
 mod tests;
 
+pub use change::{Change, ChangeKind, RowRef};
 pub use compact::CompactStep;
+pub use compactions::KvHash;
 pub use error::{Corruption, MvccError};
-pub use hash::{HashAll, HashJob, HashKv, HashPlan, HashStep, KvHash, hash_all};
+pub use hash::{HashAll, HashJob, HashKv, HashPlan, HashStep, hash_all};
 pub use history::{History, HistoryRow};
 pub use index::{At, Totals};
 pub use outbox::Released;
-pub use parts::Paused;
 pub use pins::Pin;
-pub use read::{Keys, Listing, RowRef, Walk};
+pub use read::{Keys, Listing, Walk};
 pub use row::{KeyValue, framed_len};
 pub use rows::Rows;
 pub use store::Store;
-pub use txn::{Change, ChangeKind, WriteTxn};
+pub use txn::{Paused, WriteTxn};

@@ -3,18 +3,10 @@
 //! All changes of a transaction have the next main revision, but while it is paused, the store has its old revision.
 //! So reads, hashes and history do not see the changes, just as they do not see those after an older revision.
 
-use crate::{Change, Store, txn::WriteTxn};
-
-/// A paused write transaction.
-///
-/// Until it is finished, nothing else may be written to the store, and [`Store::take_ops`] must not be called,
-/// because the backend would contain a part of the revision. A store with a paused transaction may be dropped.
-#[derive(Debug)]
-pub struct Paused {
-    /// Main revision of its changes.
-    pub(crate) main: i64,
-    pub(crate) changes: Vec<Change>,
-}
+use crate::{
+    Store,
+    txn::{Paused, WriteTxn},
+};
 
 impl Store {
     /// Prepares a transaction of about `count` changes, for [`Store::resume`].

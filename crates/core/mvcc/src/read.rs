@@ -3,43 +3,15 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use types::{KeyRange, Revision};
+use types::KeyRange;
 
 use crate::{
-    At, MvccError, Pin, Store, Totals,
+    At, MvccError, Pin, RowRef, Store, Totals,
     error::Corruption,
     index::{Changes, Key, Record},
-    rows::{fetch_stored, stored_at_hand, stored_cached},
     store::everything,
+    stored::{fetch_stored, stored_at_hand, stored_cached},
 };
-
-/// A key-value pair at some revision, as the index knows it. This is enough to filter, to sort, and to answer
-/// `keys_only`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RowRef {
-    /// The key; empty if the caller passed [`Keys::Skip`].
-    pub key: Bytes,
-    /// The revision of its row. `rev.main` is the pair's `mod_revision`.
-    pub rev: Revision,
-    /// Revision of the put that created the key.
-    pub create_revision: i64,
-    /// Number of puts since then, including that one.
-    pub version: i64,
-    /// Length of the encoded `mvccpb.KeyValue`, in bytes.
-    pub row_len: u32,
-}
-
-impl RowRef {
-    pub(crate) fn new(key: Bytes, record: &Record) -> RowRef {
-        RowRef {
-            key,
-            rev: record.rev,
-            create_revision: record.create_revision,
-            version: record.version,
-            row_len: record.row_len,
-        }
-    }
-}
 
 /// Whether a listing includes the keys. They are not needed if the rows will be read, because these contain
 /// them.

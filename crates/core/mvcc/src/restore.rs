@@ -13,9 +13,8 @@ use types::{
 
 use crate::{
     MvccError, Store,
-    compact::Compaction,
+    compactions::{Compaction, CompactionHashes},
     error::Corruption,
-    hash::CompactionHashes,
     index::{Batch, KeyIndex, Record},
     limits::ROW_BYTES_MAX,
     outbox::Outbox,
@@ -34,27 +33,36 @@ struct Restored {
     leases: BTreeMap<Vec<u8>, LeaseId>,
 }
 
-/// Implements [`Store::open`].
-pub(crate) fn open(snapshot: Snapshot) -> Result<(Store, Vec<(LeaseId, Bytes)>), MvccError> {
-    let finished = meta_revision(&snapshot, "finishedCompactRev", meta::FINISHED_COMPACT)?.unwrap_or(-1);
-    let scheduled = meta_revision(&snapshot, "scheduledCompactRev", meta::SCHEDULED_COMPACT)?.unwrap_or(-1);
-    let restored = read_rows(&snapshot)?;
-    let compactions = if mutant::is_on(Mutant::RevisionFromRows) { 1 } else { finished.max(scheduled) };
-    let store = Store {
-        snapshot,
-        lent: Default::default(),
-        index: restored.index,
-        // Compaction may have deleted the newest rows.
-        revision: restored.last.main.max(compactions).max(1),
-        compacted: finished.max(scheduled),
-        outbox: Outbox::default(),
-        pins: Pins::default().into(),
-        compaction: Compaction::restored(finished, scheduled),
-        hashes: CompactionHashes::default(),
-        spare_changes: Vec::new(),
-    };
-    let leases = restored.leases.into_iter().map(|(key, lease)| (lease, Bytes::from(key)));
-    Ok((store, leases.collect()))
+impl Store {
+    /// Builds the store from the rows of a backend, and resumes an unfinished compaction.
+    ///
+    /// Also returns the leases of existing keys, in key order, because this information is not stored
+    /// anywhere else (contract/semantics.md 6.10). Reads every row once.
+    ///
+    /// # Errors
+    /// `Corrupt` when the rows contradict the format, `Backend` when they cannot be read.
+    pub fn open(snapshot: Snapshot) -> Result<(Store, Vec<(LeaseId, Bytes)>), MvccError> {
+        let finished = meta_revision(&snapshot, "finishedCompactRev", meta::FINISHED_COMPACT)?.unwrap_or(-1);
+        let scheduled =
+            meta_revision(&snapshot, "scheduledCompactRev", meta::SCHEDULED_COMPACT)?.unwrap_or(-1);
+        let restored = read_rows(&snapshot)?;
+        let compactions = if mutant::is_on(Mutant::RevisionFromRows) { 1 } else { finished.max(scheduled) };
+        let store = Store {
+            snapshot,
+            lent: Default::default(),
+            index: restored.index,
+            // Compaction may have deleted the newest rows.
+            revision: restored.last.main.max(compactions).max(1),
+            compacted: finished.max(scheduled),
+            outbox: Outbox::default(),
+            pins: Pins::default().into(),
+            compaction: Compaction::restored(finished, scheduled),
+            hashes: CompactionHashes::default(),
+            spare_changes: Vec::new(),
+        };
+        let leases = restored.leases.into_iter().map(|(key, lease)| (lease, Bytes::from(key)));
+        Ok((store, leases.collect()))
+    }
 }
 
 fn meta_revision(snapshot: &Snapshot, name: &'static str, key: &[u8]) -> Result<Option<i64>, MvccError> {

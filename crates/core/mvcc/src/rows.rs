@@ -7,7 +7,12 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 use types::{Revision, bucket};
 
-use crate::{MvccError, RowRef, Store, Walk, error::Corruption, row::framed_len};
+use crate::{
+    MvccError, RowRef, Store, Walk,
+    error::Corruption,
+    row::framed_len,
+    stored::{check_len, fetch_stored, stored_at_hand},
+};
 
 /// A list of rows that can be read without the store, on any thread.
 pub struct Rows {
@@ -253,38 +258,6 @@ impl Rows {
         self.cursor = Some(position);
         Ok(exists)
     }
-}
-
-fn check_len<T: AsRef<[u8]>>(revision: Revision, expected: u32, row: T) -> Result<T, MvccError> {
-    let found = row.as_ref().len();
-    if found != expected as usize {
-        return Err(Corruption::Length { revision, expected, found }.into());
-    }
-    Ok(row)
-}
-
-/// Reads a row from the backend, and checks that its length is the one in the index.
-pub(crate) fn fetch_stored(snapshot: &Snapshot, rev: Revision, row_len: u32) -> Result<Bytes, MvccError> {
-    let row = snapshot.get(bucket::KEY, &rev.encode())?.ok_or(Corruption::Missing(rev))?;
-    check_len(rev, row_len, row)
-}
-
-/// Like [`fetch_stored`], but `None` if the row is not in the page cache.
-pub(crate) fn stored_at_hand(
-    snapshot: &Snapshot,
-    rev: Revision,
-    row_len: u32,
-) -> Result<Option<Bytes>, MvccError> {
-    snapshot.get_at_hand(bucket::KEY, &rev.encode())?.map(|row| check_len(rev, row_len, row)).transpose()
-}
-
-/// Like [`stored_at_hand`], but also looks into the system's cache.
-pub(crate) fn stored_cached(
-    snapshot: &Snapshot,
-    rev: Revision,
-    row_len: u32,
-) -> Result<Option<Bytes>, MvccError> {
-    snapshot.get_cached(bucket::KEY, &rev.encode())?.map(|row| check_len(rev, row_len, row)).transpose()
 }
 
 impl Store {

@@ -8,18 +8,15 @@ use std::{
 use bolt::{Op, Snapshot};
 use bytes::Bytes;
 use smallvec::SmallVec;
-use types::{KeyRange, LeaseId};
+use types::KeyRange;
 
 use crate::{
     Change, MvccError, Pin,
-    compact::Compaction,
-    hash::CompactionHashes,
+    compactions::{Compaction, CompactionHashes},
     index::KeyIndex,
     limits::{CACHED_KEYS_MAX, EXPECTED_KEYS_MAX},
     outbox::{Outbox, Released},
     pins::Pins,
-    restore,
-    txn::WriteTxn,
 };
 
 /// All revisions of all keys that are not compacted. The crate's documentation explains how it works.
@@ -46,17 +43,6 @@ pub struct Store {
 const SPARE_CHANGES_MAX: usize = 16;
 
 impl Store {
-    /// Builds the store from the rows of a backend, and resumes an unfinished compaction.
-    ///
-    /// Also returns the leases of existing keys, in key order, because this information is not stored
-    /// anywhere else (contract/semantics.md 6.10). Reads every row once.
-    ///
-    /// # Errors
-    /// `Corrupt` when the rows contradict the format, `Backend` when they cannot be read.
-    pub fn open(snapshot: Snapshot) -> Result<(Store, Vec<(LeaseId, Bytes)>), MvccError> {
-        restore::open(snapshot)
-    }
-
     /// The revision of the last change; 1 in a fresh store.
     pub fn revision(&self) -> i64 {
         self.revision
@@ -91,11 +77,6 @@ impl Store {
     /// Number of rows kept in memory because the backend has not committed them.
     pub fn pending_rows(&self) -> usize {
         self.outbox.pending()
-    }
-
-    /// Begins a write transaction. All its changes have the same main revision (contract/semantics.md 1.2).
-    pub fn txn(&mut self) -> WriteTxn<'_> {
-        WriteTxn::new(self)
     }
 
     /// Says that these keys will be changed next, which is then faster. Only the first

@@ -6,44 +6,11 @@ use bytes::Bytes;
 use types::{KeyRange, LeaseId, Revision};
 
 use crate::{
-    At, Keys, Paused, RowRef, Store,
+    At, Change, ChangeKind, Keys, RowRef, Store,
     index::Record,
     limits::ROW_BYTES_MAX,
-    row::{self, KeyValue, StoredRow},
+    row::{KeyValue, StoredRow},
 };
-
-/// The type of a change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ChangeKind {
-    /// It was written.
-    Put,
-    /// It was deleted.
-    Delete,
-}
-
-/// One change, as reported to watches.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
-    /// Its revision. The sub revisions of a transaction count up from 0.
-    pub revision: Revision,
-    /// Its type.
-    pub kind: ChangeKind,
-    /// The encoded `mvccpb.KeyValue`, shared with the operation that writes it. For a delete, it only
-    /// contains the key.
-    pub row: Bytes,
-    /// Whether a put created the key.
-    pub create: bool,
-    /// The pair that this change replaced or deleted, possibly one of the same transaction. Without its key,
-    /// which is the same.
-    pub prev: Option<RowRef>,
-}
-
-impl Change {
-    /// The changed key.
-    pub fn key(&self) -> &[u8] {
-        row::key(&self.row)
-    }
-}
 
 /// A write transaction. All its changes have the same main revision, which is the store's plus one. A
 /// transaction without changes does not use up a revision (contract/semantics.md 1.2-1.4).
@@ -56,6 +23,24 @@ pub struct WriteTxn<'a> {
     /// Main revision of its changes.
     main: i64,
     changes: Vec<Change>,
+}
+
+/// A paused write transaction.
+///
+/// Until it is finished, nothing else may be written to the store, and [`Store::take_ops`] must not be called,
+/// because the backend would contain a part of the revision. A store with a paused transaction may be dropped.
+#[derive(Debug)]
+pub struct Paused {
+    /// Main revision of its changes.
+    pub(crate) main: i64,
+    pub(crate) changes: Vec<Change>,
+}
+
+impl Store {
+    /// Begins a write transaction. All its changes have the same main revision (contract/semantics.md 1.2).
+    pub fn txn(&mut self) -> WriteTxn<'_> {
+        WriteTxn::new(self)
+    }
 }
 
 impl Deref for WriteTxn<'_> {
