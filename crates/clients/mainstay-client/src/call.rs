@@ -14,6 +14,7 @@ use crate::{
 };
 
 pub(crate) const STATUS: &str = "/etcdserverpb.Maintenance/Status";
+pub(crate) const WATCH: &str = "/etcdserverpb.Watch/Watch";
 
 /// The first reply to a call, with additional information.
 #[derive(Debug)]
@@ -65,13 +66,6 @@ impl Client {
             // The error is ignored, because the other call reports it.
             _ => String::new(),
         }
-    }
-
-    /// Gets a new token, unless another call has already replaced the one with this number.
-    pub(crate) async fn log_in(&self, used: u64) -> Result<(), Error> {
-        let logged_in = timeout(self.timeout, self.inner.log_in(used)).await;
-        Ok(logged_in
-            .unwrap_or_else(|_| Err(Failed::TimeUp { last: self.inner.trouble(), in_doubt: false }))?)
     }
 
     /// The number of the current token.

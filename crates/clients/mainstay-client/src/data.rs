@@ -261,3 +261,18 @@ impl Event {
 fn strip(key: Bytes, namespace: usize) -> Key {
     Key(key.slice(namespace.min(key.len())..))
 }
+
+/// All changes of the watched keys at one revision.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Changes {
+    /// The revision.
+    pub revision: Revision,
+    /// The events in the order of the transaction. Empty for progress, which means that there were no changes
+    /// up to this revision.
+    pub events: Vec<Event>,
+}
+
+/// The revision in the header of a reply.
+pub(crate) fn revision(header: Option<wire::Header>) -> Revision {
+    Revision(header.map_or(0, |header| header.revision))
+}

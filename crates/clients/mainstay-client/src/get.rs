@@ -1,6 +1,6 @@
 //! Reads one key.
 
-use crate::{Answer, Client, Entry, Key, Revision};
+use crate::{Answer, Client, Entry, Error, Key, Keys, Revision, call::Method, decide::retry::Class, wire};
 
 /// A read of one key, created by [`Client::get`] and sent when awaited. Returns `None` if the key does not
 /// exist.
@@ -46,5 +46,34 @@ impl IntoFuture for Get {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move { self.client.entry(&self.key, self.at, self.serializable).await })
+    }
+}
+
+impl Client {
+    /// Reads a key.
+    #[must_use = "it is asked when awaited"]
+    pub fn get(&self, key: impl Into<Key>) -> Get {
+        Get::new(self.clone(), key.into())
+    }
+
+    /// The entry of a key at a revision; 0 means the current one.
+    pub(crate) async fn entry(
+        &self,
+        key: &Key,
+        at: Revision,
+        serializable: bool,
+    ) -> Result<Option<Entry>, Error> {
+        let keys = Keys::from(key);
+        let (key, range_end) = keys.to_wire(&self.namespace);
+        let request =
+            wire::RangeRequest { key, range_end, revision: at.0, serializable, ..Default::default() };
+        let method = Method { needs_leader: !serializable, ..Method::new(crate::range::PATH, Class::Read) };
+        match self.call::<wire::RangeResponse>(method, &request).await {
+            Ok(reply) => {
+                let mut kvs = reply.kvs.into_iter();
+                Ok(kvs.next().map(|kv| Entry::from_wire(kv, self.namespace.len())))
+            }
+            Err(error) => Err(self.explain(error, &keys).await),
+        }
     }
 }

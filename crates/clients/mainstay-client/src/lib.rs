@@ -35,6 +35,7 @@
 
 mod call;
 mod client;
+mod compact;
 mod data;
 mod decide;
 mod engine;
@@ -61,7 +62,7 @@ mod watch;
 mod wire;
 
 pub use client::Client;
-pub use data::{Entry, Event, Key, LeaseId, Revision, Value};
+pub use data::{Changes, Entry, Event, Key, LeaseId, Revision, Value};
 pub use error::Error;
 pub use get::Get;
 pub use keys::Keys;
@@ -74,7 +75,7 @@ pub use session::Session;
 pub use settings::{Settings, Tls};
 pub use snapshot::Snapshot;
 pub use txn::{Compare, Op, OpResult, Txn, TxnResult};
-pub use watch::{Changes, Watch, WatchOptions};
+pub use watch::{Watch, WatchOptions};
 
 /// The future of a request that is sent when awaited.
 pub type Answer<T> = std::pin::Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;

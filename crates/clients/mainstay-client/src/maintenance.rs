@@ -2,7 +2,12 @@
 
 use std::time::Duration;
 
-use crate::{Client, Error, Keys, LeaseId, Revision, call::Method, decide::retry::Class, wire};
+use crate::{
+    Client, Error, Keys, LeaseId, Revision,
+    call::{Method, STATUS},
+    decide::retry::Class,
+    wire,
+};
 
 /// A hash of all keys and their history, returned by [`Client::hash`]. If two members return the same hash
 /// for the same revisions, their data is identical.
@@ -35,6 +40,15 @@ pub struct AuthStatus {
 }
 
 impl Client {
+    /// The version of the member that responds, such as `3.6.1`.
+    ///
+    /// # Errors
+    /// `Unavailable`.
+    pub async fn server_version(&self) -> Result<String, Error> {
+        let method = Method { needs_leader: false, ..Method::new(STATUS, Class::Read) };
+        Ok(self.call::<wire::Status>(method, &wire::Nothing {}).await?.version)
+    }
+
     /// A hash of the responding member's data up to a revision; 0 means the current one.
     ///
     /// # Errors

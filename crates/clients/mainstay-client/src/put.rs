@@ -3,6 +3,7 @@
 use crate::{
     Answer, Client, Entry, Error, Key, Keys, LeaseId, Revision, Value,
     call::Method,
+    data::revision,
     decide::retry::Class,
     wire::{self, Operand, Request, Response},
 };
@@ -87,6 +88,42 @@ fn in_doubt() -> Error {
 }
 
 impl Client {
+    /// Writes a key, whether it exists or not. Returns the revision of the write.
+    #[must_use = "it is sent when awaited"]
+    pub fn put(&self, key: impl Into<Key>, value: impl Into<Value>) -> Put {
+        Put::new(self.clone(), key.into(), value.into(), None)
+    }
+
+    /// Writes a key if it does not exist; otherwise returns `Conflict`.
+    #[must_use = "it is sent when awaited"]
+    pub fn create(&self, key: impl Into<Key>, value: impl Into<Value>) -> Put {
+        Put::new(self.clone(), key.into(), value.into(), Some(Revision(0)))
+    }
+
+    /// Writes a key if it has not changed since `mod_revision`; otherwise returns `Conflict`.
+    ///
+    /// ```no_run
+    /// # async fn example(client: mainstay_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// use mainstay_client::Error;
+    /// // Increments a counter that other clients also change.
+    /// while let Some(entry) = client.get("counter").await? {
+    ///     let count: u64 = entry.value.to_str()?.parse()?;
+    ///     match client.update_if("counter", entry.mod_revision, (count + 1).to_string()).await {
+    ///         Err(Error::Conflict { .. }) => continue,
+    ///         written => {
+    ///             written?;
+    ///             break;
+    ///         }
+    ///     }
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use = "it is sent when awaited"]
+    pub fn update_if(&self, key: impl Into<Key>, mod_revision: Revision, value: impl Into<Value>) -> Put {
+        Put::new(self.clone(), key.into(), value.into(), Some(mod_revision))
+    }
+
     /// Deletes keys and returns their number.
     ///
     /// # Errors
@@ -150,8 +187,4 @@ impl Client {
         let current = current.map(|kv| Box::new(Entry::from_wire(kv, self.namespace.len())));
         Ok(Tried::Changed { current, in_doubt })
     }
-}
-
-pub(crate) fn revision(header: Option<wire::Header>) -> Revision {
-    Revision(header.map_or(0, |header| header.revision))
 }

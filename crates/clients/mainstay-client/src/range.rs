@@ -7,8 +7,8 @@ use futures_core::Stream;
 use crate::{
     Answer, Client, Entry, Error, Keys, Revision,
     call::Method,
+    data::revision,
     decide::{pages::Pages, retry::Class},
-    put::revision,
     stream::Unfold,
     wire,
 };
@@ -196,5 +196,14 @@ impl IntoFuture for Range {
             }
             Ok(Listing { revision: self.revision, entries })
         })
+    }
+}
+
+impl Client {
+    /// Lists keys at a single revision. Await it for the whole list, or call [`Range::next`] for one entry at
+    /// a time.
+    #[must_use = "it is asked when awaited"]
+    pub fn range(&self, keys: impl Into<Keys>) -> Range {
+        Range::new(self.clone(), keys.into())
     }
 }

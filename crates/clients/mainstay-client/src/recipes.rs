@@ -11,7 +11,6 @@ mod standing;
 
 pub use barrier::Barrier;
 pub use election::{Leader, Observer};
-pub(crate) use line::Turns;
 pub use lock::Lock;
 pub use queue::Queue;
 pub use standing::Standing;

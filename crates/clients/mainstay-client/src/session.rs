@@ -6,7 +6,7 @@ use std::{
 };
 
 use tokio::{
-    sync::watch,
+    sync::{Mutex, watch},
     task::AbortHandle,
     time::{Instant, sleep},
 };
@@ -18,8 +18,10 @@ use crate::{
         retry::Pause,
     },
     lease::{Revoker, renew},
-    recipes::Turns,
 };
+
+/// The locks for the turns of one session's tasks, by key.
+type Turns = std::sync::Mutex<std::collections::HashMap<Key, Arc<Mutex<()>>>>;
 
 /// A lease that is renewed as long as the session exists. Clones share it. When the last one is dropped, the
 /// lease is revoked in the background, which deletes its keys. Call [`Session::close`] before the program
@@ -142,7 +144,7 @@ impl Session {
     }
 
     /// The lock with which the tasks of this session take turns for a key.
-    pub(crate) fn turn(&self, key: &Key) -> Arc<tokio::sync::Mutex<()>> {
+    pub(crate) fn turn(&self, key: &Key) -> Arc<Mutex<()>> {
         let mut turns = self.0.turns.lock().unwrap_or_else(PoisonError::into_inner);
         if turns.len() == turns.capacity() {
             // Removes locks that no task uses. The map then has room for as many again, so that this is rare

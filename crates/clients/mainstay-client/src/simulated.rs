@@ -52,7 +52,7 @@ impl Following {
 pub fn listing(reply: &[u8]) -> Result<(Revision, Vec<Entry>), Error> {
     let reply = wire::RangeResponse::decode(reply).map_err(|error| undecodable(&error))?;
     let entries = reply.kvs.into_iter().map(|kv| Entry::from_wire(kv, 0)).collect();
-    Ok((crate::put::revision(reply.header), entries))
+    Ok((crate::data::revision(reply.header), entries))
 }
 
 fn undecodable(error: &prost::DecodeError) -> Error {

@@ -5,8 +5,8 @@ use bytes::Bytes;
 use crate::{
     Client, Entry, Error, Key, Keys, LeaseId, Revision, Value,
     call::Method,
+    data::revision,
     decide::retry::Class,
-    put::revision,
     wire::{self, Operand, Request, Response},
 };
 
@@ -400,5 +400,13 @@ fn result(reply: wire::TxnResponse, namespace: usize) -> TxnResult {
         succeeded: reply.succeeded,
         revision: revision(reply.header),
         results: reply.responses.into_iter().filter_map(one).collect(),
+    }
+}
+
+impl Client {
+    /// Executes several operations atomically if all compares succeed.
+    #[must_use = "it is sent by `commit`"]
+    pub fn txn(&self) -> Txn {
+        Txn::new(self.clone())
     }
 }

@@ -7,8 +7,8 @@ use tokio::{
 };
 
 use crate::{
-    Answer, Client, Error, Event, Keys, Revision,
-    call::{Answered, Method},
+    Answer, Changes, Client, Error, Keys, Revision,
+    call::{Answered, Method, WATCH},
     decide::{
         follow::{Follow, Heard, tells_progress},
         retry::{Class, Pause},
@@ -17,18 +17,6 @@ use crate::{
     stream::Unfold,
     wire::{self, WatchOrder},
 };
-
-pub(crate) const PATH: &str = "/etcdserverpb.Watch/Watch";
-
-/// All changes of the watched keys at one revision.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Changes {
-    /// The revision.
-    pub revision: Revision,
-    /// The events in the order of the transaction. Empty for progress, which means that there were no changes
-    /// up to this revision.
-    pub events: Vec<Event>,
-}
 
 /// The options of a watch, created by [`Client::watch`]. Awaiting them returns the [`Watch`].
 #[derive(Clone, Debug)]
@@ -255,7 +243,7 @@ impl Watch {
                 if let Some(number) = old_token {
                     client.log_in(number).await?;
                 }
-                let method = Method { shape: Shape::Both, ..Method::new(PATH, Class::Read) };
+                let method = Method { shape: Shape::Both, ..Method::new(WATCH, Class::Read) };
                 let answered = client.open::<wire::WatchResponse>(method, &order).await?;
                 let place = answered.talk.place();
                 let tells_progress = wants_progress && tells_progress(&client.version_beside(place).await);
@@ -293,5 +281,13 @@ impl Watch {
                 self.over = Some(error);
             }
         }
+    }
+}
+
+impl Client {
+    /// Watches keys. Awaiting it returns a [`crate::Watch`] that reports all later changes.
+    #[must_use = "it begins when awaited"]
+    pub fn watch(&self, keys: impl Into<Keys>) -> WatchOptions {
+        WatchOptions::new(self.clone(), keys.into())
     }
 }

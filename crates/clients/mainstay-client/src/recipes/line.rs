@@ -1,21 +1,15 @@
 //! The waiting queue of a lock or an election. Each of its keys belongs to a session, and the key that was
 //! created first is at the front.
 
-use std::sync::Arc;
-
-use tokio::{
-    runtime::Handle,
-    sync::{Mutex, OwnedMutexGuard},
-    time::sleep,
-};
+use tokio::{runtime::Handle, sync::OwnedMutexGuard, time::sleep};
 
 use super::late;
 use crate::{
     Client, Compare, Entry, Error, Event, Key, Keys, Listing, Op, Revision, Session, Value,
     call::Method,
+    data::revision,
     decide::retry::{Class, Pause},
     lease::finish,
-    put::revision,
     wire,
 };
 
@@ -303,6 +297,3 @@ pub(super) async fn wait_for_end(client: &Client, entry: &Entry, at: Revision) -
         }
     }
 }
-
-/// The locks for the turns of one session's tasks, by key.
-pub(crate) type Turns = std::sync::Mutex<std::collections::HashMap<Key, Arc<Mutex<()>>>>;

@@ -7,8 +7,8 @@ use std::{
 
 use super::lock::{folder, unique};
 use crate::{
-    Client, Compare, Entry, Error, Key, Keys, Op, OpResult, Revision, Value, call::Method,
-    decide::retry::Class, put::revision, wire,
+    Client, Compare, Entry, Error, Key, Keys, Op, OpResult, Revision, Value, call::Method, data::revision,
+    decide::retry::Class, wire,
 };
 
 /// Maximum number of items in a list. The server sorts the whole queue for each list, so a consumer of a long
