@@ -222,10 +222,27 @@ fn modules_used(text: &str, starts: &[&str]) -> BTreeSet<String> {
     used
 }
 
+/// The module of each name that the root of a crate exports.
+fn exported(src: &Path) -> BTreeMap<String, String> {
+    let root = fs::read_to_string(src.join("lib.rs")).expect("the sources are readable");
+    let lists = root.split("\npub use ").skip(1).filter_map(|rest| rest.split(';').next()?.split_once("::"));
+    let mut homes = BTreeMap::new();
+    for (module, list) in lists {
+        let names = list.split(|c: char| !c.is_alphanumeric() && c != '_');
+        homes.extend(
+            names
+                .filter(|name| name.starts_with(char::is_uppercase))
+                .map(|name| (name.into(), module.into())),
+        );
+    }
+    homes
+}
+
 /// The top modules of a crate that are part of a cycle, or depend on one.
 fn modules_in_cycles(src: &Path) -> Vec<String> {
     let mut files = Vec::new();
     rust_files(src, &mut files);
+    let homes = exported(src);
     let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for file in files.iter().filter(|file| !is_test(file) && !file.ends_with("testing.rs")) {
         let inner = file.strip_prefix(src).expect("the sources are readable");
@@ -239,7 +256,8 @@ fn modules_in_cycles(src: &Path) -> Vec<String> {
         let starts: &[&str] = if inner.iter().count() == 1 { &["crate::", "super::"] } else { &["crate::"] };
         let text = fs::read_to_string(file).expect("the sources are readable");
         let text = code(&text).map(|(_, line)| line).collect::<Vec<_>>().join(" ");
-        let others = modules_used(&text, starts).into_iter().filter(|other| *other != module);
+        let home = |name: String| homes.get(&name).cloned().unwrap_or(name);
+        let others = modules_used(&text, starts).into_iter().map(home).filter(|other| *other != module);
         uses.entry(module.clone()).or_default().extend(others);
     }
     assert!(
@@ -254,12 +272,12 @@ fn modules_in_cycles(src: &Path) -> Vec<String> {
 }
 
 #[test]
-fn modules_of_the_kubernetes_crates_form_no_cycle() {
+fn modules_form_no_cycle() {
     let used = modules_used("use crate::{a::{b, c}, d}; crate::e::f(g, h)", &["crate::"]);
     assert_eq!(Vec::from_iter(used), ["a", "d", "e"]);
-    for name in
-        FLOORS.iter().filter(|(floor, _)| floor.ends_with("kubernetes")).flat_map(|(_, crates)| *crates)
-    {
+    let kubernetes =
+        FLOORS.iter().filter(|(floor, _)| floor.ends_with("kubernetes")).flat_map(|(_, crates)| *crates);
+    for name in kubernetes.chain(&["mvcc", "mainstay-client", "rpc"]) {
         assert_eq!(modules_in_cycles(&folder(name).join("src")), [""; 0], "in {name}");
     }
 }

@@ -8,7 +8,7 @@ use prost::{
 };
 use proto::etcdserverpb::LeaseTimeToLiveResponse;
 
-use crate::{member::RangeReply, slow};
+use crate::{port::RangeReply, slow};
 
 /// A message of a known length that is read while it is sent.
 pub(crate) trait Body {

@@ -3,6 +3,7 @@
 mod open;
 mod reply;
 mod request;
+mod sample;
 
 use std::{rc::Rc, time::Duration};
 
@@ -23,7 +24,7 @@ use crate::{
     messages::Messages,
     method::{Kind, Method},
     metrics::ApiVersion,
-    service, slow,
+    slow,
     thread::Thread,
     trail::Trail,
 };
@@ -64,13 +65,13 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// Serves the call until it ends.
-    pub(crate) async fn run(&mut self) {
-        let result = if self.hold.is_some() {
-            service::dispatch(self).await
-        } else {
-            Err(Status::over_budget().into())
-        };
+    /// Whether there was enough memory for the call.
+    pub(crate) fn has_memory(&self) -> bool {
+        self.hold.is_some()
+    }
+
+    /// Sends the final status, and records the call.
+    pub(crate) fn finish(&mut self, result: Result<(), End>) {
         let late = self.late();
         let error = match (&result, &self.trail, &late) {
             (Err(End::Failed(status)), Some(_), _) | (Err(End::Failed(status)), _, Some(_)) => {

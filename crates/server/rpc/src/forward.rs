@@ -7,7 +7,7 @@ use proto::etcdserverpb::{LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Membe
 use tokio::time::{sleep, timeout};
 use types::MemberId;
 
-use crate::{errors::Reason, member::Summary};
+use crate::{errors::Reason, port::Summary};
 
 /// Pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(50);

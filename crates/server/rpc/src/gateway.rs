@@ -15,14 +15,15 @@ use http::{
 
 use crate::{
     call::{self, Call},
+    documents::{Documents, Inbound},
     errors::{Reason, Status},
     method::{Kind, Method},
+    service,
     thread::Thread,
 };
 use serve::{Peer, ReplyBuffer, Running, Streamed};
 
 mod answer;
-mod documents;
 mod errors;
 #[cfg(feature = "fuzzing")]
 pub(crate) mod fuzzing;
@@ -30,7 +31,6 @@ mod metadata;
 mod routes;
 pub(crate) mod websocket;
 
-pub(crate) use documents::{Documents, Inbound};
 pub(crate) use routes::is_ours;
 #[cfg(test)]
 pub(crate) use routes::route_of;
@@ -127,7 +127,7 @@ async fn translate(
     let replies = Rc::new(ReplyBuffer::default());
     let mut call =
         Call::translated(thread, method, (head, common_name), remote, documents, Rc::clone(&replies));
-    let call = async move { call.run().await };
+    let call = async move { service::run(&mut call).await };
     Ok((Running::new(Box::pin(call), replies), method))
 }
 

@@ -22,10 +22,12 @@
 //! (`telemetry`), the JSON form of messages (`proto`), raft's streams (`peer`).
 #![allow(async_fn_in_trait, reason = "futures stay on their network thread; callers need no bounds on them")]
 
+mod app;
 mod audit;
 mod body;
 mod call;
 mod config;
+mod documents;
 pub mod errors;
 mod forward;
 #[cfg(feature = "fuzzing")]
@@ -40,7 +42,9 @@ pub mod metrics;
 mod page_calls;
 mod pages;
 mod passwords;
+mod port;
 mod refusals;
+mod response;
 mod server;
 mod service;
 mod slow;

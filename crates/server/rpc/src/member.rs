@@ -1,7 +1,4 @@
 //! A running member, as used by the calls of one network thread.
-//!
-//! Calls use the types of `node` directly. In tests, a scripted member may take its place: `tests::port` has
-//! types of the same names that can be either.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,23 +8,8 @@ use proto::etcdserverpb as pb;
 use crate::{
     errors::Reason,
     forward::{AskLeader, Forward, Repeat},
+    port::{Port, Summary, connect},
 };
-
-#[cfg(test)]
-pub(crate) use crate::tests::port::{
-    Port, RangeReply, SnapshotImage, Summary, WatchFrame, WatchInput, WatchOutput, connect,
-};
-#[cfg(not(test))]
-pub(crate) use node::{Port, RangeReply, SnapshotImage, WatchFrame, WatchInput, WatchOutput};
-
-/// Facts about the member that are known without asking the core.
-#[cfg(not(test))]
-pub(crate) type Summary = Arc<node::Summary>;
-
-#[cfg(not(test))]
-fn connect(handle: &NodeHandle) -> (Port, Summary) {
-    (handle.port(), handle.summary())
-}
 
 /// A client of the running member, for one network thread. Futures may be dropped at any time. That discards
 /// the answer, but does not cancel the proposal.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serve::message::{Framed, ReadError};
 
-use crate::gateway::Documents;
+use crate::documents::Documents;
 
 /// The requests of one call.
 pub(crate) enum Messages {

@@ -26,7 +26,7 @@ impl Kind {
 
 /// Passes all methods to a macro, one row each: name, service and method on the wire, kind, paths of the JSON
 /// gateway below `/v3/`, and handler. A handler is one of
-/// - `(pass METHOD)`: the method of [`crate::member::Port`] that answers it; `(pass METHOD, CHECK)` first
+/// - `(pass METHOD)`: the method of [`crate::port::Port`] that answers it; `(pass METHOD, CHECK)` first
 ///   checks the request;
 /// - `(auth CALL)`: the [`node::AuthCall`] that it becomes;
 /// - `(run FUNCTION)`: a function of `service`;

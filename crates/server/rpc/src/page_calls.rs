@@ -5,16 +5,11 @@
 //! another site has caused. Second, if it is allowed, the name in the certificate identifies the user, as in
 //! gRPC.
 
-use std::{rc::Rc, sync::Arc};
+use std::sync::Arc;
 
 use bytes::Bytes;
-use http::{Request, Response, Uri, request::Parts};
-use serve::{Answer, Peer, RequestBody};
-
-use crate::{
-    gateway::{self, InTime, Inbound},
-    thread::Thread,
-};
+use http::{Response, request::Parts};
+use serve::Peer;
 
 /// Checks a request before it becomes a call. Returns the answer if the request is refused.
 pub type Refuse = Arc<dyn Fn(&Peer, &Parts) -> Option<Response<Bytes>> + Send + Sync>;
@@ -26,31 +21,4 @@ pub struct PageCalls {
     pub prefix: &'static str,
     /// Checks each request first.
     pub refuse: Refuse,
-}
-
-/// The rules for a request, if it is a call of a page.
-pub(crate) fn of(calls: &Option<PageCalls>, request: &Request<RequestBody>) -> Option<PageCalls> {
-    calls.clone().filter(|calls| request.uri().path().starts_with(calls.prefix))
-}
-
-/// Answers a request for which [`of`] has returned the rules.
-pub(crate) async fn answer(
-    thread: &Rc<Thread>,
-    peer: &Peer,
-    request: Request<RequestBody>,
-    calls: PageCalls,
-) -> Answer {
-    let (mut parts, body) = request.into_parts();
-    if let Some(refusal) = (calls.refuse)(peer, &parts) {
-        return refusal.into();
-    }
-    let route = &parts.uri.path()[calls.prefix.len()..];
-    match Uri::try_from(format!("/v3/{route}")) {
-        Ok(uri) => parts.uri = uri,
-        Err(error) => return Answer::error(http::StatusCode::BAD_REQUEST, &error.to_string()),
-    }
-    let common_name = peer.common_name.clone();
-    let response = gateway::serve_as(thread, &peer.remote, common_name, &parts, Inbound::Http(body)).await;
-    let in_time = response.extensions().get::<InTime>().is_some();
-    Answer { response, in_time, upgrade: None }
 }

@@ -5,11 +5,10 @@ use std::{borrow::Cow, io::Write, rc::Rc, sync::atomic::Ordering::Relaxed};
 use bytes::Bytes;
 use flate2::{Compression, write::GzEncoder};
 use http::{
-    HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode,
+    HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode,
     header::{
         ACCEPT, ACCEPT_ENCODING, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
-        ACCESS_CONTROL_ALLOW_ORIGIN, ALLOW, CONTENT_ENCODING, CONTENT_TYPE, HOST, ORIGIN,
-        X_CONTENT_TYPE_OPTIONS,
+        ACCESS_CONTROL_ALLOW_ORIGIN, ALLOW, CONTENT_ENCODING, HOST, ORIGIN,
     },
     request::Parts,
 };
@@ -18,24 +17,24 @@ use types::go_json::quote;
 
 use crate::{
     config::Notice,
+    documents::Inbound,
     gateway::{
-        self, InTime, Inbound,
+        self, InTime,
         websocket::{self, Opening},
     },
-    insight, page_calls,
+    response::{Page, TEXT, error_page, page},
     thread::Thread,
 };
 
+mod calls;
 mod health;
+mod insight;
 mod peer;
 mod profile;
 #[cfg(test)]
 mod tests;
 
-const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
-
-type Page = Response<Bytes>;
 
 /// Answers a request that is not a gRPC call.
 pub(crate) async fn answer(thread: Rc<Thread>, peer: Rc<Peer>, request: Request<RequestBody>) -> Answer {
@@ -46,8 +45,8 @@ pub(crate) async fn answer(thread: Rc<Thread>, peer: Rc<Peer>, request: Request<
     {
         return refusal.into();
     }
-    if is_for_clients && let Some(calls) = page_calls::of(&thread.common.page_calls, &request) {
-        return page_calls::answer(&thread, &peer, request, calls).await;
+    if is_for_clients && let Some(rules) = calls::of(&thread.common.page_calls, &request) {
+        return calls::answer(&thread, &peer, request, rules).await;
     }
     if is_for_clients && let Some(answer) = insight::answer(&thread, &peer, &request).await {
         return answer;
@@ -252,22 +251,6 @@ fn method_not_allowed() -> Page {
 
 fn not_found() -> Page {
     error_page(StatusCode::NOT_FOUND, "404 page not found")
-}
-
-fn page(status: StatusCode, content_type: Option<HeaderValue>, body: impl Into<Bytes>) -> Page {
-    let mut page = Response::new(body.into());
-    *page.status_mut() = status;
-    if let Some(content_type) = content_type {
-        page.headers_mut().insert(CONTENT_TYPE, content_type);
-    }
-    page
-}
-
-/// An error page like that of Go's server: the text and a newline.
-pub(crate) fn error_page(status: StatusCode, text: &str) -> Page {
-    let mut page = page(status, Some(TEXT), format!("{text}\n"));
-    page.headers_mut().insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    page
 }
 
 fn header(headers: &HeaderMap, name: HeaderName) -> Cow<'_, str> {

@@ -9,9 +9,9 @@ use proto::{EncodedPut, etcdserverpb::PutResponse};
 
 use crate::{
     call::{Call, Form},
-    errors::Reason,
-    member::Port,
+    errors::{Reason, Status},
     method::{Method, for_methods},
+    port::Port,
     validate,
 };
 use serve::{exchange::End, message};
@@ -31,11 +31,17 @@ mod watch;
 #[cfg(test)]
 pub(crate) use watch::ANSWERS_WAITING_MAX;
 
+/// Serves a call until it ends.
+pub(crate) async fn run(call: &mut Call) {
+    let result = if call.has_memory() { dispatch(call).await } else { Err(Status::over_budget().into()) };
+    call.finish(result);
+}
+
 /// Runs the handler of a call's method.
 ///
 /// # Errors
 /// Returns the status of a failed call.
-pub(crate) async fn dispatch(call: &mut Call) -> Result<(), End> {
+async fn dispatch(call: &mut Call) -> Result<(), End> {
     match call.method {
         Method::Put => put(call).await,
         Method::Range => range::range(call).await,

@@ -10,8 +10,8 @@ use telemetry::span::Tracer;
 use crate::{
     audit::{AuditLog, Record},
     errors::Code,
-    member::Summary,
     method::Method,
+    port::Summary,
 };
 
 /// The collected data of one call. Only created when the audit log or traces need it.

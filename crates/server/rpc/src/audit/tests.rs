@@ -5,7 +5,7 @@ use prost::Message as _;
 use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse, watch_request::RequestUnion};
 
 use super::*;
-use crate::{member::Summary, method::Method};
+use crate::{method::Method, port::Summary};
 
 fn lines(path: &Path) -> Vec<String> {
     fs::read_to_string(path).unwrap_or_default().lines().map(str::to_owned).collect()

@@ -19,8 +19,8 @@ use telemetry::log::timestamp;
 use super::AuditLog;
 use crate::{
     errors::Code,
-    member::Summary,
     method::{Kind, Method},
+    port::Summary,
 };
 
 /// The request fields that are shown. Values, passwords and tokens must never be added.

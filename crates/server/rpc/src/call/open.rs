@@ -13,8 +13,8 @@ use serve::{
 
 use super::{Call, cost};
 use crate::{
+    documents::Documents,
     errors::{Reason, Status},
-    gateway::Documents,
     head::{self, Head},
     messages::Messages,
     method::{Kind, Method},

@@ -17,8 +17,8 @@ use super::Call;
 use crate::{
     body::Body,
     errors::Reason,
-    member::RangeReply,
     method::{Kind, Method},
+    port::RangeReply,
     slow,
 };
 

@@ -21,8 +21,12 @@ use tokio::{
     time::timeout,
 };
 
-use super::{InTime, Inbound, documents::JSON_FACTOR, serve};
-use crate::{pages, thread::Thread};
+use super::{InTime, serve};
+use crate::{
+    documents::{Inbound, JSON_FACTOR},
+    response::error_page,
+    thread::Thread,
+};
 use serve::Rewound;
 
 mod frame;
@@ -99,7 +103,7 @@ impl Opening {
 
 /// The answer to an invalid handshake.
 pub(crate) fn refusal(status: StatusCode) -> Response<Bytes> {
-    let mut page = pages::error_page(status, status.canonical_reason().unwrap_or_default());
+    let mut page = error_page(status, status.canonical_reason().unwrap_or_default());
     page.headers_mut().insert(SEC_WEBSOCKET_VERSION, HeaderValue::from_static("13"));
     page
 }

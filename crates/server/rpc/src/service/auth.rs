@@ -12,7 +12,7 @@ use crate::{
     call::Call,
     config::{Common, Notice},
     errors::Reason,
-    member::Port,
+    port::Port,
     tokens::Tokens,
 };
 use serve::exchange::End;

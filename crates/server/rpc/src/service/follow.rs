@@ -6,7 +6,7 @@ use proto::etcdserverpb::{self as pb, watch_request::RequestUnion};
 
 use crate::{
     errors::Reason,
-    member::{Port, WatchFrame, WatchInput, WatchOutput},
+    port::{Port, WatchFrame, WatchInput, WatchOutput},
 };
 
 /// The next message of a watch.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use sha2::{Digest, Sha256};
 
-use crate::{call::Call, errors::Reason, member::SnapshotImage};
+use crate::{call::Call, errors::Reason, port::SnapshotImage};
 use serve::exchange::End;
 
 /// Bytes of the file in each message.

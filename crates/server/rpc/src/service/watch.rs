@@ -17,10 +17,10 @@ use tokio::sync::Notify;
 use crate::{
     call::{Call, decode_next},
     errors::Reason,
-    member::{WatchFrame, WatchInput, WatchOutput},
     messages::Messages,
     method::Method,
     metrics::{Shard, WatchBatch},
+    port::{WatchFrame, WatchInput, WatchOutput},
     thread::Thread,
     trail::Trail,
 };

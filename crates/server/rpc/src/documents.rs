@@ -19,7 +19,7 @@ use serve::{
 
 /// Maximum ratio between the length of JSON and that of its message: base64 turns three bytes into four
 /// characters, and each of these may be written as an escape sequence of six.
-pub(super) const JSON_FACTOR: usize = 8;
+pub(crate) const JSON_FACTOR: usize = 8;
 /// Between two messages, a client may be idle without a timeout if at most this many bytes are stored for it.
 /// The limit is not zero, because even white space after a message counts, and an open call needs more memory
 /// anyway.
@@ -63,7 +63,7 @@ pub(crate) struct Documents {
 }
 
 impl Documents {
-    pub(super) fn new(thread: &Thread, kind: Type, body: Inbound) -> Documents {
+    pub(crate) fn new(thread: &Thread, kind: Type, body: Inbound) -> Documents {
         Documents {
             body: Some(body),
             values: Values::default(),
@@ -82,7 +82,7 @@ impl Documents {
     ///
     /// # Errors
     /// Returns the answer if the request is invalid.
-    pub(super) async fn read_only(&mut self, thread: &Thread) -> Result<(), Status> {
+    pub(crate) async fn read_only(&mut self, thread: &Thread) -> Result<(), Status> {
         let read = async {
             let value = match self.whole_body().await {
                 Ok(value) => value.map(|value| self.kind.read(&value)).transpose().map_err(invalid),

@@ -1,0 +1,20 @@
+//! The types through which calls reach the member.
+//!
+//! Calls use the types of `node` directly. In tests, a scripted member may take its place: `tests::port` has
+//! types of the same names that can be either.
+
+#[cfg(test)]
+pub(crate) use crate::tests::port::{
+    Port, RangeReply, SnapshotImage, Summary, WatchFrame, WatchInput, WatchOutput, connect,
+};
+#[cfg(not(test))]
+pub(crate) use node::{Port, RangeReply, SnapshotImage, WatchFrame, WatchInput, WatchOutput};
+
+/// Facts about the member that are known without asking the core.
+#[cfg(not(test))]
+pub(crate) type Summary = std::sync::Arc<node::Summary>;
+
+#[cfg(not(test))]
+pub(crate) fn connect(handle: &node::NodeHandle) -> (Port, Summary) {
+    (handle.port(), handle.summary())
+}
