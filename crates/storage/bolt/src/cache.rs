@@ -5,7 +5,8 @@
 //! published.
 //!
 //! Commits put their pages here, because most of them are soon read. The cache begins small, and grows with each page
-//! that a reader misses. While nobody reads, as during an import, it becomes smaller again.
+//! that readers miss for the second time. Pages that are read only once, as by a scan or as the previous values of
+//! updates, are not worth a copy beside the one in the system's cache. While few are missed twice, it shrinks again.
 
 mod index;
 
@@ -15,11 +16,13 @@ use crate::{format::PageId, page::Page};
 use index::PageIndex;
 
 const SHARDS: usize = 16;
-/// The cache becomes smaller by this fraction of the pages that it drops, and larger by each page that a
-/// reader misses. So it has its maximum size unless readers miss few pages.
+/// The cache becomes smaller by this fraction of the pages that it drops, and larger by each page that
+/// readers miss again. So it has its maximum size unless they miss few pages twice.
 const SHRINK_FRACTION: usize = 8;
 /// Its smallest size, as a fraction of the maximum.
 const SMALLEST_FRACTION: usize = 16;
+/// Missed pages that a shard remembers: together, more than a member's cache can hold.
+const MISSED_MAX: usize = 1024;
 
 /// A sharded second-chance (CLOCK) cache that can be used on any thread.
 #[derive(Debug)]
@@ -41,6 +44,8 @@ struct Shard {
     /// The current size of the shard, at most `bytes_max`.
     size: usize,
     bytes_max: usize,
+    /// Pages that were missed since they were written. Each has one place, which it shares with others.
+    missed: Vec<PageId>,
 }
 
 /// A meta page, which is never cached.
@@ -61,7 +66,8 @@ impl Cache {
     pub(crate) fn new(bytes_max: usize) -> Cache {
         let bytes_max = bytes_max / SHARDS;
         let size = bytes_max / SMALLEST_FRACTION;
-        let shard = || Mutex::new(Shard { size, bytes_max, ..Shard::default() });
+        let shard =
+            || Mutex::new(Shard { size, bytes_max, missed: vec![VACANT; MISSED_MAX], ..Shard::default() });
         Cache { shards: std::iter::repeat_with(shard).take(SHARDS).collect() }
     }
 
@@ -72,13 +78,19 @@ impl Cache {
     /// Adds or replaces a page. One that is too large for its shard is not stored, and an older copy is
     /// removed.
     pub(crate) fn insert(&self, page: Arc<Page>) {
-        self.shard(page.id()).insert(page);
+        let mut shard = self.shard(page.id());
+        if *shard.missed(page.id()) == page.id() {
+            *shard.missed(page.id()) = VACANT;
+        }
+        shard.insert(page);
     }
 
     /// Like [`Cache::insert`], for a page that a reader did not find here.
     pub(crate) fn insert_missed(&self, page: Arc<Page>) {
         let mut shard = self.shard(page.id());
-        shard.size = (shard.size + page.bytes().len()).min(shard.bytes_max);
+        if std::mem::replace(shard.missed(page.id()), page.id()) == page.id() {
+            shard.size = (shard.size + page.bytes().len()).min(shard.bytes_max);
+        }
         shard.insert(page);
     }
 
@@ -90,6 +102,10 @@ impl Cache {
 }
 
 impl Shard {
+    fn missed(&mut self, id: PageId) -> &mut PageId {
+        &mut self.missed[id as usize / SHARDS % MISSED_MAX]
+    }
+
     fn find(&mut self, id: PageId) -> Option<Arc<Page>> {
         let cached = self.pages.find(id)?;
         cached.used = true;
@@ -186,13 +202,15 @@ mod tests {
     }
 
     #[test]
-    fn pages_that_nobody_reads_take_little_memory() {
+    fn only_pages_that_are_missed_twice_take_much_memory() {
         let cache = Cache::new(16 * 64 * 1024);
-        let mut ids = 16..;
+        let miss = || (16..2_016).for_each(|id| cache.insert_missed(page(id, 1)));
         for _ in 0..2 {
-            ids.by_ref().take(20_000).for_each(|id| cache.insert(page(id, 1)));
+            (16..20_016).for_each(|id| cache.insert(page(id, 1)));
             assert_eq!(bytes_held(&cache), 16 * 4 * 1024);
-            ids.by_ref().take(2_000).for_each(|id| cache.insert_missed(page(id, 1)));
+            miss();
+            assert_eq!(bytes_held(&cache), 16 * 4 * 1024);
+            miss();
             assert_eq!(bytes_held(&cache), 16 * 64 * 1024);
         }
     }
