@@ -256,7 +256,10 @@ impl Member {
     }
 
     fn ask_to_stop(&self) -> Result<()> {
-        Command::new("kill").arg("-TERM").arg(self.child.id().to_string()).status()?;
+        // The server may run below a program that passes on no signals, such as `unshare`.
+        let pid = self.child.id().to_string();
+        let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap_or_default();
+        Command::new("kill").args(["-TERM", children.split_whitespace().next().unwrap_or(&pid)]).status()?;
         Ok(())
     }
 
