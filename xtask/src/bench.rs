@@ -1,84 +1,129 @@
-//! `cargo xtask bench`: compares our performance with etcd 3.7, and writes tables, figures and a plot to
-//! `docs/performance`. `cargo xtask bench failover` measures only what `docs/failover.md` shows.
+//! `cargo xtask bench`: compares our performance with etcd 3.7, stores all figures in `docs/performance`, and writes
+//! the tables of `docs/performance.md` from them. `cargo xtask bench PART...` measures only these parts, and keeps the
+//! figures of the others. `cargo xtask bench failover` measures only what `docs/failover.md` shows.
+
+mod tables;
 
 use std::{
     env, fs,
+    path::{Path, PathBuf},
     process::{Command, Stdio},
 };
 
 use anyhow::{Context, Result, ensure};
+use serde_json::Value;
 
 use crate::{cargo, dist, report, root, target};
 
-const BEGIN: &str = "<!-- bench: written by cargo xtask bench -->";
-const END: &str = "<!-- end of bench -->";
-
-/// The directory for the files of both servers, or `None` for the default.
-type Place = Option<&'static str>;
-const DISK: Place = None;
-/// A directory in memory, so that the speed of the disk has no influence.
-const MEMORY: Place = Some("/dev/shm");
-
-/// The comparisons. Each becomes a table: its title, the arguments of `bench compare`, and the directory.
-const PARTS: [(&str, &str, Place); 9] = [
-    ("One member", "--rounds 3 --requests 60000 --only put,latency,get,list", DISK),
-    ("Watchers", "--rounds 3 --requests 300000 --only watch-100", DISK),
-    ("One member, a million keys", "--rounds 3 --keys 1000000 --only memory", DISK),
-    ("Maintenance", "--rounds 3 --keys 500000 --only stalls", DISK),
-    ("One member, files in memory", "--rounds 1 --keys 500000 --only put,latency,stalls", MEMORY),
-    ("Three members", "--rounds 1 --members 3 --only put,get", DISK),
-    ("One member, mutual TLS", "--rounds 1 --tls 1 --only put,steady,get", DISK),
-    ("Three members, mutual TLS", "--rounds 1 --members 3 --tls 1 --requests 60000 --only put,steady", DISK),
+/// The parts: the key in `figures.json`, and the command of `bench` with its options.
+const PARTS: [(&str, &str); 11] = [
     (
-        "Other works, once",
-        "--rounds 1 --only put-4k,serializable,update,kubernetes,watch-1000,watch-keys,leases,catch-up,compactions",
-        DISK,
+        "everyday",
+        "compare --rounds 3 --members 3 --tls 1 --secs 3 --only everyday-0,everyday-50,everyday-300",
     ),
+    ("one-member", "compare --rounds 3 --requests 60000 --only put,put-4k,latency,get,update,list"),
+    ("million-keys", "compare --rounds 1 --keys 1000000 --only memory"),
+    ("maintenance", "compare --rounds 1 --keys 500000 --only stalls"),
+    ("three-members", "compare --rounds 1 --members 3 --requests 30000 --only put,get"),
+    ("one-member-tls", "compare --rounds 1 --tls 1 --requests 60000 --only put,steady,get"),
+    ("three-members-tls", "compare --rounds 3 --members 3 --tls 1 --requests 30000 --only put,steady"),
+    (
+        "others",
+        "compare --rounds 1 --only serializable,kubernetes,watch-100,watch-1000,watch-keys,leases,catch-up,compactions",
+    ),
+    ("threads", "threads"),
+    ("redis", "redis"),
+    (SOAK, "soak"),
 ];
+/// It needs 55 GB and 40 minutes, so it only runs when it is named.
+const SOAK: &str = "soak";
 
-/// Measurements without etcd. Each becomes a table: its title, and the command of `bench`.
-const OTHERS: [(&str, &str); 2] = [("Processor time of each thread", "threads"), ("Beside Redis", "redis")];
+const SUITE: &str = "tests/interop/suite";
 
-/// Builds both servers, runs all comparisons, and writes the page. Takes 15 to 60 minutes on an otherwise
-/// idle machine.
+/// The programs that make the loads.
+pub(crate) struct Tools {
+    bench: PathBuf,
+    /// etcd's Go clients with the everyday load.
+    clients: PathBuf,
+}
+
+impl Tools {
+    pub(crate) fn build(root: &Path) -> Result<Tools> {
+        done(cargo().args(["build", "--release", "--locked", "--package", "bench"]).current_dir(root))?;
+        let clients = target(root).join("bench/everyday");
+        done(
+            Command::new("go")
+                .args(["build", "-o"])
+                .arg(&clients)
+                .arg("./cmd/everyday")
+                .current_dir(root.join(SUITE)),
+        )?;
+        Ok(Tools { bench: target(root).join("release/bench"), clients })
+    }
+
+    /// The command that compares two servers.
+    pub(crate) fn compare(&self, ours: &str, theirs: &str, options: &str) -> Command {
+        let mut bench = Command::new(&self.bench);
+        bench.args(["compare", ours, theirs]).args(options.split(' ')).arg("--clients").arg(&self.clients);
+        bench
+    }
+}
+
+/// Builds both servers, measures the parts with these names, or all, and writes the page. The machine should do
+/// nothing else.
 ///
 /// # Errors
 /// Returns an error if a build or a server fails.
-pub(crate) fn run() -> Result<bool> {
+pub(crate) fn run(names: &[String]) -> Result<bool> {
+    let known = PARTS.map(|(name, _)| name);
+    for name in names {
+        ensure!(
+            known.contains(&name.as_str()),
+            "there is no part {name}; use {} or failover",
+            known.join(", ")
+        );
+    }
+    let is_wanted =
+        |name: &str| if names.is_empty() { name != SOAK } else { names.iter().any(|own| own == name) };
+    if is_wanted("redis") {
+        // Better now than after all other measurements.
+        done(Command::new("redis-server").arg("--version"))?;
+    }
     let root = root()?;
-    // Better now than after all other measurements.
-    done(Command::new("redis-server").arg("--version"))?;
     let mainstay = format!("{} server", dist::build(&root)?.display());
-    done(cargo().args(["build", "--release", "--locked", "--package", "bench"]).current_dir(&root))?;
-    let suite = root.join("tests/interop/suite");
-    done(Command::new("go").args(["run", "./cmd/build", "etcd-3.7"]).current_dir(suite))?;
-    let folder = root.join("docs/performance");
-    fs::create_dir_all(&folder)?;
-    let (mut tables, mut figures) = (Vec::new(), Vec::new());
-    let (bench, out) = (target(&root).join("release/bench"), root.join("target/bench"));
-    for (title, arguments, place) in PARTS {
-        let mut compare = Command::new(&bench);
-        compare
-            .args(["compare", &mainstay, "tests/interop/bin/etcd-3.7"])
-            .args(arguments.split(' '))
-            .arg("--out")
-            .arg(&out)
-            .envs(place.map(|dir| ("TMPDIR", dir)))
-            .current_dir(&root);
-        tables.push(table(title, &mut compare)?);
-        figures.push(fs::read_to_string(out.join("bench.json"))?.trim().to_owned());
-        let plot = out.join("latency.svg");
-        if plot.exists() {
-            let name = if place == DISK { "latency.svg" } else { "latency-memory.svg" };
-            fs::rename(plot, folder.join(name))?;
+    let (tools, out) = (Tools::build(&root)?, target(&root).join("bench"));
+    done(Command::new("go").args(["run", "./cmd/build", "etcd-3.7"]).current_dir(root.join(SUITE)))?;
+    for (name, words) in PARTS.into_iter().filter(|(name, _)| is_wanted(name)) {
+        let figures = if let Some(options) = words.strip_prefix("compare ") {
+            let mut bench = tools.compare(&mainstay, "tests/interop/bin/etcd-3.7", options);
+            done(bench.arg("--out").arg(&out).current_dir(&root))?;
+            fs::read(out.join("bench.json"))?
+        } else {
+            // The figures of a run that has missed a bar are stored too.
+            Command::new(&tools.bench).args([words, &mainstay]).stderr(Stdio::inherit()).output()?.stdout
+        };
+        let figures =
+            serde_json::from_slice(&figures).with_context(|| format!("measuring {name} has failed"))?;
+        store(&root, name, figures)?;
+        if let Ok(plot) = fs::read(out.join("latency.svg")) {
+            fs::write(root.join("docs/performance/latency.svg"), plot)?;
+            fs::remove_file(out.join("latency.svg"))?;
         }
     }
-    for (title, command) in OTHERS {
-        tables.push(table(title, Command::new(&bench).args([command, &mainstay]))?);
-    }
-    fs::write(folder.join("figures.json"), format!("[\n{}\n]\n", figures.join(",\n")))?;
-    report::replace(&root.join("docs/performance.md"), (BEGIN, END), &tables.join("\n"))?;
-    failover(&[])
+    if names.is_empty() { failover(&[]) } else { Ok(true) }
+}
+
+const FIGURES: &str = "docs/performance/figures.json";
+const PAGE: &str = "docs/performance.md";
+
+/// Replaces the figures of one part, and writes the tables again.
+fn store(root: &Path, part: &str, figures: Value) -> Result<()> {
+    let mut all: Value = serde_json::from_slice(&fs::read(root.join(FIGURES))?)?;
+    all[part] = figures;
+    fs::write(root.join(FIGURES), format!("{all:#}\n"))?;
+    tables::all(&all).iter().try_for_each(|(name, table)| {
+        report::replace(&root.join(PAGE), (&tables::begin(name), tables::END), table)
+    })
 }
 
 /// Measures how long clients wait when a member is in trouble, and writes `docs/failover.md`. `flags` are
@@ -88,7 +133,7 @@ pub(crate) fn run() -> Result<bool> {
 /// Returns an error if a build or a measurement fails.
 pub(crate) fn failover(flags: &[String]) -> Result<bool> {
     let root = root()?;
-    let (mainstay, suite) = (dist::build(&root)?, root.join("tests/interop/suite"));
+    let (mainstay, suite) = (dist::build(&root)?, root.join(SUITE));
     done(Command::new("go").args(["run", "./cmd/build", "etcd-3.7"]).current_dir(&suite))?;
     let rows = if env::var_os("KUBE_APISERVER").is_some() {
         "all"
@@ -102,16 +147,7 @@ pub(crate) fn failover(flags: &[String]) -> Result<bool> {
     Ok(true)
 }
 
-/// Runs a measurement. Prints its table, and returns it under a heading.
-fn table(title: &str, command: &mut Command) -> Result<String> {
-    let output = command.stderr(Stdio::inherit()).output()?;
-    ensure!(output.status.success(), "the measurement has failed: {title}");
-    let table = format!("### {title}\n\n{}\n", String::from_utf8(output.stdout)?.trim());
-    println!("{table}");
-    Ok(table)
-}
-
-fn done(command: &mut Command) -> Result<()> {
+pub(crate) fn done(command: &mut Command) -> Result<()> {
     let status = command.status().with_context(|| format!("cannot run {command:?}"))?;
     ensure!(status.success(), "{command:?}: {status}");
     Ok(())
@@ -122,9 +158,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_has_a_place_for_the_tables() {
-        let page = root().unwrap().join("docs/performance.md");
-        let text = fs::read_to_string(page).unwrap();
-        assert!(text.contains(BEGIN) && text.contains(END));
+    fn the_page_is_short_and_shows_the_stored_figures() {
+        let read = |name| fs::read_to_string(root().unwrap().join(name)).unwrap();
+        let (page, figures) = (read(PAGE), serde_json::from_str(&read(FIGURES)).unwrap());
+        for (name, table) in tables::all(&figures) {
+            assert!(page.contains(&format!("{}\n{table}\n{}", tables::begin(name), tables::END)), "{table}");
+            assert!(!table.contains("NaN"), "a figure is missing: {table}");
+        }
+        assert!(page.lines().count() <= 100);
     }
 }

@@ -32,6 +32,17 @@ use toolchain::Toolchain;
 
 /// Cargo's profile for releases.
 const PROFILE: &str = "dist";
+/// What `cargo xtask train` has recorded.
+pub(crate) const TRAINING: &str = "packaging/mainstay.profdata";
+
+/// The part of a build in profile-guided optimisation.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Guidance {
+    /// The binary counts what it runs.
+    Record,
+    /// A release for amd64 is optimised with [`TRAINING`].
+    Use,
+}
 
 /// The options from the command line.
 #[derive(Default)]
@@ -116,8 +127,10 @@ pub(crate) fn run(options: Options) -> Result<bool> {
         if !arches.contains(&toolchain.arch) {
             eprintln!("a binary for {host} is built, too: it prints the manual pages");
         }
-        binaries
-            .insert(toolchain.arch, toolchain.build(&root, options.profile.as_deref().unwrap_or(PROFILE))?);
+        binaries.insert(
+            toolchain.arch,
+            toolchain.build(&root, options.profile.as_deref().unwrap_or(PROFILE), Guidance::Use)?,
+        );
     }
     let release = Release {
         etcd: etcd_version(&binaries[&host])?,
@@ -145,7 +158,11 @@ fn buildable(host: Arch) -> BTreeSet<Arch> {
 
 /// Builds the binary of a release for this machine.
 pub(crate) fn build(root: &Path) -> Result<PathBuf> {
-    Toolchain::find(Arch::of_host()?)?.build(root, PROFILE)
+    build_with(root, Guidance::Use)
+}
+
+pub(crate) fn build_with(root: &Path, guidance: Guidance) -> Result<PathBuf> {
+    Toolchain::find(Arch::of_host()?)?.build(root, PROFILE, guidance)
 }
 
 fn make(release: &Release, all: &[Files], out: &Path) -> Result<Vec<PathBuf>> {

@@ -2,7 +2,7 @@
 //!
 //! `cargo xtask fuzz [--seconds N] [--target NAME] [--write]`, `cargo xtask sim --seed N | --hours H |
 //! --minutes M`, `cargo xtask instructions [--write]`, `cargo xtask bench`, `cargo xtask dist`,
-//! `cargo xtask kube-tables [--check]`.
+//! `cargo xtask train`, `cargo xtask kube-tables [--check]`.
 //!
 //! For fuzzing, Cargo also calls this program in place of rustc: see [`instrument`].
 
@@ -14,6 +14,7 @@ mod instrument;
 mod kube_tables;
 mod report;
 mod sim;
+mod train;
 
 use std::{
     env,
@@ -39,9 +40,10 @@ usage: cargo xtask instructions [--write]
 
   --write         store them
 
-usage: cargo xtask bench
+usage: cargo xtask bench [PART...]
 
-  measures us beside etcd 3.7 for 15 to 60 minutes and writes docs/performance.md and docs/failover.md; the machine should do nothing else
+  measures us beside etcd 3.7 for 30 to 60 minutes and writes docs/performance.md and docs/failover.md; the machine should do nothing else.
+  With parts of docs/performance/figures.json, such as everyday or soak, only these are measured
 
 usage: cargo xtask bench failover [FLAGS]
 
@@ -55,6 +57,10 @@ usage: cargo xtask dist [--out FOLDER] [--arch LIST] [--binary FILE]... [--profi
   --arch LIST     amd64, arm64, or both with a comma; if not given, those of --binary, or all that this machine can build
   --binary FILE   packs this binary instead of building one; once for each architecture
   --profile NAME  builds with this profile of Cargo, for tests; dist if not given
+
+usage: cargo xtask train
+
+  records the profile with which the compiler optimises a release: see docs/benchmarks.md
 
 usage: cargo xtask kube-tables [--check]
 
@@ -70,11 +76,12 @@ fn main() -> ExitCode {
     let result = match args.split_first() {
         Some((command, rest)) if command == "fuzz" => fuzz::Options::parse(rest).map(fuzz::run),
         Some((command, rest)) if command == "sim" => Some(sim::run(rest)),
+        Some((command, [])) if command == "train" => Some(train::run()),
         Some((command, rest)) if command == "dist" => dist::Options::parse(rest).map(dist::run),
-        Some((command, [])) if command == "bench" => Some(bench::run()),
         Some((command, [part, flags @ ..])) if command == "bench" && part == "failover" => {
             Some(bench::failover(flags))
         }
+        Some((command, parts)) if command == "bench" => Some(bench::run(parts)),
         Some((command, [])) if command == "instructions" => Some(instructions::run(false)),
         Some((command, [write])) if command == "instructions" && write == "--write" => {
             Some(instructions::run(true))

@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Result, ensure};
 
-use super::{arch::Arch, printed};
+use super::{Guidance, PROFILE, TRAINING, arch::Arch, printed};
 
 /// The installed tools for an architecture.
 pub(crate) struct Toolchain {
@@ -45,7 +45,7 @@ impl Toolchain {
     }
 
     /// Builds the static binary without the paths of this machine in it.
-    pub(crate) fn build(&self, root: &Path, profile: &str) -> Result<PathBuf> {
+    pub(crate) fn build(&self, root: &Path, profile: &str, guidance: Guidance) -> Result<PathBuf> {
         let target = self.arch.target();
         let home =
             env::var("CARGO_HOME").or_else(|_| env::var("HOME").map(|home| format!("{home}/.cargo")))?;
@@ -57,6 +57,12 @@ impl Toolchain {
         if self.arch == Arch::Arm64 {
             // Its static binaries have a fixed address anyway. This keeps the table of arm64.ld small.
             flags.push("-Crelocation-model=static".to_owned());
+        }
+        match guidance {
+            Guidance::Record => flags.push("-Cprofile-generate".to_owned()),
+            // Functions have other names with another target or profile.
+            Guidance::Use if self.arch != Arch::Amd64 || profile != PROFILE => {}
+            Guidance::Use => flags.push(format!("-Cprofile-use={}", root.join(TRAINING).display())),
         }
         let mut cargo = crate::cargo();
         if let Some(compiler) = &self.cross_compiler {

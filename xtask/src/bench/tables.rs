@@ -1,0 +1,128 @@
+//! The tables of `docs/performance.md`, made from `figures.json`.
+
+use serde_json::Value;
+
+pub(super) const END: &str = "<!-- end of bench -->";
+
+pub(super) fn begin(table: &str) -> String {
+    format!("<!-- {table}: written by cargo xtask bench -->")
+}
+
+/// The rows of the first table: the label, and the part, the work and the name of the figure.
+const ROWS: [(&str, &str, &str, &str); 12] = [
+    (
+        "**Everyday**, 300 updates/s: CPU of all members, % of a processor",
+        "everyday",
+        "everyday-300",
+        "CPU of all members, %",
+    ),
+    ("… resident memory of all members, MiB", "everyday", "everyday-300", "resident, MiB"),
+    ("… p99 of an update, ms", "everyday", "everyday-300", "update p99, ms"),
+    ("50 updates/s: CPU, %", "everyday", "everyday-50", "CPU of all members, %"),
+    ("… p50 of an update, ms", "everyday", "everyday-50", "update p50, ms"),
+    ("… p50 of a get, ms", "everyday", "everyday-50", "get p50, ms"),
+    ("idle: CPU, %", "everyday", "everyday-0", "CPU of all members, %"),
+    ("**Full load**: puts of 256 B a second", "one-member", "put", "puts/s"),
+    ("puts of 4 KiB a second", "one-member", "put-4k", "puts/s"),
+    ("updates of 1 KiB a second, as kube-apiserver makes them", "one-member", "update", "updates/s"),
+    ("linearizable gets a second", "one-member", "get", "gets/s"),
+    ("lists of 10,000 × 1 KiB a second", "one-member", "list", "lists/s"),
+];
+
+/// All tables with their names.
+pub(super) fn all(figures: &Value) -> [(&'static str, String); 3] {
+    [
+        ("comparison", comparison(figures)),
+        ("threads", threads(&figures["threads"])),
+        ("soak", soak(&figures["soak"])),
+    ]
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn number(value: &Value) -> f64 {
+    value.as_f64().unwrap_or(f64::NAN)
+}
+
+/// About three digits, with commas between thousands.
+fn short(value: f64) -> String {
+    match value {
+        1e6.. => format!("{:.1} million", value / 1e6),
+        1e5.. => format!("{:.0},000", value / 1e3),
+        1e3.. => {
+            let hundreds = (value / 100.0).round() as u64;
+            format!("{},{}00", hundreds / 10, hundreds % 10)
+        }
+        1e2.. => format!("{value:.0}"),
+        1e1.. => format!("{value:.1}"),
+        _ => format!("{value:.2}"),
+    }
+}
+
+fn spread(values: &Value) -> String {
+    let [median, least, most] = ["median", "min", "max"].map(|name| short(number(&values[name])));
+    format!("{median} ({least}–{most})")
+}
+
+fn comparison(figures: &Value) -> String {
+    let mut lines = vec!["| | Mainstay | etcd 3.7 | ratio | floor |\n|---|---|---|---|---|".to_owned()];
+    for (label, part, work, name) in ROWS {
+        let row =
+            items(&figures[part]["rows"]).iter().find(|row| row["work"] == work && row["figure"] == name);
+        let row = row.unwrap_or(&Value::Null);
+        // The floor keeps no data, so its memory says nothing.
+        let floor = row["floor"]["median"].as_f64().filter(|_| !name.starts_with("resident"));
+        let (ours, theirs, ratio) =
+            (spread(&row["mainstay"]), spread(&row["etcd"]), short(number(&row["ratio"])));
+        lines.push(format!(
+            "| {label} | {ours} | {theirs} | {ratio} | {} |",
+            floor.map(short).unwrap_or_default()
+        ));
+    }
+    let void = ["everyday", "one-member"].into_iter().flat_map(|part| items(&figures[part]["void"]));
+    lines.extend(void.map(|row| format!("\nVoid, because the generator was too busy: {row}")));
+    lines.join("\n")
+}
+
+fn threads(requests: &Value) -> String {
+    let mut lines = vec![
+        "| request | core, µs | network, µs | log, µs | backend, µs | estimated ceiling a second |\n|---|---|---|---|---|---|".to_owned(),
+    ];
+    for request in items(requests) {
+        let times = ["core", "net-0", "log", "backend"]
+            .map(|name| request["microseconds"][name].as_f64().unwrap_or(0.0));
+        let [core, network, log, backend] = times;
+        let (name, ceiling) =
+            (request["request"].as_str().unwrap_or_default(), short(1e6 / core.max(log).max(backend)));
+        lines.push(format!("| {name} | {core:.1} | {network:.1} | {log:.1} | {backend:.1} | {ceiling} |"));
+    }
+    lines.join("\n")
+}
+
+fn soak(figures: &Value) -> String {
+    let columns = ["p50_ms", "p99_ms", "worst_ms", "disk_p99_ms", "resident_mib"];
+    let range = |name| {
+        let values = || items(&figures["minutes"]).iter().map(|minute| number(&minute[name]));
+        [f64::min, f64::max].map(|pick| short(values().reduce(pick).unwrap_or(f64::NAN))).join("–")
+    };
+    let whole = columns.map(|name| short(number(&figures["all"][name])));
+    format!(
+        "| | p50, ms | p99, ms | worst, ms | p99 of the disk's syncs, ms | most resident, MiB |\n|---|---|---|---|---|---|\n| all {} minutes | {} |\n| single minutes | {} |",
+        items(&figures["minutes"]).len(),
+        whole.join(" | "),
+        columns.map(range).join(" | ")
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_have_about_three_digits() {
+        let numbers = [0.456, 12.34, 123.4, 1_234.0, 110_162.0, 2_640_000.0];
+        assert_eq!(numbers.map(short), ["0.46", "12.3", "123", "1,200", "110,000", "2.6 million"]);
+    }
+}

@@ -1,0 +1,47 @@
+//! `cargo xtask train`: records which code a member runs most. The compiler optimises a release with that profile.
+//!
+//! The profile is in the repository, so that the same sources give the same binary, and building needs no tools of LLVM.
+
+use std::{env, fs, process::Command};
+
+use anyhow::{Context, Result};
+
+use crate::{
+    bench::{Tools, done},
+    dist::{self, Guidance},
+    root, target,
+};
+
+/// The options of `bench compare`, and the weight of their counts. The everyday load makes few requests, so the
+/// compiler would otherwise take its paths for rare.
+const LOADS: [(&str, u32); 3] = [
+    ("--requests 20000 --only put,put-4k,get,update,list,serializable,watch-100,leases,compactions", 1),
+    ("--requests 20000 --members 3 --tls 1 --only put,get", 1),
+    ("--members 3 --tls 1 --only everyday-300", 100),
+];
+
+/// Builds a binary that counts, runs the loads on it, and stores the profile.
+pub(crate) fn run() -> Result<bool> {
+    let root = root()?;
+    let profdata = env::var_os("LLVM_PROFDATA").unwrap_or_else(|| "llvm-profdata".into());
+    done(Command::new(&profdata).arg("--version"))
+        .context("set LLVM_PROFDATA to the llvm-profdata of the LLVM version that `rustc -vV` prints")?;
+    // The counts are written at the exit. Only as process 1 does a member exit, instead of ending by its signal.
+    let binary = dist::build_with(&root, Guidance::Record)?;
+    let server = format!("unshare --map-root-user --pid --fork {} server", binary.display());
+    let (tools, counts) = (Tools::build(&root)?, target(&root).join("training"));
+    if counts.exists() {
+        fs::remove_dir_all(&counts)?;
+    }
+    let mut merge = Command::new(profdata);
+    // Functions that have not run are left out. They are then optimised as usual, and not for size.
+    merge.args(["merge", "--sparse", "--output"]).arg(root.join(dist::TRAINING));
+    for (number, (options, weight)) in LOADS.into_iter().enumerate() {
+        let folder = counts.join(number.to_string());
+        let mut bench = tools.compare(&server, &server, &format!("--rounds 1 --secs 1 {options}"));
+        done(bench.env("LLVM_PROFILE_FILE", folder.join("%m.profraw")))?;
+        merge.arg(format!("--weighted-input={weight},{}", folder.display()));
+    }
+    done(&mut merge)?;
+    Ok(true)
+}
