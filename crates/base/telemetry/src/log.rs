@@ -255,7 +255,7 @@ pub fn write(level: Level, file: &str, line: u32, message: &str, fields: &[(&str
 }
 
 /// The last two elements of the path, like in zap.
-fn caller(file: &str, line: u32) -> String {
+pub fn caller(file: &str, line: u32) -> String {
     let mut parts = file.rsplit('/').filter(|part| *part != "src");
     let name = parts.next().unwrap_or(file);
     match parts.next() {

@@ -7,6 +7,7 @@ use std::{
 };
 
 use serde_json::Value;
+use telemetry::log::caller;
 
 /// The destination of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,16 +73,6 @@ fn spaced(value: &Value) -> String {
             format!("[{}]", values.iter().map(spaced).collect::<Vec<_>>().join(", "))
         }
         other => other.to_string(),
-    }
-}
-
-/// The last two elements of the path.
-fn caller(file: &str, line: u32) -> String {
-    let mut parts = file.rsplit('/').filter(|part| *part != "src");
-    let name = parts.next().unwrap_or(file);
-    match parts.next() {
-        Some(folder) => format!("{folder}/{name}:{line}"),
-        None => format!("{name}:{line}"),
     }
 }
 

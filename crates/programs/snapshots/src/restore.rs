@@ -18,15 +18,14 @@ use cluster::{InitialCluster, Member, parse_urls};
 use golang::{join, quote_bytes};
 
 use crate::{
-    dbfile::{self, For},
     digest::SnapshotFile,
     failure::Failure,
-    intact,
     keys::{self, Key},
     kind,
     local::LocalFile,
     logs::Log,
     progress::Progress,
+    whole::check_database,
 };
 
 /// The settings of `snapshot restore`, by flag.
@@ -163,15 +162,7 @@ impl Restore {
             true => file.digest(path, progress)?,
             false => file.verify(path, progress)?,
         };
-        let db = dbfile::open(snapshot, For::ReadingCopy, None)?;
-        let snapshot = db.snapshot();
-        if snapshot.size() > file.db_len {
-            return Err(Failure::new(
-                "snapshot file integrity check failed: the file ends before its last page",
-            ));
-        }
-        intact::check_pages(&snapshot)?;
-        intact::check_rows(&snapshot)?;
+        check_database(snapshot, file.db_len)?;
         Ok(digest)
     }
 }
