@@ -74,7 +74,7 @@ async fn translated(
     body: RequestBody,
     cors: HeaderMap,
 ) -> Answer {
-    let mut response = if websocket::is_asked_for(&parts) {
+    let mut response = if serve::websocket::is_asked_for(&parts) {
         match Opening::of(parts) {
             Ok(opening) => {
                 let response = opening.response().map(whole);

@@ -83,6 +83,7 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, incoming: Inco
         traffic,
         remote: remote.into(),
         local,
+        must_reconnect: false.into(),
     });
     let Some(Some((stream, is_http2))) = until_stop(&thread, sniff(socket, FIRST_BYTES_TIMEOUT)).await else {
         return;
@@ -186,7 +187,14 @@ async fn serve_http2<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>, soc
         grpc_only,
         FramePolice::new(credit, Instant::now()),
     );
-    let verdict = poll_fn(|cx| driver.poll(cx)).await;
+    let verdict = poll_fn(|cx| {
+        let polled = driver.poll(cx);
+        if peer.must_reconnect.take() {
+            driver.leave(cx);
+        }
+        polled
+    })
+    .await;
     close::end(&thread, &peer, driver.into_link(), verdict).await;
 }
 

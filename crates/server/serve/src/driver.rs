@@ -97,6 +97,12 @@ where
         self.link
     }
 
+    /// Sends GOAWAY. The connection ends after its last request.
+    pub(crate) fn leave(&mut self, cx: &Context<'_>) {
+        self.link.frames.leave();
+        cx.waker().wake_by_ref();
+    }
+
     /// Ready when the connection has ended.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Verdict> {
         let thread = Rc::clone(&self.thread);
@@ -185,10 +191,7 @@ where
         loop {
             match self.phases.poll_next(cx) {
                 Poll::Ready(Phase::Closing) => return Poll::Ready(Verdict::Closed),
-                Poll::Ready(Phase::Draining) => {
-                    self.link.frames.leave();
-                    cx.waker().wake_by_ref();
-                }
+                Poll::Ready(Phase::Draining) => self.leave(cx),
                 Poll::Ready(Phase::Serving) => {}
                 Poll::Pending => break,
             }

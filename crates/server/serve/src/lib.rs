@@ -66,6 +66,7 @@ mod sockets;
 mod status;
 mod thread;
 mod timeout;
+pub mod websocket;
 mod wire;
 
 pub use acceptor::Credential;

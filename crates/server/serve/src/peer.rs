@@ -1,6 +1,6 @@
 //! The client of a connection.
 
-use std::rc::Rc;
+use std::{cell::Cell, rc::Rc};
 
 use crate::{acceptor::Credential, config::Traffic};
 
@@ -25,9 +25,15 @@ pub struct Peer {
     pub remote: Rc<str>,
     /// The local address of the connection: `host:port`, or empty for a Unix socket.
     pub local: String,
+    pub(crate) must_reconnect: Cell<bool>,
 }
 
 impl Peer {
+    /// Asks a client of HTTP/2 to use a new connection for further requests. Its open ones are served to their end.
+    pub fn ask_to_reconnect(&self) {
+        self.must_reconnect.set(true);
+    }
+
     /// The number of open requests of an HTTP/2 connection. Each has a clone of the peer, and so has the
     /// connection.
     pub fn open_requests(self: &Rc<Self>) -> usize {

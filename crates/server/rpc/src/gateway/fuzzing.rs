@@ -7,7 +7,7 @@ use http::request::Parts;
 
 use super::{
     metadata, routes,
-    websocket::{Opening, is_asked_for, read_frames},
+    websocket::{Opening, read_frames},
 };
 use serve::budget::{Budget, Share};
 
@@ -17,7 +17,7 @@ pub(crate) fn request(head: &Parts) {
     if routes::is_ours(head.uri.path()) {
         let _ = routes::method_of(&head.method, head.uri.path());
     }
-    let _ = is_asked_for(head);
+    let _ = serve::websocket::is_asked_for(head);
     if let Ok(opening) = Opening::of(head.clone()) {
         let _ = opening.response();
     }

@@ -3,20 +3,15 @@
 
 use std::{io, pin::pin, rc::Rc, time::Duration};
 
-use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http::{
-    HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, Version,
-    header::{
-        AUTHORIZATION, CONNECTION, COOKIE, ORIGIN, REFERER, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY,
-        SEC_WEBSOCKET_PROTOCOL, SEC_WEBSOCKET_VERSION, UPGRADE,
-    },
+    HeaderMap, HeaderValue, Method, Response, StatusCode,
+    header::{AUTHORIZATION, COOKIE, ORIGIN, REFERER, SEC_WEBSOCKET_PROTOCOL, SEC_WEBSOCKET_VERSION},
     request::Parts,
 };
 use http_body_util::BodyExt;
-use sha1::{Digest, Sha1};
 use tokio::{
-    io::{AsyncReadExt, AsyncWrite, AsyncWriteExt},
+    io::{AsyncReadExt, AsyncWrite},
     sync::mpsc,
     time::timeout,
 };
@@ -27,37 +22,22 @@ use crate::{
     response::error_page,
     thread::Thread,
 };
-use serve::Rewound;
+use serve::{
+    Rewound,
+    websocket::{
+        self,
+        frame::{self, Close, Frames, Message, Opcode},
+    },
+};
 
-mod frame;
-
-use frame::{Close, Frames, Message, Opcode};
-
-/// The constant of RFC 6455 for `Sec-WebSocket-Accept`.
-const MAGIC: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 /// Name of a cookie that may contain the token.
 const COOKIE_NAME: &str = "token";
 /// The subprotocol that announces a token. The token follows it in the list of subprotocols.
 const BEARER: &str = "Bearer";
-/// Timeout for the last frame on a socket.
-const FAREWELL_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Whether a request asks for a WebSocket.
-pub(crate) fn is_asked_for(request: &Parts) -> bool {
-    request.version == Version::HTTP_11
-        && has_word(&request.headers, CONNECTION, "upgrade")
-        && has_word(&request.headers, UPGRADE, "websocket")
-}
-
-fn has_word(headers: &HeaderMap, name: HeaderName, word: &str) -> bool {
-    let words = headers.get_all(name).into_iter().filter_map(|value| value.to_str().ok());
-    words.flat_map(|value| value.split(',')).any(|found| found.trim().eq_ignore_ascii_case(word))
-}
 
 /// A valid handshake.
 pub(crate) struct Opening {
-    accept: HeaderValue,
-    bearer: bool,
+    response: Response<Bytes>,
     /// The request for the gateway.
     request: Parts,
 }
@@ -68,36 +48,17 @@ impl Opening {
     /// # Errors
     /// Returns the status of the refusal if the handshake is invalid.
     pub(crate) fn of(mut request: Parts) -> Result<Opening, StatusCode> {
-        if request.method != Method::GET {
-            return Err(StatusCode::METHOD_NOT_ALLOWED);
-        }
-        let key = request.headers.get(SEC_WEBSOCKET_KEY).map(HeaderValue::as_bytes).unwrap_or_default();
-        let is_key = STANDARD.decode(key).is_ok_and(|key| key.len() == 16);
-        if !has_word(&request.headers, SEC_WEBSOCKET_VERSION, "13") || !is_key {
-            return Err(StatusCode::BAD_REQUEST);
-        }
-        let digest = Sha1::new().chain_update(key).chain_update(MAGIC).finalize();
-        let accept = STANDARD.encode(digest);
-        let accept = HeaderValue::from_str(&accept).expect("base64 is ASCII");
         let protocol = request.headers.get(SEC_WEBSOCKET_PROTOCOL);
         let bearer = protocol.is_some_and(|value| value.as_bytes().starts_with(BEARER.as_bytes()));
+        let response = websocket::accept(&request, bearer.then_some(BEARER))?;
         request.headers = forwarded(&request.headers);
         request.method = Method::POST;
-        Ok(Opening { accept, bearer, request })
+        Ok(Opening { response, request })
     }
 
     /// The answer to the handshake.
     pub(crate) fn response(&self) -> Response<Bytes> {
-        let mut response = Response::new(Bytes::new());
-        *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
-        let headers = response.headers_mut();
-        headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
-        headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
-        headers.insert(SEC_WEBSOCKET_ACCEPT, self.accept.clone());
-        if self.bearer {
-            headers.insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(BEARER));
-        }
-        response
+        self.response.clone()
     }
 }
 
@@ -194,14 +155,7 @@ pub(crate) async fn run(thread: &Rc<Thread>, remote: &str, opening: Opening, str
         () = answering => Close::Silent,
         close = writing => close,
     };
-    let farewell = async {
-        if let Close::With(code) = close {
-            frame::write(&mut writer, Opcode::Close, true, &code.to_be_bytes()).await?;
-        }
-        writer.shutdown().await
-    };
-    // The socket is closed in any case, so errors are ignored.
-    let _ = timeout(FAREWELL_TIMEOUT, farewell).await;
+    websocket::close(&mut writer, close).await;
 }
 
 /// Writes the answer, which may end early. Each line is a message, and so are the bytes after the last line.
@@ -252,7 +206,8 @@ async fn write_all(
 
 #[cfg(test)]
 mod tests {
-    use http::Request;
+    use http::{Request, header::SEC_WEBSOCKET_ACCEPT};
+    use serve::websocket::is_asked_for;
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::{io, pin::pin, rc::Rc, time::Duration};
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use serve::{
+use crate::{
     budget::{Hold, Share},
     patience::Patience,
 };
@@ -19,17 +19,18 @@ const TWO: u8 = 126;
 const EIGHT: u8 = 127;
 
 /// Status codes for closing a socket.
-pub(super) const NORMAL: u16 = 1000;
+pub const NORMAL: u16 = 1000;
 const PROTOCOL_ERROR: u16 = 1002;
 const TOO_SLOW: u16 = 1008;
 const TOO_LONG: u16 = 1009;
 /// The answer is incomplete.
-pub(super) const BROKEN: u16 = 1011;
+pub const BROKEN: u16 = 1011;
 const TRY_LATER: u16 = 1013;
 
 /// The type of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Opcode {
+#[allow(missing_docs, reason = "they are named as in the RFC")]
+pub enum Opcode {
     /// Continues a message.
     More = 0,
     Text = 1,
@@ -52,16 +53,18 @@ impl Opcode {
 
 /// A message of a client.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Message {
+pub enum Message {
     /// Text or binary, which are treated alike.
     Data(Vec<u8>),
+    /// Must be answered with the same data.
     Ping(Vec<u8>),
+    /// The answer to a ping.
     Pong,
 }
 
 /// How to close a socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Close {
+pub enum Close {
     /// With this status code.
     With(u16),
     /// Without a frame, because the client is gone.
@@ -75,7 +78,7 @@ impl From<io::Error> for Close {
 }
 
 /// The messages of a client.
-pub(super) struct Frames<R> {
+pub struct Frames<R> {
     reader: R,
     /// Longest message, in bytes.
     len_max: usize,
@@ -90,13 +93,13 @@ pub(super) struct Frames<R> {
 
 impl<R: AsyncRead + Unpin> Frames<R> {
     /// `patience` is the timeout from the first to the last byte of each message.
-    pub(super) fn new(reader: R, len_max: usize, share: Rc<Share>, patience: Duration) -> Frames<R> {
+    pub fn new(reader: R, len_max: usize, share: Rc<Share>, patience: Duration) -> Frames<R> {
         let patience = Patience::new(patience);
         Frames { reader, len_max, partial: None, share, hold: None, patience }
     }
 
     /// Returns the memory reservation of the last message, for its new owner.
-    pub(super) fn take_hold(&mut self) -> Option<Hold> {
+    pub fn take_hold(&mut self) -> Option<Hold> {
         self.hold.take()
     }
 
@@ -104,7 +107,7 @@ impl<R: AsyncRead + Unpin> Frames<R> {
     ///
     /// # Errors
     /// Returns how to close the socket.
-    pub(super) async fn next(&mut self) -> Result<Message, Close> {
+    pub async fn next(&mut self) -> Result<Message, Close> {
         loop {
             let [flags, len] = self.head().await?;
             // No extensions are supported, so the other flags must be 0, and clients must mask their
@@ -206,7 +209,7 @@ fn answer_to(payload: &[u8]) -> u16 {
 ///
 /// # Errors
 /// Fails if the client is gone.
-pub(super) async fn write(
+pub async fn write(
     writer: &mut (impl AsyncWrite + Unpin),
     opcode: Opcode,
     last: bool,
@@ -234,7 +237,7 @@ mod tests {
     use tokio::{io::duplex, time::timeout};
 
     use super::*;
-    use serve::budget::Budget;
+    use crate::budget::Budget;
 
     const MASK: [u8; 4] = [1, 2, 3, 4];
 
