@@ -13,7 +13,7 @@ use std::{
     io::{self, Write},
     path::Path,
     sync::{
-        Arc, OnceLock,
+        Arc, Mutex, OnceLock, PoisonError,
         atomic::{AtomicU8, AtomicU64, AtomicUsize, Ordering},
         mpsc::{Receiver, SyncSender, TrySendError, sync_channel},
     },
@@ -168,6 +168,8 @@ enum Message {
 }
 
 static LOGGER: OnceLock<Logger> = OnceLock::new();
+/// When the writer began the line that it is writing.
+static WRITING_SINCE: Mutex<Option<Instant>> = Mutex::new(None);
 static LEVEL: AtomicU8 = AtomicU8::new(Level::Info as u8);
 
 /// Starts the writer. Earlier lines are dropped.
@@ -197,7 +199,7 @@ pub fn start(level: Level, format: Format, outputs: &[Output]) -> io::Result<()>
     let waiting = Arc::new(AtomicUsize::new(0));
     let logger = Logger { queue, waiting: Arc::clone(&waiting), dropped: AtomicU64::new(0), format };
     if LOGGER.set(logger).is_ok() {
-        let work = move || write_lines(&lines, &waiting, &mut sinks);
+        let work = move || write_lines(&lines, &waiting, &WRITING_SINCE, &mut sinks);
         thread::Builder::new().name("logger".into()).spawn(work)?;
     }
     if let Some(error) = without_journal {
@@ -211,12 +213,20 @@ fn open(path: &str) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).open(path)
 }
 
-fn write_lines(lines: &Receiver<Message>, waiting: &AtomicUsize, sinks: &mut [Box<dyn Write + Send>]) {
+fn write_lines(
+    lines: &Receiver<Message>,
+    waiting: &AtomicUsize,
+    since: &Mutex<Option<Instant>>,
+    sinks: &mut [Box<dyn Write + Send>],
+) {
+    let mark = |now| *since.lock().unwrap_or_else(PoisonError::into_inner) = now;
     while let Ok(message) = lines.recv() {
         match message {
             Message::Line(line) => {
+                mark(Some(Instant::now()));
                 // Errors of the log must not stop the member.
                 sinks.iter_mut().for_each(|sink| drop(sink.write_all(line.as_bytes())));
+                mark(None);
                 waiting.fetch_sub(line.len(), Ordering::Relaxed);
             }
             Message::Flush(done) => {
@@ -225,6 +235,11 @@ fn write_lines(lines: &Receiver<Message>, waiting: &AtomicUsize, sinks: &mut [Bo
             }
         }
     }
+}
+
+/// How long the writer has been waiting for an output, such as a full pipe. `None` between lines.
+pub fn blocked_for() -> Option<Duration> {
+    WRITING_SINCE.lock().unwrap_or_else(PoisonError::into_inner).map(|since| since.elapsed())
 }
 
 /// Whether lines of this level are written.
@@ -327,6 +342,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_full_pipe_shows() {
+        let ((queue, lines), (mut reader, pipe)) = (sync_channel(1), io::pipe().unwrap());
+        let writer = thread::spawn(move || {
+            write_lines(&lines, &AtomicUsize::new(0), &WRITING_SINCE, &mut [Box::new(pipe)])
+        });
+        queue.send(Message::Line("x".repeat(4 << 20))).unwrap();
+        io::Read::read_exact(&mut reader, &mut [0]).unwrap();
+        assert!(blocked_for().is_some());
+        drop((queue, reader));
+        writer.join().unwrap();
+        assert_eq!(blocked_for(), None);
+    }
+
+    #[test]
     fn json_lines_have_zaps_shape() {
         let fields = [("n", 3.into()), ("s", "x".into()), ("error", Value::Null)];
         let line = json(Level::Info, "node/boot.rs:7", "a \"quoted\" word", &fields);
@@ -357,7 +386,7 @@ mod tests {
         assert_eq!([long.clone(), long, "short".into()].map(|line| logger.take(line)), [true, false, true]);
         // The writer ends without a sender.
         drop(logger);
-        write_lines(&lines, &waiting, &mut []);
+        write_lines(&lines, &waiting, &Mutex::default(), &mut []);
         assert_eq!(waiting.load(Ordering::Relaxed), 0, "what is written makes room");
     }
 
