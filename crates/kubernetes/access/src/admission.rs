@@ -18,7 +18,7 @@ use kube_model::status::Result;
 use serde_json::Value;
 
 use attributes::Attributes;
-pub use attributes::{Notes, Operation, Request};
+pub use attributes::{Notes, Operation, PluginSettings, Request};
 use compiled::{Compiled, GROUP};
 pub use plugins::protection_of;
 use plugins::{PLUGINS, Plugin};
@@ -56,7 +56,7 @@ pub fn is_known(name: &str) -> bool {
 /// The admission chain of a server.
 pub struct Admission {
     disabled: Vec<String>,
-    has_controllers: bool,
+    settings: PluginSettings,
     classes: Compiled<Value>,
     mutating_policies: Policies<Mutating>,
     validating_policies: Policies<Validating>,
@@ -64,11 +64,11 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// `has_controllers` says whether this server creates the service account `default` of a namespace.
-    pub fn new(disabled: &[String], has_controllers: bool, outbound: Arc<Outbound>) -> Admission {
+    /// `disabled` has the names of the plugins that do not run.
+    pub fn new(disabled: &[String], settings: PluginSettings, outbound: Arc<Outbound>) -> Admission {
         Admission {
             disabled: disabled.to_vec(),
-            has_controllers,
+            settings,
             classes: Compiled::new(plugins::CLASSES, Value::clone),
             mutating_policies: Policies::default(),
             validating_policies: Policies::default(),
@@ -98,7 +98,7 @@ impl Admission {
         object: &mut Value,
         old: Option<&Value>,
     ) -> Result<Option<Value>> {
-        let attributes = &Attributes::new(request, Some(&*object), self.has_controllers, &self.classes);
+        let attributes = &Attributes::new(request, Some(&*object), self.settings, &self.classes);
         timed(attributes, StepKind::Phase, true, async {
             // After a policy or a webhook has changed the object, there is a second round for the plugins, and for
             // those with `reinvocationPolicy: IfNeeded`.
@@ -140,7 +140,7 @@ impl Admission {
         object: Option<&Value>,
         old: Option<&Value>,
     ) -> Result<()> {
-        let attributes = &Attributes::new(request, object, self.has_controllers, &self.classes);
+        let attributes = &Attributes::new(request, object, self.settings, &self.classes);
         timed(attributes, StepKind::Phase, false, async {
             if let Some(object) = object {
                 plugins::check_admin_access(attributes, object, old).await?;

@@ -24,7 +24,7 @@ use tls::der::Names;
 use bootstrap::BootstrapTokens;
 pub use front_proxy::FrontProxy;
 pub use jwt::{AuthenticationConfig, OidcFlags};
-pub use service_accounts::{AccountSettings, ServiceAccounts};
+pub use service_accounts::{AccountSettings, LAST_USED, ServiceAccounts};
 pub use token_file::TokenFile;
 
 use crate::{

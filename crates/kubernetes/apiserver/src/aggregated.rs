@@ -1,5 +1,7 @@
 //! Aggregated API servers: the versions of groups that an `APIService` gives to another server.
 
+pub(crate) mod local;
+
 use std::{
     collections::BTreeMap,
     path::PathBuf,

@@ -9,10 +9,12 @@ mod controllers;
 mod endpoints;
 mod flows;
 mod garbage;
+mod legacy_tokens;
 mod owners;
 mod places;
 mod protection;
 mod quotas;
+mod registration;
 mod system;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -76,6 +78,8 @@ async fn maintain(engine: Arc<Engine>) {
         () = endpoints::run(&engine) => {}
         () = announcements::run(&engine) => {}
         () = availability::run(&engine) => {}
+        () = registration::run(&engine) => {}
+        () = legacy_tokens::run(&engine) => {}
         () = flows::run(&engine) => {}
         () = index_nodes(&engine) => {}
         () = loss_of_other_store(&engine) => {}

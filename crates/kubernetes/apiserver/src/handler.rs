@@ -1,9 +1,11 @@
 //! Handles HTTP requests: authenticates, authorizes, and calls the engine.
 
+mod browsers;
 mod pages;
 mod passed_on;
 mod reply;
 mod resources;
+mod websocket;
 mod weight;
 
 use std::{
@@ -24,9 +26,13 @@ use kube_model::user::User;
 use serve::{Answer, Credential, Peer, RequestBody};
 use tokio::time::timeout;
 
-use self::{passed_on::Original, reply::Reply, resources::Incoming, weight::Weighed};
+use self::{
+    browsers::Browsers, passed_on::Original, reply::Reply, resources::Incoming, websocket::Socket,
+    weight::Weighed,
+};
 use crate::{
     catalog::{Catalog, Encoding, Resource, Schema},
+    chance,
     engine::{Engine, is_long_running, is_passed_on},
     flow_control::{Class, Seat},
     health,
@@ -49,6 +55,7 @@ pub(crate) struct Api {
     engine: Arc<Engine>,
     metrics: Arc<Metrics>,
     in_flight: InFlight,
+    browsers: Browsers,
 }
 
 impl Api {
@@ -56,6 +63,7 @@ impl Api {
         Api {
             metrics: Arc::clone(&engine.cluster.metrics),
             in_flight: InFlight::new(&engine.settings),
+            browsers: Browsers::new(&engine.settings),
             engine,
         }
     }
@@ -90,6 +98,22 @@ struct Notes {
 
 /// Answers any request.
 pub(crate) async fn answer(api: Arc<Api>, peer: Rc<Peer>, request: Request<RequestBody>) -> Answer {
+    let goaway_chance = api.engine.settings.serving.goaway_chance;
+    if goaway_chance > 0 && chance::number() < goaway_chance {
+        peer.ask_to_reconnect();
+    }
+    let origin = api.browsers.allowed(request.headers());
+    // A browser asks for permission without credentials.
+    let mut answer = match origin.is_some() && request.method() == Method::OPTIONS {
+        true => Reply::new(204, "text/plain", "").into(),
+        false => recorded(&api, &peer, request).await,
+    };
+    api.browsers.add_to(answer.response.headers_mut(), origin);
+    answer
+}
+
+/// Serves a request, and tells the metrics and the audit log.
+async fn recorded(api: &Api, peer: &Peer, request: Request<RequestBody>) -> Answer {
     let (parts, body) = request.into_parts();
     let query = Query::parse(parts.uri.query().unwrap_or_default());
     let target = Target::read(&parts.method, parts.uri.path(), &query);
@@ -99,7 +123,7 @@ pub(crate) async fn answer(api: Arc<Api>, peer: Rc<Peer>, request: Request<Reque
         Err(status) => return Reply::refusal(&status).into(),
     };
     let mut notes = Notes::default();
-    let served = serve(&api, &peer, (parts, query, target), body, record.as_ref(), &mut notes).await;
+    let served = serve(api, peer, (parts, query, target), body, record.as_ref(), &mut notes).await;
     let mut answer = served.unwrap_or_else(|status| Reply::recorded_refusal(&status, record.as_ref()).into());
     let code = answer.response.status().as_u16();
     notes.class.inspect(|class| class.name_in(answer.response.headers_mut()));
@@ -125,12 +149,13 @@ pub(crate) async fn answer(api: Arc<Api>, peer: Rc<Peer>, request: Request<Reque
 async fn serve(
     api: &Api,
     peer: &Peer,
-    (parts, query, target): (Parts, Query, Target),
+    (mut parts, query, target): (Parts, Query, Target),
     body: RequestBody,
     record: Option<&Record>,
     Notes { class, measured }: &mut Notes,
 ) -> Result<Answer> {
     let (engine, begun, narrowed) = (&api.engine, Instant::now(), target.narrowed(&query));
+    websocket::move_token(&mut parts)?;
     let (user, decision) = decided_user(engine, peer, &parts.headers, &narrowed, record).await?;
     let control = engine.flow_control.as_ref().filter(|_| !is_long_running(&target));
     *class = control.and_then(|control| control.classify(&user, &narrowed));
@@ -166,6 +191,7 @@ async fn serve(
     // What the client accepts is then for the other server to judge.
     let passed = is_passed_on(&target).then(|| parts.clone());
     let form = media::negotiate(passed.as_ref().map_or(&parts.headers, |_| &NO_HEADERS), &query, offer)?;
+    let socket = if is_watch { Socket::for_watch(&parts, form.media)? } else { None };
     let request = Incoming {
         engine: Arc::clone(engine),
         resource,
@@ -194,7 +220,7 @@ async fn serve(
         false => engine.workers.run_in(lanes, 0, async move || request.watch().await).await?,
     };
     let measured = measured.take().expect("it was set above");
-    Ok(head.stream(watching, measured.into_watch(), record.cloned()))
+    Ok(websocket::carry(socket, head.stream(watching, measured.into_watch(), record.cloned())))
 }
 
 fn lanes(seat: Option<&Seat<'_>>) -> Vec<Lane> {

@@ -7,25 +7,57 @@ use serve::Answer;
 
 use crate::{engine::Engine, query::Query};
 
-/// The store must answer within this time.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// How long the output of the log may block.
+const LOG_PATIENCE: Duration = Duration::from_secs(120);
+
+/// Excluding this check excludes its other names, too.
+const START: &str = "poststarthook/start-system-objects";
 
 /// The checks of every server, in the order of the output.
-const CHECKS: [(&str, Check, Where); 5] = [
+const CHECKS: [(&str, Check, Where); 9] = [
     ("ping", Check::Ping, Where::Everywhere),
+    ("log", Check::Log, Where::Everywhere),
     ("etcd", Check::Store(0), Where::Everywhere),
-    ("etcd-readiness", Check::Store(0), Where::Ready),
+    ("etcd-readiness", Check::StoreReady(0), Where::Ready),
     ("kms-providers", Check::Plugins, Where::WithPlugins),
-    ("poststarthook/start-system-objects", Check::SystemObjects, Where::Everywhere),
+    ("informer-sync", Check::Started, Where::Ready),
+    ("autoregister-completion", Check::Started, Where::Everywhere),
+    ("shutdown", Check::Shutdown, Where::Ready),
+    (START, Check::Started, Where::Everywhere),
+];
+
+/// Probes and installers ask for the steps of kube-apiserver's start by name. Here the start is one step.
+const START_HOOKS: [&str; 17] = [
+    "apiservice-openapi-controller",
+    "apiservice-registration-controller",
+    "apiservice-status-local-available-controller",
+    "apiservice-status-remote-available-controller",
+    "bootstrap-controller",
+    "crd-informer-synced",
+    "generic-apiserver-start-informers",
+    "kube-apiserver-autoregistration",
+    "rbac/bootstrap-roles",
+    "scheduling/bootstrap-system-priority-classes",
+    "start-apiextensions-controllers",
+    "start-apiextensions-informers",
+    "start-apiserver-admission-initializer",
+    "start-cluster-authentication-info-controller",
+    "start-kube-aggregator-informers",
+    "start-service-ip-repair-controllers",
+    "start-system-namespaces-controller",
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Check {
     Ping,
+    Log,
     /// With its place among all stores.
     Store(usize),
+    StoreReady(usize),
     Plugins,
-    SystemObjects,
+    /// The cache is filled, CRDs and roles are in effect, and the system objects exist.
+    Started,
+    Shutdown,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,12 +68,14 @@ enum Where {
     WithPlugins,
 }
 
-/// Adds the checks of the stores in `--etcd-servers-overrides`.
+/// All checks, with those of the stores in `--etcd-servers-overrides`.
 fn checks(engine: &Engine) -> Vec<(String, Check, Where)> {
     let mut checks = Vec::from(CHECKS.map(|(name, check, place)| (name.to_owned(), check, place)));
+    checks
+        .extend(START_HOOKS.map(|hook| (format!("poststarthook/{hook}"), Check::Started, Where::Everywhere)));
     for other in 0..engine.store.all().count() - 1 {
         checks.push((format!("etcd-override-{other}"), Check::Store(other + 1), Where::Everywhere));
-        checks.push((format!("etcd-override-readiness-{other}"), Check::Store(other + 1), Where::Ready));
+        checks.push((format!("etcd-override-readiness-{other}"), Check::StoreReady(other + 1), Where::Ready));
     }
     checks
 }
@@ -65,7 +99,7 @@ pub(crate) async fn answer(engine: &Engine, path: &str, query: &Query) -> Answer
         let Some((_, check, _)) = checks.iter().find(|(name, _, place)| *name == one && here(*place)) else {
             return Answer::error(StatusCode::NOT_FOUND, "404 page not found");
         };
-        return match run(engine, *check).await {
+        return match run(engine, page, *check).await {
             Ok(()) => Answer::text("ok"),
             Err(why) => {
                 Answer::error(StatusCode::INTERNAL_SERVER_ERROR, &format!("internal server error: {why}"))
@@ -76,9 +110,10 @@ pub(crate) async fn answer(engine: &Engine, path: &str, query: &Query) -> Answer
     let (mut lines, mut failed) = (String::new(), false);
     for (name, check, _) in checks.iter().filter(|(_, _, place)| here(*place)) {
         // This page is public. The reason of a failure is only shown when a single check is requested.
-        let line = match excluded.contains(&name.as_str()) {
+        let is_excluded = |name| excluded.contains(&name);
+        let line = match is_excluded(name.as_str()) || (*check == Check::Started && is_excluded(START)) {
             true => format!("[+]{name} excluded: ok\n"),
-            false if run(engine, *check).await.is_ok() => format!("[+]{name} ok\n"),
+            false if run(engine, page, *check).await.is_ok() => format!("[+]{name} ok\n"),
             false => {
                 failed = true;
                 format!("[-]{name} failed: reason withheld\n")
@@ -101,18 +136,24 @@ pub(crate) async fn answer(engine: &Engine, path: &str, query: &Query) -> Answer
     }
 }
 
-async fn run(engine: &Engine, check: Check) -> Result<(), String> {
-    let readiness = &engine.readiness;
+async fn run(engine: &Engine, page: &str, check: Check) -> Result<(), String> {
+    let (readiness, settings) = (&engine.readiness, &engine.settings.serving);
+    let unless = |has_failed: bool, why: &str| if has_failed { Err(why.to_owned()) } else { Ok(()) };
     match check {
         Check::Ping => Ok(()),
-        Check::Store(number) => {
-            let asked = engine.store.all().nth(number).ok_or("there is no such store")?.answers();
-            let answered =
-                tokio::time::timeout(PATIENCE, asked).await.map_err(|_| "the store takes too long")?;
-            answered.map_err(|error| error.to_string())
-        }
+        Check::Log => unless(telemetry::log::blocked_for() > Some(LOG_PATIENCE), "logging blocked"),
+        Check::Store(number) => ask_store(engine, number, settings.health_timeout).await,
+        Check::StoreReady(number) => ask_store(engine, number, settings.ready_timeout).await,
         Check::Plugins => engine.registry.plugins.check(),
-        Check::SystemObjects if readiness.has_begun() => Ok(()),
-        Check::SystemObjects => Err(readiness.start_failure().unwrap_or_else(|| "not finished".to_owned())),
+        Check::Started if readiness.has_begun() => Ok(()),
+        Check::Started if page == "livez" && engine.started.elapsed() < settings.livez_grace => Ok(()),
+        Check::Started => Err(readiness.start_failure().unwrap_or_else(|| "not finished".to_owned())),
+        Check::Shutdown => unless(*readiness.stopping.borrow(), "process is shutting down"),
     }
+}
+
+async fn ask_store(engine: &Engine, number: usize, patience: Duration) -> Result<(), String> {
+    let asked = engine.store.all().nth(number).ok_or("there is no such store")?.answers();
+    let answered = tokio::time::timeout(patience, asked).await.map_err(|_| "the store takes too long")?;
+    answered.map_err(|error| error.to_string())
 }

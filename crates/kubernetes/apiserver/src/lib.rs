@@ -7,6 +7,7 @@ mod aggregated;
 mod backend_tls;
 mod background;
 mod cells;
+mod chance;
 mod cluster;
 mod discovery;
 mod encryption;

@@ -3,6 +3,8 @@
 //!
 //! Each request has a connection of its own. So a client can never send a second request with this server's certificate.
 
+pub(crate) mod links;
+
 use std::{any::Any, io, sync::Arc, time::Duration};
 
 use bytes::Bytes;

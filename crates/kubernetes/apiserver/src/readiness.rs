@@ -35,6 +35,8 @@ pub(crate) struct Readiness {
     start_failure: Mutex<Option<String>>,
     /// Definitions and roles up to this revision are in effect.
     in_force: watch::Sender<Revision>,
+    /// True once the server is told to stop. A task keeps its receiver until it has cleaned up.
+    pub(crate) stopping: watch::Sender<bool>,
 }
 
 impl Readiness {

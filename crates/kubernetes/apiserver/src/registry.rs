@@ -4,6 +4,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use kube_model::catalog::{Catalog, Resource};
 use telemetry::log;
+use tokio::sync::Notify;
 
 use crate::{
     encryption::{Encryption, Plugins},
@@ -17,6 +18,8 @@ pub(crate) struct Registry {
     built_in: Catalog,
     /// All resources, and those that are served.
     catalogs: RwLock<[Arc<Catalog>; 2]>,
+    /// Told when CRDs or API services have changed.
+    pub(crate) changed: Notify,
 }
 
 impl Registry {
@@ -26,7 +29,14 @@ impl Registry {
         }
         built_in.change(|resource| encryption.apply(resource));
         let catalogs = RwLock::new([built_in.clone(), config.filter(&built_in)].map(Arc::new));
-        Registry { plugins: encryption.plugins(), encryption, config, built_in, catalogs }
+        Registry {
+            plugins: encryption.plugins(),
+            encryption,
+            config,
+            built_in,
+            catalogs,
+            changed: Notify::new(),
+        }
     }
 
     /// All resources, with those that `--runtime-config` turns off. Stored roles and policies apply even then.
@@ -55,6 +65,7 @@ impl Registry {
             &mut *self.catalogs.write().unwrap_or_else(PoisonError::into_inner),
             [all, served],
         );
+        self.changed.notify_one();
     }
 
     /// Sets the encryption of custom resources.

@@ -8,12 +8,12 @@ use std::{
     path::{Path, PathBuf},
     sync::{Arc, mpsc},
     thread::{self, JoinHandle},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use kube_access::{
     Access,
-    admission::Admission,
+    admission::{Admission, PluginSettings},
     audit::Audit,
     authentication::{AuthenticationConfig, Authenticators, ServiceAccounts, TokenFile},
     authorization::Authorizers,
@@ -34,7 +34,7 @@ use crate::{
     handler,
     metrics::Metrics,
     registry::Registry,
-    settings::{Issuers, Settings},
+    settings::{Issuers, Settings, why_ignored},
 };
 
 /// The directory in which kube-apiserver keeps generated certificates.
@@ -43,6 +43,8 @@ const CERT_DIR: &str = "/var/run/kubernetes";
 const GRACE: Duration = Duration::from_secs(2);
 /// How often the start looks for a signal while it waits for the store.
 const SIGNAL_PAUSE: Duration = Duration::from_millis(100);
+/// How often the stop checks whether the background tasks have cleaned up.
+const STOP_PAUSE: Duration = Duration::from_millis(10);
 /// Maximum number of network threads. More do not help, since requests mostly wait for the store.
 const THREADS_MAX: usize = 4;
 /// Maximum number of worker threads. Most of them wait, for the store or for a webhook.
@@ -97,6 +99,7 @@ impl From<CertificateError> for StartError {
 /// A running server. It stops when it is dropped.
 pub struct ApiServer {
     address: String,
+    engine: Arc<Engine>,
     /// Stopped first, so that requests end before the store is closed.
     network: Option<serve::Server>,
     stop: Option<oneshot::Sender<()>>,
@@ -115,8 +118,15 @@ impl ApiServer {
             || self.network.as_ref().is_some_and(serve::Server::has_ended)
     }
 
-    /// Stops the server. Running requests have a moment to finish.
+    /// Tells load balancers that the server is leaving, and then stops it. Running requests have a moment to finish.
     pub fn stop(mut self) {
+        let (stopping, begun) = (&self.engine.readiness.stopping, Instant::now());
+        stopping.send_replace(true);
+        let delay = self.engine.settings.serving.shutdown_delay;
+        let time = || if stopping.is_closed() { delay } else { delay.max(GRACE) };
+        while begun.elapsed() < time() && !self.has_ended() {
+            thread::sleep(STOP_PAUSE);
+        }
         self.end(GRACE);
     }
 
@@ -148,7 +158,7 @@ pub fn start(
     is_interrupted: &dyn Fn() -> bool,
 ) -> Result<ApiServer, StartError> {
     for flag in &settings.ignored {
-        log!(Warn, "a flag has no effect here", "flag" => format!("--{flag}"));
+        log!(Warn, "a flag has no effect here", "flag" => format!("--{flag}"), "reason" => why_ignored(flag));
     }
     if settings.write_kubeconfig.is_some() && settings.client_ca.is_some() {
         return Err(StartError::ForeignAuthority);
@@ -170,8 +180,16 @@ pub fn start(
     let kubeconfig = settings.write_kubeconfig.clone();
     let secrets = Secrets { access, backends, encryption };
     let (engine, stop, background) = begin(settings, endpoints, secrets, address.clone(), is_interrupted)?;
-    let mut server = ApiServer { address, network: None, stop: Some(stop), background: Some(background) };
-    let config = serve::Config { threads: threads(), stack_bytes: STACK_BYTES, ..serve::Config::default() };
+    let mut server = ApiServer {
+        address,
+        engine: Arc::clone(&engine),
+        network: None,
+        stop: Some(stop),
+        background: Some(background),
+    };
+    let limits = serve::Limits { streams_max: engine.settings.serving.streams_max, ..Default::default() };
+    let config =
+        serve::Config { limits, threads: threads(), stack_bytes: STACK_BYTES, ..serve::Config::default() };
     let api = Arc::new(handler::Api::new(engine));
     let routes = Routes::default()
         .page(&[Traffic::All], "/", move |peer, request| handler::answer(Arc::clone(&api), peer, request));
@@ -214,10 +232,14 @@ pub(crate) fn access(settings: &Settings, dir: &Path) -> Result<Access, StartErr
         Some(path) => Authorizers::read(path),
         None => Authorizers::new(&settings.authorization),
     };
+    let plugins = PluginSettings {
+        has_controllers: settings.controllers,
+        toleration_seconds: settings.toleration_seconds,
+    };
     Ok(Access {
         authenticators,
         authorizers: authorizers.map_err(unusable)?,
-        admission: Admission::new(&settings.plugins_off, settings.controllers, Arc::clone(&outbound)),
+        admission: Admission::new(&settings.plugins_off, plugins, Arc::clone(&outbound)),
         outbound,
         audit: audit.map(Arc::new),
     })
@@ -233,7 +255,13 @@ fn listen(address: Address, tls: serve::Tls, settings: &Settings) -> Listen {
     let tls = serve::Tls { version_min: own.version_min, cipher_suites: own.cipher_suites, ..tls };
     let client_extras = serve::TlsExtras { proxy_ca: settings.front_proxy.ca.clone(), named: own.named };
     let listener = Listener { address, secure: true, traffic: Traffic::All };
-    Listen { listeners: vec![listener], client_tls: Some(tls), client_extras, ..Listen::default() }
+    Listen {
+        listeners: vec![listener],
+        client_tls: Some(tls),
+        client_extras,
+        reuse_port: settings.serving.shares_port,
+        ..Listen::default()
+    }
 }
 
 fn port_of(sockets: &serve::Sockets) -> u16 {

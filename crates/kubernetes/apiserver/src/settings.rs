@@ -5,6 +5,7 @@ mod access;
 mod given;
 mod network;
 mod overrides;
+mod serving;
 
 use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, time::Duration};
 
@@ -22,6 +23,7 @@ use self::{
     given::Given,
     network::{Handshakes, Kubelets},
     overrides::Override,
+    serving::Serving,
 };
 use crate::{
     ranges::{PortRange, ServiceRanges},
@@ -94,6 +96,8 @@ pub struct Settings {
     pub kubelets: Kubelets,
     /// The TLS that this server offers.
     pub handshakes: Handshakes,
+    /// For load balancers, health checks and browsers.
+    pub serving: Serving,
     /// `--external-hostname`.
     pub external_host: Option<String>,
     /// `--service-account-jwks-uri`.
@@ -116,6 +120,8 @@ pub struct Settings {
     pub compaction: Duration,
     /// `--disable-admission-plugins`, and the optional plugins that are not enabled.
     pub plugins_off: Vec<String>,
+    /// `--default-not-ready-toleration-seconds` and `--default-unreachable-toleration-seconds`.
+    pub toleration_seconds: [i64; 2],
     /// `--allow-privileged`.
     pub allow_privileged: bool,
     /// `--runtime-config`.
@@ -260,7 +266,7 @@ impl Given {
             identity: self.pair("tls-cert-file", "tls-private-key-file")?,
             client_ca: self.path("client-ca-file"),
             token_file: self.path("token-auth-file"),
-            anonymous: self.parsed("anonymous-auth", "true", "true or false")?,
+            anonymous: self.switch("anonymous-auth", true)?,
             // The default of Kubernetes is `AlwaysAllow`.
             authorization: access::modes(&mut self, if is_ours { "RBAC" } else { "AlwaysAllow" })?,
             authorization_config: self.path("authorization-config"),
@@ -271,6 +277,7 @@ impl Given {
             proxy_identity: self.pair("proxy-client-cert-file", "proxy-client-key-file")?,
             kubelets: network::kubelets(&mut self)?,
             handshakes: network::handshakes(&mut self)?,
+            serving: serving::read(&mut self)?,
             external_host: self.last("external-hostname").filter(|host| !host.is_empty()),
             keys_url: self.last("service-account-jwks-uri").filter(|url| !url.is_empty()),
             write_kubeconfig: self.path("write-kubeconfig"),
@@ -278,6 +285,7 @@ impl Given {
                 signing_key: self.path("service-account-signing-key-file"),
                 public_keys: self.list("service-account-key-file").into_iter().map(PathBuf::from).collect(),
                 lifetime_max: self.token_time_max()?,
+                extends: self.switch("service-account-extend-token-expiration", true)?,
                 audiences: match self.list("api-audiences") {
                     none if none.is_empty() => issuers.clone(),
                     audiences => audiences,
@@ -306,6 +314,10 @@ impl Given {
             event_ttl: self.time("event-ttl", "1h0m0s")?,
             compaction: self.time("etcd-compaction-interval", "5m0s")?,
             plugins_off: self.plugins_off()?,
+            toleration_seconds: [
+                self.parsed("default-not-ready-toleration-seconds", "300", "a number")?,
+                self.parsed("default-unreachable-toleration-seconds", "300", "a number")?,
+            ],
             allow_privileged: self.switch("allow-privileged", is_ours)?,
             runtime_config: RuntimeConfig::parse(&self.list("runtime-config"), &mut ignored)?,
             reads_in_flight_max: self.parsed("max-requests-inflight", "400", "a number")?,
@@ -364,6 +376,11 @@ impl Given {
         off.extend(optional.into_iter().map(str::to_owned));
         Ok(off)
     }
+}
+
+/// Why one of [`Settings::ignored`] has no effect.
+pub(crate) fn why_ignored(flag: &str) -> Option<&'static str> {
+    rows(FLAGS).find(|row| row.get(0) == flag).map(|row| row.get(3))
 }
 
 fn help(program: Program) -> String {
@@ -455,6 +472,12 @@ mod tests {
             ("--data-dir d --service-cluster-ip-range 10.0.0.0/31", "at least four addresses"),
             ("--data-dir d --service-node-port-range 5-4", "ports such as"),
             ("--data-dir d --watch-cache-sizes pods", "like events#0"),
+            ("--data-dir d --goaway-chance 0.1", "between 0 and 0.02"),
+            ("--data-dir d --goaway-chance NaN", "between 0 and 0.02"),
+            ("--data-dir d --cors-allowed-origins example.com", "a whole host"),
+            ("--data-dir d --cors-allowed-origins ^($", "--cors-allowed-origins: "),
+            ("--data-dir d --strict-transport-security-directives max-age=long", "max-age=SECONDS"),
+            ("--data-dir d --endpoint-reconciler-type other", "lease or none"),
             ("word", "unexpected argument"),
         ] {
             let error = parse(Program::Mainstay, words).unwrap_err();
@@ -462,6 +485,35 @@ mod tests {
         }
         let all = parse(Program::Kubernetes, "--etcd-servers e:1").unwrap();
         assert_eq!((all.authorization, all.anonymous), (vec![Authorization::AlwaysAllow], false));
+    }
+
+    #[test]
+    fn the_manual_explains_each_flag_that_does_not_work() {
+        let mut page = "# Flags of kube-apiserver that do not work here\n\n\
+            `mainstay apiserver --help` lists those that do. This page has all others.\n\n\
+            <!-- written by UPDATE_DOCS=1 cargo test -p apiserver the_manual -->\n"
+            .to_owned();
+        for (treatment, heading) in [
+            ("refused", "Refused"),
+            ("missing", "Not implemented, and accepted with a warning"),
+            ("ignored", "Without a meaning here, and accepted with a warning"),
+        ] {
+            let mut reasons: Vec<(&str, String)> = Vec::new();
+            for row in rows(FLAGS).filter(|row| row.get(2) == treatment) {
+                assert!(!row.get(3).is_empty(), "--{} needs a reason", row.get(0));
+                match reasons.iter_mut().find(|(reason, _)| *reason == row.get(3)) {
+                    Some((_, flags)) => *flags += &format!(", `--{}`", row.get(0)),
+                    None => reasons.push((row.get(3), format!("`--{}`", row.get(0)))),
+                }
+            }
+            page += &format!("\n## {heading}\n\n| flags | here |\n|---|---|\n");
+            page.extend(reasons.iter().map(|(reason, flags)| format!("| {flags} | {reason} |\n")));
+        }
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/apiserver-flags.md");
+        if std::env::var_os("UPDATE_DOCS").is_some() {
+            std::fs::write(path, &page).unwrap();
+        }
+        assert_eq!(std::fs::read_to_string(path).unwrap(), page);
     }
 
     #[test]

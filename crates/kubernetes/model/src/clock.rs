@@ -31,6 +31,11 @@ impl Moment {
         format!("{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}Z", time.hour(), time.minute(), time.second())
     }
 
+    /// The day in UTC: `2026-12-21`.
+    pub fn date(self) -> String {
+        self.text().split('T').next().unwrap_or_default().to_owned()
+    }
+
     /// As `2026-12-21T08:30:00.000000Z`.
     pub fn micro_text(self) -> String {
         format!("{}.{:06}Z", self.text().trim_end_matches('Z'), self.nanos / 1000)

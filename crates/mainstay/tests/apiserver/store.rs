@@ -109,10 +109,14 @@ fn a_server_is_not_ready_until_the_system_objects_exist() {
     let mut api = Api::start();
     assert_eq!(api.etcdctl(&["del", "/registry/priorityclasses/system-node-critical"]), "1\n");
     api.enforce("none", "priorityclasses", &json!({"validations": [{"expression": "false"}]}), &json!({}));
+    api.flags.push("--livez-grace-period=1h".to_owned());
     api.restart();
     let reason = || api.get("/readyz/poststarthook/start-system-objects").1;
     until(|| reason().as_str().unwrap().contains("ValidatingAdmissionPolicy 'none'").then_some(()));
     assert_eq!((api.get("/readyz").0, api.get(CLASS).0), (500, 404));
+    let hook = |page: &str| api.get(&format!("/{page}/poststarthook/rbac/bootstrap-roles")).0;
+    assert_eq!(["healthz", "readyz", "livez"].map(hook), [500, 500, 200]);
+    assert_eq!(api.get("/readyz?exclude=poststarthook/start-system-objects").0, 200);
     let binding = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings/none";
     assert_eq!(api.admin_asks("DELETE", binding, "json", &Value::Null).0, 200);
     until(|| (api.get("/readyz").0 == 200).then_some(()));

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 // StartStore starts a member of Mainstay, on which several API servers can keep their objects.
@@ -60,6 +61,9 @@ func launch(scheme string, files map[string]string, spawn func(s *Server, port i
 func (s *Server) Accompany(program string, flags ...string) error {
 	return s.spawn(program, filepath.Base(program), flags...)
 }
+
+// Terminate asks a server of StartWith to stop, and does not wait for it.
+func (s *Server) Terminate() error { return s.processes[0].Process.Signal(syscall.SIGTERM) }
 
 // Client trusts the server.
 func (s *Server) Client() *http.Client { return s.client }

@@ -41,6 +41,15 @@ impl Operation {
     }
 }
 
+/// What plugins need to know about the server.
+#[derive(Clone, Copy, Debug)]
+pub struct PluginSettings {
+    /// Whether it creates the service account `default` of a namespace.
+    pub has_controllers: bool,
+    /// How long a pod stays on a node that is not ready, and on one that is unreachable.
+    pub toleration_seconds: [i64; 2],
+}
+
 /// Takes what admission says besides its verdict.
 pub trait Notes {
     /// Adds a warning to the response.
@@ -77,8 +86,7 @@ pub struct Request<'a> {
 /// A request during one phase of admission.
 pub(super) struct Attributes<'a> {
     request: &'a Request<'a>,
-    /// Whether the service account `default` is about to exist in each namespace.
-    pub(super) has_controllers: bool,
+    pub(super) settings: PluginSettings,
     /// The priority classes of the cluster.
     pub(super) classes: &'a Compiled<Value>,
     /// The namespace of the object. For a namespace, this is its own name.
@@ -102,7 +110,7 @@ impl<'a> Attributes<'a> {
     pub(super) fn new(
         request: &'a Request<'a>,
         object: Option<&Value>,
-        has_controllers: bool,
+        settings: PluginSettings,
         classes: &'a Compiled<Value>,
     ) -> Attributes<'a> {
         let name_prefix = object.map(|object| meta(object).generate_name().to_string()).unwrap_or_default();
@@ -113,7 +121,7 @@ impl<'a> Attributes<'a> {
         };
         Attributes {
             request,
-            has_controllers,
+            settings,
             classes,
             namespace,
             name_prefix,

@@ -29,7 +29,14 @@ fn admit(
     spec: Value,
 ) -> std::result::Result<(Value, Vec<String>), String> {
     let disabled: Vec<String> = disabled.iter().map(|name| (*name).to_owned()).collect();
-    let (admission, notes) = (Admission::new(&disabled, true, Arc::default()), Noted::default());
+    let (admission, notes) = (
+        Admission::new(
+            &disabled,
+            PluginSettings { has_controllers: true, toleration_seconds: [300; 2] },
+            Arc::default(),
+        ),
+        Noted::default(),
+    );
     let request = Request {
         cluster: objects,
         authorizers: &Authorizers::new(&[Mode::Rbac]).unwrap(),

@@ -20,6 +20,7 @@ use kube_model::{
     view::View,
 };
 use serde_json::{Value, json};
+use tokio::sync::watch;
 
 use super::{
     CREDENTIAL, Identity, TokenAuthenticator,
@@ -38,6 +39,13 @@ use crate::{
 const TIME: i64 = 3600;
 const TIME_MIN: i64 = 600;
 const TIME_MAX: i64 = 1 << 32;
+/// The lifetime that marks the token which admission gives to every pod, and the one to which it is extended.
+const TIME_OF_PODS: i64 = 3607;
+const TIME_EXTENDED: i64 = 365 * 24 * 3600;
+
+/// The label of a secret with the day on which its token was last used.
+pub const LAST_USED: &str = "kubernetes.io/legacy-token-last-used";
+const INVALID_SINCE: &str = "kubernetes.io/legacy-token-invalid-since";
 
 /// The flags for tokens of service accounts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,6 +60,8 @@ pub struct AccountSettings {
     pub public_keys: Vec<PathBuf>,
     /// `--service-account-max-token-expiration`; zero for no limit.
     pub lifetime_max: Duration,
+    /// `--service-account-extend-token-expiration`, for programs that read their token only once.
+    pub extends: bool,
 }
 
 /// Signs and verifies tokens.
@@ -62,6 +72,7 @@ pub struct ServiceAccounts {
     /// Keys whose signatures are accepted.
     known: Vec<PublicKey>,
     settings: AccountSettings,
+    used: watch::Sender<BTreeSet<(String, String)>>,
 }
 
 impl ServiceAccounts {
@@ -79,7 +90,13 @@ impl ServiceAccounts {
         for path in &settings.public_keys {
             known.extend(public_keys(path)?);
         }
-        Ok(ServiceAccounts { signer, signer_id, known, settings: settings.clone() })
+        Ok(ServiceAccounts {
+            signer,
+            signer_id,
+            known,
+            settings: settings.clone(),
+            used: watch::Sender::default(),
+        })
     }
 
     /// The audiences of this server.
@@ -131,8 +148,17 @@ impl ServiceAccounts {
         for (kind, reference) in bound {
             about[kind.claim()] = reference.to_json();
         }
+        let is_extended = self.settings.extends
+            && seconds == TIME_OF_PODS
+            && bound.iter().any(|(kind, _)| *kind == Bound::Pod)
+            && audiences.iter().all(|own| self.audiences().contains(own));
+        if is_extended {
+            about["warnafter"] = (now + seconds).into();
+        }
+        // The response still has the short time, so that the kubelet renews the token.
+        let expires = now + if is_extended { TIME_EXTENDED } else { seconds };
         let claims = json!({
-            "iss": self.settings.issuers.first(), "aud": audiences, "iat": now, "nbf": now, "exp": now + seconds,
+            "iss": self.settings.issuers.first(), "aud": audiences, "iat": now, "nbf": now, "exp": expires,
             "jti": new_uid()?, "sub": account_name(namespace, &own.name), "kubernetes.io": about,
         });
         let ends = Moment { seconds: now + seconds, nanos: 0 }.text();
@@ -166,6 +192,26 @@ impl ServiceAccounts {
         Ok(format!("{text}.{}", URL_SAFE_NO_PAD.encode(signature)))
     }
 
+    /// Whether the secret of a legacy token keeps it valid. Other tokens need none.
+    async fn has_secret(&self, cluster: &dyn Cluster, claims: &Claims, token: &str) -> Result<bool> {
+        let Some(name) = &claims.secret else { return Ok(true) };
+        let is_valid = |secret: &Value| {
+            let (has_token, labels) = (holds(secret, token), Secret::of(secret).metadata().labels());
+            if has_token && labels.get(LAST_USED) != Moment::now().date().as_str() {
+                self.used.send_if_modified(|used| used.insert((claims.namespace.clone(), name.clone())));
+            }
+            has_token && labels.get(INVALID_SINCE).is_empty()
+        };
+        Ok(BuiltIn::SECRETS.find(cluster, (&claims.namespace, name), WHOLE, &is_valid).await?.is_some())
+    }
+
+    /// Waits for the use of tokens whose secrets lack today's [`LAST_USED`]. Returns their namespaces and names.
+    pub async fn used_secrets(&self) -> BTreeSet<(String, String)> {
+        // This is the sender, so the wait cannot fail.
+        drop(self.used.subscribe().wait_for(|used| !used.is_empty()).await);
+        self.used.send_replace(BTreeSet::new())
+    }
+
     /// Verifies a token. Returns `None` if it is invalid, expired, or for other audiences.
     fn read(&self, token: &str, audiences: &[String], now: i64) -> Option<Claims> {
         let (signed, signature) = token.rsplit_once('.')?;
@@ -196,7 +242,12 @@ impl TokenAuthenticator for ServiceAccounts {
     ) -> Pending<'a, Option<Identity>> {
         Box::pin(async move {
             match self.read(token, audiences, Moment::now().seconds) {
-                Some(claims) if is_backed(cluster, &claims, token).await? => Ok(Some(identity(claims))),
+                Some(claims)
+                    if self.has_secret(cluster, &claims, token).await?
+                        && is_backed(cluster, &claims).await? =>
+                {
+                    Ok(Some(identity(claims)))
+                }
                 _ => Ok(None),
             }
         })
@@ -204,16 +255,8 @@ impl TokenAuthenticator for ServiceAccounts {
 }
 
 /// Whether the objects that a token depends on still exist.
-async fn is_backed(cluster: &dyn Cluster, claims: &Claims, token: &str) -> Result<bool> {
+async fn is_backed(cluster: &dyn Cluster, claims: &Claims) -> Result<bool> {
     let (namespace, now) = (claims.namespace.as_str(), Moment::now().seconds);
-    if let Some(name) = &claims.secret
-        && BuiltIn::SECRETS
-            .find(cluster, (namespace, name), WHOLE, &|secret| holds(secret, token))
-            .await?
-            .is_none()
-    {
-        return Ok(false);
-    }
     // The node of a bound pod is only informative, and can be deleted before the pod.
     let has_pod = claims.bound.iter().any(|(kind, _)| *kind == Bound::Pod);
     let bound = claims.bound.iter().filter(|(kind, _)| *kind != Bound::Node || !has_pod);
@@ -244,11 +287,10 @@ fn identity(claims: Claims) -> Identity {
     Identity { user, audiences: claims.audiences }
 }
 
-/// Whether a secret keeps a token valid.
+/// Whether a secret has this token.
 fn holds(secret: &Value, token: &str) -> bool {
     let secret = Secret::of(secret);
-    secret.metadata().labels().get("kubernetes.io/legacy-token-invalid-since").is_empty()
-        && !secret.metadata().deletion_timestamp().is_set()
+    !secret.metadata().deletion_timestamp().is_set()
         && hash(&secret.data().get("token").get()) == hash(token.as_bytes())
 }
 

@@ -42,8 +42,7 @@ async fn announce(engine: &Engine) -> Result<()> {
     let map =
         |name: &str, data: Value| json!({"metadata": {"name": name, "namespace": NAMESPACE}, "data": data});
     if stored(TRACKING).is_none() {
-        let today = Moment::now().text();
-        system::create(engine, "", "configmaps", map(TRACKING, json!({"since": today.split('T').next()})))
+        system::create(engine, "", "configmaps", map(TRACKING, json!({"since": Moment::now().date()})))
             .await?;
     }
     let Some(old) = stored(AUTHENTICATION) else {

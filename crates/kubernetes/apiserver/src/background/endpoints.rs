@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 use kube_storage::{Write, raw};
 use serde_json::{Value, json};
 use telemetry::log;
-use tokio::time::sleep;
+use tokio::time::timeout;
 
 use super::{cleaning, system};
 use crate::{
@@ -27,15 +27,27 @@ const PAUSE: Duration = Duration::from_secs(5);
 
 /// Never returns. Does nothing if other machines cannot reach this server's address.
 pub(super) async fn run(engine: &Arc<Engine>) {
-    let own = engine.settings.advertise_address;
-    let Some(own) = own.filter(|own| !own.is_loopback() && !own.is_unspecified()) else {
-        return std::future::pending().await;
-    };
-    loop {
-        report(announce(engine, own).await);
-        report(show_all(engine).await);
-        sleep(PAUSE).await;
+    let own = engine.settings.advertise_address.filter(|_| engine.settings.serving.writes_endpoints);
+    if let Some(own) = own.filter(|own| !own.is_loopback() && !own.is_unspecified()) {
+        let mut stopping = engine.readiness.stopping.subscribe();
+        while !*stopping.borrow_and_update() {
+            report(announce(engine, own).await);
+            report(show_all(engine).await);
+            // The stop only shortens the pause.
+            let _ = timeout(PAUSE, stopping.changed()).await;
+        }
+        report(withdraw(engine, own).await);
     }
+    std::future::pending().await
+}
+
+/// Removes this server from the endpoints, so that clients need not wait for its lease to expire.
+async fn withdraw(engine: &Arc<Engine>, own: IpAddr) -> Result<()> {
+    let key = engine.store.own_key(&format!("{KEYS}{own}"));
+    if let Some(entry) = engine.store.get(&key).await? {
+        engine.store.delete_if(key, entry.mod_revision).await?;
+    }
+    show_all(engine).await
 }
 
 fn report(result: Result<()>) {
@@ -64,25 +76,26 @@ async fn show_all(engine: &Arc<Engine>) -> Result<()> {
     let keys = state.prefix(&prefix).map(|entry| entry.key.to_string());
     let servers: BTreeSet<String> =
         keys.filter_map(|key| Some(key.strip_prefix(&prefix)?.to_owned())).collect();
-    for (group, plural, object) in objects(&servers, system::port(engine)) {
+    let is_v6 = engine.settings.advertise_address.is_some_and(|own| own.is_ipv6());
+    for (group, plural, object) in objects(&servers, system::port(engine), is_v6) {
         show(engine, group, plural, object).await?;
     }
     Ok(())
 }
 
 /// The endpoints, as `Endpoints` and as `EndpointSlice`.
-fn objects(servers: &BTreeSet<String>, port: u16) -> [(&'static str, &'static str, Value); 2] {
+fn objects(servers: &BTreeSet<String>, port: u16, is_v6: bool) -> [(&'static str, &'static str, Value); 2] {
     let ports = json!([{"name": "https", "port": port, "protocol": "TCP"}]);
     let addresses: Vec<Value> = servers.iter().map(|ip| json!({ "ip": ip })).collect();
     let endpoints: Vec<Value> =
         servers.iter().map(|ip| json!({"addresses": [ip], "conditions": {"ready": true}})).collect();
-    let is_v6 = servers.iter().any(|ip| ip.contains(':'));
+    let subsets = (!servers.is_empty()).then(|| json!([{"addresses": addresses, "ports": ports}]));
     let metadata = |label: &str, value: &str| json!({"name": "kubernetes", "namespace": "default", "labels": {label: value}});
     [
         (
             "",
             "endpoints",
-            json!({"metadata": metadata("endpointslice.kubernetes.io/skip-mirror", "true"), "subsets": [{"addresses": addresses, "ports": ports}]}),
+            json!({"metadata": metadata("endpointslice.kubernetes.io/skip-mirror", "true"), "subsets": subsets}),
         ),
         (
             "discovery.k8s.io",
@@ -120,7 +133,7 @@ mod tests {
     #[test]
     fn all_servers_are_shown() {
         let servers = BTreeSet::from(["192.0.2.1".to_owned(), "192.0.2.2".to_owned()]);
-        let [(_, _, endpoints), (_, _, slice)] = objects(&servers, 6443);
+        let [(_, _, endpoints), (_, _, slice)] = objects(&servers, 6443, false);
         assert_eq!(endpoints["subsets"][0]["addresses"], json!([{"ip": "192.0.2.1"}, {"ip": "192.0.2.2"}]));
         assert_eq!(slice["endpoints"][1]["addresses"], json!(["192.0.2.2"]));
         assert_eq!((&slice["addressType"], &slice["ports"][0]["port"]), (&json!("IPv4"), &json!(6443)));

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use kube_access::{MASTERS, authorization::Aggregation, outbound::concurrently};
+use kube_access::{Cluster, MASTERS, authorization::Aggregation, outbound::concurrently};
 use kube_model::user::User;
 use kube_storage::{Outcome, Revision, Write};
 use serde_json::{Value, json};
@@ -11,12 +11,13 @@ use tokio::task::{JoinSet, yield_now};
 
 use super::cleaning;
 use crate::{
+    aggregated::local,
     catalog::Resource,
     clock::Moment,
     codec::Body,
     engine::{self, Call, Engine},
     flow_control,
-    object::{kind_of, meta},
+    object::{kind_of, list, meta},
     query::Query,
     request::{Target, Verb},
     status::{Result, Status},
@@ -40,6 +41,7 @@ const PRIORITIES: [(&str, i64, &str); 2] = [
 /// The owner of the fields of system objects.
 pub(super) const MANAGER: &str = "kube-apiserver";
 const RBAC: &str = "rbac.authorization.k8s.io";
+const AUTO_UPDATE: &str = "rbac.authorization.kubernetes.io/autoupdate";
 const NETWORKING: &str = "networking.k8s.io";
 
 /// Maximum number of writes in one transaction. The limit of etcd is a little higher.
@@ -70,8 +72,13 @@ pub(super) async fn make(engine: &Arc<Engine>) -> Result<()> {
         Aggregation::fill_in(&mut roles);
     }
     objects.extend(plurals.into_iter().zip(roles).map(|(plural, role)| (RBAC, plural, role)));
+    objects.extend(local::built_in(&engine.registry.served()).map(|own| (local::GROUP, local::PLURAL, own)));
     if engine.store.cache.any().is_empty() {
         make_together(engine, &objects).await?;
+    } else {
+        for (_, plural, object) in objects.iter().filter(|(group, ..)| *group == RBAC) {
+            restore_rights(engine, plural, object).await?;
+        }
     }
     let (namespaces, others) = objects.split_at(NAMESPACES.len());
     all(engine, namespaces).await?;
@@ -79,6 +86,30 @@ pub(super) async fn make(engine: &Arc<Engine>) -> Result<()> {
     // Both are created concurrently, since the first request waits for them.
     let service = [("", "services", kubernetes(engine))];
     tokio::try_join!(all(engine, &service), range(engine)).map(drop)
+}
+
+/// Adds the rules that a default role lacks, or the subjects of a binding, unless its annotation forbids that. The
+/// controllers of a newer Kubernetes need rights that an older server has not given them.
+async fn restore_rights(engine: &Engine, plural: &str, wanted: &Value) -> Result<()> {
+    let catalog = engine.registry.catalog();
+    let resource = catalog.resource(RBAC, "v1", plural).ok_or_else(Status::unknown_path)?;
+    let (namespace, name) = (meta(wanted).namespace().get(), meta(wanted).name().get());
+    let Some(stored) = engine.cluster.cached(resource, namespace, name) else { return Ok(()) };
+    let field = if wanted.get("roleRef").is_some() { "subjects" } else { "rules" };
+    let present = list(&stored, field);
+    let missing = list(wanted, field).iter().filter(|own| !present.contains(own));
+    let all: Vec<&Value> = present.iter().chain(missing).collect();
+    if all.len() == present.len()
+        || meta(&stored).annotations().get(AUTO_UPDATE) == "false"
+        || stored.get("aggregationRule").is_some()
+        // The subjects must not get a role that somebody else has chosen.
+        || stored["roleRef"] != wanted["roleRef"]
+    {
+        return Ok(());
+    }
+    let patch = json!({"metadata": {"resourceVersion": meta(&stored).resource_version().get()}, field: all});
+    let target = Target { namespace: namespace.to_owned(), ..cleaning::target(Verb::Patch, resource, name) };
+    cleaning::change(engine, resource, &target, &patch).await
 }
 
 /// Creates the object that describes the range of cluster IPs.
@@ -146,7 +177,7 @@ fn role(row: &mut Value) -> Value {
     let Value::Object(map) = row else { return Value::Null };
     map.remove("kind");
     let mut metadata = json!({
-        "annotations": {"rbac.authorization.kubernetes.io/autoupdate": "true"},
+        "annotations": {AUTO_UPDATE: "true"},
         "labels": {"kubernetes.io/bootstrapping": "rbac-defaults"},
     });
     for part in ["name", "namespace", "labels"] {
@@ -174,10 +205,11 @@ pub(super) fn port(engine: &Engine) -> u16 {
 
 /// The service `kubernetes`, through which programs in the cluster find this server.
 fn kubernetes(engine: &Engine) -> Value {
-    let port = port(engine);
+    let (port, node_port) = (port(engine), engine.settings.serving.node_port);
+    let kind = if node_port == 0 { "ClusterIP" } else { "NodePort" };
     json!({
         "metadata": {"name": "kubernetes", "namespace": "default", "labels": {"component": "apiserver", "provider": "kubernetes"}},
-        "spec": {"type": "ClusterIP", "clusterIP": engine.settings.addresses.first().to_string(), "ports": [{"name": "https", "protocol": "TCP", "port": 443, "targetPort": port}]},
+        "spec": {"type": kind, "clusterIP": engine.settings.addresses.first().to_string(), "ports": [{"name": "https", "protocol": "TCP", "port": 443, "targetPort": port, "nodePort": node_port}]},
     })
 }
 
@@ -244,6 +276,29 @@ pub(super) fn itself() -> User {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_start_restores_default_rights_unless_the_annotation_forbids_it() {
+        let engine = crate::testing::engine(&[]).await;
+        let catalog = engine.registry.catalog();
+        let resources = ["clusterroles", "roles", "clusterrolebindings", "rolebindings"]
+            .map(|plural| catalog.resource(RBAC, "v1", plural).unwrap());
+        let before = resources.map(|own| engine.cluster.last_change(own));
+        make(&engine).await.unwrap();
+        assert_eq!(resources.map(|own| engine.cluster.last_change(own)), before);
+
+        for (resource, field) in [(resources[0], "rules"), (resources[2], "subjects")] {
+            for (annotation, expected) in [("false", 0), ("true", 1)] {
+                let target = cleaning::target(Verb::Patch, resource, "system:discovery");
+                let patch = json!({"metadata": {"annotations": {AUTO_UPDATE: annotation}}, field: null});
+                cleaning::change(&engine, resource, &target, &patch).await.unwrap();
+                engine.store.cache.latest().await.unwrap();
+                make(&engine).await.unwrap();
+                let stored = engine.cluster.current(resource, "", &target.name, &[]).await.unwrap().unwrap();
+                assert_eq!(list(&stored, field).len(), expected, "{field}, {annotation}");
+            }
+        }
+    }
 
     #[test]
     fn default_roles_are_objects() {

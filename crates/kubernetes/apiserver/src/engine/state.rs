@@ -1,6 +1,6 @@
 //! The parts that the operations on resources use. Each of them is a module that does not know the engine.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Instant};
 
 use kube_access::Access;
 use kube_storage::Store;
@@ -18,6 +18,7 @@ pub(crate) struct Engine {
     pub(crate) settings: Settings,
     /// `host:port` of this server.
     pub(crate) address: String,
+    pub(crate) started: Instant,
     pub(crate) store: Store,
     pub(crate) registry: Arc<Registry>,
     pub(crate) access: Access,
@@ -53,6 +54,7 @@ impl Engine {
         Engine {
             settings,
             address,
+            started: Instant::now(),
             store,
             registry,
             access,

@@ -18,14 +18,15 @@ use super::{
 };
 use crate::{
     catalog::Resource,
+    chance,
     cluster::converters,
     list_options::{WatchOptions, selector_bytes},
     media::Form,
     status::{Result, Status},
 };
 
-/// Duration of a watch without `timeoutSeconds`. The client then opens a new one.
-const TIME: Duration = Duration::from_secs(40 * 60);
+/// The longest duration of a watch. The client then opens a new one.
+const TIME_MAX: Duration = Duration::from_secs(400 * 60);
 /// The interval of bookmarks, and the delay of one that had to wait for changes.
 const BOOKMARKS: Duration = Duration::from_secs(60);
 const BOOKMARK_RETRY: Duration = Duration::from_millis(100);
@@ -78,6 +79,9 @@ pub(crate) async fn watch(
         Err(status) => (Revision(0), None, Err(status)),
     };
     let selection = Selection::new(&resource, selector);
+    // Watches that have begun together, as after a restart, must not end together.
+    let spread = 1.0 + f64::from(chance::number()) / f64::from(u32::MAX);
+    let usual_time = engine.settings.serving.watch_time_min.mul_f64(spread);
     Ok(Watching {
         encoder: Arc::new(Encoder { engine, resource, selection, form, has_begun: false.into() }),
         prefix,
@@ -89,7 +93,7 @@ pub(crate) async fn watch(
         position,
         bookmarks: options.bookmarks,
         timer: None,
-        ends: Instant::now() + options.seconds.map_or(TIME, Duration::from_secs).min(TIME * 10),
+        ends: Instant::now() + options.seconds.map_or(usual_time, Duration::from_secs).min(TIME_MAX),
         is_over: false,
     })
 }

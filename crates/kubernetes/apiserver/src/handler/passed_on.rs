@@ -4,17 +4,23 @@ use std::{any::Any, sync::Arc};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header, request::Parts};
+use http_body_util::{BodyExt, Limited};
+use hyper::body::Body;
 use kube_model::user::User;
 use serve::{Answer, RequestBody};
 
 use super::{
     reply::{Reply, add_warnings},
     resources::Incoming,
+    websocket::{self, Socket},
 };
 use crate::{
     aggregated::{Remote, name_user},
     engine::{self, Engine},
-    proxy::{self, Backend},
+    proxy::{
+        self, Backend,
+        links::{Links, PAGE_BYTES_MAX},
+    },
     request::Target,
     status::{Named, Result, Status},
 };
@@ -81,7 +87,10 @@ async fn exchange(
 ) -> Result<Answer> {
     let headers = original.headers(engine);
     match target.subresource.as_str() {
-        "log" => log(backend, &target.name, original.kept).await,
+        "log" => {
+            let socket = Socket::for_log(&original.parts)?;
+            Ok(websocket::carry(socket, log(backend, &target.name, original.kept).await?))
+        }
         // Relative links in the page need the slash.
         "proxy"
             if rest.is_empty()
@@ -94,11 +103,9 @@ async fn exchange(
             Ok(moved.body(Bytes::new()).map_err(Status::internal)?.into())
         }
         "proxy" => {
-            let passed = original.pass_to(backend, headers).await;
-            let mut answer =
-                passed.map_err(|why| Status::unavailable(format!("error trying to reach service: {why}")))?;
-            keep_redirect_within(answer.response.headers_mut(), backend, own_path);
-            Ok(answer)
+            let answer = original.pass_to(backend, headers).await.map_err(unreachable)?;
+            keep_within(engine, answer, Links { authority: backend.authority(), prefix: own_path.to_owned() })
+                .await
         }
         _ if !proxy::is_upgrade(&headers) => Err(Status::bad_request("Upgrade request required")),
         _ => {
@@ -119,20 +126,31 @@ fn split_at_subresource(path: &str, is_namespaced: bool) -> (&str, &str) {
     path.split_at(ends.flatten().nth(if is_namespaced { 6 } else { 4 }).unwrap_or(path.len()))
 }
 
-/// Changes a redirect to another path of the backend, so that it leads through this server again.
-fn keep_redirect_within(headers: &mut HeaderMap, backend: &Backend, own_path: &str) {
-    let location = headers.get(header::LOCATION).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let path = ["http://", "https://"]
-        .iter()
-        .find_map(|scheme| location.strip_prefix(scheme)?.strip_prefix(&backend.authority()));
-    let path = path.unwrap_or(location);
-    if path.starts_with('/')
-        && !path.starts_with("//")
-        && !path.starts_with(own_path)
-        && let Ok(value) = HeaderValue::from_str(&format!("{own_path}{path}"))
-    {
-        headers.insert(header::LOCATION, value);
+/// Changes a redirect and the links in a page, so that they lead through this server again.
+async fn keep_within(engine: &Engine, mut answer: Answer, links: Links) -> Result<Answer> {
+    let response = &mut answer.response;
+    let text = |name| response.headers().get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let location = links.changed(text(header::LOCATION)).and_then(|link| HeaderValue::try_from(link).ok());
+    let is_gzip = text(header::CONTENT_ENCODING) == "gzip";
+    let is_page = text(header::CONTENT_TYPE).split(';').next().is_some_and(|kind| kind.trim() == "text/html")
+        && (is_gzip || text(header::CONTENT_ENCODING).is_empty())
+        && response.status() != StatusCode::PARTIAL_CONTENT
+        && !response.body().is_end_stream();
+    response.headers_mut().extend(location.map(|link| (header::LOCATION, link)));
+    if is_page {
+        let body = Limited::new(response.body_mut(), PAGE_BYTES_MAX).collect().await;
+        let body = body.map_err(|why| unreachable(format!("the page cannot be read: {why}")))?.to_bytes();
+        let page =
+            engine.workers.run(0, async move || links.page(&body, is_gzip).map_err(unreachable)).await?;
+        response.headers_mut().remove(header::CONTENT_ENCODING);
+        response.headers_mut().insert(header::CONTENT_LENGTH, page.len().into());
+        *response.body_mut() = serve::whole(page.into());
     }
+    Ok(answer)
+}
+
+fn unreachable(why: String) -> Status {
+    Status::unavailable(format!("error trying to reach service: {why}"))
 }
 
 async fn log(backend: &Backend, pod: &str, kept: Box<dyn Any>) -> Result<Answer> {
@@ -171,8 +189,7 @@ pub(super) async fn to_remote(
     let mut headers = original.headers(engine);
     name_user(&mut headers, user).map_err(Status::internal)?;
     let passed = original.pass_to(&backend, headers).await;
-    let answer =
-        passed.map_err(|why| Status::unavailable(format!("error trying to reach service: {why}")))?;
+    let answer = passed.map_err(unreachable)?;
     // A client would follow a redirect with its credentials.
     Ok(
         match answer.response.status().is_redirection()

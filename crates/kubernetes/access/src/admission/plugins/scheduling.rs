@@ -14,8 +14,6 @@ use super::nodes::NOT_READY;
 use crate::{admission::attributes::Attributes, cluster::BuiltIn};
 
 pub(in crate::admission) const CLASSES: BuiltIn = BuiltIn("scheduling.k8s.io", "priorityclasses");
-/// How long a pod stays on a node that is not ready or not reachable.
-const SECONDS: i64 = 300;
 
 pub(super) fn prioritize(attributes: &Attributes<'_>, pod: &mut Value, old: Option<&Value>) -> Result<()> {
     if CLASSES.is(attributes.resource) || !attributes.subresource().is_empty() {
@@ -83,10 +81,12 @@ pub(super) fn tolerate(attributes: &Attributes<'_>, pod: &mut Value, _: Option<&
     if !attributes.subresource().is_empty() {
         return Ok(());
     }
-    for key in [NOT_READY, "node.kubernetes.io/unreachable"] {
+    for (key, seconds) in
+        [NOT_READY, "node.kubernetes.io/unreachable"].into_iter().zip(attributes.settings.toleration_seconds)
+    {
         let mut tolerations = Pod::of(pod).spec().tolerations().iter();
         if !tolerations.any(|own| own.key().is_any(&["", key]) && own.effect().is_any(&["", "NoExecute"])) {
-            let toleration = json!({"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": SECONDS});
+            let toleration = json!({"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds});
             PodMut::of(pod).spec().tolerations().push().set_json(toleration);
         }
     }

@@ -78,7 +78,7 @@ pub(super) fn validate(attributes: &Attributes<'_>, pod: &Value, _: Option<&Valu
 fn account(attributes: &Attributes<'_>, name: &str) -> Result<Value> {
     let namespace = attributes.namespace;
     // This server creates the account `default` itself, shortly after the namespace.
-    let coming = (name == "default" && attributes.has_controllers).then_some(Value::Null);
+    let coming = (name == "default" && attributes.settings.has_controllers).then_some(Value::Null);
     BuiltIn::SERVICE_ACCOUNTS.one(attributes.cluster, namespace, name).or(coming).ok_or_else(|| {
         attributes.forbidden(&format!(
             "error looking up service account {namespace}/{name}: serviceaccount {name:?} not found"

@@ -126,8 +126,15 @@ fn a_legacy_token_is_valid_while_its_secret_holds_it() {
     let secret = |metadata: Value| json!({"metadata": metadata, "data": {"token": STANDARD.encode(&token)}});
     assert!(holds(&secret(json!({})), &token) && !holds(&secret(json!({})), "other"));
     assert!(!holds(&secret(json!({"deletionTimestamp": "2026-01-01T00:00:00Z"})), &token));
-    assert!(!holds(
-        &secret(json!({"labels": {"kubernetes.io/legacy-token-invalid-since": "2026-01-01"}})),
-        &token
-    ));
+    let claims = accounts.read(&token, accounts.audiences(), 0).unwrap();
+    // Whether a token is valid, and whether its use is recorded.
+    let check = |token: &str, labels: Value| {
+        let objects = Objects::default();
+        objects.put("secrets", secret(json!({"namespace": "n", "name": "s", "labels": labels})));
+        let is_valid = run(accounts.has_secret(&objects, &claims, token)).unwrap();
+        (is_valid, !accounts.used.send_replace(BTreeSet::new()).is_empty())
+    };
+    assert_eq!(check(&token, json!({LAST_USED: "2026-01-01"})), (true, true));
+    assert_eq!(check(&token, json!({INVALID_SINCE: "2026-01-01"})), (false, true));
+    assert_eq!(check("other", json!({})), (false, false));
 }

@@ -1,0 +1,52 @@
+//! Keeps an `APIService` for each version of a group that CRDs define.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use kube_model::object::{meta, name};
+use serde_json::Value;
+use telemetry::log;
+
+use super::{all, cleaning, system};
+use crate::{
+    aggregated::local::{self, GROUP, MANAGED, PLURAL},
+    engine::{Deletion, Engine},
+    status::{Result, Status},
+};
+
+/// The pause after a failure.
+const PAUSE: Duration = Duration::from_secs(5);
+
+/// Never returns.
+pub(super) async fn run(engine: &Engine) {
+    loop {
+        engine.registry.changed.notified().await;
+        while let Err(status) = follow_definitions(engine).await {
+            log!(Warn, "the API services of CRDs are not up to date", "error" => status.message);
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+}
+
+async fn follow_definitions(engine: &Engine) -> Result<()> {
+    let catalog = engine.registry.catalog();
+    let resource = catalog.resource(GROUP, "v1", PLURAL).ok_or_else(Status::unknown_path)?;
+    let versions =
+        catalog.groups.iter().flat_map(|group| group.versions.iter().map(|own| (&group.name, &own.name)));
+    let mut missing: BTreeMap<String, Value> = versions
+        .filter(|(group, version)| !engine.registry.is_built_in(group, version))
+        .map(|(group, version)| local::custom(group, version))
+        .map(|object| (name(&object).to_owned(), object))
+        .collect();
+    // One that is refused must not hold up the others.
+    let mut result = Ok(());
+    for stored in all(engine, resource, "") {
+        if missing.remove(name(&stored)).is_none() && meta(&stored).labels().get(MANAGED) == "true" {
+            let deletion = Deletion::exact(meta(&stored).uid().get(), "Background");
+            result = result.and(cleaning::delete(engine, resource, "", name(&stored), &deletion).await);
+        }
+    }
+    for object in missing.into_values() {
+        result = result.and(system::create(engine, GROUP, PLURAL, object).await);
+    }
+    result
+}
