@@ -34,7 +34,7 @@ const TAKEOVER_PATIENCE: Duration = Duration::from_secs(30);
 ///
 /// # Errors
 /// Fails if no request can be made at all.
-pub(crate) fn look_around(config: &node::Config, way: &peer::Way) -> Result<Option<RunningCluster>> {
+pub(crate) fn look_around(config: &node::Config, way: &peer::DialOptions) -> Result<Option<RunningCluster>> {
     let answers = peer::survey(&config.urls_of_others(), way.clone(), LOOK_AROUND)?;
     let clusters = answers.into_iter().filter_map(Presence::listing).map(|listing| listing.cluster);
     Ok(clusters.min_by_key(|running| match node::check_founding(config, running) {

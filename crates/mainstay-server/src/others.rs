@@ -59,7 +59,7 @@ pub(crate) struct Others {
     endpoints: Vec<String>,
     /// The peer URLs of the other members.
     peer_urls: Vec<String>,
-    way: peer::Way,
+    way: peer::DialOptions,
     /// The certificate that this member shows at peer URLs.
     peer_certificate: Option<PathBuf>,
     /// The client URLs of this member.

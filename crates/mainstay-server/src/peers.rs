@@ -31,7 +31,7 @@ const REPAIR_PATIENCE: Duration = Duration::from_secs(60);
 /// The settings for connections to other members.
 pub(crate) struct PeerPlan {
     /// How to connect.
-    pub(crate) way: peer::Way,
+    pub(crate) way: peer::DialOptions,
     /// `--raft-read-timeout`.
     pub(crate) read_timeout: Duration,
 }
@@ -54,7 +54,7 @@ pub(crate) fn plan(settings: &Settings) -> PeerPlan {
     let secure = tls.cert.is_some() || tls.client_cert.is_some() || tls.trusted_ca.is_some();
     // The files are read for each connection, because certificates may be replaced at any time.
     let tls = secure.then(|| -> peer::TlsSource { Arc::new(move || client_config(&tls).map(Arc::new)) });
-    let way = peer::Way { tls, source: source(settings) };
+    let way = peer::DialOptions { tls, source: source(settings) };
     PeerPlan { read_timeout: settings.raft.read_timeout, way }
 }
 
@@ -273,7 +273,7 @@ mod tests {
             learners_max: 0,
             ..node::Config::new("new", dir.path())
         };
-        let plan = PeerPlan { way: peer::Way::default(), read_timeout: peer::READ_TIMEOUT };
+        let plan = PeerPlan { way: peer::DialOptions::default(), read_timeout: peer::READ_TIMEOUT };
         let refused = ask_cluster(&mut config, &plan).unwrap_err();
         assert_eq!(refused.to_string(), "membership: too many learner members in cluster");
         config.learners_max = 1;

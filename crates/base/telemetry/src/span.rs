@@ -20,7 +20,7 @@ const MILLION: u32 = 1_000_000;
 
 /// The ids of a span and its trace. Both differ from zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct SpanIds {
     /// The id of the trace.
     pub trace: [u8; 16],
     /// The id of the span.
@@ -64,7 +64,7 @@ pub struct Span {
     /// The part that has created it.
     pub scope: Scope,
     /// Its ids.
-    pub place: Place,
+    pub place: SpanIds,
     /// Its parent.
     pub parent: Parent,
     /// Describes the step.
@@ -103,9 +103,9 @@ impl Tracer {
     /// The ids and the parent for the span of a call with this `traceparent` header; `None` if it is not
     /// traced. The caller decides that for its own traces.
     #[must_use]
-    pub fn follow(&self, traceparent: Option<&str>) -> Option<(Place, Parent)> {
+    pub fn follow(&self, traceparent: Option<&str>) -> Option<(SpanIds, Parent)> {
         if let Some((parent, sampled)) = traceparent.and_then(parse) {
-            let place = Place { trace: parent.trace, span: number() };
+            let place = SpanIds { trace: parent.trace, span: number() };
             return sampled.then_some((place, Parent::Remote(parent.span)));
         }
         if self.bound == 0 {
@@ -115,7 +115,8 @@ impl Tracer {
         let mut trace = [0; 16];
         trace[..8].copy_from_slice(&first);
         trace[8..].copy_from_slice(&last);
-        (u64::from_be_bytes(last) >> 1 < self.bound).then(|| (Place { trace, span: number() }, Parent::None))
+        (u64::from_be_bytes(last) >> 1 < self.bound)
+            .then(|| (SpanIds { trace, span: number() }, Parent::None))
     }
 
     /// Queues a finished span if there is room.
@@ -133,8 +134,8 @@ impl Tracer {
 
 /// The ids and the parent for a span within the one at `place`.
 #[must_use]
-pub fn within(place: Place) -> (Place, Parent) {
-    (Place { span: number(), ..place }, Parent::Local(place.span))
+pub fn within(place: SpanIds) -> (SpanIds, Parent) {
+    (SpanIds { span: number(), ..place }, Parent::Local(place.span))
 }
 
 /// Eight random bytes, not all zero. Ids need not be secret, so the random keys of the standard library's
@@ -144,14 +145,14 @@ fn number() -> [u8; 8] {
 }
 
 /// Parses `00-TRACE-SPAN-FLAGS` (W3C Trace Context). Returns the ids and whether the trace is sampled.
-fn parse(text: &str) -> Option<(Place, bool)> {
+fn parse(text: &str) -> Option<(SpanIds, bool)> {
     let mut parts = text.split('-');
     let [version] = hex(parts.next()?)?;
     let (trace, span, [flags]) = (hex(parts.next()?)?, hex(parts.next()?)?, hex(parts.next()?)?);
     // Later versions may contain more fields.
     let whole = version != 0 || (parts.next().is_none() && flags <= 2);
     let valid = whole && version != 0xff && trace != [0; 16] && span != [0; 8];
-    valid.then_some((Place { trace, span }, flags & 1 == 1))
+    valid.then_some((SpanIds { trace, span }, flags & 1 == 1))
 }
 
 /// Parses exactly `N` bytes in lower-case hexadecimal.

@@ -99,7 +99,7 @@ impl Cluster for ClusterView {
     }
 
     fn convert<'a>(&'a self, resource: &'a Resource, object: &'a mut Value) -> Pending<'a, ()> {
-        Box::pin(converters::bring(self, resource, std::slice::from_mut(object)))
+        Box::pin(converters::convert_all(self, resource, std::slice::from_mut(object)))
     }
 
     fn observe(&self, step: Step<'_>, time: Duration) {

@@ -177,7 +177,8 @@ impl<'a> Call<'a> {
         }
         let Some(entry) = self.engine.store.get(self.key(name)).await? else { return Ok(None) };
         let mut object = self.load(&entry)?;
-        converters::bring(&self.engine.cluster, self.resource, std::slice::from_mut(&mut object)).await?;
+        converters::convert_all(&self.engine.cluster, self.resource, std::slice::from_mut(&mut object))
+            .await?;
         Ok(Some(object))
     }
 

@@ -13,7 +13,7 @@ use kube_storage::Revision;
 use tokio::{sync::watch, time::timeout};
 
 /// Longest wait until a new definition or role takes effect. It usually takes milliseconds.
-const FORCE_MAX: Duration = Duration::from_secs(1);
+const APPLY_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Groups and resources that affect how other requests are handled.
 const JUDGING: [&str; 8] = [
@@ -34,7 +34,7 @@ pub(crate) struct Readiness {
     begun: AtomicBool,
     start_failure: Mutex<Option<String>>,
     /// Definitions and roles up to this revision are in effect.
-    in_force: watch::Sender<Revision>,
+    applied: watch::Sender<Revision>,
     /// True once the server is told to stop. A task keeps its receiver until it has cleaned up.
     pub(crate) stopping: watch::Sender<bool>,
 }
@@ -60,17 +60,17 @@ impl Readiness {
 
     /// Marks definitions and roles up to a revision as in effect.
     pub(crate) fn enforce(&self, revision: Revision) {
-        self.in_force.send_replace(revision);
+        self.applied.send_replace(revision);
     }
 
     /// Waits until a written definition, role or policy is in effect, so that the next request of the client can rely on it.
-    pub(crate) async fn wait_for_force(&self, resource: &Resource, revision: Revision) {
+    pub(crate) async fn wait_until_applied(&self, resource: &Resource, revision: Revision) {
         let matters =
             JUDGING.contains(&resource.group.as_str()) || LIMITING.contains(&resource.plural.as_str());
         if matters && self.has_begun() {
-            let mut seen = self.in_force.subscribe();
+            let mut seen = self.applied.subscribe();
             // After a timeout, the change takes effect a little later.
-            let _ = timeout(FORCE_MAX, seen.wait_for(|seen| *seen >= revision)).await;
+            let _ = timeout(APPLY_TIME_MAX, seen.wait_for(|seen| *seen >= revision)).await;
         }
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::{
     formats,
     lexer::Fault,
-    syntax::{Each, Expr, Literal, Node, Way},
+    syntax::{Access, Each, Expr, Literal, Node},
     types::{BINDINGS, BOOL, Form, INT, OBJECT, PATCH, STRING, Type, space_of, type_named},
 };
 
@@ -172,7 +172,7 @@ impl<'n, 's> Checker<'n, 's> {
         };
         for (optional, field, value) in fields {
             let (wanted, found) =
-                (select(node, made.clone(), field, Way::Must)?, self.element(*optional, value)?);
+                (select(node, made.clone(), field, Access::Must)?, self.element(*optional, value)?);
             if wanted.join(&found).is_none() {
                 let why =
                     format!("expected type of field '{field}' is '{wanted}' but provided type is '{found}'");
@@ -265,10 +265,10 @@ fn of_literal(literal: &Literal) -> Type<'static> {
     }
 }
 
-fn select<'s>(node: &Node, of: Type<'s>, field: &str, way: Way) -> Checked<'s> {
+fn select<'s>(node: &Node, of: Type<'s>, field: &str, way: Access) -> Checked<'s> {
     let (of, is_optional) = match of {
         Type::Optional(value) => ((*value).clone(), true),
-        other => (other, way == Way::May),
+        other => (other, way == Access::May),
     };
     let found = match &of {
         Type::Dyn | Type::Open => Type::Dyn,
@@ -284,7 +284,7 @@ fn select<'s>(node: &Node, of: Type<'s>, field: &str, way: Way) -> Checked<'s> {
         }
     };
     Ok(match way {
-        Way::Test => BOOL,
+        Access::Test => BOOL,
         _ if is_optional => found.optional(),
         _ => found,
     })

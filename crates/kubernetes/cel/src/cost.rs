@@ -12,7 +12,7 @@ use self::{
 use super::{
     check::Kinds,
     names::unescaped,
-    syntax::{Each, Expr, Literal, Node, Operator, Way},
+    syntax::{Access, Each, Expr, Literal, Node, Operator},
 };
 use crate::sizes;
 use serde_json::Value;
@@ -24,7 +24,7 @@ const MESSAGE: u64 = 40;
 
 /// The place in the schema that a value comes from.
 #[derive(Clone, Copy, Debug)]
-enum Place<'s> {
+enum Origin<'s> {
     /// The expression has created the value.
     Made,
     /// The schema does not describe the value.
@@ -50,7 +50,7 @@ struct Known<'s> {
     size: Option<Size>,
     /// The sizes of the keys and values, if the expression has created the list or map.
     entries: Option<(Size, Size)>,
-    place: Place<'s>,
+    place: Origin<'s>,
 }
 
 impl Known<'_> {
@@ -66,7 +66,7 @@ impl Known<'_> {
 
 struct Local<'n, 's> {
     name: &'n str,
-    place: Place<'s>,
+    place: Origin<'s>,
     size: Option<Size>,
     entries: Option<(Size, Size)>,
 }
@@ -98,26 +98,26 @@ impl<'n, 's> Estimate<'n, 's> {
         let kind = self.kinds.get(&std::ptr::from_ref(node).addr()).copied().flatten();
         let is_long = matches!(kind, None | Some("string" | "bytes" | "list" | "map"));
         let size = size.or((!is_long).then_some(ONE));
-        Known { cost, kind, size, entries: None, place: Place::Made }
+        Known { cost, kind, size, entries: None, place: Origin::Made }
     }
 
     /// The estimate for a value in the object.
-    fn found(&self, node: &Node, cost: u64, place: Place<'s>) -> Known<'s> {
+    fn found(&self, node: &Node, cost: u64, place: Origin<'s>) -> Known<'s> {
         let (kind, size) = match place {
-            Place::At(schema) => (sizes::kind(schema), Some(Size::up_to(sizes::most(schema)))),
-            Place::Key => (Some("string"), Some(NONE)),
-            Place::Made | Place::Lost => (None, None),
+            Origin::At(schema) => (sizes::kind(schema), Some(Size::up_to(sizes::most(schema)))),
+            Origin::Key => (Some("string"), Some(NONE)),
+            Origin::Made | Origin::Lost => (None, None),
         };
         let made = self.made(node, cost, size);
         Known { kind: kind.or(made.kind), place, ..made }
     }
 
     /// The place after a step. As in Kubernetes, steps from a created value begin at the root of the schema.
-    fn step(&self, from: Place<'s>, step: &Step<'_>) -> Place<'s> {
+    fn step(&self, from: Origin<'s>, step: &Step<'_>) -> Origin<'s> {
         let schema = match from {
-            Place::Made => return Place::At(self.root),
-            Place::Lost | Place::Key => return Place::Lost,
-            Place::At(schema) => schema,
+            Origin::Made => return Origin::At(self.root),
+            Origin::Lost | Origin::Key => return Origin::Lost,
+            Origin::At(schema) => schema,
         };
         let is_map = schema.get("additionalProperties").is_some_and(Value::is_object);
         let next = match step {
@@ -126,10 +126,10 @@ impl<'n, 's> Estimate<'n, 's> {
                 .and_then(|fields| fields.get(name).or_else(|| fields.get(&unescaped(name)?))),
             Step::Element if is_map => schema.get("additionalProperties"),
             Step::Element => schema.get("items"),
-            Step::Key if is_map => return Place::Key,
+            Step::Key if is_map => return Origin::Key,
             Step::Key | Step::Position => None,
         };
-        next.map_or(Place::Lost, Place::At)
+        next.map_or(Origin::Lost, Origin::At)
     }
 
     fn all(&mut self, nodes: impl Iterator<Item = &'n Node>) -> Vec<Known<'s>> {
@@ -147,7 +147,7 @@ impl<'n, 's> Estimate<'n, 's> {
                 self.made(node, 0, Some(size))
             }
             Expr::Name(name) => match self.locals.iter().rev().find(|local| local.name == name) {
-                None => self.found(node, 1, Place::At(self.root)),
+                None => self.found(node, 1, Origin::At(self.root)),
                 Some(local) => {
                     let found = self.found(node, 1, local.place);
                     Known { size: found.size.or(local.size), entries: local.entries, ..found }
@@ -156,9 +156,9 @@ impl<'n, 's> Estimate<'n, 's> {
             Expr::Select { of, field, way } => {
                 let of = self.of(of);
                 match way {
-                    Way::Test => self.made(node, of.cost, None),
-                    Way::May => self.made(node, of.cost.saturating_add(1), None),
-                    Way::Must => {
+                    Access::Test => self.made(node, of.cost, None),
+                    Access::May => self.made(node, of.cost.saturating_add(1), None),
+                    Access::Must => {
                         let own = u64::from(of.kind == Some("map"));
                         let place = self.step(of.place, &Step::Field(field));
                         self.found(node, of.cost.saturating_add(own), place)
@@ -326,7 +326,7 @@ impl<'n, 's> Estimate<'n, 's> {
         let depth = self.locals.len();
         self.locals.extend(names.iter().map(|name| Local {
             name,
-            place: Place::Lost,
+            place: Origin::Lost,
             size: None,
             entries: None,
         }));

@@ -8,7 +8,7 @@ use super::{
     calls,
     meter::{Meter, Outcome, Trouble},
     operators::{self, binary},
-    syntax::{Expr, Literal, Node, Way},
+    syntax::{Access, Expr, Literal, Node},
     types::{space_of, type_named},
     value::{Map, Val},
 };
@@ -50,7 +50,7 @@ impl<'v> Run<'v> {
             Expr::Index { of, at, optional } => {
                 let (of, at) = (self.eval(of)?, self.eval(at)?);
                 self.pay(at.size())?;
-                select(&of, &at, if *optional { Way::May } else { Way::Must })
+                select(&of, &at, if *optional { Access::May } else { Access::Must })
             }
             Expr::Call { name, target, args } => self.call(name, target.as_deref(), args),
             Expr::List(items) => {
@@ -171,17 +171,17 @@ fn constant(literal: &Literal) -> Val<'_> {
 }
 
 /// Returns a field or an element.
-pub(super) fn select<'v>(of: &Val<'v>, key: &Val<'v>, way: Way) -> Outcome<'v> {
+pub(super) fn select<'v>(of: &Val<'v>, key: &Val<'v>, way: Access) -> Outcome<'v> {
     let shown = || match key {
         Val::List(_) | Val::Map(_) | Val::Optional(_) => key.kind().to_owned(),
         other => super::shown::shown(other),
     };
     let found = match of {
-        Val::Optional(None) if way == Way::Test => return Ok(Val::Bool(false)),
+        Val::Optional(None) if way == Access::Test => return Ok(Val::Bool(false)),
         Val::Optional(None) => return Ok(Val::Optional(None)),
         Val::Optional(Some(inner)) => {
             // A field of an optional value is also optional.
-            let way = if way == Way::Must { Way::May } else { way };
+            let way = if way == Access::Must { Access::May } else { way };
             return select(inner, key, way);
         }
         // A null field of an object counts as absent.
@@ -194,7 +194,7 @@ pub(super) fn select<'v>(of: &Val<'v>, key: &Val<'v>, way: Way) -> Outcome<'v> {
                 _ => return Err(operators::no_overload("_[_]")),
             };
             let item = at.and_then(|at| list.get(at));
-            if item.is_none() && way == Way::Must {
+            if item.is_none() && way == Access::Must {
                 return Err(format!("index out of bounds: {}", shown()).into());
             }
             item
@@ -206,10 +206,10 @@ pub(super) fn select<'v>(of: &Val<'v>, key: &Val<'v>, way: Way) -> Outcome<'v> {
         other => return Err(format!("no such overload: {} has no field {}", other.kind(), shown()).into()),
     };
     match (way, found) {
-        (Way::Test, found) => Ok(Val::Bool(found.is_some())),
-        (Way::Must, Some(value)) => Ok(value),
-        (Way::Must, None) => Err(format!("no such key: {}", shown()).into()),
-        (Way::May, Some(value)) => Ok(Val::some(value)),
-        (Way::May, None) => Ok(Val::Optional(None)),
+        (Access::Test, found) => Ok(Val::Bool(found.is_some())),
+        (Access::Must, Some(value)) => Ok(value),
+        (Access::Must, None) => Err(format!("no such key: {}", shown()).into()),
+        (Access::May, Some(value)) => Ok(Val::some(value)),
+        (Access::May, None) => Ok(Val::Optional(None)),
     }
 }

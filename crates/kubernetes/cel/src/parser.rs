@@ -3,7 +3,7 @@
 use super::{
     lexer::{Fault, Token, tokens},
     names::KEYWORDS,
-    syntax::{Each, Expr, Literal, Node, Operator, Way},
+    syntax::{Access, Each, Expr, Literal, Node, Operator},
 };
 
 /// Longest expression, in bytes.
@@ -193,14 +193,14 @@ impl Parser {
             let at = self.at();
             if self.eat(".?") {
                 let field = self.field()?;
-                node = self.node(at, Expr::Select { of: Box::new(node), field, way: Way::May })?;
+                node = self.node(at, Expr::Select { of: Box::new(node), field, way: Access::May })?;
             } else if self.eat(".") {
                 let field = self.field()?;
                 node = if self.eat("(") {
                     let args = self.list(")", Parser::expression)?;
                     self.method(at, node, field, args)?
                 } else {
-                    self.node(at, Expr::Select { of: Box::new(node), field, way: Way::Must })?
+                    self.node(at, Expr::Select { of: Box::new(node), field, way: Access::Must })?
                 };
             } else if matches!(self.peek(), Token::Sign("[" | "[?")) {
                 let optional = self.take() == Token::Sign("[?");
@@ -282,8 +282,8 @@ impl Parser {
         if name == "has" {
             let field = if args.len() == 1 { args.pop() } else { None };
             return match field.map(|node| node.expr) {
-                Some(Expr::Select { of, field, way: Way::Must }) => {
-                    self.node(at, Expr::Select { of, field, way: Way::Test })
+                Some(Expr::Select { of, field, way: Access::Must }) => {
+                    self.node(at, Expr::Select { of, field, way: Access::Test })
                 }
                 _ => Err(Fault::new(at, "invalid argument to has() macro")),
             };

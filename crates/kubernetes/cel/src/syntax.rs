@@ -17,7 +17,7 @@ pub(super) enum Expr {
     Select {
         of: Box<Node>,
         field: String,
-        way: Way,
+        way: Access,
     },
     Index {
         of: Box<Node>,
@@ -66,7 +66,7 @@ pub(super) enum Literal {
 
 /// How a field is accessed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Way {
+pub(super) enum Access {
     /// `a.b`
     Must,
     /// `a.?b`
@@ -152,7 +152,7 @@ impl Node {
     pub(super) fn dotted(&self) -> Option<String> {
         match &self.expr {
             Expr::Name(name) => Some(name.clone()),
-            Expr::Select { of, field, way: Way::Must } => Some(format!("{}.{field}", of.dotted()?)),
+            Expr::Select { of, field, way: Access::Must } => Some(format!("{}.{field}", of.dotted()?)),
             _ => None,
         }
     }

@@ -89,17 +89,17 @@ fn host() -> String {
 
 /// The chosen name and addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Place {
+struct ChosenAddress {
     name: String,
     ip: IpAddr,
     /// The next port is for members.
     client_port: u16,
 }
 
-impl Place {
+impl ChosenAddress {
     /// `None` if the file was modified and is invalid.
-    fn parse(note: &Value) -> Option<Place> {
-        Some(Place {
+    fn parse(note: &Value) -> Option<ChosenAddress> {
+        Some(ChosenAddress {
             name: note["name"].as_str()?.to_owned(),
             ip: note["ip"].as_str()?.parse().ok()?,
             client_port: note["client-port"].as_u64()?.try_into().ok().filter(|port| *port < u16::MAX)?,
@@ -108,10 +108,10 @@ impl Place {
 
     /// The place of a member on the machine with this address, if its ports are a pair that could have been
     /// chosen.
-    fn of(member: &pb::Member, ip: IpAddr) -> Option<Place> {
+    fn of(member: &pb::Member, ip: IpAddr) -> Option<ChosenAddress> {
         match ports_on(ip, std::slice::from_ref(member))[..] {
             [peer_port, client_port] if client_port.checked_add(1) == Some(peer_port) => {
-                Some(Place { name: member.name.clone(), ip, client_port })
+                Some(ChosenAddress { name: member.name.clone(), ip, client_port })
             }
             _ => None,
         }
@@ -122,13 +122,13 @@ impl Place {
     }
 
     /// The first free place.
-    fn choose(host: &str, ip: IpAddr, take: impl FnMut(&u16) -> bool) -> Option<Place> {
+    fn choose(host: &str, ip: IpAddr, take: impl FnMut(&u16) -> bool) -> Option<ChosenAddress> {
         let client_port = (0..PLACES).map(|place| CLIENT_PORT + place * STEP).find(take)?;
         let name = match client_port {
             CLIENT_PORT => host.to_owned(),
             port => format!("{host}-{port}"),
         };
-        Some(Place { name, ip, client_port })
+        Some(ChosenAddress { name, ip, client_port })
     }
 }
 
@@ -158,7 +158,7 @@ fn hold(ip: IpAddr, client_port: u16) -> Option<Held> {
 }
 
 /// The stored place of this member, or a new one. With `peers`, it also determines the peer URLs.
-fn place(settings: &Settings, peers: bool) -> Result<(Place, Held)> {
+fn place(settings: &Settings, peers: bool) -> Result<(ChosenAddress, Held)> {
     let member = &settings.member;
     let config =
         node::Config { wal_dir: member.wal_dir.clone(), ..node::Config::new(&member.name, &member.data_dir) };
@@ -181,7 +181,7 @@ fn place(settings: &Settings, peers: bool) -> Result<(Place, Held)> {
         && !ip.is_loopback()
         && let Some(member) = stopped_on(ip, &members, |port| TcpListener::bind((ip, port)).is_ok())
     {
-        let place = Place::of(member, ip).filter(|_| settings.cluster.replace_lost_member);
+        let place = ChosenAddress::of(member, ip).filter(|_| settings.cluster.replace_lost_member);
         let Some((held, place)) = place.and_then(|place| Some((hold(ip, place.client_port)?, place))) else {
             anyhow::bail!(
                 "member {} of the cluster belongs to this machine, at {}, and does not run. If it was this one and has lost its data directory, start with --replace-lost-member and the addresses that it had, or remove it with `mainstay member remove {:x}`, and start this one again; to add another member, choose its addresses with --listen-peer-urls and --listen-client-urls",
@@ -200,7 +200,7 @@ fn place(settings: &Settings, peers: bool) -> Result<(Place, Held)> {
             && !others.contains(&(port + 1))
             && hold(ip, *port).map(|ports| held = ports).is_some()
     };
-    let place = Place::choose(&host(), ip, take).ok_or_else(|| {
+    let place = ChosenAddress::choose(&host(), ip, take).ok_or_else(|| {
         anyhow!("the ports that members usually have are in use on {ip}: choose others with --listen-peer-urls, --initial-advertise-peer-urls, --listen-client-urls and --advertise-client-urls")
     })?;
     write(&path, &place).with_context(|| format!("cannot write {}", path.display()))?;
@@ -209,20 +209,20 @@ fn place(settings: &Settings, peers: bool) -> Result<(Place, Held)> {
     Ok((place, held))
 }
 
-fn read(path: &Path) -> io::Result<Option<Place>> {
+fn read(path: &Path) -> io::Result<Option<ChosenAddress>> {
     if !RealDisk.exists(path)? {
         return Ok(None);
     }
     let file = RealDisk.open(path, OpenMode::Read)?;
     let mut bytes = vec![0; file.len()?.min(NOTE_BYTES_MAX) as usize];
     file.read_exact_at(&mut bytes, 0)?;
-    let place = serde_json::from_slice(&bytes).ok().and_then(|note| Place::parse(&note));
+    let place = serde_json::from_slice(&bytes).ok().and_then(|note| ChosenAddress::parse(&note));
     place.map(Some).ok_or_else(|| {
         io::Error::other("it is not the record of a joining member; remove it, or set all addresses by flags")
     })
 }
 
-fn write(path: &Path, place: &Place) -> io::Result<()> {
+fn write(path: &Path, place: &ChosenAddress) -> io::Result<()> {
     vfs::replace_file(&RealDisk, path, format!("{}\n", place.note()).as_bytes())?;
     // The data directory may have just been created.
     let above = path.ancestors().nth(2).filter(|above| !above.as_os_str().is_empty());
@@ -254,21 +254,21 @@ mod tests {
     #[test]
     fn the_first_free_ports_are_taken() {
         let ip = IpAddr::from([127, 0, 0, 1]);
-        let choose = |taken: &[u16]| Place::choose("db", ip, |port| !taken.contains(port));
+        let choose = |taken: &[u16]| ChosenAddress::choose("db", ip, |port| !taken.contains(port));
         let first = choose(&[]).unwrap();
         assert_eq!((first.name.as_str(), first.client_port), ("db", 2379));
         let second = choose(&[2379]).unwrap();
         assert_eq!((second.name.as_str(), second.client_port), ("db-12379", 12379));
-        assert_eq!(Place::parse(&second.note()), Some(second));
-        assert_eq!(Place::choose("db", ip, |_| false), None);
-        assert_eq!(Place::parse(&json!({ "name": "x" })), None);
+        assert_eq!(ChosenAddress::parse(&second.note()), Some(second));
+        assert_eq!(ChosenAddress::choose("db", ip, |_| false), None);
+        assert_eq!(ChosenAddress::parse(&json!({ "name": "x" })), None);
     }
 
     #[test]
     fn places_are_stored_and_used_ports_are_not_taken() {
         let dir = tempfile::tempdir().unwrap();
         let note = dir.path().join("data").join(NOTE);
-        let place = Place { name: "m".into(), ip: [127, 0, 0, 1].into(), client_port: 1 };
+        let place = ChosenAddress { name: "m".into(), ip: [127, 0, 0, 1].into(), client_port: 1 };
         assert_eq!(read(&note).unwrap(), None);
         write(&note, &place).unwrap();
         assert_eq!(read(&note).unwrap(), Some(place));
@@ -307,9 +307,13 @@ mod tests {
         };
         assert_eq!([1, 2, 3].map(found), [None, None, Some("c")]);
         let with = |url: &str| pb::Member { client_ur_ls: vec![url.into()], ..members[2].clone() };
-        let place = Place { name: "c".into(), ip: place_ip(), client_port: 2 };
-        assert_eq!(Place::of(&with("http://127.0.0.1:2"), place_ip()), Some(place), "its replacement");
-        assert_eq!(Place::of(&with("http://127.0.0.1:9"), place_ip()), None);
+        let place = ChosenAddress { name: "c".into(), ip: place_ip(), client_port: 2 };
+        assert_eq!(
+            ChosenAddress::of(&with("http://127.0.0.1:2"), place_ip()),
+            Some(place),
+            "its replacement"
+        );
+        assert_eq!(ChosenAddress::of(&with("http://127.0.0.1:9"), place_ip()), None);
     }
 
     #[test]

@@ -20,7 +20,7 @@ use crate::{
             packed::{self, Packed},
         },
         feed::PROOF,
-        follow::Told,
+        follow::RevisionSum,
         names::{DeltaName, Name},
     },
     error::{Error, Result, file},
@@ -190,7 +190,7 @@ impl Archive {
     }
 
     /// The last revisions of a lineage, up to its newest one.
-    pub(crate) fn last_told(&self, history: &History, newest: i64) -> Result<Vec<Told>> {
+    pub(crate) fn last_told(&self, history: &History, newest: i64) -> Result<Vec<RevisionSum>> {
         let holds = history.deltas.iter().rev().find(|delta| delta.last == newest && delta.first <= newest);
         let Some(name) = holds else {
             let full = history.fulls.last().filter(|full| full.revision() == newest);
@@ -202,10 +202,10 @@ impl Archive {
         }
         self.records(*name, object, |records| {
             let revisions = records.iter().rev().filter_map(|record| match record {
-                Record::Revision { revision, rows } => Some(Told::new(*revision, *rows)),
+                Record::Revision { revision, rows } => Some(RevisionSum::new(*revision, *rows)),
                 _ => None,
             });
-            let mut told: Vec<Told> = revisions.take(PROOF).collect();
+            let mut told: Vec<RevisionSum> = revisions.take(PROOF).collect();
             told.reverse();
             Ok(told)
         })

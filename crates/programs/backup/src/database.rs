@@ -12,7 +12,7 @@ use snapshots::LocalFile;
 use types::{KeyRange, LeaseId, Revision, bucket};
 
 use crate::{
-    decide::follow::Told,
+    decide::follow::RevisionSum,
     error::{Error, Result},
 };
 
@@ -62,14 +62,15 @@ fn broken(error: MvccError) -> Error {
 }
 
 /// The last `most` revisions, in ascending order. Revisions that a compaction may have changed are left out.
-pub(crate) fn last_revisions(db: &Db, path: &Path, compacted: i64, most: usize) -> Result<Vec<Told>> {
+pub(crate) fn last_revisions(db: &Db, path: &Path, compacted: i64, most: usize) -> Result<Vec<RevisionSum>> {
     let mut cursor = db.snapshot().cursor(bucket::KEY).map_err(damaged(path))?;
     cursor.seek_last().map_err(damaged(path))?;
     // Both are in descending order.
     let (mut found, mut rows) = (Vec::new(), Vec::new());
     let mut at = None;
     let told = |revision, rows: &mut Vec<(bool, Bytes)>| {
-        let told = Told::new(revision, rows.iter().rev().map(|(tombstone, row)| (*tombstone, &row[..])));
+        let told =
+            RevisionSum::new(revision, rows.iter().rev().map(|(tombstone, row)| (*tombstone, &row[..])));
         rows.clear();
         told
     };

@@ -25,7 +25,7 @@ use crate::{
 pub use crate::{
     decide::{
         feed::{Broken, Feed},
-        follow::Told,
+        follow::RevisionSum,
         jobs::Job,
         writer::{Answer, Begin, Millis, Question, Work, Writer},
     },
@@ -37,7 +37,7 @@ pub use crate::{
 ///
 /// # Errors
 /// If the target cannot be read.
-pub fn last_told(archive: &Archive, history: &History) -> Result<Vec<Told>> {
+pub fn last_told(archive: &Archive, history: &History) -> Result<Vec<RevisionSum>> {
     history.newest().map_or(Ok(Vec::new()), |newest| archive.last_told(history, newest))
 }
 

@@ -19,7 +19,7 @@ pub type TlsSource = Arc<dyn Fn() -> Result<Arc<ClientConfig>, String> + Send + 
 
 /// How to connect to other members.
 #[derive(Clone, Default)]
-pub struct Way {
+pub struct DialOptions {
     /// For `https` addresses. Members speak HTTP/1.1 here, so ALPN offers no protocol: Go's server refuses
     /// protocols it does not know, and does not list HTTP/1.1.
     pub tls: Option<TlsSource>,
@@ -46,7 +46,7 @@ pub struct Config {
     /// A connection that is silent for this long is closed; at least [`READ_TIMEOUT`](crate::READ_TIMEOUT).
     pub read_timeout: Duration,
     /// How to connect to the others.
-    pub way: Way,
+    pub way: DialOptions,
     /// The disk that received snapshot files are written to.
     pub disk: Arc<dyn Disk>,
     /// The directory of snapshot files: `member/snap`.

@@ -21,10 +21,10 @@ use tokio_rustls::TlsConnector;
 
 use crate::{
     Body,
-    config::Way,
+    config::DialOptions,
     families,
     lookup::Lookups,
-    urls::{Place, Url},
+    urls::{Address, Url},
 };
 
 /// Maximum length of a refusal text. The rest is cut off.
@@ -38,7 +38,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 /// Opens connections.
 #[derive(Clone)]
 pub(crate) struct Dialer {
-    pub(crate) way: Way,
+    pub(crate) way: DialOptions,
     pub(crate) timeout: Duration,
     pub(crate) lookups: Lookups,
 }
@@ -85,7 +85,7 @@ impl Dialer {
 
     async fn connect(&self, url: &Url) -> io::Result<Box<dyn Io>> {
         let (stream, host): (Box<dyn Io>, &str) = match &url.place {
-            Place::Tcp { host, port } => {
+            Address::Tcp { host, port } => {
                 let addresses = self.lookups.find(host, *port).await?;
                 let stream = families::connect(&addresses, self.way.source).await?;
                 stream.set_nodelay(true)?;
@@ -93,7 +93,7 @@ impl Dialer {
                 SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
                 (Box::new(stream), host)
             }
-            Place::Unix(path) => (Box::new(UnixStream::connect(path).await?), "localhost"),
+            Address::Unix(path) => (Box::new(UnixStream::connect(path).await?), "localhost"),
         };
         if !url.secure {
             return Ok(stream);

@@ -12,7 +12,7 @@ use types::{ClusterId, MemberId};
 use crate::{
     Body,
     compat::{self, CLUSTER_ID, WAITING},
-    config::Way,
+    config::DialOptions,
     dial::Dialer,
     lookup::Lookups,
     pipeline::body_of,
@@ -58,7 +58,7 @@ impl Presence {
 ///
 /// # Errors
 /// Fails if no request can be made at all.
-pub fn survey(urls: &[String], way: Way, patience: Duration) -> io::Result<Vec<Presence>> {
+pub fn survey(urls: &[String], way: DialOptions, patience: Duration) -> io::Result<Vec<Presence>> {
     let answers = ask_each(urls, way, patience, |dialer, url| async move { presence(&dialer, &url).await })?;
     let silent = |error: io::Error| Presence::Silent(error.to_string());
     Ok(answers.into_iter().map(|answer| answer.unwrap_or_else(silent)).collect())
@@ -67,7 +67,7 @@ pub fn survey(urls: &[String], way: Way, patience: Duration) -> io::Result<Vec<P
 /// Like [`survey`], for any request.
 pub(crate) fn ask_each<T, F>(
     urls: &[String],
-    way: Way,
+    way: DialOptions,
     patience: Duration,
     ask: impl Fn(Dialer, Url) -> F,
 ) -> io::Result<Vec<io::Result<T>>>
@@ -106,7 +106,12 @@ pub fn waiting_page() -> Response<Body> {
 ///
 /// # Errors
 /// Returns the text of etcd if no URL responds.
-pub fn running_cluster(urls: &[String], own: &[String], way: Way, patience: Duration) -> io::Result<Listing> {
+pub fn running_cluster(
+    urls: &[String],
+    own: &[String],
+    way: DialOptions,
+    patience: Duration,
+) -> io::Result<Listing> {
     let mut listings = Vec::new();
     for (url, presence) in urls.iter().zip(survey(urls, way, patience)?) {
         match presence {
@@ -205,8 +210,8 @@ mod tests {
     #[test]
     fn no_address_answers() {
         let urls = ["http://127.0.0.1:1".to_string(), "what".to_string()];
-        let error = running_cluster(&urls, &[], Way::default(), Duration::from_secs(5)).unwrap_err();
-        let answers = survey(&urls, Way::default(), Duration::from_secs(5)).unwrap();
+        let error = running_cluster(&urls, &[], DialOptions::default(), Duration::from_secs(5)).unwrap_err();
+        let answers = survey(&urls, DialOptions::default(), Duration::from_secs(5)).unwrap();
         assert!(matches!(answers[..], [Presence::Silent(_), Presence::Silent(_)]), "{answers:?}");
         assert_eq!(error.to_string(), "could not retrieve cluster information from the given URLs");
     }

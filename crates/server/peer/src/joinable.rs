@@ -11,7 +11,7 @@ use tokio::{runtime, time::timeout};
 
 use crate::{
     compat::{CLUSTER_VERSION_MIN, major_minor},
-    config::Way,
+    config::DialOptions,
     dial::Dialer,
     lookup::Lookups,
     pipeline::body_of,
@@ -33,7 +33,7 @@ pub fn check_joinable(
     cluster: &RunningCluster,
     own: &[String],
     release: Release,
-    way: Way,
+    way: DialOptions,
     patience: Duration,
 ) -> io::Result<()> {
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
@@ -192,7 +192,7 @@ mod tests {
         let us = PeerAddress { id: MemberId(99), urls: vec![own.clone()] };
         let cluster =
             RunningCluster { id: ClusterId(1), members: [vec![us], members].concat(), started: Vec::new() };
-        check_joinable(&cluster, &[own], release, Way::default(), Duration::from_secs(5))
+        check_joinable(&cluster, &[own], release, DialOptions::default(), Duration::from_secs(5))
             .map_err(|e| e.to_string())
     }
 

@@ -62,7 +62,7 @@ use std::{io, time::Duration};
 use bytes::Bytes;
 use http_body_util::combinators::UnsyncBoxBody;
 
-pub use config::{Config, Donor, SnapshotCheck, TlsSource, Way};
+pub use config::{Config, DialOptions, Donor, SnapshotCheck, TlsSource};
 pub use join::{Listing, Presence, running_cluster, survey, waiting_page};
 pub use joinable::check_joinable;
 pub use outgoing::Image;

@@ -10,13 +10,13 @@ use std::{
 pub(crate) struct Url {
     /// Whether it uses TLS.
     pub(crate) secure: bool,
-    pub(crate) place: Place,
+    pub(crate) place: Address,
     text: String,
 }
 
 /// The address to connect to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Address {
     /// `host:port`.
     Tcp { host: String, port: u16 },
     /// A socket file.
@@ -35,14 +35,14 @@ impl Url {
             _ => return None,
         };
         let place = if is_file {
-            Some(Place::Unix(rest.to_owned()))
+            Some(Address::Unix(rest.to_owned()))
         } else {
             let (host, port) = rest.trim_end_matches('/').rsplit_once(':')?;
             let host = host.trim_start_matches('[').trim_end_matches(']');
             // It is copied into a header.
             let is_plain = !host.is_empty() && host.bytes().all(|b| b.is_ascii_graphic() && b != b'/');
             let port = port.parse().ok()?;
-            is_plain.then(|| Place::Tcp { host: host.to_owned(), port })
+            is_plain.then(|| Address::Tcp { host: host.to_owned(), port })
         }?;
         Some(Url { secure, place, text: text.trim_end_matches('/').to_owned() })
     }
@@ -50,8 +50,8 @@ impl Url {
     /// The value of the `Host` header.
     pub(crate) fn authority(&self) -> &str {
         match &self.place {
-            Place::Tcp { .. } => self.text.split_once("://").map_or("", |(_, rest)| rest),
-            Place::Unix(_) => "localhost",
+            Address::Tcp { .. } => self.text.split_once("://").map_or("", |(_, rest)| rest),
+            Address::Unix(_) => "localhost",
         }
     }
 }
@@ -120,13 +120,13 @@ mod tests {
 
     #[test]
     fn urls_are_taken_apart() {
-        let tcp = |host: &str, port| Some(Place::Tcp { host: host.into(), port });
+        let tcp = |host: &str, port| Some(Address::Tcp { host: host.into(), port });
         for (text, secure, place) in [
             ("http://127.0.0.1:2380", false, tcp("127.0.0.1", 2380)),
             ("https://[::1]:1", true, tcp("::1", 1)),
             ("https://a.b:65535/", true, tcp("a.b", 65535)),
-            ("unix://m0", false, Some(Place::Unix("m0".into()))),
-            ("unixs:///run/m0", true, Some(Place::Unix("/run/m0".into()))),
+            ("unix://m0", false, Some(Address::Unix("m0".into()))),
+            ("unixs:///run/m0", true, Some(Address::Unix("/run/m0".into()))),
             ("ftp://a:1", false, None),
             ("http://a", false, None),
             ("http://a\r\nx:1", false, None),

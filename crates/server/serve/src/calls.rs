@@ -30,7 +30,7 @@ const DUE_MAX: usize = 256;
 /// Every call has a place: a worker that serves one request after the other, and its waker. To allocate them,
 /// or only to move a new future to its place, would take a good part of the time of a small call.
 pub(crate) struct Calls<R, F> {
-    places: Vec<Place<F>>,
+    places: Vec<Slot<F>>,
     /// Places whose worker has no call.
     free: Vec<usize>,
     /// Places without a worker.
@@ -45,7 +45,7 @@ pub(crate) struct Calls<R, F> {
     rare: Rare,
 }
 
-struct Place<F> {
+struct Slot<F> {
     worker: Option<Pin<Box<F>>>,
     /// Whether the worker has a call.
     is_busy: bool,
@@ -122,7 +122,7 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
 
     /// Loads the worker that runs after the current one into the processor's cache.
     fn prefetch_worker(&self, number: Option<&usize>) {
-        if let Some(Place { worker: Some(worker), .. }) = number.and_then(|number| self.places.get(*number)) {
+        if let Some(Slot { worker: Some(worker), .. }) = number.and_then(|number| self.places.get(*number)) {
             prefetch::value::<F>(worker);
         }
     }
@@ -130,7 +130,7 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
     fn add_place(&mut self) -> usize {
         let number = self.places.len();
         let waker = Waker::from(Arc::new(Bell { number, woken: Arc::clone(&self.woken) }));
-        self.places.push(Place { worker: None, is_busy: false, waker, alarm: None });
+        self.places.push(Slot { worker: None, is_busy: false, waker, alarm: None });
         number
     }
 

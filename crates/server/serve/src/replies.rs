@@ -16,11 +16,11 @@ use crate::status::Status;
 /// Holds the replies of a call, with gRPC framing, one part at a time.
 #[derive(Debug, Default)]
 pub struct ReplyBuffer {
-    place: RefCell<Place>,
+    place: RefCell<Slot>,
 }
 
 #[derive(Debug, Default)]
-struct Place {
+struct Slot {
     part: Option<Bytes>,
     end: Option<Ending>,
 }

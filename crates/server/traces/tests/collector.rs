@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::{BufMut, Bytes, BytesMut};
-use telemetry::span::{Attribute, Parent, Place, Scope, Span, Tracer, within};
+use telemetry::span::{Attribute, Parent, Scope, Span, SpanIds, Tracer, within};
 use tokio::net::TcpListener;
 use traces::{Exporter, Identity};
 
@@ -50,7 +50,7 @@ fn collector() -> (String, impl FnOnce() -> (String, Bytes)) {
     (address, move || received.recv_timeout(Duration::from_secs(20)).unwrap())
 }
 
-fn span(scope: Scope, place: Place, parent: Parent, name: &str) -> Span {
+fn span(scope: Scope, place: SpanIds, parent: Parent, name: &str) -> Span {
     let now = SystemTime::now();
     Span {
         scope,

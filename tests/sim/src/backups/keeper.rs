@@ -9,7 +9,7 @@ use std::{
 
 use backup::{
     Archive, Depth, HashRecord, Inspector, Lineage, Retention, Schedule, Target, Time,
-    simulated::{self, Answer as Told, Begin, Feed, Job, Question, Work, Writer},
+    simulated::{self, Answer as RevisionSum, Begin, Feed, Job, Question, Work, Writer},
 };
 use node::{Caller, SnapshotImage, WatchInput, WatchOutput};
 use prost::Message;
@@ -178,7 +178,7 @@ impl Keeper {
             }
             (_, outcome) => {
                 let Some(question) = self.asked.take() else { return Ok(()) };
-                let answer = outcome.as_ref().ok().map(|answer| Told {
+                let answer = outcome.as_ref().ok().map(|answer| RevisionSum {
                     time,
                     revision: answer.revision(),
                     cluster: CLUSTER,

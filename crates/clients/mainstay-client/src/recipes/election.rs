@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    line::{Claim, Place},
+    line::{Claim, Ticket},
     lock::folder,
 };
 use crate::{Client, Compare, Entry, Error, Event, Key, Keys, Revision, Session, Value, Watch};
@@ -24,7 +24,7 @@ const LEADERSHIP: &str = "leadership";
 /// # }
 /// ```
 #[derive(Debug)]
-pub struct Leader(Place);
+pub struct Leader(Ticket);
 
 impl Session {
     /// Becomes a candidate, and waits for the leadership. Observers see `value`, for example an address.
@@ -35,7 +35,7 @@ impl Session {
     /// `Lost` if the session ends first.
     pub async fn campaign(&self, name: impl Into<Key>, value: impl Into<Value>) -> Result<Leader, Error> {
         let claim = Claim::of(self, &name.into(), value.into(), LEADERSHIP);
-        let place = Place::take(self, claim).await?.ok_or(Error::Lost { what: LEADERSHIP })?;
+        let place = Ticket::take(self, claim).await?.ok_or(Error::Lost { what: LEADERSHIP })?;
         place.wait().await?;
         Ok(Leader(place))
     }

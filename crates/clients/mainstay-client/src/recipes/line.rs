@@ -25,7 +25,7 @@ pub(crate) struct Claim {
 
 /// Our key in a queue. Dropping it leaves the queue.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct Ticket {
     session: Session,
     pub(crate) key: Key,
     /// The revision at which the key was created.
@@ -46,35 +46,35 @@ pub(crate) struct Place {
     runtime: Handle,
 }
 
-impl Place {
+impl Ticket {
     /// Joins a queue after all other tasks of the session have released the key. `None` if the key belongs to
     /// another session.
     ///
     /// # Errors
     /// `Lost` if the session has ended.
-    pub(crate) async fn take(session: &Session, claim: Claim) -> Result<Option<Place>, Error> {
+    pub(crate) async fn take(session: &Session, claim: Claim) -> Result<Option<Ticket>, Error> {
         let turn = tokio::select! {
             biased;
             turn = session.turn(&claim.key).lock_owned() => turn,
             () = session.lost() => return Err(Error::Lost { what: claim.what }),
         };
-        Place::take_in_turn(session, claim, Some(turn)).await
+        Ticket::take_in_turn(session, claim, Some(turn)).await
     }
 
-    /// Like [`Place::take`], for a caller that already has the turn. Without a turn, the key stays until the
+    /// Like [`Ticket::take`], for a caller that already has the turn. Without a turn, the key stays until the
     /// session ends: other tasks of the session may rely on it, so neither a failure nor dropping the result
     /// deletes it.
     pub(crate) async fn take_in_turn(
         session: &Session,
         claim: Claim,
         turn: Option<OwnedMutexGuard<()>>,
-    ) -> Result<Option<Place>, Error> {
+    ) -> Result<Option<Ticket>, Error> {
         let (session, what) = (session.clone(), claim.what);
         // The server may still accept the lease, although it is no longer renewed.
         if session.is_lost() {
             return Err(Error::Lost { what });
         }
-        let taken = finish(async move { Place::create(session, claim, turn).await }).await;
+        let taken = finish(async move { Ticket::create(session, claim, turn).await }).await;
         taken.map_err(|error| match error {
             Error::LeaseNotFound => Error::Lost { what },
             error => error,
@@ -85,10 +85,10 @@ impl Place {
         session: Session,
         claim: Claim,
         turn: Option<OwnedMutexGuard<()>>,
-    ) -> Result<Option<Place>, Error> {
+    ) -> Result<Option<Ticket>, Error> {
         let Claim { key, value, others, what } = claim;
         // Created before the request: if the reply is lost, dropping it deletes the key that may exist.
-        let mut place = Place {
+        let mut place = Ticket {
             session,
             key,
             since: Revision(0),
@@ -237,7 +237,7 @@ async fn delete(session: &Session, key: &Key, since: Revision) -> Result<(), Err
     client.txn().when(ours).then(Op::delete(key)).idempotent().commit().await.map(drop)
 }
 
-impl Drop for Place {
+impl Drop for Ticket {
     fn drop(&mut self) {
         if self.late {
             self.runtime.spawn(late::delete(&self.session, &self.key));

@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use super::line::{Claim, Place};
+use super::line::{Claim, Ticket};
 use crate::{Compare, Error, Key, Keys, Revision, Session, Value};
 
 const LOCK: &str = "the lock";
@@ -29,7 +29,7 @@ const LOCK: &str = "the lock";
 /// # }
 /// ```
 #[derive(Debug)]
-pub struct Lock(Place);
+pub struct Lock(Ticket);
 
 impl Session {
     /// Waits for a lock. Compatible with `concurrency.NewMutex(session, name).Lock` in Go. Tasks that share a
@@ -41,7 +41,7 @@ impl Session {
     /// `Lost` if the session ends first.
     pub async fn lock(&self, name: impl Into<Key>) -> Result<Lock, Error> {
         let claim = Claim::of(self, &name.into(), Value::default(), LOCK);
-        let place = Place::take(self, claim).await?.ok_or(Error::Lost { what: LOCK })?;
+        let place = Ticket::take(self, claim).await?.ok_or(Error::Lost { what: LOCK })?;
         Lock::won(place).await
     }
 
@@ -52,7 +52,7 @@ impl Session {
     pub async fn try_lock(&self, name: impl Into<Key>) -> Result<Option<Lock>, Error> {
         let claim = Claim::of(self, &name.into(), Value::default(), LOCK);
         let Ok(turn) = self.turn(&claim.key).try_lock_owned() else { return Ok(None) };
-        let place = Place::take_in_turn(self, claim, Some(turn)).await?.ok_or(Error::Lost { what: LOCK })?;
+        let place = Ticket::take_in_turn(self, claim, Some(turn)).await?.ok_or(Error::Lost { what: LOCK })?;
         if !place.is_first() {
             place.leave().await?;
             return Ok(None);
@@ -83,10 +83,10 @@ impl Session {
     }
 
     /// Joins with a key that contains the time, because one session may hold several of these locks.
-    async fn join_unique(&self, folder: &Key, others: Keys) -> Result<Place, Error> {
+    async fn join_unique(&self, folder: &Key, others: Keys) -> Result<Ticket, Error> {
         loop {
             let (key, value, others) = (unique(folder), Value::default(), others.clone());
-            if let Some(place) = Place::take(self, Claim { key, value, others, what: LOCK }).await?
+            if let Some(place) = Ticket::take(self, Claim { key, value, others, what: LOCK }).await?
                 && !place.found
             {
                 return Ok(place);
@@ -120,7 +120,7 @@ pub(super) fn unique(folder: &Key) -> Key {
 }
 
 impl Lock {
-    async fn won(mut place: Place) -> Result<Lock, Error> {
+    async fn won(mut place: Ticket) -> Result<Lock, Error> {
         place.front = Some(place.wait().await?);
         Ok(Lock(place))
     }

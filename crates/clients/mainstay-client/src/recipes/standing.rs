@@ -1,12 +1,12 @@
 //! Positions in the queue of a lock or an election, for tools that hold them until their session ends.
 
-use super::line::{Claim, Place};
+use super::line::{Claim, Ticket};
 use crate::{Error, Key, Revision, Session, Value};
 
 /// A position in a queue: the first one holds the lock, or leads. Dropping it has no effect, because the key
 /// stays until the session ends.
 #[derive(Debug)]
-pub struct Standing(Place);
+pub struct Standing(Ticket);
 
 impl Standing {
     /// Joins the queue with this name. If the session has already joined, it keeps its position and gets the
@@ -23,7 +23,7 @@ impl Standing {
         let claim = Claim::of(session, &name.into(), value.into(), what);
         // This does not wait for other tasks of the session, because a tool may request a lock that it
         // already holds.
-        Place::take_in_turn(session, claim, None).await?.map(Standing).ok_or(Error::Lost { what })
+        Ticket::take_in_turn(session, claim, None).await?.map(Standing).ok_or(Error::Lost { what })
     }
 
     /// Waits until this position is the first, and returns a revision at which it was. Each later owner gets

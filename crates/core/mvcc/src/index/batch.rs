@@ -15,11 +15,11 @@ use crate::limits::{BATCH_BYTES, BATCH_CHANGES_MAX};
 pub(crate) struct Batch {
     /// For each change, the key and the packed record.
     bytes: Vec<u8>,
-    places: Vec<Place>,
+    places: Vec<Location>,
 }
 
 /// Where a change is in the bytes of its batch.
-struct Place {
+struct Location {
     /// A part of the key as a number, by which places are sorted.
     part: u64,
     /// Greater for later changes.
@@ -27,7 +27,7 @@ struct Place {
     key_len: u32,
 }
 
-impl Place {
+impl Location {
     fn key<'a>(&self, bytes: &'a [u8]) -> &'a [u8] {
         &bytes[self.start as usize..][..self.key_len as usize]
     }
@@ -42,7 +42,7 @@ impl Batch {
     /// Adds a change. Its revision must be greater than all others, and the batch not full.
     pub(crate) fn push(&mut self, key: &[u8], record: Record) {
         // The batch was not full, and a row has less than 2^31 bytes.
-        self.places.push(Place { part: 0, start: self.bytes.len() as u32, key_len: key.len() as u32 });
+        self.places.push(Location { part: 0, start: self.bytes.len() as u32, key_len: key.len() as u32 });
         self.bytes.extend_from_slice(key);
         self.bytes.extend_from_slice(&Head { record, older: None }.encode());
     }
@@ -76,7 +76,7 @@ const NEIGHBOURS_MAX: usize = 8;
 
 /// Sorts changes roughly by key: each round compares eight bytes after the common prefix. The changes of one key
 /// always stay in their order.
-fn sort(bytes: &[u8], places: &mut [Place], rounds: u32) {
+fn sort(bytes: &[u8], places: &mut [Location], rounds: u32) {
     let common = common_prefix_len(bytes, places);
     for place in &mut *places {
         place.part = first_word(&place.key(bytes)[common..]);
@@ -89,7 +89,7 @@ fn sort(bytes: &[u8], places: &mut [Place], rounds: u32) {
     }
 }
 
-fn common_prefix_len(bytes: &[u8], places: &[Place]) -> usize {
+fn common_prefix_len(bytes: &[u8], places: &[Location]) -> usize {
     let mut common = places.first().map(|place| place.key(bytes)).unwrap_or_default();
     for place in places {
         let key = place.key(bytes);

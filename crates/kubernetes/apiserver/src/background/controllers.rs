@@ -20,7 +20,7 @@ use super::{
     aggregation, cleaning,
     garbage::{self, Known, has_finalizer},
     owners::Owners,
-    places::{Place, Places},
+    places::{KeyResolver, ObjectRef},
     protection, quotas,
 };
 use crate::{
@@ -93,7 +93,7 @@ struct Controllers {
     began: Instant,
     queue: Queue<Work>,
     owners: Owners,
-    places: Places,
+    places: KeyResolver,
     /// Namespaces, definitions and volumes that are being deleted, and wait for other objects.
     ending: BTreeSet<Work>,
     /// Namespaces with quotas.
@@ -114,7 +114,7 @@ pub(super) async fn run(engine: &Arc<Engine>) {
         began: Instant::now(),
         queue: Queue::new(BACKOFF),
         owners: Owners::default(),
-        places: Places::default(),
+        places: KeyResolver::default(),
         ending: BTreeSet::new(),
         limited: BTreeSet::new(),
         waiting: BTreeSet::new(),
@@ -191,7 +191,7 @@ impl Controllers {
     }
 
     /// What the garbage collector needs to know about an object in addition to its stored state.
-    fn known(&self, place: &Place) -> Known {
+    fn known(&self, place: &ObjectRef) -> Known {
         let store = &self.engine.store;
         let key = store.key(&place.resource.storage, &place.namespace, &place.name);
         let state = store.cached(&key);

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{
     cleaning::{delete, patch},
     controllers::Next,
-    places::Place,
+    places::ObjectRef,
     system::itself,
 };
 use crate::{
@@ -35,7 +35,7 @@ enum Owner {
 #[derive(Debug, Default)]
 pub(super) struct Known {
     /// The dependents, and whether the deletion of this object has to wait for them.
-    pub(super) dependents: Vec<(Place, bool)>,
+    pub(super) dependents: Vec<(ObjectRef, bool)>,
     /// The UIDs of owners whose deletion was seen.
     pub(super) gone: Vec<String>,
     /// Whether the object waits for its dependents. All dependents from before its deletion are then known.
@@ -49,7 +49,7 @@ pub(super) fn has_finalizer(object: &Value, name: &str) -> bool {
 }
 
 /// Examines an object that has owners, or that waits for its dependents.
-pub(super) async fn examine(engine: &Engine, place: &Place, known: &Known) -> Result<Next> {
+pub(super) async fn examine(engine: &Engine, place: &ObjectRef, known: &Known) -> Result<Next> {
     let dependents = &known.dependents;
     let Some(object) = read(engine, place).await? else { return Ok(Next::Done) };
     if is_deleting(&object) {
@@ -105,7 +105,7 @@ pub(super) async fn examine(engine: &Engine, place: &Place, known: &Known) -> Re
     Ok(Next::Done)
 }
 
-pub(super) async fn read(engine: &Engine, place: &Place) -> Result<Option<Value>> {
+pub(super) async fn read(engine: &Engine, place: &ObjectRef) -> Result<Option<Value>> {
     let key = engine.store.key(&place.resource.storage, &place.namespace, &place.name);
     let entry = engine.store.get(key).await?;
     entry.map(|entry| codec::load(&place.resource, raw(&entry))).transpose()
@@ -113,7 +113,7 @@ pub(super) async fn read(engine: &Engine, place: &Place) -> Result<Option<Value>
 
 async fn state_of(
     engine: &Engine,
-    place: &Place,
+    place: &ObjectRef,
     owner: OwnerReference<'_>,
     gone: &[String],
 ) -> Result<Owner> {
@@ -130,7 +130,7 @@ async fn state_of(
         return Ok(Owner::There);
     };
     let namespace = if resource.namespaced { place.namespace.clone() } else { String::new() };
-    let owned_by = Place { resource: resource.clone(), namespace, name: owner.name().get().to_owned() };
+    let owned_by = ObjectRef { resource: resource.clone(), namespace, name: owner.name().get().to_owned() };
     Ok(match read(engine, &owned_by).await? {
         Some(object) if meta(&object).uid().get() != owner.uid().get() => Owner::Gone,
         Some(object) if is_deleting(&object) && has_finalizer(&object, FOREGROUND) => Owner::Waiting,
@@ -140,7 +140,7 @@ async fn state_of(
 }
 
 /// Removes the reference to one owner.
-async fn release(engine: &Engine, place: &Place, uid: &str) -> Result<()> {
+async fn release(engine: &Engine, place: &ObjectRef, uid: &str) -> Result<()> {
     let Some(object) = read(engine, place).await? else { return Ok(()) };
     let owners = meta(&object).owner_references();
     let kept: Vec<&Value> =
@@ -151,13 +151,18 @@ async fn release(engine: &Engine, place: &Place, uid: &str) -> Result<()> {
     change(engine, place, &object, json!({ "ownerReferences": kept })).await
 }
 
-pub(super) async fn finish(engine: &Engine, place: &Place, object: &Value, finalizer: &str) -> Result<()> {
+pub(super) async fn finish(
+    engine: &Engine,
+    place: &ObjectRef,
+    object: &Value,
+    finalizer: &str,
+) -> Result<()> {
     let finalizers = meta(object).finalizers().texts().filter(|own| *own != finalizer);
     change(engine, place, object, json!({"finalizers": finalizers.collect::<Vec<_>>()})).await
 }
 
 /// Changes the metadata of an object if it is unchanged since it was read.
-async fn change(engine: &Engine, place: &Place, object: &Value, mut metadata: Value) -> Result<()> {
+async fn change(engine: &Engine, place: &ObjectRef, object: &Value, mut metadata: Value) -> Result<()> {
     metadata["uid"] = meta(object).uid().get().into();
     metadata["resourceVersion"] = meta(object).resource_version().get().into();
     let target = Target {

@@ -9,20 +9,20 @@ use crate::{
 
 /// Resources by the prefixes of their keys.
 #[derive(Debug, Default)]
-pub(super) struct Places {
+pub(super) struct KeyResolver {
     catalog: Option<Arc<Catalog>>,
     resources: BTreeMap<String, Arc<Resource>>,
 }
 
 /// The resource, namespace and name of an object.
 #[derive(Clone, Debug)]
-pub(super) struct Place {
+pub(super) struct ObjectRef {
     pub(super) resource: Arc<Resource>,
     pub(super) namespace: String,
     pub(super) name: String,
 }
 
-impl Places {
+impl KeyResolver {
     /// Updates the list of resources. Returns the key prefixes of new resources.
     pub(super) fn refresh(&mut self, engine: &Engine) -> Vec<String> {
         let catalog = engine.registry.catalog();
@@ -40,12 +40,16 @@ impl Places {
     }
 
     /// Returns `None` for keys that do not belong to a served resource.
-    pub(super) fn find(&self, key: &str) -> Option<Place> {
+    pub(super) fn find(&self, key: &str) -> Option<ObjectRef> {
         // This is enough because no prefix contains another.
         let (prefix, resource) =
             self.resources.range::<str, _>((Bound::Unbounded, Bound::Included(key))).next_back()?;
         let rest = key.strip_prefix(prefix.as_str())?;
         let (namespace, name) = if resource.namespaced { rest.split_once('/')? } else { ("", rest) };
-        Some(Place { resource: Arc::clone(resource), namespace: namespace.to_owned(), name: name.to_owned() })
+        Some(ObjectRef {
+            resource: Arc::clone(resource),
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+        })
     }
 }

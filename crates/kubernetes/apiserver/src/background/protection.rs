@@ -7,15 +7,15 @@ use kube_model::{
 };
 use serde_json::Value;
 
-use super::{controllers::Next, garbage, places::Place, summaries};
+use super::{controllers::Next, garbage, places::ObjectRef, summaries};
 use crate::{engine::Engine, object::is_deleting, status::Result};
 
 /// The finalizer that protects an object of this resource while it is in use.
-pub(super) fn finalizer_of(place: &Place) -> Option<&'static str> {
+pub(super) fn finalizer_of(place: &ObjectRef) -> Option<&'static str> {
     protection_of(&place.resource)
 }
 
-pub(super) async fn examine(engine: &Engine, place: &Place) -> Result<Next> {
+pub(super) async fn examine(engine: &Engine, place: &ObjectRef) -> Result<Next> {
     let Some(finalizer) = finalizer_of(place) else { return Ok(Next::Done) };
     let Some(object) = garbage::read(engine, place).await? else { return Ok(Next::Done) };
     if is_deleting(&object) && garbage::has_finalizer(&object, finalizer) && !is_used(engine, place) {
@@ -25,7 +25,7 @@ pub(super) async fn examine(engine: &Engine, place: &Place) -> Result<Next> {
     Ok(Next::Done)
 }
 
-fn is_used(engine: &Engine, place: &Place) -> bool {
+fn is_used(engine: &Engine, place: &ObjectRef) -> bool {
     let catalog = engine.registry.catalog();
     // An object that cannot be decoded may also use it.
     let any = |plural: &str, namespace: &str, uses: &dyn Fn(&Value) -> bool| {

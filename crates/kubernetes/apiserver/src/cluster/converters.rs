@@ -119,7 +119,11 @@ fn restored(mut new: Value, old: &Value, wanted: &str) -> std::result::Result<Va
 ///
 /// # Errors
 /// When the conversion webhook fails.
-pub(crate) async fn bring(cluster: &ClusterView, resource: &Resource, objects: &mut [Value]) -> Result<()> {
+pub(crate) async fn convert_all(
+    cluster: &ClusterView,
+    resource: &Resource,
+    objects: &mut [Value],
+) -> Result<()> {
     let wanted = resource.api_version();
     let mut others: Vec<&mut Value> =
         objects.iter_mut().filter(|object| text(object, "apiVersion") != wanted).collect();
@@ -169,7 +173,7 @@ pub(crate) async fn load(
 ) -> Result<Vec<Value>> {
     let load = |object: &&Object| codec::load(resource, raw(object));
     let mut objects = stored.iter().map(load).collect::<Result<Vec<_>>>()?;
-    bring(cluster, resource, &mut objects).await?;
+    convert_all(cluster, resource, &mut objects).await?;
     Ok(objects)
 }
 

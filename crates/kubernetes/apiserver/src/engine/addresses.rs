@@ -33,7 +33,7 @@ const PORTS_KEY: &str = "ranges/servicenodeports";
 pub(crate) struct Addresses(Mutex<Usage>);
 
 /// An allocation. It is valid only if the service is written while `seen` is unchanged.
-pub(super) struct Gift<'a> {
+pub(super) struct Allocation<'a> {
     pub(super) seen: Seen,
     /// Keys and values to write in the same transaction as the service: the common key, and the records of new addresses.
     pub(super) also: Vec<(String, Bytes)>,
@@ -54,7 +54,7 @@ impl Addresses {
         call: &Call<'_>,
         object: &mut Value,
         old: Option<&Value>,
-    ) -> Result<Option<Gift<'_>>> {
+    ) -> Result<Option<Allocation<'_>>> {
         if !is_of_services(call) || !call.target.subresource.is_empty() {
             return Ok(None);
         }
@@ -107,7 +107,7 @@ impl Addresses {
         // Webhooks can take long, and can write services themselves, so the lock is released. Two requests can then allocate the
         // same values; one of them fails its transaction and tries again.
         let turn = (!admission::may_take_long(call.engine)).then_some(usage);
-        Ok(Some(Gift { seen: (key, revision), also, _turn: turn }))
+        Ok(Some(Allocation { seen: (key, revision), also, _turn: turn }))
     }
 }
 

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{
     Call,
-    addresses::{Gift, release},
+    addresses::{Allocation, release},
     hooks, revision_of,
 };
 use crate::{cluster::converters, engine::admission::Charge};
@@ -40,7 +40,7 @@ pub(super) enum Stored {
 pub(super) struct Extras<'a> {
     /// The namespace and the definition, which must be unchanged.
     pub(super) containers: Vec<Seen>,
-    pub(super) allocation: Option<&'a Gift<'a>>,
+    pub(super) allocation: Option<&'a Allocation<'a>>,
     pub(super) charge: Option<&'a Charge<'a>>,
 }
 
@@ -64,7 +64,7 @@ pub(super) async fn encode(call: &Call<'_>, object: &Value) -> Result<Encoded> {
         return Ok(Encoded { bytes, reread: None });
     }
     let mut reread = codec::load(resource, codec::Raw { key: key.as_bytes(), bytes: &bytes, revision: 0 })?;
-    converters::bring(&call.engine.cluster, resource, std::slice::from_mut(&mut reread)).await?;
+    converters::convert_all(&call.engine.cluster, resource, std::slice::from_mut(&mut reread)).await?;
     meta_mut(&mut reread).resource_version().copy_from(meta(object).resource_version());
     Ok(Encoded { bytes, reread: Some(reread) })
 }
@@ -106,7 +106,7 @@ pub(super) async fn put(
         Outcome::Changed { .. } => return Ok(Stored::Changed),
         Outcome::Outdated => return Ok(Stored::Outdated),
     };
-    call.engine.readiness.wait_for_force(call.resource, revision).await;
+    call.engine.readiness.wait_until_applied(call.resource, revision).await;
     if let Some(old) = old {
         release(call, old, Some(&object), revision).await;
     }
@@ -140,7 +140,7 @@ pub(super) async fn remove(call: &Call<'_>, old: &Value, dry_run: bool) -> Resul
         Err(Error::Conflict { .. }) => return Ok(None),
         Err(other) => return Err(Status::from(other)),
     };
-    call.engine.readiness.wait_for_force(call.resource, revision).await;
+    call.engine.readiness.wait_until_applied(call.resource, revision).await;
     release(call, old, None, revision).await;
     hooks::after_removal(call, old).await;
     Ok(Some(revision))

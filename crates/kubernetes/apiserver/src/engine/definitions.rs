@@ -58,7 +58,7 @@ pub(crate) async fn write_status(
         let Some(old) = call.read(name).await? else { break };
         let Some(mut new) = changed(&old) else {
             // The controller may have been faster.
-            engine.readiness.wait_for_force(resource, revision_of(&old)?.unwrap_or_default()).await;
+            engine.readiness.wait_until_applied(resource, revision_of(&old)?.unwrap_or_default()).await;
             break;
         };
         Owners::of(&call)?.manager().update(Some(&old), &mut new).await;

@@ -78,7 +78,8 @@ impl Versions for Owners<'_> {
     fn convert<'a>(&'a self, mut object: Value, api_version: &'a str) -> Conversion<'a> {
         Box::pin(async move {
             let resource = self.resource(api_version).ok_or_else(Status::unknown_path)?;
-            converters::bring(&self.call.engine.cluster, resource, std::slice::from_mut(&mut object)).await?;
+            converters::convert_all(&self.call.engine.cluster, resource, std::slice::from_mut(&mut object))
+                .await?;
             Ok(object)
         })
     }

@@ -1,7 +1,7 @@
 //! Estimates calls of functions and methods.
 
 use super::{
-    Estimate, Known, LIST, Place,
+    Estimate, Known, LIST, Origin,
     size::{LETTER, ONE, PATTERN_LETTER, Size, matching, replaced, scaled},
     sum,
 };
@@ -110,10 +110,10 @@ impl<'n, 's> Estimate<'n, 's> {
     /// The elements of a list. Their sizes are only used if the list is a part of the object.
     fn element(&self, of: &Known<'s>) -> Known<'s> {
         let schema = match of.place {
-            Place::At(schema) => schema.get("items"),
+            Origin::At(schema) => schema.get("items"),
             _ => None,
         };
-        let place = schema.map_or(Place::Lost, Place::At);
+        let place = schema.map_or(Origin::Lost, Origin::At);
         let kind = schema.and_then(sizes::kind);
         let size = schema.map(|schema| Size::up_to(sizes::most(schema)));
         Known { cost: 0, kind, size, entries: None, place }

@@ -11,7 +11,7 @@ use proto::{
 
 use super::{
     delta::Row,
-    follow::{Follow, Mask, Told, Whole},
+    follow::{Follow, Mask, RevisionSum, Whole},
 };
 
 /// Number of stored revisions that are compared with the cluster before a backup continues. They differ if the cluster was
@@ -47,7 +47,7 @@ impl std::fmt::Display for Broken {
 #[derive(Debug)]
 pub struct Feed {
     /// Checksums of the last revisions.
-    told: VecDeque<Told>,
+    told: VecDeque<RevisionSum>,
     /// The mask that the initial ones of `told` may have.
     mask: Option<Mask>,
     /// Whether the last stored revision was compared with the cluster.
@@ -65,7 +65,7 @@ pub struct Feed {
 impl Feed {
     /// Begins with revision `next`. `told` has checksums of the revisions before it, which are compared with the cluster.
     #[must_use]
-    pub fn new(next: i64, told: Vec<Told>) -> Feed {
+    pub fn new(next: i64, told: Vec<RevisionSum>) -> Feed {
         Feed {
             is_proved: told.is_empty(),
             told: told.into(),
@@ -149,7 +149,7 @@ impl Feed {
     /// Processes a complete revision: compares it if it is already stored, else queues it.
     fn add(&mut self, whole: Option<Whole>) -> Result<(), Broken> {
         let Some(whole) = whole else { return Ok(()) };
-        let told = Told::from(&whole);
+        let told = RevisionSum::from(&whole);
         if told.revision < self.next {
             self.is_proved |= self.told.back().is_some_and(|last| last.revision == told.revision);
             let known = self.told.iter().find(|known| known.revision == told.revision);
@@ -207,7 +207,7 @@ mod tests {
     }
 
     /// Checksums of revisions 3 to 5.
-    fn told() -> Vec<Told> {
+    fn told() -> Vec<RevisionSum> {
         let mut feed = Feed::new(3, Vec::new());
         assert!(feed.is_proved());
         assert_eq!(feed.open().start_revision, 3);
@@ -215,7 +215,7 @@ mod tests {
         let taken: Vec<_> = std::iter::from_fn(|| feed.take()).collect();
         assert_eq!(taken.len(), 3);
         assert_eq!((&taken[0].1, &taken[1].1), (&vec![7, 7, 7], &vec![]));
-        taken.iter().map(|(whole, _)| Told::from(whole)).collect()
+        taken.iter().map(|(whole, _)| RevisionSum::from(whole)).collect()
     }
 
     #[test]

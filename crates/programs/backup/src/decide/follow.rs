@@ -27,20 +27,20 @@ pub(crate) type Whole = (i64, Vec<Row>);
 
 /// A revision and a checksum, which differs if the cluster has another history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Told {
+pub struct RevisionSum {
     /// The revision.
     pub revision: i64,
     /// CRC32C over its rows.
     pub sum: u32,
 }
 
-impl Told {
+impl RevisionSum {
     /// Computes the checksum of a revision. Each row consists of a flag for tombstones, and its bytes.
-    pub(crate) fn new<'a>(revision: i64, rows: impl Iterator<Item = (bool, &'a [u8])>) -> Told {
+    pub(crate) fn new<'a>(revision: i64, rows: impl Iterator<Item = (bool, &'a [u8])>) -> RevisionSum {
         let add = |sum, (tombstone, row): (bool, &[u8])| {
             crc32c::crc32c_append(crc32c::crc32c_append(sum, &[u8::from(tombstone)]), row)
         };
-        Told { revision, sum: rows.fold(0, add) }
+        RevisionSum { revision, sum: rows.fold(0, add) }
     }
 }
 
@@ -54,17 +54,17 @@ impl Mask {
         Mask(hmac::Key::new(hmac::HMAC_SHA256, secret))
     }
 
-    pub(crate) fn told(&self, Told { revision, sum }: Told) -> Told {
+    pub(crate) fn told(&self, RevisionSum { revision, sum }: RevisionSum) -> RevisionSum {
         let text = [&revision.to_le_bytes()[..], &sum.to_le_bytes()].concat();
         let tag = hmac::sign(&self.0, &text);
         let sum = tag.as_ref().iter().take(4).fold(0, |sum, byte| (sum << 8) | u32::from(*byte));
-        Told { revision, sum }
+        RevisionSum { revision, sum }
     }
 }
 
-impl From<&Whole> for Told {
-    fn from((revision, rows): &Whole) -> Told {
-        Told::new(*revision, rows.iter().map(|row| (row.tombstone, &row.row[..])))
+impl From<&Whole> for RevisionSum {
+    fn from((revision, rows): &Whole) -> RevisionSum {
+        RevisionSum::new(*revision, rows.iter().map(|row| (row.tombstone, &row.row[..])))
     }
 }
 

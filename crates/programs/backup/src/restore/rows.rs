@@ -18,7 +18,7 @@ const COMMIT_BYTES: usize = 64 << 20;
 
 /// Information in deltas besides changes.
 #[derive(Debug, Default)]
-pub(crate) struct Told {
+pub(crate) struct DeltaMetadata {
     /// Leases with their granted TTL in seconds.
     pub(crate) granted: BTreeMap<i64, i64>,
     /// The newest hash from a member that covers only restored revisions.
@@ -32,8 +32,8 @@ pub(crate) struct Told {
 }
 
 /// Adds all revisions after the full to its database.
-pub(crate) fn add(archive: &Archive, choice: &Choice, db: &mut Db) -> Result<Told> {
-    let (mut told, mut waiting) = (Told::default(), 0);
+pub(crate) fn add(archive: &Archive, choice: &Choice, db: &mut Db) -> Result<DeltaMetadata> {
+    let (mut told, mut waiting) = (DeltaMetadata::default(), 0);
     for name in &choice.deltas {
         archive.told(*name, |records| {
             told.hear_users(records);
@@ -54,7 +54,7 @@ pub(crate) fn add(archive: &Archive, choice: &Choice, db: &mut Db) -> Result<Tol
     Ok(told)
 }
 
-impl Told {
+impl DeltaMetadata {
     /// Processes what the records of a delta say about users.
     pub(crate) fn hear_users(&mut self, records: &[Record<'_>]) {
         // The first release, whose deltas have no stamps, did not check the users at each moment.

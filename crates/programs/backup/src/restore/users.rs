@@ -4,7 +4,7 @@ use bolt::{BoltError, Db};
 use snapshots::LocalFile;
 use types::{Write, bucket};
 
-use super::{build::damaged, rows::Told};
+use super::{build::damaged, rows::DeltaMetadata};
 use crate::{
     Full, Record, Time,
     archive::Archive,
@@ -30,7 +30,7 @@ pub(super) enum Wanted {
 pub(super) fn choose(
     archive: &Archive,
     choice: &Choice,
-    told: &mut Told,
+    told: &mut DeltaMetadata,
     wanted: Wanted,
     tell: &dyn Fn(&str),
 ) -> Result<Full> {
@@ -77,9 +77,10 @@ pub(super) fn choose(
 
 /// Adds the changes of users that were noticed after the restored revision was stored. Returns whether the writer has checked
 /// the users since that revision was written.
-fn read_ahead(archive: &Archive, choice: &Choice, told: &mut Told) -> bool {
+fn read_ahead(archive: &Archive, choice: &Choice, told: &mut DeltaMetadata) -> bool {
     let Some(history) = archive.catalogue.history(choice.full.name.lineage) else { return false };
-    let is_known = |told: &Told| told.checked_users.is_some_and(|(revision, _)| revision >= choice.revision);
+    let is_known =
+        |told: &DeltaMetadata| told.checked_users.is_some_and(|(revision, _)| revision >= choice.revision);
     let later = history.deltas.iter().filter(|delta| delta.first > choice.revision.saturating_add(1));
     let mut reached = choice.deltas.iter().map(|delta| delta.last).max().unwrap_or(choice.revision);
     for (at, name) in later.enumerate() {

@@ -8,7 +8,7 @@ use crate::{
     decide::{
         catalogue::{Full, History},
         feed::Feed,
-        follow::Told,
+        follow::RevisionSum,
         names::Lineage,
     },
     error::{Error, Result},
@@ -166,7 +166,7 @@ async fn last_told(
     history: &History,
     newest: i64,
     pause: Duration,
-) -> Result<std::result::Result<Vec<Told>, String>> {
+) -> Result<std::result::Result<Vec<RevisionSum>, String>> {
     let mut reads = 0;
     loop {
         let told = {

@@ -15,7 +15,7 @@ use crate::{
     decide::{
         delta::{Builder, packed},
         feed::Feed,
-        follow::{Mask, Told},
+        follow::{Mask, RevisionSum},
         names::{DeltaName, Form, Name},
     },
     error::{Error, Result, file},
@@ -212,7 +212,7 @@ impl Target {
         !form.age || !self.packing.identities.is_empty()
     }
 
-    pub(crate) fn mask(&self, told: Vec<Told>) -> Vec<Told> {
+    pub(crate) fn mask(&self, told: Vec<RevisionSum>) -> Vec<RevisionSum> {
         let mask = self.packing.mask.as_ref();
         mask.map(|mask| told.into_iter().map(|told| mask.told(told)).collect()).unwrap_or_default()
     }

@@ -18,7 +18,7 @@ use client::Interrupt;
 use serde_json::json;
 use snapshots::NewMember;
 
-use self::told::Told;
+use self::told::ProgressPrinter;
 pub(super) use self::told::span;
 pub(crate) use self::{
     answer::{show, verify},
@@ -97,7 +97,7 @@ pub(crate) async fn run(context: Context) -> Done {
     let settings = settings(&context)?;
     let mut interrupt =
         Interrupt::new().map_err(|error| Failed::new(format!("signals cannot be caught: {error}")))?;
-    let told = Arc::new(Told::new());
+    let told = Arc::new(ProgressPrinter::new());
     let hears = Arc::clone(&told);
     backup::run(settings, Arc::new(move |event| hears.hear(&event)), async { interrupt.wait().await })
         .await?;
@@ -106,7 +106,7 @@ pub(crate) async fn run(context: Context) -> Done {
 }
 
 pub(crate) async fn now(context: Context) -> Done {
-    let told = Arc::new(Told::new());
+    let told = Arc::new(ProgressPrinter::new());
     let hears = Arc::clone(&told);
     let report = Arc::new(move |event: Event| {
         // The completed backup is printed below.

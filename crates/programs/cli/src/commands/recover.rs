@@ -21,7 +21,7 @@ use tokio::{net::TcpStream, time::timeout};
 pub(super) use self::steps::quoted;
 use self::{
     judge::{Verdict, judge},
-    place::{Live, Place},
+    place::{Candidate, Live},
 };
 use super::encryption;
 use crate::{
@@ -70,8 +70,8 @@ pub(crate) async fn plan(context: Context) -> Done {
     let (mut left, mut live) = (Vec::new(), Vec::new());
     for word in &context.args {
         match place::read(word, wal_dir.as_deref(), key.as_ref(), &context).await? {
-            Place::Files(found) => left.extend(found),
-            Place::Live(member) => live.push(member),
+            Candidate::Files(found) => left.extend(found),
+            Candidate::Live(member) => live.push(member),
         }
     }
     let verdict = judge(&left, &live)?;

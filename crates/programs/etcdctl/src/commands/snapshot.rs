@@ -28,7 +28,7 @@ const SECTOR_BYTES: u64 = 512;
 const CHECKSUM_BYTES: u64 = 32;
 
 /// The destination of the client snapshot.
-enum Place {
+enum Destination {
     /// A regular file. It gets its final name when it is complete.
     File {
         /// The final name, with links resolved.
@@ -43,15 +43,15 @@ enum Place {
 /// Maximum number of symbolic links that are followed.
 const LINKS_MAX: usize = 40;
 
-impl Place {
-    fn of(path: &str) -> Place {
+impl Destination {
+    fn of(path: &str) -> Destination {
         let mut path = PathBuf::from(to_os(path));
         let special = fs::metadata(&path).is_ok_and(|there| !there.is_file() && !there.is_dir());
         // Names of open file descriptors, which may refer to a regular file.
         let open =
             ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"].iter().any(|open| path.starts_with(open));
         if special || open {
-            return Place::Through(path);
+            return Destination::Through(path);
         }
         for _ in 0..LINKS_MAX {
             let Some(next) = fs::read_link(&path).ok().filter(|_| may_follow(&path)) else { break };
@@ -59,7 +59,7 @@ impl Place {
         }
         let mut part = path.clone().into_os_string();
         part.push(".part");
-        Place::File { path, part: part.into() }
+        Destination::File { path, part: part.into() }
     }
 }
 
@@ -83,7 +83,7 @@ fn folder_of(path: &Path) -> &Path {
 
 pub(crate) async fn save(mut context: Context) -> Done {
     let path = context.one("snapshot save expects one argument <filename>")?.to_owned();
-    let place = Place::of(&path);
+    let place = Destination::of(&path);
     let reach = context.reach().await?;
     start_log();
     let limit = context.flags.changed("command-timeout").then(|| context.command_timeout());
@@ -95,7 +95,7 @@ pub(crate) async fn save(mut context: Context) -> Done {
             Err(_) => Err(Failed::error("context deadline exceeded")),
         },
     };
-    if let Place::File { part, .. } = &place {
+    if let Destination::File { part, .. } = &place {
         // This fails if the file already has its final name.
         let _ = fs::remove_file(part);
     }
@@ -108,9 +108,9 @@ pub(crate) async fn save(mut context: Context) -> Done {
         text.push_str(&format!("Server version {version}\n"));
     }
     match place {
-        Place::File { .. } => say(to_bytes(&text)),
+        Destination::File { .. } => say(to_bytes(&text)),
         // The snapshot may have been written to standard output, so nothing else is printed there.
-        Place::Through(_) => {
+        Destination::Through(_) => {
             tell(&text);
             Ok(())
         }
@@ -138,7 +138,7 @@ fn failed(failure: etcdutl::Failure) -> Failed {
     Failed::new(failure.code as u8, failure)
 }
 
-async fn save_to(reach: &Reach, place: &Place) -> Result<String, Failed> {
+async fn save_to(reach: &Reach, place: &Destination) -> Result<String, Failed> {
     let endpoints = &reach.settings.endpoints;
     let [endpoint] = endpoints.as_slice() else {
         let given = endpoints.join(" ");
@@ -148,16 +148,16 @@ async fn save_to(reach: &Reach, place: &Place) -> Result<String, Failed> {
     let client = open(&reach.settings).await?;
     explain_waiting(&client);
     let (shown, opened) = match place {
-        Place::File { part, .. } => {
+        Destination::File { part, .. } => {
             let mut options = OpenOptions::new();
             (part.display(), options.write(true).create(true).truncate(true).mode(0o600).open(part))
         }
-        Place::Through(path) => (path.display(), open_through(path)),
+        Destination::Through(path) => (path.display(), open_through(path)),
     };
     let mut file = opened.map_err(|error| {
         Failed::error(format!("could not open {shown} (open {shown}: {})", reason(&error)))
     })?;
-    if let Place::File { .. } = place {
+    if let Destination::File { .. } = place {
         log!(Info, "created temporary db file", "path" => shown.to_string());
     }
     let start = Instant::now();
@@ -166,12 +166,12 @@ async fn save_to(reach: &Reach, place: &Place) -> Result<String, Failed> {
     if bytes % SECTOR_BYTES != CHECKSUM_BYTES {
         return Err(Failed::error(format!("sha256 checksum not found [bytes: {bytes}]")));
     }
-    if let Place::File { .. } = place {
+    if let Destination::File { .. } = place {
         file.sync_all().map_err(|error| Failed::error(format!("could not fsync snapshot: {error}")))?;
     }
     log!(Info, "fetched snapshot", "endpoint" => endpoint.clone(), "size" => size(bytes),
         "took" => took(start), "etcd-version" => version.clone());
-    if let Place::File { path, part } = place {
+    if let Destination::File { path, part } = place {
         fs::rename(part, path).and_then(|()| sync_parent(path)).map_err(|error| {
             let reason = if path.is_dir() { "file exists".to_owned() } else { reason(&error) };
             let (part, path) = (part.display(), path.display());
@@ -259,7 +259,7 @@ mod tests {
         let held = OpenOptions::new().append(true).open(&path).unwrap();
         for (folder, text) in [("/dev/fd", "one "), ("/proc/self/fd", "two")] {
             let name = format!("{folder}/{}", held.as_raw_fd());
-            let Place::Through(name) = Place::of(&name) else { panic!("{name} is open") };
+            let Destination::Through(name) = Destination::of(&name) else { panic!("{name} is open") };
             open_through(&name).unwrap().write_all(text.as_bytes()).unwrap();
         }
         assert_eq!(fs::read_to_string(&path).unwrap(), "before one two");
@@ -271,7 +271,9 @@ mod tests {
         let (file, link) = (dir.path().join("db"), dir.path().join("latest"));
         std::os::unix::fs::symlink("db", &link).unwrap();
         for exists in [false, true] {
-            let Place::File { path, part } = Place::of(link.to_str().unwrap()) else { panic!("not a file") };
+            let Destination::File { path, part } = Destination::of(link.to_str().unwrap()) else {
+                panic!("not a file")
+            };
             assert_eq!((path, part), (file.clone(), dir.path().join("db.part")), "{exists}");
             fs::write(&file, "").unwrap();
         }
@@ -279,7 +281,7 @@ mod tests {
         let _listener = std::os::unix::net::UnixListener::bind(&socket).unwrap();
         for through in [Path::new("/dev/stdout"), &socket] {
             assert!(
-                matches!(Place::of(through.to_str().unwrap()), Place::Through(_)),
+                matches!(Destination::of(through.to_str().unwrap()), Destination::Through(_)),
                 "{}",
                 through.display()
             );

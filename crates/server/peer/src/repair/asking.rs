@@ -24,7 +24,7 @@ use super::{ANSWER_DATA_MAX, ANSWER_SLACK, DATABASE, ENTRIES, NAMES_MAX, answere
 use crate::{
     Stream,
     compat::{CLUSTER_ID, CLUSTER_VERSION_MIN, MIN_CLUSTER_VERSION, SERVER_FROM, SERVER_VERSION, SUCCESSOR},
-    config::Way,
+    config::DialOptions,
     dial::{Dialer, Link, refusal},
     incoming::compare,
     join,
@@ -42,7 +42,7 @@ const SILENCE: Duration = Duration::from_secs(30);
 #[derive(Clone)]
 pub struct RepairSource {
     /// How to connect to them.
-    pub way: Way,
+    pub way: DialOptions,
     /// Timeout for connecting.
     pub dial_timeout: Duration,
     /// How long to retry members that cannot be reached, or do not have enough yet.

@@ -19,7 +19,7 @@ use types::{ClusterId, MemberId, raft::Entry};
 use vfs::RealDisk;
 
 use super::listener::{Listener, bind};
-use crate::{Config, Stream, TlsSource, Transport, config::Way};
+use crate::{Config, Stream, TlsSource, Transport, config::DialOptions};
 
 /// Timeout for each step of these tests.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -75,7 +75,7 @@ impl TestMember {
             urls: vec![url.clone()],
             dial_timeout: Duration::from_secs(2),
             read_timeout: crate::READ_TIMEOUT,
-            way: Way { tls: secure.as_ref().map(|secure| Arc::clone(&secure.client)), source: None },
+            way: DialOptions { tls: secure.as_ref().map(|secure| Arc::clone(&secure.client)), source: None },
             disk: Arc::new(RealDisk),
             snap_dir: dir.path().into(),
             check: Arc::new(|_, _| Ok(())),

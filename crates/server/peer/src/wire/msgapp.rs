@@ -17,12 +17,12 @@ const APP: u8 = 2;
 
 /// The position in the stream. Sender and receiver count it in the same way.
 #[derive(Debug, Default)]
-struct Place {
+struct Position {
     term: u64,
     index: u64,
 }
 
-impl Place {
+impl Position {
     fn set(&mut self, message: &Message) {
         self.term = message.term;
         self.index = message.entries.last().map_or(message.index, |entry| entry.index);
@@ -32,7 +32,7 @@ impl Place {
 /// Encodes one stream.
 #[derive(Debug, Default)]
 pub(crate) struct MsgAppEncoder {
-    place: Place,
+    place: Position,
 }
 
 impl MsgAppEncoder {
@@ -72,7 +72,7 @@ pub(crate) struct MsgAppDecoder {
     pub(super) input: Input,
     local: u64,
     remote: u64,
-    place: Place,
+    place: Position,
     state: State,
 }
 
@@ -101,7 +101,13 @@ struct Partial {
 impl MsgAppDecoder {
     /// A decoder for the messages from `remote` to `local`.
     pub(crate) fn new(local: u64, remote: u64) -> MsgAppDecoder {
-        MsgAppDecoder { input: Input::default(), local, remote, place: Place::default(), state: State::Idle }
+        MsgAppDecoder {
+            input: Input::default(),
+            local,
+            remote,
+            place: Position::default(),
+            state: State::Idle,
+        }
     }
 
     pub(crate) fn push(&mut self, bytes: &[u8]) {

@@ -101,7 +101,7 @@ impl Driver {
             urls: ours.peer_urls.clone(),
             dial_timeout: Duration::from_secs(2),
             read_timeout: peer::READ_TIMEOUT,
-            way: peer::Way::default(),
+            way: peer::DialOptions::default(),
             disk: Arc::new(RealDisk),
             snap_dir: snap_dir.clone(),
             check: Arc::new(|_, _| Ok(())),

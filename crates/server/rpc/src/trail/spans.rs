@@ -10,7 +10,7 @@ use proto::etcdserverpb::{
     PutRequest, RangeRequest, RequestOp, TxnRequest, WatchRequest, request_op::Request,
     watch_request::RequestUnion,
 };
-use telemetry::span::{Attribute, Parent, Place, Scope, Span, Tracer, within};
+use telemetry::span::{Attribute, Parent, Scope, Span, SpanIds, Tracer, within};
 
 use super::Origin;
 use crate::{errors::Code, method::Method, slow::reads_only};
@@ -27,7 +27,7 @@ type Attributes = Vec<(&'static str, Attribute)>;
 pub(super) struct Trace {
     tracer: Arc<Tracer>,
     method: Method,
-    place: Place,
+    place: SpanIds,
     parent: Parent,
     start: SystemTime,
     /// The local address of the connection, if known.

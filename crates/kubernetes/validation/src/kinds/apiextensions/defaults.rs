@@ -12,7 +12,7 @@ pub(super) fn validate(root: Schema<'_>, e: &mut Errors) {
     if super::keywords::has_defaults(root)
         && let Ok(compiled) = Compiled::new(root)
     {
-        walk(&mut Defaults { compiled, budget: kube_cel::COST_MAX }, root, Place::Root, e);
+        walk(&mut Defaults { compiled, budget: kube_cel::COST_MAX }, root, Position::Root, e);
     }
 }
 
@@ -29,35 +29,37 @@ impl Defaults {
 }
 
 #[derive(Clone, Copy)]
-enum Place<'a> {
+enum Position<'a> {
     Root,
     /// In the `apiVersion`, `kind` or `metadata` of an object, with the names that lead there. `None` is an element.
     Metadata(&'a [Option<&'a str>]),
     Other,
 }
 
-fn walk(defaults: &mut Defaults, schema: Schema<'_>, place: Place<'_>, e: &mut Errors) {
+fn walk(defaults: &mut Defaults, schema: Schema<'_>, place: Position<'_>, e: &mut Errors) {
     let path = schema.field_path();
     let schema = schema.at(&path);
     if schema.default().is_set() {
         default(defaults, schema, place, e);
     }
-    let is_object = matches!(place, Place::Root) || schema.x_kubernetes_embedded_resource().get();
+    let is_object = matches!(place, Position::Root) || schema.x_kubernetes_embedded_resource().get();
     let fields = schema.properties().iter().map(|(name, field)| (Some(name), field));
     for (name, child) in schema.item_schema().map(|items| (None, items)).into_iter().chain(fields) {
         match (place, name) {
             (_, Some("apiVersion" | "kind" | "metadata")) if is_object => {
-                walk(defaults, child, Place::Metadata(&[name]), e);
+                walk(defaults, child, Position::Metadata(&[name]), e);
             }
-            (Place::Metadata(way), _) => walk(defaults, child, Place::Metadata(&[way, &[name]].concat()), e),
-            _ => walk(defaults, child, Place::Other, e),
+            (Position::Metadata(way), _) => {
+                walk(defaults, child, Position::Metadata(&[way, &[name]].concat()), e)
+            }
+            _ => walk(defaults, child, Position::Other, e),
         }
     }
 }
 
-fn default(defaults: &mut Defaults, schema: Schema<'_>, place: Place<'_>, e: &mut Errors) {
-    let (default, is_root) = (schema.default(), matches!(place, Place::Root));
-    if let Place::Metadata(way) = place {
+fn default(defaults: &mut Defaults, schema: Schema<'_>, place: Position<'_>, e: &mut Errors) {
+    let (default, is_root) = (schema.default(), matches!(place, Position::Root));
+    if let Position::Metadata(way) = place {
         if let Some(why) = metadata_problem(defaults, default.json(), way) {
             return e.invalid(default, format!("must result in valid metadata: {why}"));
         }

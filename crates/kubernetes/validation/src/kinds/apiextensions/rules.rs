@@ -45,7 +45,7 @@ pub(super) fn validate_words(rule: ValidationRule<'_>, schema: Schema<'_>, e: &m
 /// Compiles the rules of a structural schema, apart from those of schemas with other errors.
 pub(super) fn validate(root: Schema<'_>, faulty: &Faulty, e: &mut Errors) {
     let mut walk = Walk { faulty, total: 0, expensive: Vec::new(), e };
-    walk.schema(root, Place { is_root: true, is_stray: false, often: Some(1), unpaired: None });
+    walk.schema(root, Position { is_root: true, is_stray: false, often: Some(1), unpaired: None });
     if walk.total > ALL_MAX {
         walk.expensive.sort_by_key(|(cost, _)| std::cmp::Reverse(*cost));
         for (_, path) in walk.expensive.iter().take(TOLD_MAX) {
@@ -60,7 +60,7 @@ pub(super) fn validate(root: Schema<'_>, faulty: &Faulty, e: &mut Errors) {
 }
 
 #[derive(Clone, Copy)]
-struct Place<'a> {
+struct Position<'a> {
     is_root: bool,
     /// Whether it is the `items` of something that is not a list.
     is_stray: bool,
@@ -79,14 +79,14 @@ struct Walk<'w> {
 }
 
 impl Walk<'_> {
-    fn schema(&mut self, schema: Schema<'_>, place: Place<'_>) {
+    fn schema(&mut self, schema: Schema<'_>, place: Position<'_>) {
         let path = schema.field_path();
         let schema = schema.at(&path);
         let often = place
             .often
             .zip(sizes::children(schema.json()))
             .map(|(often, children)| often.saturating_mul(children));
-        let below = Place { is_root: false, is_stray: false, often, ..place };
+        let below = Position { is_root: false, is_stray: false, often, ..place };
         for field in
             schema.value_schema().into_iter().chain(schema.properties().iter().map(|(_, field)| field))
         {
@@ -95,7 +95,7 @@ impl Walk<'_> {
         if let Some(items) = schema.item_schema() {
             let is_stray = schema.r#type() != "array";
             let unpaired = place.unpaired.or((schema.x_kubernetes_list_type() != "map").then_some(&path));
-            self.schema(items, Place { unpaired, is_stray, ..below });
+            self.schema(items, Position { unpaired, is_stray, ..below });
         }
         let rules = schema.x_kubernetes_validations();
         if rules.is_empty() || self.faulty.contains(&std::ptr::from_ref(schema.json())) {
@@ -115,7 +115,7 @@ impl Walk<'_> {
         rules.iter().for_each(|rule| self.rule(rule, &form, place));
     }
 
-    fn rule(&mut self, rule: ValidationRule<'_>, form: &serde_json::Value, place: Place<'_>) {
+    fn rule(&mut self, rule: ValidationRule<'_>, form: &serde_json::Value, place: Position<'_>) {
         let old = if rule.optional_old_self().get() { Form::Optional(form) } else { Form::Schema(form) };
         let names = [("self", Form::Schema(form)), ("oldSelf", old)];
         let compile = |source: Text<'_>, wanted: &str, prefix: &str, subject: &str| match Program::typed(

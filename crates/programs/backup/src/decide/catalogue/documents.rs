@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::decide::{
     delta::HashRecord,
-    follow::Told,
+    follow::RevisionSum,
     names::{FullName, Lineage, Name},
     stamp::{Origin, Stamp},
     time::Time,
@@ -37,7 +37,7 @@ pub struct Seal {
     /// The hash of a member that the snapshot matches. If the snapshot is encrypted, `hash` in it is 0.
     pub hash: Option<HashRecord>,
     /// Checksums of the last revisions that no compaction has changed. Masked if the snapshot is encrypted.
-    pub told: Vec<Told>,
+    pub told: Vec<RevisionSum>,
     /// The first and last of the revisions before it that were stored without a gap when it began. It shows that they are lost
     /// if all their objects are gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]

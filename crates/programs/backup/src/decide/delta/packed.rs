@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use super::{Builder, MOMENTS, PACKED, Record, TOLD, numbers, parse_moments, read, records};
 use crate::decide::{
     feed::PROOF,
-    follow::{Mask, Told},
+    follow::{Mask, RevisionSum},
     names::Form,
 };
 
@@ -22,7 +22,7 @@ pub(crate) struct Packed<'a> {
     /// Moments and notes.
     pub(crate) records: Vec<Record<'a>>,
     /// Masked checksums of the last revisions.
-    pub(crate) told: Vec<Told>,
+    pub(crate) told: Vec<RevisionSum>,
 }
 
 /// Builds the file for a delta. `body` is its compressed or encrypted form.
@@ -47,7 +47,7 @@ pub(crate) fn write(delta: &[u8], form: Form, body: &[u8], mask: Option<&Mask>) 
     }
     if let Some(mask) = mask {
         for (revision, rows) in last {
-            let told = mask.told(Told::new(revision, rows));
+            let told = mask.told(RevisionSum::new(revision, rows));
             file.numbers(&[revision.cast_unsigned(), told.sum.into()], TOLD);
         }
     }
@@ -71,7 +71,7 @@ pub(crate) fn open(file: &[u8]) -> Result<Option<Packed<'_>>, String> {
         let is_known = match kind {
             MOMENTS => parse_moments(payload).map(|found| outside.push(found)),
             TOLD => numbers(payload).and_then(|[revision, sum]| {
-                told.push(Told { revision: revision.cast_signed(), sum: u32::try_from(sum).ok()? });
+                told.push(RevisionSum { revision: revision.cast_signed(), sum: u32::try_from(sum).ok()? });
                 Some(())
             }),
             PACKED => payload.split_first().filter(|(flags, _)| **flags < 4 && packed.is_none()).map(
@@ -109,7 +109,7 @@ mod tests {
             (packed.form, packed.body, &packed.records[..]),
             (form, &b"body"[..], &[Record::Moments(moments)][..])
         );
-        let last = Told::new(20, [(false, &b"secret"[..])].into_iter());
+        let last = RevisionSum::new(20, [(false, &b"secret"[..])].into_iter());
         assert_eq!((packed.told.len(), packed.told.last()), (PROOF, Some(&mask.told(last))));
         assert_ne!(packed.told.last(), Some(&last));
         assert!(open(&write(&delta, form, b"body", None).unwrap()).unwrap().unwrap().told.is_empty());

@@ -3,7 +3,7 @@
 use backup::{Archive, Coverage, Depth, Gap, Inspection, Inspector, Summary, Target, Time, Verdict};
 use serde_json::{Value, json};
 
-use super::{location, target, told::Told};
+use super::{location, target, told::ProgressPrinter};
 use crate::{
     commands::recover::quoted,
     context::Context,
@@ -115,7 +115,7 @@ fn tell_damage(coverage: &Coverage) {
 
 /// Reads everything, and notes the damage in the backup for the writer and for commands that read less.
 pub(super) fn read_all(target: &Target) -> Done<Inspection> {
-    let (mut inspector, told) = (Inspector::new(target), Told::new());
+    let (mut inspector, told) = (Inspector::new(target), ProgressPrinter::new());
     let progress = |name: &str, at: usize, all: usize| told.draw(&format!("{} of {all}: {name}", at + 1));
     let found = inspector.look(Depth::All, None, backup::clock(), &progress);
     told.wipe();

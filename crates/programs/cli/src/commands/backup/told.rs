@@ -18,7 +18,7 @@ const AGAIN: Duration = Duration::from_secs(60);
 const STEP: Duration = Duration::from_millis(100);
 
 /// Prints events, see the module.
-pub(super) struct Told {
+pub(super) struct ProgressPrinter {
     is_terminal: bool,
     last: Mutex<Last>,
 }
@@ -38,9 +38,9 @@ pub(in crate::commands) fn span(time: Duration) -> String {
     }
 }
 
-impl Told {
-    pub(super) fn new() -> Told {
-        Told { is_terminal: io::stderr().is_terminal(), last: Mutex::default() }
+impl ProgressPrinter {
+    pub(super) fn new() -> ProgressPrinter {
+        ProgressPrinter { is_terminal: io::stderr().is_terminal(), last: Mutex::default() }
     }
 
     /// Prints a permanent line.

@@ -9,7 +9,7 @@ use backup::{
 use client::{Client, Interrupt};
 use cmdline::words;
 
-use super::{target, told::Told, until};
+use super::{target, told::ProgressPrinter, until};
 use crate::{
     context::Context,
     fail::{Done, Failed, INCOMPLETE},
@@ -111,7 +111,7 @@ async fn prepare(context: &Context, undo: &Undo) -> Done<(Client, Changes)> {
         return Err(Failed::misused("an earlier undo of this prefix is unfinished")
             .next("--resume finishes it as it was confirmed; --restart compares the keys again"));
     }
-    let told = Told::new();
+    let told = ProgressPrinter::new();
     let report = |step| match step {
         Step::Reading => told.draw("reading the backup"),
         Step::Compared(keys) => told.draw(&format!("{} compared", listing::keys(keys))),

@@ -20,7 +20,7 @@ use crate::{
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// The survivors in a data directory or file, or a running member.
-pub(super) enum Place {
+pub(super) enum Candidate {
     Files(Vec<Survivor>),
     Live(Live),
 }
@@ -69,19 +69,24 @@ impl Live {
 ///
 /// # Errors
 /// When it leads to no survivor.
-pub(super) async fn read(word: &str, wal_dir: Option<&Path>, key: Key<'_>, context: &Context) -> Done<Place> {
+pub(super) async fn read(
+    word: &str,
+    wal_dir: Option<&Path>,
+    key: Key<'_>,
+    context: &Context,
+) -> Done<Candidate> {
     let path = words::to_os(word);
     let path = Path::new(&path);
     if path.is_dir() {
-        return Ok(Place::Files(vec![Survivor::read(path, wal_dir, key)?]));
+        return Ok(Candidate::Files(vec![Survivor::read(path, wal_dir, key)?]));
     }
     if path.is_file() {
-        return Ok(Place::Files(from_file(word, path)?));
+        return Ok(Candidate::Files(from_file(word, path)?));
     }
     if word.starts_with(['/', '.']) {
         return Err(Failed::new(format!("there is no data directory {word}")));
     }
-    ask(word, context).await.map(Place::Live).map_err(|mut failed| {
+    ask(word, context).await.map(Candidate::Live).map_err(|mut failed| {
         let what = format!("{word} is not a directory, and no member answers there: {}", failed.what);
         // Prevents the general advice about a lost quorum, which does not help here.
         failed.unanswered = false;
