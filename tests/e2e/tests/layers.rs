@@ -15,6 +15,7 @@ const FLOORS: [(&str, &[&str]); 10] = [
         &[
             "types",
             "golang",
+            "yaml-writer",
             "prefetch",
             "os",
             "vfs",

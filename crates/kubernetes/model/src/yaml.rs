@@ -7,9 +7,6 @@ use serde_json::Value;
 
 use crate::{json::Read, object::check_paths_at};
 
-/// A longer key has to be marked as one, with a question mark.
-const IMPLICIT_KEY_MAX: usize = 1024;
-
 /// Parses the first document of a file of settings, in which no key may occur twice.
 ///
 /// # Errors
@@ -39,81 +36,7 @@ fn parse(bytes: &[u8], reports_merged: bool) -> Result<Read, String> {
 
 /// Writes a value in block style.
 pub fn write(value: &Value) -> String {
-    let mut out = String::new();
-    put(value, 0, &mut out);
-    out
-}
-
-fn put(value: &Value, indent: usize, out: &mut String) {
-    match value {
-        Value::Object(map) if !map.is_empty() => {
-            for (at, (key, value)) in map.iter().enumerate() {
-                if at > 0 {
-                    out.extend(std::iter::repeat_n(' ', indent));
-                }
-                match scalar(key) {
-                    key if key.len() < IMPLICIT_KEY_MAX => out.push_str(&key),
-                    key => out.push_str(&format!("? {key}\n{:indent$}", "")),
-                }
-                out.push(':');
-                // Lists have the same indentation as their key.
-                let inner = if value.is_array() { indent } else { indent + 2 };
-                put_below(value, inner, out);
-            }
-        }
-        Value::Array(list) if !list.is_empty() => {
-            for (at, value) in list.iter().enumerate() {
-                if at > 0 {
-                    out.extend(std::iter::repeat_n(' ', indent));
-                }
-                out.push_str("- ");
-                put(value, indent + 2, out);
-            }
-        }
-        Value::String(text) => {
-            out.push_str(&scalar(text));
-            out.push('\n');
-        }
-        other => {
-            out.push_str(&other.to_string());
-            out.push('\n');
-        }
-    }
-}
-
-fn put_below(value: &Value, indent: usize, out: &mut String) {
-    let is_block = match value {
-        Value::Object(map) => !map.is_empty(),
-        Value::Array(list) => !list.is_empty(),
-        _ => false,
-    };
-    if is_block {
-        out.push('\n');
-        out.extend(std::iter::repeat_n(' ', indent));
-    } else {
-        out.push(' ');
-    }
-    put(value, indent, out);
-}
-
-/// The text without quotes if it can only be read as a string. Otherwise it is quoted as in JSON.
-fn scalar(text: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b'/');
-    let first = text.bytes().next().is_some_and(|byte| byte.is_ascii_alphabetic() || byte == b'/');
-    let words = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"];
-    match first && text.bytes().all(plain) && !words.contains(&text.to_ascii_lowercase().as_str()) {
-        true => text.to_owned(),
-        false => Value::from(text).to_string().chars().fold(String::new(), |mut out, sign| {
-            // YAML does not allow these characters, or reads them as line breaks.
-            match sign {
-                '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}' => {
-                    out += &format!("\\u{:04x}", u32::from(sign));
-                }
-                _ => out.push(sign),
-            }
-            out
-        }),
-    }
+    yaml_writer::write(value, yaml_writer::Style::Kubernetes)
 }
 
 #[cfg(test)]

@@ -13,7 +13,6 @@ mod output;
 mod progress;
 mod table;
 mod tree;
-mod yaml;
 
 use std::process::ExitCode;
 

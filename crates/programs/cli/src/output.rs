@@ -9,7 +9,6 @@ use cmdline::words;
 use crate::{
     fail::{CLOSED_PIPE, Done, Failed},
     table::{self, Tone},
-    yaml,
 };
 
 /// An output format.
@@ -72,9 +71,10 @@ pub(crate) fn rows(format: Format, heads: &[&str], rows: Vec<Row>) -> Done {
             let all = rows.into_iter().map(|row| Value::Object(row.fields)).collect();
             format!("{:#}\n", Value::Array(all))
         }
-        Format::Yaml => {
-            yaml::write(&Value::Array(rows.into_iter().map(|row| Value::Object(row.fields)).collect()))
-        }
+        Format::Yaml => yaml_writer::write(
+            &rows.into_iter().map(|row| Value::Object(row.fields)).collect(),
+            yaml_writer::Style::Commands,
+        ),
         Format::Jsonl | Format::Name => rows.iter().map(|row| line(format, row)).collect(),
     };
     say(text)
@@ -97,7 +97,10 @@ pub(crate) fn one(format: Format, row: Row, plain: impl AsRef<[u8]>) -> Done {
     match format {
         Format::Plain | Format::Table => say(plain),
         Format::Json => say(format!("{:#}\n", Value::Object(row.fields))),
-        Format::Yaml => say(format!("---\n{}", yaml::write(&Value::Object(row.fields)))),
+        Format::Yaml => say(format!(
+            "---\n{}",
+            yaml_writer::write(&Value::Object(row.fields), yaml_writer::Style::Commands)
+        )),
         Format::Jsonl | Format::Name => say(line(format, &row)),
     }
 }
