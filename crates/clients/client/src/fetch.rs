@@ -1,18 +1,22 @@
 //! Requests HTTP pages of servers.
 
-use std::io::ErrorKind;
-
-use mainstay_client::raw::{self, Unconnected};
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    time::timeout,
+use std::{
+    io::{self, ErrorKind},
+    time::Duration,
 };
+
+use http::{HeaderValue, Request, StatusCode, header};
+use http_body_util::{BodyExt, Limited};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use mainstay_client::raw::{self, Unconnected};
+use tokio::time::timeout;
 use tonic::Status;
 
 use crate::{Endpoint, Error, Settings};
 
 /// Maximum size of a page.
-const PAGE_BYTES_MAX: u64 = 64 << 20;
+const PAGE_BYTES_MAX: usize = 64 << 20;
 
 /// Requests a page over HTTP/1.1, with [`Settings::token`] if it is set.
 ///
@@ -53,40 +57,44 @@ async fn exchange(
     method: &str,
     path: &str,
 ) -> Result<String, Error> {
-    let broken = |error| Error::from(Status::unavailable(raw::broken_by(&error, endpoint.secure)));
-    let authorization = match &settings.token {
-        Some(token) if token.contains(|character: char| character.is_ascii_control()) => {
-            return Err(Error::Tls("the token cannot be sent in a header".to_owned()));
-        }
-        Some(token) => format!("Authorization: {token}\r\n"),
-        None => String::new(),
+    let broken = |error: &io::Error| Error::from(Status::unavailable(raw::broken_by(error, endpoint.secure)));
+    let mut request = Request::builder().method(method).uri(path).header(header::HOST, host(endpoint));
+    if let Some(token) = &settings.token {
+        let invalid = |_| Error::Tls("the token cannot be sent in a header".to_owned());
+        request = request.header(header::AUTHORIZATION, HeaderValue::try_from(token).map_err(invalid)?);
+    }
+    let request = request.body(String::new()).map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let stream = connect(endpoint, settings, b"http/1.1").await?;
+    let sent = timeout(settings.request_timeout.unwrap_or(Duration::MAX), send(stream, request)).await;
+    let (status, body) = sent.map_err(|_| broken(&ErrorKind::TimedOut.into()))?.map_err(|failure| {
+        // The error of the socket or of TLS says more than that of HTTP.
+        let mut causes = std::iter::successors(failure.source(), |cause| cause.source());
+        causes
+            .find_map(|cause| cause.downcast_ref())
+            .map_or_else(|| Status::unavailable(failure.to_string()).into(), broken)
+    })?;
+    match status {
+        StatusCode::OK => Ok(body),
+        _ if method == "POST" && !body.trim().is_empty() => Err(Status::unavailable(body.trim()).into()),
+        _ => Err(Status::unavailable(format!("HTTP/1.1 {status}")).into()),
+    }
+}
+
+type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+async fn send(stream: Box<dyn raw::Io>, request: Request<String>) -> Result<(StatusCode, String), Failure> {
+    let (mut sender, connection) =
+        http1::Builder::new().title_case_headers(true).handshake(TokioIo::new(stream)).await?;
+    let read = async move {
+        let (head, body) = sender.send_request(request).await?.into_parts();
+        let body = Limited::new(body, PAGE_BYTES_MAX).collect().await?.to_bytes();
+        Ok((head.status, String::from_utf8_lossy(&body).into_owned()))
     };
-    let mut stream = connect(endpoint, settings, b"http/1.1").await?;
-    // In HTTP/1.0 the body ends with the connection, so no parser for it is necessary.
-    let request = format!("{method} {path} HTTP/1.0\r\nHost: {}\r\n{authorization}\r\n", host(endpoint));
-    let mut answer = Vec::new();
-    let exchange = async {
-        stream.write_all(request.as_bytes()).await?;
-        stream.take(PAGE_BYTES_MAX).read_to_end(&mut answer).await
-    };
-    // Some servers close TLS connections without an alert. The received data is still used.
-    let read = match settings.request_timeout {
-        Some(limit) => timeout(limit, exchange).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())),
-        None => exchange.await,
-    };
-    let read = match read {
-        // More of the page may follow.
-        Err(error) if error.kind() == ErrorKind::TimedOut => return Err(broken(error)),
-        read => read,
-    };
-    let answer = String::from_utf8_lossy(&answer);
-    match answer.split_once("\r\n\r\n") {
-        Some((head, body)) if head.starts_with("HTTP/1.") && head.contains(" 200 ") => Ok(body.to_owned()),
-        Some((_, body)) if method == "POST" && !body.trim().is_empty() => {
-            Err(Status::unavailable(body.trim()).into())
-        }
-        Some((head, _)) => Err(Status::unavailable(head.lines().next().unwrap_or_default()).into()),
-        None => Err(broken(read.err().unwrap_or_else(|| ErrorKind::UnexpectedEof.into()))),
+    tokio::select! {
+        // A refused certificate can end the connection before the request is sent.
+        biased;
+        Err(error) = connection.without_shutdown() => Err(error.into()),
+        read = read => read,
     }
 }
 
@@ -100,27 +108,33 @@ fn host(endpoint: &Endpoint) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use tokio::net::TcpListener;
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::TcpListener,
+    };
 
     use super::*;
 
-    #[test]
-    fn a_page_that_does_not_end_is_an_error() {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        runtime.block_on(async {
-            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let endpoint = Endpoint::parse(&listener.local_addr().unwrap().to_string(), false).unwrap();
-            let settings =
-                Settings { request_timeout: Some(Duration::from_millis(100)), ..Settings::default() };
-            let serve = async {
-                let (mut socket, _) = listener.accept().await.unwrap();
-                socket.write_all(b"HTTP/1.0 200 OK\r\n\r\nhalf of it").await.unwrap();
-                socket
-            };
-            let (page, _socket) = tokio::join!(fetch(&endpoint, &settings, "/metrics"), serve);
-            assert!(page.is_err(), "{page:?}");
-        });
+    /// The page of a server that sends this response, and then closes the connection or stays silent.
+    async fn page(response: &str, closes: bool) -> Option<String> {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = Endpoint::parse(&listener.local_addr().unwrap().to_string(), false).unwrap();
+        let request_timeout = (!closes).then_some(Duration::from_millis(100));
+        let serve = async {
+            let (mut socket, _) = listener.accept().await.unwrap();
+            socket.read_buf(&mut Vec::with_capacity(1024)).await.unwrap();
+            socket.write_all(response.as_bytes()).await.unwrap();
+            (!closes).then_some(socket)
+        };
+        let settings = Settings { request_timeout, ..Settings::default() };
+        tokio::join!(fetch(&endpoint, &settings, "/metrics"), serve).0.ok()
+    }
+
+    #[tokio::test]
+    async fn only_a_complete_page_counts() {
+        assert_eq!(page("HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nall", true).await.unwrap(), "all");
+        assert_eq!(page("HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nhalf", true).await, None);
+        assert_eq!(page("HTTP/1.1 500 Error\r\nServer: a 200 b\r\n\r\n", true).await, None);
+        assert_eq!(page("HTTP/1.0 200 OK\r\n\r\nhalf", false).await, None);
     }
 }
