@@ -1,29 +1,16 @@
 //! Tests the Kubernetes API as a client, starting with an empty data directory.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
-#[path = "apiserver/access.rs"]
 mod access;
-#[path = "apiserver/admission.rs"]
 mod admission;
-#[path = "apiserver/audit.rs"]
 mod audit;
-#[path = "apiserver/controllers.rs"]
 mod controllers;
-#[path = "apiserver/expressions.rs"]
 mod expressions;
-#[path = "apiserver/limits.rs"]
 mod limits;
-#[path = "apiserver/overrides.rs"]
 mod overrides;
-#[path = "apiserver/pods.rs"]
 mod pods;
-#[path = "apiserver/policies.rs"]
 mod policies;
-#[path = "apiserver/reads.rs"]
 mod reads;
-#[path = "apiserver/store.rs"]
 mod store;
-#[path = "apiserver/webhook.rs"]
 mod webhook;
 
 use std::{

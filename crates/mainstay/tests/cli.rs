@@ -1,6 +1,5 @@
 //! Tests the binary's command line as a process: its output and exit codes. No test starts a member.
 
-#[path = "cli/suggestions.rs"]
 mod suggestions;
 
 use std::{

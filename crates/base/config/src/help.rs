@@ -80,7 +80,7 @@ fn shown_default(flag: &Flag) -> &'static str {
 pub fn flags_page() -> String {
     let mut page = String::from(
         "# Flags\n\n\
-         Written by `UPDATE_DOCS=1 cargo test -p config --test docs`; the source is `crates/base/config/src/table.rs`. The \
+         Written by `UPDATE_DOCS=1 cargo test -p config --test main docs`; the source is `crates/base/config/src/table.rs`. The \
          environment variable of `--some-flag` is `ETCD_SOME_FLAG`. A flag and its variable together are an error. With \
          a configuration file (`--config-file`, `ETCD_CONFIG_FILE`) everything else is ignored.\n\n\
          Effect: **yes**; or **none**, with the reason (accepted, and warned about when it is not at its default).\n",

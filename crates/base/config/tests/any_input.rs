@@ -1,8 +1,6 @@
 //! Any input leads to a result without a panic, and printed values can be parsed again.
 
-mod common;
-
-use common::World;
+use crate::common::World;
 use config::{Url, flags};
 use golang::duration;
 use proptest::prelude::*;

@@ -1,11 +1,9 @@
 //! Checks each row of contract/flags.tsv: name, variable, key in the file, default, and whether the flag is
 //! accepted.
 
-mod common;
-
 use std::{collections::BTreeSet, fs};
 
-use common::{World, line, lines, refusal, settings};
+use crate::common::{World, line, lines, refusal, settings};
 use config::{Flag, GATES, GONE, IGNORED, Kind, LoadError, RENAMED, Replacement, flags};
 
 struct Row {
@@ -129,7 +127,7 @@ fn defaults_are_accepted_from_everywhere() {
         if ["certs-dir", "encryption-key-file", "encryption-key-command", "encryption-kms-socket"]
             .contains(&flag.name)
         {
-            assert!(common::refusal(&args).contains("is empty"), "{args:?}");
+            assert!(crate::common::refusal(&args).contains("is empty"), "{args:?}");
             continue;
         }
         let settings = settings(&args);

@@ -5,7 +5,7 @@ use std::fs;
 const FLAGS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/flags.md");
 const STATUS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/status.md");
 const BEGIN: &str =
-    "<!-- flags without effect: written by UPDATE_DOCS=1 cargo test -p config --test docs -->\n";
+    "<!-- flags without effect: written by UPDATE_DOCS=1 cargo test -p config --test main docs -->\n";
 const END: &str = "<!-- end -->\n";
 
 fn check(path: &str, current: &str) {
@@ -15,7 +15,7 @@ fn check(path: &str, current: &str) {
     let written = fs::read_to_string(path).unwrap_or_default();
     assert!(
         written == current,
-        "{path} is not current: UPDATE_DOCS=1 cargo test -p config --test docs writes it"
+        "{path} is not current: UPDATE_DOCS=1 cargo test -p config --test main docs writes it"
     );
 }
 

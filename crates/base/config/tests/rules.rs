@@ -1,11 +1,9 @@
 //! The rules for settings with the error texts of etcd 3.7.1 (recorded), and values that are derived from
 //! others.
 
-mod common;
-
 use std::time::Duration;
 
-use common::{World, lines, refusal, settings};
+use crate::common::{World, lines, refusal, settings};
 use config::{AutoCompaction, LogLevel, LogOutput, Tls};
 
 #[test]

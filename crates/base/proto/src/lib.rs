@@ -1,4 +1,4 @@
-//! The protobuf messages of etcd. `UPDATE_PROTO=1 cargo test -p proto --test generated` creates
+//! The protobuf messages of etcd. `UPDATE_PROTO=1 cargo test -p proto --test main generated` creates
 //! `src/generated` from `proto/*.proto`.
 //!
 //! There is one module per protobuf package. `bytes` fields are [`bytes::Bytes`] and may share the buffer of

@@ -1,7 +1,4 @@
 //! Compares all messages, fields, enum values and RPCs with the tables in `contract/`.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
-
-mod descriptors;
 
 use std::{collections::BTreeMap, fs, path::PathBuf};
 
@@ -101,7 +98,7 @@ fn add_enum(messages: &mut Messages, scope: &str, e: &EnumDescriptorProto) {
 
 #[test]
 fn field_numbers_types_and_enum_values_match_the_contract() {
-    let set = descriptors::compiled();
+    let set = crate::descriptors::compiled();
     let mut ours = from_descriptors(&set);
     // The health service is a gRPC standard and has no rows.
     ours.retain(|name, _| !name.starts_with("grpc.health.v1."));
@@ -117,7 +114,7 @@ fn field_numbers_types_and_enum_values_match_the_contract() {
 
 #[test]
 fn rpcs_match_the_contract() {
-    let set = descriptors::compiled();
+    let set = crate::descriptors::compiled();
     let mut ours = BTreeMap::new();
     for file in &set.file {
         for service in &file.service {

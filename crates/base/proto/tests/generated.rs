@@ -1,16 +1,13 @@
 //! Compares `src/generated` with the .proto files. The generated code is in the repository because its
 //! generator would add a tenth to all crates that a build needs. `UPDATE_PROTO=1` writes it.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
-mod descriptors;
-#[path = "generated/fields.rs"]
 mod fields;
 
 use std::{env, fs, path::Path};
 
 #[test]
 fn generated_code_is_current() {
-    let descriptors = descriptors::compiled();
+    let descriptors = crate::descriptors::compiled();
     let written = tempfile::tempdir().unwrap();
     fs::write(written.path().join("fields.rs"), fields::tables(&descriptors)).unwrap();
     prost_build::Config::new()

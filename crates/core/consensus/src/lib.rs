@@ -46,7 +46,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //! # Duties of the driver
-//! Each of these was discovered by `tests/cluster`, or is checked there.
+//! Each of these was discovered by `tests/simulated`, or is checked there.
 //! - Work of one kind must be reported in the order in which it was handed out. The two kinds are
 //!   independent, with one exception: a snapshot in [`AppendWork::snapshot`] replaces the log and the state
 //!   machine, and all earlier [`ApplyWork`] becomes obsolete. Its rest must be reported without being

@@ -4,8 +4,6 @@
 //! campaign and lead, and with ticks, requests and storage reports. Numbers are either small or extreme, so
 //! that they match existing terms and indexes as well as the limits of their types.
 
-#![allow(clippy::unwrap_used, reason = "tests fail by panicking")]
-
 use bytes::Bytes;
 use consensus::{
     AppendWork, ApplyWork, Change, ChangeKind, ConfChange, ConfChangeV2, Config, Level, MemLog, Message,

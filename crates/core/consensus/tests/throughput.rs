@@ -1,8 +1,6 @@
 //! Measures the cost of an entry, with three nodes in one process and no disk.
 //!
-//! Ignored by default: `cargo test -p consensus --test throughput -- --ignored --nocapture`.
-
-#![allow(clippy::unwrap_used, reason = "tests fail by panicking")]
+//! Ignored by default: `cargo test -p consensus --test main throughput -- --ignored --nocapture`.
 
 use std::time::Instant;
 

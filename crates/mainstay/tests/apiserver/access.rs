@@ -10,7 +10,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use serde_json::{Value, json};
 
-use crate::{Api, assert_refused, until};
+use crate::apiserver::{Api, assert_refused, until};
 
 const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1";
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::apiserver::{
     Api, until,
     webhook::{Webhook, encode},
 };
@@ -153,7 +153,7 @@ fn versions_are_converted() {
         "name": name, "served": true, "storage": storage,
         "schema": {"openAPIV3Schema": {"type": "object", "properties": {"spec": {"type": "object", "properties": {field: {"type": "string"}}}}}}})
     };
-    let mut definition = crate::definition();
+    let mut definition = crate::apiserver::definition();
     definition["spec"]["versions"] = json!([version("v1", "title", true), version("v2", "name", false)]);
     definition["spec"]["versions"][1]["selectableFields"] = json!([{"jsonPath": ".spec.name"}]);
     definition["spec"]["conversion"] = json!({"strategy": "Webhook",

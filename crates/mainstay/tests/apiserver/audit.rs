@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::{Api, assert_refused};
+use crate::apiserver::{Api, assert_refused};
 
 const POLICY: &str = "
 apiVersion: audit.k8s.io/v1

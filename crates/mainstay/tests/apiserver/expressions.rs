@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{Api, definition, until};
+use crate::apiserver::{Api, definition, until};
 
 const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const BOOKS: &str = "/apis/library.example/v1/namespaces/default/books";

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{Api, assert_refused, definition};
+use crate::apiserver::{Api, assert_refused, definition};
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
@@ -80,7 +80,7 @@ fn huge_and_deep_values_are_refused() {
     };
     assert_refused(scaled(200_000), 422, "more levels than an object may have");
     assert_eq!(scaled(3).0, 201);
-    crate::until(|| (api.get(BOOKS).0 == 200).then_some(()));
+    crate::apiserver::until(|| (api.get(BOOKS).0 == 200).then_some(()));
     refuses_deep_bodies(&api);
     refuses_mutations_that_grow_without_end(&api);
     api.stop();

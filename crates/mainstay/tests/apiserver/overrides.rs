@@ -7,7 +7,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::{Api, assert_refused, program, until};
+use crate::apiserver::{Api, assert_refused, program, until};
 
 const SPACE: &str = "/api/v1/namespaces/a";
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{Api, assert_refused};
+use crate::apiserver::{Api, assert_refused};
 
 const GROUP: &str = "/apis/admissionregistration.k8s.io/v1";
 const NAME: &str = "kubernetes.io/metadata.name";

@@ -12,7 +12,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::{Api, until};
+use crate::apiserver::{Api, until};
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 

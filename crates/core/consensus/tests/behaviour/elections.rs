@@ -5,7 +5,7 @@ use consensus::{
 
 use types::raft::{Entry, EntryKind, HardState};
 
-use crate::group::{Group, config, founded};
+use crate::behaviour::group::{Group, config, founded};
 
 #[test]
 fn a_leader_without_a_quorum_steps_down() {

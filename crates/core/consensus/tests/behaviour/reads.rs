@@ -1,7 +1,7 @@
 use consensus::{MemLog, Message, MessageKind, RawNode, ReadMode};
 use types::raft::{Entry, HardState};
 
-use crate::group::{Group, config, founded};
+use crate::behaviour::group::{Group, config, founded};
 
 #[test]
 fn reads_are_answered_on_every_member() {

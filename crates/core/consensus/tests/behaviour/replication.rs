@@ -2,7 +2,7 @@ use bytes::Bytes;
 use consensus::{Error, Message, MessageKind, RawNode, RoleKind, tracker::Flow};
 use types::raft::{Entry, HardState, Snapshot, SnapshotMeta};
 
-use crate::group::{Group, config, founded};
+use crate::behaviour::group::{Group, config, founded};
 
 /// Raft paper, figure 8: an entry of an earlier term may still be replaced although a quorum has it.
 #[test]

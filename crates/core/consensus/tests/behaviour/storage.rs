@@ -5,7 +5,7 @@ use consensus::{
 };
 use types::raft::{ConfState, Entry, HardState, Snapshot, SnapshotMeta};
 
-use crate::group::{config, founded};
+use crate::behaviour::group::{config, founded};
 
 fn append(from: u64, term: u64, entries: &[(u64, u64)], commit: u64) -> Message {
     let entries: Vec<Entry> =

@@ -2,7 +2,7 @@
 
 use consensus::{Change, ChangeKind, ConfChangeError, tracker::Tracker};
 
-use crate::datadriven::Case;
+use crate::scripts::datadriven::Case;
 
 pub(crate) struct Group {
     tracker: Tracker,

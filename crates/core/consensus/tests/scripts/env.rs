@@ -7,7 +7,7 @@ use consensus::{
 };
 use types::raft::{ConfState, Entry, Snapshot};
 
-use crate::{
+use crate::scripts::{
     describe::{InFlight, append_responses, append_work, apply_responses, apply_work, ready},
     network::Network,
     storage::ScriptStore,

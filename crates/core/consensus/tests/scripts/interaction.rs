@@ -7,7 +7,7 @@ use consensus::{
 };
 use types::raft::Snapshot;
 
-use crate::{confchange::parse_changes, datadriven::Case, describe::InFlight, env::Env};
+use crate::scripts::{confchange::parse_changes, datadriven::Case, describe::InFlight, env::Env};
 
 type Outcome = Result<(), String>;
 

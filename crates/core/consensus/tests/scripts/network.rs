@@ -1,6 +1,6 @@
 //! Simulates lost messages, as requested by a scenario.
 
-use crate::describe::InFlight;
+use crate::scripts::describe::InFlight;
 
 /// A network that loses nothing by default.
 #[derive(Debug, Default)]

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fmt::Write};
 
 use consensus::quorum::{Joint, Majority};
 
-use crate::datadriven::Case;
+use crate::scripts::datadriven::Case;
 
 pub(crate) fn handle(case: &Case) -> String {
     let ids = |key: &str| -> Option<Vec<u64>> {

@@ -16,7 +16,7 @@
 use bytes::Bytes;
 use consensus::RoleKind;
 
-use crate::{
+use crate::scripts::{
     datadriven::{Case, parse_line},
     env::{Env, Node},
     interaction::{self, execute, first, propose_conf_change},

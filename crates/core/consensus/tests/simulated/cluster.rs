@@ -4,7 +4,7 @@ use bytes::Bytes;
 use consensus::{Change, ChangeKind, ConfChangeV2, MemLog, Message, MessageKind, RoleKind, Transition};
 use types::raft::{ConfState, HardState, Snapshot, SnapshotMeta};
 
-use crate::{
+use crate::simulated::{
     checks::Checks,
     member::{Member, Read},
     random::Random,

@@ -9,7 +9,7 @@ use consensus::{
 };
 use types::raft::{ConfState, Entry, EntryKind, Snapshot, SnapshotMeta};
 
-use crate::{checks::Checks, cluster::Scenario};
+use crate::simulated::{checks::Checks, cluster::Scenario};
 
 /// A waiting read.
 pub(crate) struct Read {

@@ -1,0 +1,6 @@
+//! Tests of the messages. They are one program, because each takes seconds to link.
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
+
+mod contract;
+mod descriptors;
+mod generated;
