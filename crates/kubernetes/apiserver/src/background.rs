@@ -54,6 +54,8 @@ async fn maintain(engine: Arc<Engine>) {
     let mut position = state.revision();
     drop(state);
     refresh(&engine, [true; 3]);
+    // Kubelets would wait for this, so the server is not ready before.
+    engine.index_nodes();
     let is_ready = begin(&engine, &mut position).await;
     // The controllers have another thread, so that their work does not delay roles and definitions.
     let own = Arc::clone(&engine);
@@ -107,6 +109,7 @@ async fn index_nodes(engine: &Arc<Engine>) {
     let own = Arc::clone(engine);
     let job = async move || loop {
         let mut changes = own.store.follow_changes();
+        changes.skip(&own.leases());
         own.index_nodes();
         match changes.next().await {
             Ok(_) | Err(Error::Compacted { .. }) => tokio::time::sleep(INDEX_PAUSE).await,
@@ -141,6 +144,7 @@ async fn begin(engine: &Arc<Engine>, position: &mut Revision) -> bool {
 async fn follow(engine: &Engine, mut changes: Follower, position: Revision) {
     // Changes of each part of `Concerned` up to these revisions are applied.
     let mut applied = [position; 3];
+    changes.skip(&engine.leases());
     loop {
         match changes.next().await {
             Ok(events) => {
@@ -163,6 +167,7 @@ async fn follow(engine: &Engine, mut changes: Follower, position: Revision) {
             Err(Error::Compacted { .. }) => {
                 let state;
                 (state, changes) = engine.store.cache.follow();
+                changes.skip(&engine.leases());
                 let now = state.revision();
                 refresh(engine, [true; 3]);
                 applied = [now; 3];

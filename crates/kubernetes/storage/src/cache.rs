@@ -4,6 +4,7 @@
 //! as a whole.
 
 mod backfill;
+mod by_node;
 mod feed;
 mod readers;
 mod shared;
@@ -14,6 +15,7 @@ use std::{
     time::Duration,
 };
 
+use kube_model::{catalog::Resource, selector::Selector};
 use mainstay_client::{Key, Revision};
 use tokio::time::{sleep, timeout};
 
@@ -25,8 +27,9 @@ pub use self::{
 };
 use crate::{
     error::Error,
+    keys::resource_prefix,
     snapshot::{Objects, Snapshot},
-    watchers::Scope,
+    watchers::{NODE, Scope},
 };
 
 /// How long a reader waits for a revision that the cache has not reached.
@@ -93,6 +96,24 @@ impl Cache {
     /// watch is complete: etcd before 3.5.13 may report it too early, and etcd's gRPC proxy never does.
     pub async fn latest(&self) -> Result<Snapshot, Error> {
         self.catch_up(self.source.backend.revision(&self.source.prefix).await?).await
+    }
+
+    /// Leaves out the objects of other nodes, if a list of all namespaces selects one. The first call for a
+    /// resource decodes all its objects.
+    pub async fn narrow(
+        &self,
+        resource: &Resource,
+        prefix: &str,
+        selector: &Selector,
+        objects: Objects,
+    ) -> Objects {
+        // The fields of custom resources depend on their version and definition.
+        match selector.required(NODE).filter(|_| resource.definition.is_none()) {
+            Some(node) if resource_prefix(self.source.root, prefix.as_bytes()) == prefix.as_bytes() => {
+                self.shared().by_node.on_node(resource, prefix.as_bytes(), objects, node).await
+            }
+            _ => objects,
+        }
     }
 
     /// The second half of [`Cache::latest`]. `revision` is the current one of the store.

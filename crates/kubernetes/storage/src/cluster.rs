@@ -62,26 +62,27 @@ impl Backend for Cluster {
 }
 
 async fn commit(client: Client, write: Write) -> Result<Outcome, Error> {
-    let is_strict = write.depends_on_itself();
-    let (key, expected) = write.seen;
-    let mut put = Op::put(&key, &write.value);
-    if let Some(lease) = write.lease {
-        put = put.with_lease(lease);
-    }
-    let mut txn = client.txn().when(Compare::mod_revision(&key).equals(expected));
-    for (other, revision) in write.others {
-        txn = txn.when(Compare::mod_revision(other).equals(revision));
-    }
-    txn = txn.then(put).otherwise(Op::get(&key));
-    for (other, value) in write.also {
-        txn = txn.then(Op::put(other, value));
-    }
-    // An update can be repeated, because the compare of the revision lets it succeed at most once. A repeated
-    // creation could bring back an object that was deleted meanwhile.
-    if expected != Revision(0) {
-        txn = txn.idempotent();
-    }
-    let done = txn.commit().await?;
+    let (is_strict, expected) = (write.depends_on_itself(), write.seen.1);
+    let txn = || {
+        let key = &write.seen.0;
+        let mut put = Op::put(key, &write.value);
+        if let Some(lease) = write.lease {
+            put = put.with_lease(lease);
+        }
+        let mut txn = client.txn().then(put).otherwise(Op::get(key));
+        for (key, revision) in [&write.seen].into_iter().chain(&write.others) {
+            txn = txn.when(Compare::mod_revision(key).equals(*revision));
+        }
+        write.also.iter().fold(txn, |txn, (key, value)| txn.then(Op::put(key, value.clone())))
+    };
+    let (done, was_repeated) = match txn().commit().await {
+        // An update can be repeated, because the compare of the revision lets it succeed at most once. A repeated
+        // creation could bring back an object that was deleted meanwhile.
+        Err(doubt @ mainstay_client::Error::OutcomeUnknown { .. }) if expected != Revision(0) => {
+            (txn().idempotent().commit().await.map_err(|_| doubt)?, true)
+        }
+        done => (done?, false),
+    };
     if done.succeeded {
         return Ok(Outcome::Written(done.revision));
     }
@@ -89,8 +90,8 @@ async fn commit(client: Client, write: Write) -> Result<Outcome, Error> {
         entry if is_strict || entry.map_or(Revision(0), |entry| entry.mod_revision) == expected => {
             Outcome::Outdated
         }
-        // An earlier attempt has written the value, but its response was lost.
-        Some(entry) if entry.value == write.value => Outcome::Written(entry.mod_revision),
+        // The first attempt has written the value. Without one, another client has made the same change, and has won.
+        Some(entry) if was_repeated && entry.value == write.value => Outcome::Written(entry.mod_revision),
         entry => Outcome::Changed { exists: entry.is_some() },
     })
 }

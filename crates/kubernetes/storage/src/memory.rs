@@ -80,11 +80,7 @@ impl Data {
         let is_strict = write.depends_on_itself();
         let (key, expected) = write.seen;
         if self.written(&key) != expected && !is_strict {
-            return Ok(match self.entries.get(key.as_bytes()) {
-                // A cluster cannot tell this from an earlier attempt whose response was lost.
-                Some(entry) if entry.value == write.value => Outcome::Written(entry.mod_revision),
-                entry => Outcome::Changed { exists: entry.is_some() },
-            });
+            return Ok(Outcome::Changed { exists: self.entries.contains_key(key.as_bytes()) });
         }
         if write.others.iter().any(|(key, expected)| self.written(key) != *expected) {
             return Ok(Outcome::Outdated);

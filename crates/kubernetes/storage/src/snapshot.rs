@@ -28,6 +28,13 @@ impl Objects {
         self.tree.get(key.as_ref())
     }
 
+    /// A copy without any other key.
+    pub fn only(&self, key: &str) -> Objects {
+        let mut tree = Tree::default();
+        self.get(key).and_then(|object| tree.insert(Arc::clone(object)));
+        Objects { tree, last_change: self.last_change }
+    }
+
     /// The objects whose keys begin with `prefix` and are not less than `start`, sorted by key.
     pub fn range<'a>(
         &'a self,

@@ -15,7 +15,7 @@ use kube_model::{catalog::Resource, selector::Selector};
 use crate::{event::Event, keys::split, object::Selection};
 
 /// The field by which kubelets select their objects.
-const NODE: &str = "spec.nodeName";
+pub(crate) const NODE: &str = "spec.nodeName";
 /// Larger objects are not decoded for the index, since readers of the cache wait meanwhile. All watchers of nodes are
 /// woken instead.
 const INDEXED_BYTES_MAX: usize = 64 << 10;

@@ -138,6 +138,8 @@ impl Controllers {
         let mut changes = store.follow(|entry| self.written(&entry.key.to_string(), entry, Priority::Low));
         if self.all {
             self.queue.add(Work::Roles, Priority::Normal, self.now());
+        } else {
+            changes.skip(&self.engine.leases());
         }
         let mut running = Running::default();
         loop {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kube_storage::{At, Object, Selection};
+use kube_storage::{At, Object, Objects, Selection};
 use serde_json::{Value, json};
 
 use super::Call;
@@ -120,8 +120,7 @@ async fn page(
     }
     let prefix = store.prefix_of(&resource.storage, call.namespace());
     let mut start = format!("{prefix}{}", options.start.as_deref().unwrap_or_default());
-    let only =
-        selector.required("metadata.name").filter(|_| !resource.namespaced || !call.namespace().is_empty());
+    let only = only_name(call, &selector);
     let (is_single, has_selector) = (only.is_some(), !selector.is_empty());
     if let Some(name) = only {
         start = start.max(format!("{prefix}{name}"));
@@ -134,7 +133,10 @@ async fn page(
     } else {
         options.limit.saturating_add(1)
     };
-    let (revision, objects) = store.list(&prefix, &start, needed, options.at).await?;
+    let (revision, mut objects) = store.list(&prefix, &start, needed, options.at).await?;
+    if !is_single && is_worth_an_index(&objects, &prefix) && store.is_cached(&prefix) {
+        objects = store.cache.narrow(resource, &prefix, &selector, objects).await;
+    }
     let selection = Selection::new(resource, selector);
     let mut rest = objects.range(prefix.as_bytes(), start.as_bytes()).take(needed).peekable();
     let (mut page, mut left) = (Page { revision: revision.0, ..Page::default() }, options.limit);
@@ -156,6 +158,16 @@ async fn page(
         }
     }
     Ok(page)
+}
+
+/// The name of the only object that a request can select.
+pub(super) fn only_name<'s>(call: &Call<'_>, selector: &'s Selector) -> Option<&'s str> {
+    selector.required("metadata.name").filter(|_| !call.resource.namespaced || !call.namespace().is_empty())
+}
+
+/// A list of so many objects is never light, so it has a worker.
+pub(super) fn is_worth_an_index(objects: &Objects, prefix: &str) -> bool {
+    objects.count(prefix.as_bytes(), &[]) > BATCH_OBJECTS
 }
 
 /// At most `most` objects.

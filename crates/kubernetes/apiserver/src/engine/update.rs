@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use kube_model::{
     codec::Body,
-    object::{meta, meta_mut},
+    object::{is_deleting, meta, meta_mut},
     request::{Target, Verb},
     status::{Cause, Result, Status},
 };
@@ -54,6 +54,9 @@ pub(crate) async fn update(
 impl Change {
     pub(super) async fn make(self, call: &Call<'_>) -> Result<Written> {
         in_time(async {
+            if let Some(written) = self.attempt_from_cache(call).await? {
+                return Ok(Written::changed(written));
+            }
             for _ in 0..TRIES {
                 let written = match call.read(&call.target.name).await? {
                     Some(old) => Box::pin(self.attempt(call, old)).await?.map(Written::changed),
@@ -66,6 +69,31 @@ impl Change {
             Err(Status::stale(call.named(), &call.target.name))
         })
         .await
+    }
+
+    /// Saves the read of the store if the cache has the version that the client replaces, as for most renewals of leases.
+    /// Returns `None` if it has another one, or if that version is not the current one.
+    async fn attempt_from_cache(&self, call: &Call<'_>) -> Result<Option<Value>> {
+        let (Change::Replace(object), None) = (self, &call.resource.converter) else { return Ok(None) };
+        let (key, sent) = (call.key(&call.target.name), revision_of(object).ok().flatten());
+        let cached =
+            call.store().cache.any().get(&key).filter(|entry| Some(entry.mod_revision) == sent).cloned();
+        let Some(Ok(old)) = cached.map(|entry| call.load(&entry)) else { return Ok(None) };
+        // An update can remove such an object, and the result then has no new revision.
+        if is_deleting(&old) {
+            return Ok(None);
+        }
+        match Box::pin(self.attempt(call, old)).await {
+            Ok(Some(written)) if revision_of(&written)? != sent => Ok(Some(written)),
+            Ok(None) => Ok(None),
+            // The write may have happened.
+            Err(status) if status.code >= 500 => Err(status),
+            // A refusal, a dry run or an update without a change: no transaction has checked the version.
+            result => match call.engine.store.get(key).await?.map(|entry| entry.mod_revision) == sent {
+                true => result,
+                false => Ok(None),
+            },
+        }
     }
 
     /// The object that the client asks for, with its defaults and owners. For `scale`, both objects are a `Scale`.

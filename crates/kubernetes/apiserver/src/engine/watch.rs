@@ -14,7 +14,7 @@ use tokio::{
 use self::encoder::Encoder;
 use super::{
     Call, Engine,
-    list::{next_batch, selector},
+    list::{is_worth_an_index, next_batch, only_name, selector},
 };
 use crate::{
     catalog::Resource,
@@ -22,6 +22,7 @@ use crate::{
     cluster::converters,
     list_options::{WatchOptions, selector_bytes},
     media::Form,
+    selector::Selector,
     status::{Result, Status},
 };
 
@@ -74,7 +75,11 @@ pub(crate) async fn watch(
     let scope = Scope::new(&resource, call.namespace(), &selector);
     let (position, initial, watcher) = match begin(&engine, &prefix, scope, &options).await {
         Ok((position, objects, watcher)) => {
-            (position, objects.map(|objects| (objects, Vec::new())), Ok(watcher))
+            let initial = match objects {
+                Some(objects) => Some((narrow(call, &resource, &selector, objects).await?, Vec::new())),
+                None => None,
+            };
+            (position, initial, Ok(watcher))
         }
         Err(status) => (Revision(0), None, Err(status)),
     };
@@ -96,6 +101,27 @@ pub(crate) async fn watch(
         ends: Instant::now() + options.seconds.map_or(usual_time, Duration::from_secs).min(TIME_MAX),
         is_over: false,
     })
+}
+
+/// Leaves out existing objects that a watch cannot select, if that is possible without a look at each.
+async fn narrow(
+    call: &Call<'_>,
+    resource: &Arc<Resource>,
+    selector: &Selector,
+    objects: Objects,
+) -> Result<Objects> {
+    let prefix = call.store().prefix_of(&resource.storage, call.namespace());
+    if let Some(name) = only_name(call, selector) {
+        return Ok(objects.only(&format!("{prefix}{name}")));
+    }
+    if selector.is_empty() || !is_worth_an_index(&objects, &prefix) || !call.store().is_cached(&prefix) {
+        return Ok(objects);
+    }
+    let (cache, resource, selector) = (call.store().cache.clone(), Arc::clone(resource), selector.clone());
+    call.engine
+        .workers
+        .run(0, async move || Ok(cache.narrow(&resource, &prefix, &selector, objects).await))
+        .await
 }
 
 /// The revision at which a watch begins, the objects at it if they are sent, and the later changes.

@@ -83,7 +83,10 @@ pub(super) async fn run(source: Source, mut watch: Box<dyn Feed>, shared: Arc<Sh
                 shared.silent.store(false, Ordering::Relaxed);
             }
             () = shared.ask.notified() => watch.ask_progress(),
-            _ = ticks.tick() => shared.change(State::tick),
+            _ = ticks.tick() => {
+                shared.change(State::tick);
+                shared.by_node.drop_unused();
+            }
         }
     };
     shared.change(|state, _| {

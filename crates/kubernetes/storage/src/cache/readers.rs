@@ -124,6 +124,13 @@ impl Follower {
         (snapshot, Follower { cache, id })
     }
 
+    /// Leaves out the changes of one resource from now on, so that they do not wake the follower's thread.
+    pub fn skip(&self, prefix: &str) {
+        if let Some(backlog) = self.cache.shared.state().followers.get_mut(&self.id) {
+            backlog.skipped = Some(prefix.into());
+        }
+    }
+
     /// Waits for the events of the next revision. There is at least one. May be dropped and called again.
     ///
     /// # Errors

@@ -11,7 +11,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::state::State;
+use super::{by_node::Indexes, state::State};
 
 #[derive(Debug)]
 pub(super) struct Shared {
@@ -25,6 +25,7 @@ pub(super) struct Shared {
     pub(super) silent: AtomicBool,
     /// Notified when a reader needs to know up to which revision the watch is complete.
     pub(super) ask: Notify,
+    pub(super) by_node: Indexes,
 }
 
 impl Shared {
@@ -36,6 +37,7 @@ impl Shared {
             trusted: AtomicBool::new(trusted),
             silent: AtomicBool::new(false),
             ask: Notify::new(),
+            by_node: Indexes::default(),
         }
     }
 

@@ -88,6 +88,8 @@ pub(super) struct Backlog {
     pub(super) events: VecDeque<Arc<Event>>,
     pub(super) bytes: usize,
     pub(super) waker: Option<Waker>,
+    /// The key prefix of a resource that the follower does not need.
+    pub(super) skipped: Option<Key>,
 }
 
 impl Backlog {
@@ -202,6 +204,9 @@ impl State {
         history.push(Arc::clone(event), after, now);
         history.trim(now.saturating_sub(HISTORY_TIME), if has_history { HISTORY_BYTES_MAX } else { 0 });
         self.followers.retain(|_, backlog| {
+            if backlog.skipped.as_deref() == Some(prefix) {
+                return true;
+            }
             backlog.events.push_back(Arc::clone(event));
             backlog.bytes += Backlog::size_of(event);
             backlog.waker.take().into_iter().for_each(Waker::wake);

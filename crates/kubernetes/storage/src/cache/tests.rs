@@ -248,3 +248,40 @@ async fn a_replay_keeps_the_newest_changes_that_fit_and_is_not_repeated() {
     assert!(cache.exactly(&fixture.prefix, Revision(first.0 + 10)).await.is_ok());
     assert_eq!(cache.statistics(&fixture.prefix).backfills, 1);
 }
+
+#[tokio::test]
+async fn the_index_of_nodes_agrees_with_the_selector_in_any_state() {
+    let fixture = Fixture::new().await;
+    let Fixture { store, pods, prefix } = &fixture;
+    let mut states = Vec::new();
+    for turn in 0..60 {
+        let name = format!("n{}/p{}", turn % 2, turn % 7);
+        let revision = fixture.put_pod(&name, ["", "a", "b"][turn % 3]).await;
+        if turn % 5 == 0 {
+            store.delete_if(format!("{prefix}{name}"), revision).await.unwrap();
+        }
+        states.push(store.cache.latest().await.unwrap().objects(prefix));
+    }
+    let on = |node: &str| Selector::default().and_field("spec.nodeName", node);
+    for turn in 0..240 {
+        let (state, selector) = (&states[turn * 37 % 59], on(["", "a", "b", "c"][turn % 4]));
+        let narrowed = store.cache.narrow(pods, prefix, &selector, state.clone()).await;
+        let selection = Selection::new(pods, selector);
+        let expected = state.range(&[], &[]).filter(|object| selection.matches(pods, object).unwrap());
+        assert!(narrowed.range(&[], &[]).map(Arc::as_ptr).eq(expected.map(Arc::as_ptr)), "{turn}");
+    }
+    // A kubelet that missed this pod would stop it.
+    fixture.put("pods/n0/damaged", "k8s\0\x7f").await;
+    let narrowed = store.cache.narrow(pods, prefix, &on("a"), store.cache.any().objects(prefix)).await;
+    assert!(narrowed.get(format!("{prefix}n0/damaged")).is_some());
+}
+
+#[tokio::test]
+async fn a_follower_can_skip_a_resource() {
+    let fixture = Fixture::new().await;
+    let (_, mut follower) = fixture.store.cache.follow();
+    follower.skip(&fixture.store.own_key("leases/"));
+    fixture.put("leases/n/a", "1").await;
+    let revision = fixture.put_pod("n/a", "a").await;
+    assert_eq!(follower.next().await.unwrap()[0].revision, revision);
+}

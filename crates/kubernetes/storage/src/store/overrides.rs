@@ -89,6 +89,11 @@ pub struct Followers {
 }
 
 impl Followers {
+    /// Like [`Follower::skip`].
+    pub fn skip(&self, prefix: &str) {
+        self.all.iter().for_each(|follower| follower.skip(prefix));
+    }
+
     /// Like [`Follower::next`], but the result can be empty: a store can hold keys that are another one's.
     ///
     /// # Errors

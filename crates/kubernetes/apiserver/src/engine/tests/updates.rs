@@ -153,3 +153,19 @@ async fn an_apply_reads_yaml_and_is_stored_once() {
     let gone = with(map("b"), &json!({"metadata": {"uid": "gone"}}));
     api.refused("APPLY", &format!("{MAPS}/b?fieldManager=one"), &gone, 409, "uid mismatch").await;
 }
+
+#[tokio::test]
+async fn an_update_of_a_version_that_only_the_cache_has_is_a_conflict() {
+    let api = Api::start().await;
+    let store = &api.0.store;
+    let changes = [json!({}), json!({"data": {"a": "2"}}), json!({"data": {"not valid": "2"}})];
+    for (name, change) in ["same", "changed", "invalid"].into_iter().zip(changes) {
+        let (old, key) =
+            (api.ok("POST", MAPS, &map(name)).await, store.own_key(&format!("configmaps/default/{name}")));
+        let entry = store.cache.latest().await.unwrap().get(&key).unwrap().clone();
+        // The cache is filled on this thread, and gets no turn from here on.
+        store.update_if(key.clone(), entry.mod_revision, entry.value).await.unwrap();
+        assert_eq!(store.cache.any().get(&key).unwrap().mod_revision, entry.mod_revision);
+        api.refused("PUT", &format!("{MAPS}/{name}"), &with(old, &change), 409, "has been modified").await;
+    }
+}

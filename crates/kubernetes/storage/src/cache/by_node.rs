@@ -1,0 +1,90 @@
+//! The objects of each node. Without this index, the first list of each kubelet would look at all pods.
+//!
+//! Writes do not maintain it. A list moves it to the state that it reads, by the differences between the two.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    time::Duration,
+};
+
+use kube_model::{catalog::Resource, selector::Selector};
+use mainstay_client::Key;
+use tokio::{sync::Mutex, task::yield_now, time::Instant};
+
+use crate::{
+    object::{Object, Selection},
+    snapshot::Objects,
+    tree::Tree,
+    watchers::NODE,
+};
+
+/// The changes that are applied before other work gets its turn.
+const BATCH_MAX: usize = 200;
+/// An index keeps the objects of its state in memory, so one that is not used is dropped.
+const UNUSED_TIME_MAX: Duration = Duration::from_secs(60);
+
+/// By the key prefix of the resource, each with the time of its last use.
+#[derive(Debug, Default)]
+pub(super) struct Indexes(Mutex<BTreeMap<Key, (Index, Instant)>>);
+
+#[derive(Debug, Default)]
+struct Index {
+    state: Objects,
+    /// `None` for the objects that cannot be decoded. No tree is empty.
+    by_node: HashMap<Option<String>, Tree>,
+}
+
+impl Indexes {
+    /// Those of `objects` that are on a node. All of them if one cannot be decoded, so that the list reports it.
+    pub(super) async fn on_node(
+        &self,
+        resource: &Resource,
+        prefix: &[u8],
+        objects: Objects,
+        node: &str,
+    ) -> Objects {
+        let mut indexes = self.0.lock().await;
+        // It is taken out, so that a cancelled request leaves no half-moved index behind.
+        let mut index = indexes.remove(prefix).map(|(index, _)| index).unwrap_or_default();
+        index.move_to(resource, &objects).await;
+        let tree = match index.by_node.contains_key(&None) {
+            true => objects.tree,
+            false => index.by_node.get(&Some(node.to_owned())).cloned().unwrap_or_default(),
+        };
+        indexes.insert(prefix.into(), (index, Instant::now()));
+        Objects { tree, last_change: objects.last_change }
+    }
+
+    pub(super) fn drop_unused(&self) {
+        if let Ok(mut indexes) = self.0.try_lock() {
+            indexes.retain(|_, (_, used)| used.elapsed() < UNUSED_TIME_MAX);
+        }
+    }
+}
+
+impl Index {
+    async fn move_to(&mut self, resource: &Resource, state: &Objects) {
+        let selection = Selection::new(resource, Selector::default());
+        let node_of = |object: &Object| selection.field(resource, object, NODE);
+        let mut changes = Vec::new();
+        state.changes_since(&self.state, |old, new| changes.push((old, new)));
+        for (count, (old, new)) in (1..).zip(changes) {
+            if let Some(old) = old
+                && let node = node_of(old)
+                && self
+                    .by_node
+                    .get_mut(&node)
+                    .is_some_and(|tree| tree.remove(&old.key).is_some() && tree.len() == 0)
+            {
+                self.by_node.remove(&node);
+            }
+            if let Some(new) = new.and_then(|new| state.get(&new.key)) {
+                self.by_node.entry(node_of(new)).or_default().insert(new.clone());
+            }
+            if count % BATCH_MAX == 0 {
+                yield_now().await;
+            }
+        }
+        self.state = state.clone();
+    }
+}
