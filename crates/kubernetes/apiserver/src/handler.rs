@@ -430,7 +430,12 @@ fn check_verb(resource: &Resource, target: &Target) -> Result<()> {
         "" => &resource.verbs,
         name => &resource.subresource(name).ok_or_else(Status::unknown_path)?.verbs,
     };
-    if verbs.contains(&target.verb.as_str()) { Ok(()) } else { Err(Status::method_not_allowed()) }
+    // A proxy also passes on `OPTIONS`, which has no verb.
+    if verbs.contains(&target.verb.as_str()) || target.subresource == "proxy" {
+        Ok(())
+    } else {
+        Err(Status::method_not_allowed())
+    }
 }
 
 /// Built-in resources have no `HEAD`, except where a request is passed on, and no updates of a whole collection.
@@ -438,7 +443,8 @@ fn check_method(resource: &Resource, target: &Target, method: &Method) -> Result
     let is_missing = match *method {
         Method::HEAD => target.subresource != "proxy",
         Method::PUT | Method::PATCH => target.name.is_empty(),
-        _ => false,
+        Method::GET | Method::POST | Method::DELETE | Method::OPTIONS => false,
+        _ => true,
     };
     if is_missing && resource.definition.is_none() { Err(Status::method_not_allowed()) } else { Ok(()) }
 }
@@ -522,6 +528,22 @@ mod tests {
             let target = Target::read(&Method::POST, path, &Query::default());
             let resource = catalog.resource("", "v1", &target.resource).unwrap();
             assert_eq!(check_verb(resource, &target).is_ok(), expected, "{path}");
+        }
+    }
+
+    #[test]
+    fn only_a_proxy_takes_options() {
+        let catalog = Catalog::built_in();
+        for (method, path, expected) in [
+            (Method::OPTIONS, "/api/v1/nodes/a/proxy/b", true),
+            (Method::TRACE, "/api/v1/nodes/a/proxy/b", false),
+            (Method::OPTIONS, "/api/v1/nodes/a", false),
+            (Method::OPTIONS, "/api/v1/namespaces/a/secrets/b/proxy", false),
+        ] {
+            let target = Target::read(&method, path, &Query::default());
+            let routed =
+                route(&catalog, &target).and_then(|resource| check_method(&resource, &target, &method));
+            assert_eq!(routed.is_ok(), expected, "{method} {path}");
         }
     }
 

@@ -1,10 +1,11 @@
 //! The OpenAPI documents of what is served: version 3 with a document for each group and version, and version
 //! 2 with one for all. `kubectl explain`, client-side validation and client-go's typed apply read them.
 //!
-//! Built-in kinds have no descriptions, since those are Kubernetes' own text.
+//! Only the metadata of built-in kinds has descriptions. Those of Kubernetes are its own text.
 
 mod built_in;
 mod custom;
+mod descriptions;
 mod gnostic;
 mod operations;
 mod paths;

@@ -51,6 +51,8 @@ pub(super) async fn insert(call: &Call<'_>, mut object: Value) -> Result<Value> 
         let name = meta(&attempt).name().get().to_owned();
         if !call.dry_run && revision_of(&attempt).is_ok_and(|revision| revision.is_some()) {
             pipeline::complete(call, &strategy, &mut attempt, None)?;
+            // In Kubernetes the store refuses it, so any other refusal comes first.
+            Box::pin(super::admission::validate(call, &attempt, None)).await?;
             return Err(Status::unclassified("resourceVersion should not be set on objects to be created"));
         }
         match pipeline::store(call, &strategy, attempt, None, reads).await? {

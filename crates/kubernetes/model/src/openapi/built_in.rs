@@ -7,7 +7,7 @@ use std::{
 
 use serde_json::{Map, Value, json};
 
-use super::{Dialect, KIND, kind};
+use super::{Dialect, KIND, descriptions, kind};
 use crate::{
     tables::{self, Row, rows},
     types::{Field, Kind, TYPES, Type},
@@ -91,7 +91,11 @@ impl BuiltIn {
         for field in ty.flat.values() {
             let name = &field.name;
             let facts = FACTS.fields.get(&(ty.name, *name));
-            properties.insert((*name).to_owned(), self.property(field, facts));
+            let mut property = self.property(field, facts);
+            if let Some(text) = descriptions::of_metadata(name).filter(|_| ty.name == "meta.v1.ObjectMeta") {
+                property["description"] = text.into();
+            }
+            properties.insert((*name).to_owned(), property);
             required.extend(facts.filter(|facts| !facts.get(2).is_empty()).map(|_| *name));
         }
         if !properties.is_empty() {

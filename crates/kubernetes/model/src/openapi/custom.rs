@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{Dialect, KIND, built_in::BuiltIn, kind};
+use super::{Dialect, KIND, built_in::BuiltIn, descriptions, kind};
 use crate::catalog::{Resource, Schema};
 
 const PRESERVES: &str = "x-kubernetes-preserve-unknown-fields";
@@ -110,9 +110,16 @@ fn allow_both_types(schema: &mut Map<String, Value>) {
 /// Adds the properties that every object has.
 fn add_metadata(schema: &mut Map<String, Value>, metadata: &'static str, types: &mut BuiltIn) {
     if let Value::Object(properties) = schema.entry("properties").or_insert_with(|| json!({})) {
-        properties.insert("apiVersion".to_owned(), json!({"type": "string"}));
-        properties.insert("kind".to_owned(), json!({"type": "string"}));
-        properties.insert("metadata".to_owned(), types.dialect.property(types.reference(metadata)));
+        properties.insert(
+            "apiVersion".to_owned(),
+            json!({"type": "string", "description": descriptions::API_VERSION}),
+        );
+        properties.insert("kind".to_owned(), json!({"type": "string", "description": descriptions::KIND}));
+        let mut property = types.dialect.property(types.reference(metadata));
+        if metadata == "meta.v1.ObjectMeta" {
+            property["description"] = descriptions::METADATA.into();
+        }
+        properties.insert("metadata".to_owned(), property);
     }
 }
 

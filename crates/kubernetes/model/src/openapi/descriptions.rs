@@ -1,0 +1,40 @@
+//! What `kubectl explain` says about the fields that every object has.
+//!
+//! The conformance suite prescribes the first words for `apiVersion`, `metadata` and `creationTimestamp`.
+
+pub(super) const API_VERSION: &str =
+    "APIVersion defines the group and version in which the object is written, such as apps/v1.";
+pub(super) const KIND: &str = "The type of the object, such as Deployment.";
+pub(super) const METADATA: &str = "Standard object's metadata, such as its name, labels and owners.";
+
+/// The description of a field of `ObjectMeta`.
+pub(super) fn of_metadata(field: &str) -> Option<&'static str> {
+    Some(match field {
+        "annotations" => "Texts that tools attach to the object. Selectors do not see them.",
+        "creationTimestamp" => {
+            "CreationTimestamp is a timestamp that the server sets once, when it first stores the object."
+        }
+        "deletionGracePeriodSeconds" => "How long a deleted object has to shut down. The server sets it.",
+        "deletionTimestamp" => {
+            "Set by the server when the object has been deleted, but cannot be removed yet."
+        }
+        "finalizers" => {
+            "Clean-up that controllers still have to do. A deleted object stays until this list is empty."
+        }
+        "generateName" => "If there is no name, the server makes one of this prefix and a random suffix.",
+        "generation" => "Counts the changes of the desired state. The server sets it.",
+        "labels" => "Keys and values by which selectors find the object.",
+        "managedFields" => "Which client has set which field, for server-side apply.",
+        "name" => "Unique among the objects of this resource in a namespace. It cannot change.",
+        "namespace" => {
+            "Where the object belongs; empty for resources of the whole cluster. It cannot change."
+        }
+        "ownerReferences" => "The garbage collector deletes the object when all of these are gone.",
+        "resourceVersion" => {
+            "Changes with each write. An update that sends an older one is refused as a conflict."
+        }
+        "selfLink" => "Deprecated, and always empty.",
+        "uid" => "Tells the object from earlier ones with the same name. The server sets it.",
+        _ => return None,
+    })
+}
