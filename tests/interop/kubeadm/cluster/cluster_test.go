@@ -5,15 +5,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"mainstay.dev/tests/interop/kubeadm/node"
 )
-
-const manifest = "/etc/kubernetes/manifests/kube-apiserver.yaml"
 
 // Each pod serves its secret over HTTP, and redirects from /www to /www/.
 const objects = `---
@@ -33,27 +30,26 @@ type cluster struct {
 	*testing.T
 }
 
-func TestKubeadmRunsOurAPIServer(t *testing.T) {
+// The same checks run with the real programs, so they ask nothing that these would not do.
+func TestARunningClusterChangesToMainstayAndBack(t *testing.T) {
 	if !node.Inside(t) {
 		return
 	}
-	ours, err := filepath.Abs(os.Getenv("MAINSTAY_BIN"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := cluster{node.StartWith(t, "3.6.5-0", ours), t}
-	c.Join()
+	c := cluster{node.StartWith(t, node.Real(t)), t}
+	c.Join("second")
 	c.Apply(fmt.Sprintf(objects, "node", false) + fmt.Sprintf(objects, "second", true))
 	c.use(18080)
 	const containers = "--output=jsonpath={.items[*].status.containerStatuses[*].containerID}"
 	before := c.kubectl("get", "pods", containers)
 
-	// The real server comes and goes. The same checks show that they ask nothing that it would not do.
-	c.ImportProgram("node.test/real:1", node.Installed(t, "conda/bin/kube-apiserver"))
-	c.replace(node.APIServer, "node.test/real:1", node.Version)
-	c.use(18082)
-	c.replace("node.test/real:1", node.APIServer, "v1.37.")
-	c.use(18084)
+	for turn, plane := range []node.ControlPlane{node.Ours(t), node.Real(t)} {
+		c.replace("etcd", plane.Etcd)
+		c.replace("kube-apiserver", plane.APIServer)
+		c.use(18082 + 2*turn)
+		c.kubectl("create", "job", "new", "--namespace=kube-public", "--image="+node.Busybox, "--", "busybox", "true")
+		c.expect("Complete", "", "get", "job", "new", "--namespace=kube-public")
+		c.kubectl("delete", "job", "new", "--namespace=kube-public")
+	}
 	if after := c.kubectl("get", "pods", containers); after != before || len(strings.Fields(after)) != 2 {
 		t.Errorf("the containers were %s, and are %s", before, after)
 	}
@@ -76,16 +72,25 @@ func (c cluster) expect(text, input string, args ...string) {
 	})
 }
 
-// replace changes the image of the API server, and waits for its version.
-func (c cluster) replace(old, image, version string) {
-	text, err := os.ReadFile(manifest)
-	if err == nil {
-		err = os.WriteFile(manifest, []byte(strings.Replace(string(text), old, image, 1)), 0o600)
-	}
-	if err != nil {
-		c.Fatal(err)
-	}
-	c.expect(`"gitVersion": "`+version, "", "get", "--raw=/version")
+// replace changes the image in a manifest, and waits until its program serves.
+func (c cluster) replace(name, program string) {
+	image := "node.test/" + name + ":" + filepath.Base(program)
+	c.ImportAs(image, name, program)
+	// The kubelet would take a temporary file in that directory for another manifest.
+	c.Node.Run("sh", "-c", `sed "s|image: .*|image: $0|" "$1" >/etc/kubernetes/new && mv /etc/kubernetes/new "$1"`, image, manifest(name))
+	c.Await(image, func() error {
+		_, err := c.Try("", "cmp", program, "/proc/"+c.process(c.Hosts[0], name)+"/exe")
+		return err
+	})
+	c.expect("readyz check passed", "", "get", "--raw=/readyz?verbose")
+}
+
+func manifest(name string) string { return "/etc/kubernetes/manifests/" + name + ".yaml" }
+
+// process returns the id of etcd or kube-apiserver on a host, or an empty text.
+func (c cluster) process(host node.Host, name string) string {
+	out, _ := c.Try("", "pgrep", "--newest", "--full", "^"+name+" .*--advertise-[a-z-]+=(https://)?"+host.Address)
+	return strings.TrimSpace(out)
 }
 
 // use does what needs a kubelet or a pod, on both nodes. It forwards from `port` and the next one.
@@ -118,6 +123,14 @@ func (c cluster) use(port int) {
 	c.expect("no relationship found", "", kubelet, "get", "secret", "second")
 	c.expect("not allowed to modify labels", "", kubelet, "label", "node", "node", "node-restriction.kubernetes.io/a=b")
 	c.expect("front-proxy-client", "", "get", "configmap", "extension-apiserver-authentication", "--namespace=kube-system", "--output=yaml")
+	// Without this label, the controller manager would one day remove a token that is in use.
+	legacy := fmt.Sprint("legacy-", port)
+	c.Apply(`---
+{apiVersion: v1, kind: Secret, type: kubernetes.io/service-account-token, metadata: {name: ` + legacy + `, annotations: {kubernetes.io/service-account.name: default}}}`)
+	c.expect("token:", "", "get", "secret", legacy, "--output=yaml")
+	token := c.kubectl("get", "secret", legacy, "--template={{base64decode .data.token}}")
+	c.expect("authenticated: true", `{"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": "`+token+`"}}`, "create", "--filename=-", "--output=yaml")
+	c.expect("legacy-token-last-used=20", "", "get", "secret", legacy, "--show-labels")
 	// An endpoint that is no pod leads nowhere.
 	c.Apply(`---
 {apiVersion: v1, kind: Service, metadata: {name: forged}, spec: {ports: [{port: 80}]}}

@@ -21,8 +21,22 @@ import (
 // releaseEnv is the environment variable with the directory that `cargo xtask dist` has filled.
 const releaseEnv = "MAINSTAY_RELEASE"
 
-// files has the contents of files by their paths.
-type files = map[string][]byte
+// File is a part of a [Layer]: a directory if its path ends with a slash, and a symbolic link if it has a target.
+type File struct {
+	Data   []byte
+	Target string
+	// Mode is added to 0755.
+	Mode int64
+}
+
+// Layer has files by their relative paths.
+type Layer map[string]File
+
+// Process is what a container of an image runs, with the names of the OCI configuration.
+type Process struct {
+	Entrypoint, Cmd, Env []string
+	User                 string
+}
 
 // manifest describes an image in the format of `docker save`.
 type manifest struct {
@@ -34,18 +48,39 @@ type manifest struct {
 // ImportProgram makes an image that has a program in /usr/local/bin, and runs it with these arguments.
 func (n *Node) ImportProgram(name, program string, args ...string) {
 	n.t.Helper()
-	binary, err := os.ReadFile(program)
+	inside := "usr/local/bin/" + filepath.Base(program)
+	n.Import(name, Process{Entrypoint: append([]string{"/" + inside}, args...)}, n.Program(inside, program))
+}
+
+// Program returns a layer with a program at the path `inside`, and with its libraries.
+func (n *Node) Program(inside, program string) Layer {
+	n.t.Helper()
+	layer := n.librariesOf(program)
+	layer[inside] = n.Read(program)
+	return layer
+}
+
+// Read returns a file of the machine.
+func (n *Node) Read(path string) File {
+	n.t.Helper()
+	data, err := os.ReadFile(path)
 	must(n.t, err)
-	layer, inside := n.librariesOf(program), "usr/local/bin/"+filepath.Base(program)
-	layer[inside] = binary
-	n.importImage(name, files{}, nil, layer, map[string]any{
-		"architecture": runtime.GOARCH, "os": "linux",
-		"config": map[string]any{"Env": []string{"PATH=/usr/local/bin"}, "Entrypoint": append([]string{"/" + inside}, args...)},
+	return File{Data: data}
+}
+
+// Import gives all nodes an image.
+func (n *Node) Import(name string, process Process, layers ...Layer) {
+	n.t.Helper()
+	process.Env = append(process.Env, "PATH=/usr/local/bin:/usr/bin:/bin")
+	n.importImage(name, Layer{}, nil, layers, map[string]any{
+		"architecture": runtime.GOARCH, "os": "linux", "config": process,
+		// Two images are different, even if they have the same files.
+		"author": name,
 		"rootfs": map[string]any{"type": "layers", "diff_ids": []any{}},
 	})
 }
 
-// Tag gives an image one more name.
+// Tag gives an image one more name on the first node.
 func (n *Node) Tag(image, name string) {
 	n.t.Helper()
 	n.Run("ctr", "--namespace=k8s.io", "images", "tag", image, name)
@@ -61,42 +96,57 @@ func (n *Node) importRelease() {
 	blobs := n.unpack(found[0])
 	var manifests []manifest
 	var config map[string]any
-	must(n.t, json.Unmarshal(blobs["manifest.json"], &manifests))
-	must(n.t, json.Unmarshal(blobs[manifests[0].Config], &config))
+	must(n.t, json.Unmarshal(blobs["manifest.json"].Data, &manifests))
+	must(n.t, json.Unmarshal(blobs[manifests[0].Config].Data, &config))
 	const binary = "usr/local/bin/mainstay"
 	for _, layer := range manifests[0].Layers {
 		// Only one layer has it.
-		_, _ = n.Try(string(blobs[layer]), "tar", "--extract", "--gzip", binary)
+		_, _ = n.Try(string(blobs[layer].Data), "tar", "--extract", "--gzip", binary)
 	}
 	n.Mainstay = filepath.Join(room, binary)
 	n.Run(n.Mainstay, "version")
 	delete(blobs, "oci-layout")
 	delete(blobs, "index.json")
-	n.importImage(Image, blobs, manifests[0].Layers, n.librariesOf(n.Mainstay), config)
+	n.importImage(Image, blobs, manifests[0].Layers, []Layer{n.librariesOf(n.Mainstay)}, config)
 	n.Tag(Image, "docker.io/library/"+manifests[0].RepoTags[0])
 }
 
-// importImage adds a top layer to the layers in blobs, and gives the image to containerd.
-func (n *Node) importImage(name string, blobs files, layers []string, top files, config map[string]any) {
+// importImage adds layers to the `lower` ones in blobs, and gives the image to all nodes.
+func (n *Node) importImage(name string, blobs Layer, lower []string, upper []Layer, config map[string]any) {
 	n.t.Helper()
-	blobs["top"] = n.pack(top)
 	root := config["rootfs"].(map[string]any)
-	root["diff_ids"] = append(root["diff_ids"].([]any), fmt.Sprintf("sha256:%x", sha256.Sum256(blobs["top"])))
-	var first, second error
-	blobs["config"], first = json.Marshal(config)
-	blobs["manifest.json"], second = json.Marshal([]manifest{{"config", []string{name}, append(layers, "top")}})
-	must(n.t, errors.Join(first, second))
-	_, err := n.Try(string(n.pack(blobs)), "ctr", "--namespace=k8s.io", "images", "import", "-")
-	must(n.t, err)
+	for _, layer := range upper {
+		packed := n.pack(layer)
+		digest := fmt.Sprintf("%x", sha256.Sum256(packed))
+		blobs[digest], lower = File{Data: packed}, append(lower, digest)
+		root["diff_ids"] = append(root["diff_ids"].([]any), "sha256:"+digest)
+	}
+	for path, document := range map[string]any{"config": config, "manifest.json": []manifest{{"config", []string{name}, lower}}} {
+		text, err := json.Marshal(document)
+		must(n.t, err)
+		blobs[path] = File{Data: text}
+	}
+	archive := fmt.Sprintf("%s/image-%x.tar", room, sha256.Sum256([]byte(name)))
+	must(n.t, os.WriteFile(archive, n.pack(blobs), 0o600))
+	n.images = append(n.images, archive)
+	for _, host := range n.Hosts {
+		n.importOn(host, archive)
+	}
+}
+
+func (n *Node) importOn(host Host, archive string) {
+	n.t.Helper()
+	// An image is unpacked when its first container starts.
+	n.Run("nsenter", host.Enter("ctr", "--namespace=k8s.io", "images", "import", "--no-unpack", archive)...)
 }
 
 // librariesOf returns the loader and the shared libraries that a program needs.
-func (n *Node) librariesOf(program string) files {
+func (n *Node) librariesOf(program string) Layer {
 	n.t.Helper()
 	binary, err := elf.Open(program)
 	must(n.t, err)
 	defer binary.Close()
-	libraries := files{}
+	libraries := Layer{}
 	for _, segment := range binary.Progs {
 		if segment.Type != elf.PT_INTERP {
 			continue
@@ -104,35 +154,38 @@ func (n *Node) librariesOf(program string) files {
 		text, err := io.ReadAll(segment.Open())
 		must(n.t, err)
 		loader := strings.TrimRight(string(text), "\x00")
-		libraries[loader[1:]], err = os.ReadFile(loader)
-		must(n.t, err)
+		libraries[loader[1:]] = n.Read(loader)
 		for _, found := range regexp.MustCompile(`=> (/\S+)`).FindAllStringSubmatch(n.Run("ldd", program), -1) {
-			libraries["lib/x86_64-linux-gnu/"+filepath.Base(found[1])], err = os.ReadFile(found[1])
-			must(n.t, err)
+			libraries["lib/x86_64-linux-gnu/"+filepath.Base(found[1])] = n.Read(found[1])
 		}
 	}
 	return libraries
 }
 
-func (n *Node) pack(all files) []byte {
+func (n *Node) pack(all Layer) []byte {
 	n.t.Helper()
 	var packed bytes.Buffer
 	archive := tar.NewWriter(&packed)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		must(n.t, archive.WriteHeader(&tar.Header{Name: name, Mode: 0o755, Size: int64(len(all[name]))}))
-		_, err := archive.Write(all[name])
+		file := all[name]
+		header := tar.Header{Name: name, Mode: 0o755 | file.Mode, Size: int64(len(file.Data)), Linkname: file.Target}
+		if file.Target != "" {
+			header.Typeflag = tar.TypeSymlink
+		}
+		must(n.t, archive.WriteHeader(&header))
+		_, err := archive.Write(file.Data)
 		must(n.t, err)
 	}
 	must(n.t, archive.Close())
 	return packed.Bytes()
 }
 
-func (n *Node) unpack(path string) files {
+func (n *Node) unpack(path string) Layer {
 	n.t.Helper()
 	file, err := os.Open(path)
 	must(n.t, err)
 	defer file.Close()
-	all := files{}
+	all := Layer{}
 	for archive := tar.NewReader(file); ; {
 		header, err := archive.Next()
 		if errors.Is(err, io.EOF) {
@@ -140,8 +193,9 @@ func (n *Node) unpack(path string) files {
 		}
 		must(n.t, err)
 		if header.Typeflag == tar.TypeReg {
-			all[header.Name], err = io.ReadAll(archive)
+			data, err := io.ReadAll(archive)
 			must(n.t, err)
+			all[header.Name] = File{Data: data}
 		}
 	}
 }

@@ -67,10 +67,14 @@ func isolate(t *testing.T) {
 	for _, dir := range []string{"/run", "/var/lib", "/var/log"} {
 		mount("tmpfs", dir, "tmpfs", 0, "mode=755")
 	}
-	for _, dir := range []string{"/etc", "/usr/libexec"} {
+	for _, dir := range []string{"/etc", "/usr/libexec", "/tmp"} {
 		changes, work := filepath.Join(room, "changes", dir), filepath.Join(room, "work", dir)
 		must(t, os.MkdirAll(changes, 0o755))
 		must(t, os.MkdirAll(work, 0o755))
+		// The overlay takes its permissions from here.
+		info, err := os.Stat(dir)
+		must(t, err)
+		must(t, os.Chmod(changes, info.Mode()))
 		mount("overlay", dir, "overlay", 0, fmt.Sprintf("lowerdir=%s,upperdir=%s,workdir=%s", dir, changes, work))
 	}
 	for name, value := range kernelSettings {

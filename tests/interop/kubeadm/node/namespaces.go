@@ -1,4 +1,4 @@
-// Package node runs a real Kubernetes of one node for a test: kubeadm's control plane with Mainstay's image as its
+// Package node runs a real Kubernetes for a test: kubeadm's control plane with Mainstay's image as its
 // etcd, the kubelet, containerd, kube-proxy and CoreDNS.
 //
 // All of it runs in namespaces that [Inside] makes. There, the machine's files, kernel settings and control groups are
@@ -48,6 +48,11 @@ func Inside(t *testing.T) bool {
 	// The shell is process 1, and collects the orphans that containers leave.
 	cmd := exec.Command("sh", "-c", `"$@" & wait $!`, "sh", program, "-test.run="+chosen, "-test.v",
 		"-test.timeout="+flag.Lookup("test.timeout").Value.String())
+	flag.Visit(func(given *flag.Flag) {
+		if !strings.HasPrefix(given.Name, "test.") {
+			cmd.Args = append(cmd.Args, "-"+given.Name+"="+given.Value.String())
+		}
+	})
 	cmd.Env = append(os.Environ(), insideEnv+"="+t.Name(), outsideEnv+"="+strings.Join(own, " "))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	for _, bit := range namespaces {

@@ -18,6 +18,9 @@ const (
 	Image = "node.test/mainstay:tested"
 	// APIServer is the image in kubeadm's manifest.
 	APIServer = "node.test/kube-apiserver:" + Version
+	// Etcd is the other one, after [StartWith].
+	Etcd           = "node.test/etcd:" + defaultEtcdTag
+	defaultEtcdTag = "3.6.5-0"
 	// Busybox is the image of the pods' sandboxes. Its program is `busybox`.
 	Busybox = "node.test/pause:3.10.1"
 	// Version is that of Kubernetes.
@@ -36,31 +39,62 @@ type Node struct {
 	// Mainstay is the path of the binary in the image under test.
 	Mainstay string
 
+	// Hosts has the first node, and those that have joined.
+	Hosts []Host
+
 	t         *testing.T
 	libraries string
+	// images has the archives that a joining node imports.
+	images []string
+}
+
+// ControlPlane names the programs in kubeadm's manifests.
+type ControlPlane struct {
+	// Etcd is empty for the image of the release.
+	Etcd, APIServer string
+	// Balancer is the address of the API servers, if more will join. They then all use the store on three nodes.
+	Balancer string
+	// Prepare runs when the network exists, before any program starts.
+	Prepare func()
+}
+
+// Ours returns the binary under test in both roles.
+func Ours(t *testing.T) ControlPlane { return ControlPlane{Etcd: Binary(t), APIServer: Binary(t)} }
+
+// Real returns etcd and kube-apiserver.
+func Real(t *testing.T) ControlPlane {
+	return ControlPlane{Etcd: Path(t, "tests/interop/bin/etcd-3.7"), APIServer: Installed(t, "conda/bin/kube-apiserver")}
 }
 
 // Start starts Kubernetes, with the image under test as its etcd under the given tag. The test must be [Inside].
 func Start(t *testing.T, etcdTag string) *Node {
 	t.Helper()
-	return StartWith(t, etcdTag, Installed(t, "conda/bin/kube-apiserver"))
+	return start(t, etcdTag, ControlPlane{APIServer: Installed(t, "conda/bin/kube-apiserver")})
 }
 
-// StartWith is like Start, with this program as kube-apiserver.
-func StartWith(t *testing.T, etcdTag, apiServer string) *Node {
+// StartWith is like Start, with these programs in the images [Etcd] and [APIServer].
+func StartWith(t *testing.T, plane ControlPlane) *Node {
+	t.Helper()
+	return start(t, defaultEtcdTag, plane)
+}
+
+func start(t *testing.T, etcdTag string, plane ControlPlane) *Node {
 	t.Helper()
 	isolate(t)
 	n := &Node{t: t, libraries: Installed(t, "debian/usr/lib/x86_64-linux-gnu")}
 	t.Setenv("PATH", strings.Join([]string{
-		Installed(t, "conda/bin"), Installed(t, "debian/usr/bin"), Installed(t, "debian/usr/sbin"), "/usr/sbin:/usr/bin:/sbin:/bin",
+		room + "/bin", Installed(t, "conda/bin"), Installed(t, "debian/usr/bin"), Installed(t, "debian/usr/sbin"), "/usr/sbin:/usr/bin:/sbin:/bin",
 	}, ":"))
 	t.Cleanup(func() {
 		if t.Failed() {
 			n.Report("kube-system")
 		}
 	})
-	n.configure(etcdTag)
-	n.startRuntime(etcdTag, apiServer)
+	n.configure(etcdTag, plane.Balancer)
+	if plane.Prepare != nil {
+		plane.Prepare()
+	}
+	n.startRuntime(etcdTag, plane)
 	n.startControlPlane()
 	n.startServices()
 	return n
@@ -74,21 +108,17 @@ func (n *Node) For(t *testing.T) *Node {
 }
 
 // configure makes the network, and writes the settings of all programs.
-func (n *Node) configure(etcdTag string) {
+func (n *Node) configure(etcdTag, balancer string) {
 	must(n.t, syscall.Sethostname([]byte("node")))
-	for _, line := range []string{
-		"link set lo up",
-		// Without an address of its own, a bridge takes another one whenever a pod comes or goes.
-		"link add name pods address 02:00:00:00:00:01 up type bridge",
-		"address add " + Address + "/16 dev pods",
-		"route add 10.96.0.0/16 dev pods",
-	} {
-		n.Run("ip", strings.Fields(line)...)
-	}
 	write(n.t, "/etc/hosts", "127.0.0.1 localhost\n"+Address+" node\n")
 	write(n.t, "/etc/resolv.conf", "nameserver "+Address+"\nsearch svc.cluster.local\n")
 	write(n.t, "/etc/machine-id", strings.Repeat("1", 32)+"\n")
+	stores := "https://127.0.0.1:2379"
+	if balancer != "" {
+		stores = fmt.Sprintf("https://%s:2379,https://%s:2379,https://%s:2379", AddressOf(0), AddressOf(1), AddressOf(2))
+	}
 	fill := strings.NewReplacer("${ADDRESS}", Address, "${VERSION}", Version, "${ETCD_TAG}", etcdTag,
+		"${BALANCER}", balancer, "${STORES}", stores, "${ELECT}", fmt.Sprint(balancer != ""),
 		"${PLUGINS}", Installed(n.t, "debian/usr/lib/cni"))
 	entries, err := config.ReadDir("config")
 	must(n.t, err)
@@ -98,26 +128,33 @@ func (n *Node) configure(etcdTag string) {
 	for _, entry := range entries {
 		text, err := config.ReadFile("config/" + entry.Name())
 		must(n.t, err)
-		dir := room
-		if path.Ext(entry.Name()) == ".conflist" {
-			dir = "/etc/cni/net.d"
-		}
-		write(n.t, path.Join(dir, entry.Name()), fill.Replace(string(text)))
+		write(n.t, path.Join(room, entry.Name()), fill.Replace(string(text)))
 	}
+	// The plugin for the ports of hosts needs it. Debian makes this link when it installs the package.
+	must(n.t, os.Mkdir(room+"/bin", 0o755))
+	must(n.t, os.Symlink(Installed(n.t, "debian/usr/sbin/xtables-nft-multi"), room+"/bin/iptables"))
+	n.Hosts = []Host{{"node", Address, fmt.Sprint(os.Getpid())}}
+	n.connectPods(n.Hosts[0])
+}
+
+// ImportAs makes an image in which a program has the name that a manifest of kubeadm calls.
+func (n *Node) ImportAs(image, name, program string) {
+	n.t.Helper()
+	n.Import(image, Process{}, n.Program("usr/local/bin/"+name, program))
 }
 
 // startRuntime starts containerd, and gives it the images of the control plane.
-func (n *Node) startRuntime(etcdTag, apiServer string) {
+func (n *Node) startRuntime(etcdTag string, plane ControlPlane) {
 	n.Serve(nil, "containerd", "--config=containerd.toml")
-	n.Await("containerd", func() error {
-		_, err := n.Try("", "ctr", "version")
-		return err
-	})
+	n.awaitRuntime(n.Hosts[0])
 	n.ImportProgram(Busybox, Installed(n.t, "debian/bin/busybox"), "sleep", "1000d")
-	must(n.t, os.Symlink(apiServer, room+"/kube-apiserver"))
-	n.ImportProgram(APIServer, room+"/kube-apiserver")
+	n.ImportAs(APIServer, "kube-apiserver", plane.APIServer)
 	for _, name := range []string{"kube-controller-manager", "kube-scheduler"} {
 		n.ImportProgram("node.test/"+name+":"+Version, Installed(n.t, "conda/bin/"+name))
+	}
+	if plane.Etcd != "" {
+		n.ImportAs(Etcd, "etcd", plane.Etcd)
+		return
 	}
 	n.importRelease()
 	n.Tag(Image, "node.test/etcd:"+etcdTag)
@@ -139,6 +176,8 @@ func (n *Node) startControlPlane() {
 
 // startServices provides addresses and names for services, and volumes for claims.
 func (n *Node) startServices() {
+	// All nodes see this copy.
+	n.Run("cp", "/etc/kubernetes/admin.conf", room)
 	n.Serve(nil, "kube-proxy", "--config=kube-proxy.yaml")
 	n.Serve(nil, "coredns", "-conf=Corefile")
 	objects := `{apiVersion: storage.k8s.io/v1, kind: StorageClass, provisioner: kubernetes.io/no-provisioner,

@@ -32,13 +32,23 @@ func Installed(t *testing.T, relative string) string {
 	return Path(t, "tests/interop/kubeadm/packages/"+relative)
 }
 
-// command prepares a program. It gets none of the test's variables, which may name proxies or other clusters.
-func (n *Node) command(ctx context.Context, program string, args ...string) *exec.Cmd {
+// Binary returns the path in MAINSTAY_BIN.
+func Binary(t *testing.T) string {
+	t.Helper()
+	path := os.Getenv("MAINSTAY_BIN")
+	if !filepath.IsAbs(path) {
+		t.Fatalf("MAINSTAY_BIN must be the absolute path of the binary under test, and is %q", path)
+	}
+	return path
+}
+
+// Command prepares a program. It gets none of the test's variables, which may name proxies or other clusters.
+func (n *Node) Command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir = room
 	cmd.Env = []string{
 		"PATH=" + os.Getenv("PATH"), "HOME=" + room, "TMPDIR=" + os.TempDir(), "KUBECONFIG=/etc/kubernetes/admin.conf",
-		"LD_LIBRARY_PATH=" + n.libraries,
+		"LD_LIBRARY_PATH=" + n.libraries, "XTABLES_LIBDIR=" + n.libraries + "/xtables",
 	}
 	return cmd
 }
@@ -48,7 +58,7 @@ func (n *Node) Try(input, program string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*Patience)
 	defer cancel()
 	var complaints strings.Builder
-	cmd := n.command(ctx, program, args...)
+	cmd := n.Command(ctx, program, args...)
 	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &complaints
 	out, err := cmd.Output()
 	if err != nil {
@@ -75,10 +85,15 @@ func (n *Node) Apply(objects string) {
 // Serve starts a program that runs until the namespaces end. Its log is shown if the test fails.
 func (n *Node) Serve(env []string, program string, args ...string) {
 	n.t.Helper()
-	log, err := os.Create("/var/log/" + filepath.Base(program) + ".log")
+	n.serve(filepath.Base(program), env, program, args...)
+}
+
+func (n *Node) serve(name string, env []string, program string, args ...string) {
+	n.t.Helper()
+	log, err := os.Create("/var/log/" + name + ".log")
 	must(n.t, err)
 	defer log.Close()
-	cmd := n.command(context.Background(), program, args...)
+	cmd := n.Command(context.Background(), program, args...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(cmd.Env, env...), log, log
 	must(n.t, cmd.Start())
 }

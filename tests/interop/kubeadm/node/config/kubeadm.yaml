@@ -13,21 +13,25 @@ kind: ClusterConfiguration
 kubernetesVersion: ${VERSION}
 imageRepository: node.test
 encryptionAlgorithm: ECDSA-P256
+controlPlaneEndpoint: "${BALANCER}"
+apiServer:
+  extraArgs:
+    - {name: etcd-servers, value: "${STORES}"}
 networking:
   serviceSubnet: 10.96.0.0/16
 etcd:
   local:
     imageRepository: node.test
     imageTag: ${ETCD_TAG}
-# On a busy machine they would lose their leases, and end.
+# On a busy machine they can lose their leases and exit, so they elect only if there are several.
 controllerManager:
   extraArgs:
-    - {name: leader-elect, value: "false"}
+    - {name: leader-elect, value: "${ELECT}"}
     - {name: node-monitor-grace-period, value: 10m}
     - {name: pvclaimbinder-sync-period, value: 3s}
 scheduler:
   extraArgs:
-    - {name: leader-elect, value: "false"}
+    - {name: leader-elect, value: "${ELECT}"}
 ---
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
@@ -43,4 +47,5 @@ clusterDNS: [${ADDRESS}]
 resolvConf: ""
 evictionHard: {memory.available: 1Mi}
 imageGCHighThresholdPercent: 100
+syncFrequency: 20s
 runtimeRequestTimeout: 5m

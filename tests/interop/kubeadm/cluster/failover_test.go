@@ -1,0 +1,138 @@
+package cluster
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"mainstay.dev/tests/interop/kubeadm/node"
+)
+
+const balancer = node.Address + ":7443"
+
+// Three nodes of kubeadm's control plane have a member each, and two of them an API server.
+func TestPodsAreScheduledWhileTheLeaderAndAnAPIServerAreKilled(t *testing.T) {
+	if !node.Inside(t) {
+		return
+	}
+	plane := node.Ours(t)
+	plane.Balancer, plane.Prepare = balancer, func() { balance(t, 3) }
+	c := cluster{node.StartWith(t, plane), t}
+	words := strings.Fields(c.Node.Run("kubeadm", "init", "phase", "upload-certs", "--upload-certs", "--config=kubeadm.yaml"))
+	for i, name := range []string{"second", "third"} {
+		c.Join(name, "--control-plane", "--certificate-key="+words[len(words)-1], "--apiserver-advertise-address="+node.AddressOf(i+1))
+	}
+	// kubeadm ties the kubelet of such a node to its own API server, so the pods need another node.
+	c.Join("worker")
+	c.kill(c.Hosts[2], "kube-apiserver")
+	c.expectEndpoints(c.Hosts[:2]...)
+
+	// Each is killed once, so the leading scheduler loses its server at least once.
+	for turn, server := range c.Hosts[:2] {
+		c.runJob(fmt.Sprint("before-", turn))
+		leader := c.leader()
+		c.kill(leader, "etcd")
+		c.kill(server, "kube-apiserver")
+		killed := time.Now()
+		c.runJob(fmt.Sprint("after-", turn))
+		t.Logf("killed the leader on %s and the API server on %s: a new job was complete after %.0f s", leader.Name, server.Name, time.Since(killed).Seconds())
+		c.expectEndpoints(c.Hosts[1-turn])
+		if c.process(leader, "etcd")+c.process(server, "kube-apiserver") != "" {
+			t.Fatal("a killed program runs again")
+		}
+		c.revive(leader, "etcd")
+		c.revive(server, "kube-apiserver")
+		c.expectEndpoints(c.Hosts[:2]...)
+	}
+	if pods := strings.Fields(c.kubectl("get", "pods", "--output=name")); len(pods) != 4*podsOfJob {
+		t.Errorf("pods were lost or repeated: %s", pods)
+	}
+}
+
+const podsOfJob = 3
+
+// runJob needs the controller manager, the scheduler and a kubelet.
+func (c cluster) runJob(name string) {
+	job := fmt.Sprintf(`---
+{apiVersion: batch/v1, kind: Job, metadata: {name: %s}, spec: {completions: %[2]d, parallelism: %[2]d, template: {spec: {
+  nodeSelector: {kubernetes.io/hostname: worker}, restartPolicy: Never, containers: [{name: c, image: %q, command: [busybox, "true"]}]}}}}`,
+		name, podsOfJob, node.Busybox)
+	c.expect("applied", job, "apply", "--server-side", "--validate=false", "--filename=-")
+	c.expect("Complete", "", "get", "job", name)
+}
+
+// leader waits until all members answer, and returns the host of the one that leads.
+func (c cluster) leader() (leader node.Host) {
+	const pki = "/etc/kubernetes/pki/etcd/"
+	c.Await("three members with a leader", func() error {
+		var pages []string
+		for _, host := range c.Hosts[:3] {
+			page, err := c.Try("", "curl", "--fail", "--cacert", pki+"ca.crt", "--cert", pki+"peer.crt", "--key", pki+"peer.key", "https://"+host.Address+":2379/metrics")
+			if !strings.Contains(page, "\netcd_server_has_leader 1") {
+				return fmt.Errorf("%s has no leader: %v", host.Name, err)
+			}
+			pages = append(pages, page)
+		}
+		at := slices.IndexFunc(pages, func(page string) bool { return strings.Contains(page, "\netcd_server_is_leader 1") })
+		if at < 0 {
+			return fmt.Errorf("no member leads")
+		}
+		leader = c.Hosts[at]
+		return nil
+	})
+	return leader
+}
+
+// kill ends a program at once. Without its manifest, the kubelet does not start it again.
+func (c cluster) kill(host node.Host, name string) {
+	c.Node.Run("sh", "-c", `kill -KILL "$0" && mv "$1" "$2"`, c.process(host, name), host.Path(manifest(name)), host.Path("/etc/kubernetes/"+name))
+}
+
+func (c cluster) revive(host node.Host, name string) {
+	c.Node.Run("mv", host.Path("/etc/kubernetes/"+name), host.Path(manifest(name)))
+}
+
+// expectEndpoints waits until the service `kubernetes` leads to exactly these hosts.
+func (c cluster) expectEndpoints(hosts ...node.Host) {
+	var addresses []string
+	for _, host := range hosts {
+		addresses = append(addresses, host.Address)
+	}
+	c.expect(fmt.Sprint(addresses), "", "get", "endpointslice", "kubernetes", "--output=jsonpath=[{.endpoints[*].addresses[0]}]")
+}
+
+// balance passes connections to the API servers of the first nodes in turn, and skips those that are down.
+func balance(t *testing.T, servers int) {
+	listener, err := net.Listen("tcp", balancer)
+	if err != nil {
+		t.Fatal(err)
+	}
+	relay := func(to, from net.Conn) {
+		_, _ = io.Copy(to, from)
+		to.Close()
+	}
+	serve := func(client net.Conn, turn int) {
+		defer client.Close()
+		for attempt := range servers {
+			if server, err := net.DialTimeout("tcp", node.AddressOf((turn+attempt)%servers)+":6443", time.Second); err == nil {
+				go relay(server, client)
+				relay(client, server)
+				return
+			}
+		}
+	}
+	// It ends with the namespaces.
+	go func() {
+		for turn := 0; ; turn++ {
+			client, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			go serve(client, turn)
+		}
+	}()
+}
