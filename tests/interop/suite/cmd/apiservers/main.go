@@ -1,5 +1,6 @@
 // Command apiservers compares Mainstay's Kubernetes API server with kube-apiserver and etcd. It
-// measures start time, memory, creations, lists and watches in one run.
+// measures start time, memory, creations, lists and watches in one run. With -nodes, it measures a
+// large cluster instead.
 //
 //	go run ./cmd/apiservers MAINSTAY KUBE-APISERVER ETCD
 //
@@ -63,7 +64,11 @@ func compare(paths []string) (missed bool, err error) {
 		{name: "mainstay as both programs", api: filepath.Join(dir, "kube-apiserver"), store: filepath.Join(dir, "etcd")},
 	}
 	if len(paths) == 3 {
-		systems = append(systems, system{name: "kube-apiserver and etcd", api: paths[1], store: paths[2]})
+		systems = append(systems, system{name: "kube-apiserver and etcd", api: paths[1], store: paths[2], isReal: true})
+	}
+	measure, rows, title := measure, rows, fmt.Sprintf("%d pods, %d watches", *pods, *watchers)
+	if *nodes > 0 {
+		systems, measure, rows, title = systems[1:], measureCluster, clusterRows, fmt.Sprintf("%d nodes", *nodes)
 	}
 	var all []figures
 	for _, system := range systems {
@@ -74,12 +79,13 @@ func compare(paths []string) (missed bool, err error) {
 		}
 		all = append(all, took)
 	}
-	return show(systems, all), nil
+	return show(title, rows, systems, all), nil
 }
 
 // measure starts the programs several times. The last start is used for the load.
 func measure(system system, dir string) (figures, error) {
 	took := figures{}
+	system.access = []string{"--authorization-mode=RBAC", "--disable-admission-plugins=ServiceAccount"}
 	var ready, processor []float64
 	for round := range *starts + 1 {
 		// The first starts use the settings of envtest. The load needs a store that syncs its
@@ -143,8 +149,8 @@ var rows = []row{
 }
 
 // show prints the table, and reports whether a target was missed.
-func show(systems []system, all []figures) (missed bool) {
-	fmt.Printf("%d pods, %d watches\n\n| |", *pods, *watchers)
+func show(title string, rows []row, systems []system, all []figures) (missed bool) {
+	fmt.Printf("%s\n\n| |", title)
 	for _, system := range systems {
 		fmt.Printf(" %s |", system.name)
 	}
@@ -154,7 +160,7 @@ func show(systems []system, all []figures) (missed bool) {
 		for _, took := range all {
 			fmt.Printf(" %s |", short(took[row.name]))
 		}
-		target, reached := row.judge(all)
+		target, reached := row.judge(all, systems[len(systems)-1].isReal)
 		if !reached {
 			missed = true
 			target += ": missed"
@@ -164,7 +170,7 @@ func show(systems []system, all []figures) (missed bool) {
 	return missed
 }
 
-func (r row) judge(all []figures) (target string, reached bool) {
+func (r row) judge(all []figures, lastIsReal bool) (target string, reached bool) {
 	reached = true
 	var parts []string
 	for i, most := range r.most {
@@ -173,14 +179,14 @@ func (r row) judge(all []figures) (target string, reached bool) {
 			reached = reached && all[i][r.name] <= most
 		}
 	}
-	if r.ahead > 0 && len(all) > 2 {
+	if r.ahead > 0 && lastIsReal {
 		word := "better"
 		if r.ahead > 1 {
 			word = fmt.Sprintf("%v times better", r.ahead)
 		}
 		parts = append(parts, word)
-		for _, took := range all[:2] {
-			ours, theirs := took[r.name], all[2][r.name]
+		for _, took := range all[:len(all)-1] {
+			ours, theirs := took[r.name], all[len(all)-1][r.name]
 			if r.moreIsBetter {
 				ours, theirs = theirs, ours
 			}

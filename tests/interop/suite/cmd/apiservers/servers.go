@@ -17,15 +17,21 @@ import (
 )
 
 const (
-	token = "a-token"
+	token          = "a-token"
+	schedulerToken = "token-of-scheduler"
 	// patience is the maximum duration of a start.
 	patience = 2 * time.Minute
-	// pause is the interval at which the readiness of a server is polled.
+	// pause is the shortest interval at which the readiness of a server is polled.
 	pause = 2 * time.Millisecond
 )
 
 // system is either one program with a built-in store, or an API server with a separate store.
-type system struct{ name, alone, api, store string }
+type system struct {
+	name, alone, api, store string
+	// access has the flags of authorization and admission.
+	access []string
+	isReal bool
+}
 
 // running is a system that has been started.
 type running struct {
@@ -48,23 +54,23 @@ func (s system) start(parent string, quick bool) (*running, error) {
 	}
 	r := &running{dir: dir, url: "https://127.0.0.1:" + port[0]}
 	tokens := filepath.Join(dir, "tokens")
-	if err := os.WriteFile(tokens, []byte(token+",admin,1,system:masters\n"), 0o600); err != nil {
+	if err := os.WriteFile(tokens, []byte(token+",admin,1,system:masters\n"+schedulerToken+",system:kube-scheduler,2\n"), 0o600); err != nil {
 		return nil, err
 	}
 	if err := identity(dir); err != nil {
 		return nil, err
 	}
-	common := []string{
+	common := append([]string{
 		"--secure-port=" + port[0], "--bind-address=127.0.0.1", "--token-auth-file=" + tokens,
-		"--authorization-mode=RBAC", "--disable-admission-plugins=ServiceAccount", "--service-cluster-ip-range=10.0.0.0/24",
-	}
+		"--service-cluster-ip-range=10.0.0.0/24",
+	}, s.access...)
 	begun := time.Now()
 	if s.alone != "" {
 		err = r.run(s.alone, append([]string{"apiserver", "--data-dir=" + filepath.Join(dir, "data")}, common...)...)
 	} else {
 		store, peer := "http://127.0.0.1:"+port[1], "http://127.0.0.1:"+port[2]
 		err = r.run(s.store, "--data-dir="+filepath.Join(dir, "data"), "--listen-client-urls="+store, "--advertise-client-urls="+store,
-			"--listen-peer-urls="+peer, fmt.Sprintf("--unsafe-no-fsync=%v", quick))
+			"--listen-peer-urls="+peer, "--quota-backend-bytes=8589934592", fmt.Sprintf("--unsafe-no-fsync=%v", quick))
 		if err == nil {
 			err = r.wait(store + "/health")
 		}
@@ -105,6 +111,19 @@ func (r *running) run(path string, args ...string) error {
 	return nil
 }
 
+// restart kills the API server, and waits until a new one is ready.
+func (r *running) restart() error {
+	last := len(r.processes) - 1
+	old := r.processes[last]
+	_ = old.Process.Kill()
+	_ = old.Wait()
+	r.processes = r.processes[:last]
+	if err := r.run(old.Path, old.Args[1:]...); err != nil {
+		return err
+	}
+	return r.wait(r.url + "/readyz")
+}
+
 func (r *running) log(process int) string {
 	return filepath.Join(r.dir, fmt.Sprintf("log-%d", process))
 }
@@ -114,7 +133,7 @@ func (r *running) wait(url string) error {
 	client := &http.Client{Transport: transport(), Timeout: 10 * time.Second}
 	defer client.CloseIdleConnections()
 	var last error
-	for begun := time.Now(); time.Since(begun) < patience; time.Sleep(pause) {
+	for begun := time.Now(); time.Since(begun) < patience; time.Sleep(max(pause, time.Since(begun)/100)) {
 		answer, err := client.Get(url)
 		if err != nil {
 			last = err
