@@ -30,7 +30,7 @@ pub(crate) fn readable(resource: &Resource, entry: &Entry) -> Option<Value> {
     readable_parts(resource, entry, &[])
 }
 
-fn readable_parts(resource: &Resource, entry: &Entry, parts: &[&str]) -> Option<Value> {
+pub(crate) fn readable_parts(resource: &Resource, entry: &Entry, parts: &[&str]) -> Option<Value> {
     let object = codec::glance(resource, raw(entry), parts).inspect_err(|status| {
         log!(Warn, "skipping an object that cannot be read", "key" => entry.key.to_string(), "error" => status.message.as_str());
     });

@@ -8,7 +8,7 @@ use std::{
 use kube_access::authorization::Nodes;
 use kube_storage::Objects;
 
-use crate::cluster::{ClusterView, readable};
+use crate::cluster::{ClusterView, readable_parts};
 
 /// The objects that the authorizer knows, by the name of their resource.
 #[derive(Debug, Default)]
@@ -23,8 +23,8 @@ impl NodeIndex {
             let Some(resource) = catalog.resource(group, "v1", plural) else { continue };
             let (known, now) = (indexed.entry(plural).or_default(), cluster.objects(resource));
             now.changes_since(known, |old, new| {
-                let [old, new] =
-                    [old, new].map(|object| object.and_then(|object| readable(resource, object)));
+                let [old, new] = [old, new]
+                    .map(|object| object.and_then(|object| readable_parts(resource, object, &Nodes::PARTS)));
                 nodes.update((group, plural), old.as_ref(), new.as_ref());
             });
             *known = now;

@@ -136,11 +136,15 @@ impl Selector {
     }
 }
 
-/// The top-level fields that contain these selectable fields. Empty if all may be needed.
-pub fn top_fields(paths: &[String]) -> Vec<&str> {
-    let tops: Vec<&str> = paths.iter().map(|path| path.split('.').next().unwrap_or_default()).collect();
-    // The source of an event can be in one of two fields.
-    if tops.contains(&"source") { Vec::new() } else { tops }
+/// The paths at which a selectable field can be. A few have a name that differs from their path.
+pub fn paths_of(field: &str) -> impl Iterator<Item = &str> {
+    let (first, second) = match field {
+        "spec.host" => ("spec.nodeName", None),
+        "source" => ("source.component", Some("reportingComponent")),
+        "status.successful" => ("status.succeeded", None),
+        path => (path, None),
+    };
+    std::iter::once(first).chain(second)
 }
 
 /// Converts the `matchExpressions` of a `LabelSelector` to the syntax of `labelSelector`.
@@ -172,15 +176,12 @@ impl Requirement {
     }
 }
 
-/// The value of a field as text. A few selectable fields have a name that differs from their path.
+/// The value of a field as text.
 pub fn field(object: &Value, path: &str) -> String {
     let value = match path {
         "metadata.name" => return name(object).to_owned(),
         "metadata.namespace" => return namespace(object).to_owned(),
-        "spec.host" => at(object, "spec.nodeName"),
-        "source" => at(object, "source.component").or_else(|| at(object, "reportingComponent")),
-        "status.successful" => at(object, "status.succeeded"),
-        path => at(object, path),
+        path => paths_of(path).find_map(|path| at(object, path)),
     };
     match (value, path) {
         (Some(Value::String(text)), _) => text.clone(),

@@ -1,6 +1,6 @@
 //! A change of one object, with the forms in which watchers have encoded it.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use mainstay_client::{Key, Revision};
@@ -34,6 +34,8 @@ pub struct Event {
     pub previous: Option<Arc<Object>>,
     /// Watchers hold this while they work on a large event, so that only the first one does the work.
     pub turn: tokio::sync::Mutex<()>,
+    /// The nodes of its objects, once a watcher has needed them. `None` if they cannot be told.
+    pub(crate) nodes: OnceLock<Option<Vec<String>>>,
     /// `None` once the event is too old to keep any.
     encodings: Mutex<Option<Vec<(Encoding, Bytes)>>>,
 }
@@ -46,7 +48,15 @@ impl Event {
         previous: Option<Arc<Object>>,
     ) -> Event {
         let encodings = Mutex::new(Some(Vec::new()));
-        Event { revision, key, object, previous, turn: tokio::sync::Mutex::default(), encodings }
+        Event {
+            revision,
+            key,
+            object,
+            previous,
+            turn: tokio::sync::Mutex::default(),
+            nodes: OnceLock::new(),
+            encodings,
+        }
     }
 
     /// The size of the larger one of its objects, in bytes.

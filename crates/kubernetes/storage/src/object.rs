@@ -193,7 +193,7 @@ impl Selection {
         DECODED.set(DECODED.get() + 1);
         let names = match part {
             Part::Labels => vec!["metadata"],
-            Part::Fields => selector::top_fields(&resource.selectable),
+            Part::Fields => resource.selectable.iter().flat_map(|field| selector::paths_of(field)).collect(),
         };
         let decoded = codec::glance(resource, crate::raw(object), &names)?;
         let texts = extract(resource, &decoded, part);

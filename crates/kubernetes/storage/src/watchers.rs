@@ -126,16 +126,32 @@ impl Watchers {
             indexes.extend([Index::Namespace(namespace.into()), Index::Name(namespace.into(), name.into())]);
         }
         let watched = || self.by_index.range(Index::Node(String::new())..).map(|(index, _)| index);
-        let Some((resource, selection)) = self.nodes.as_ref().filter(|_| watched().next().is_some()) else {
-            return indexes;
-        };
-        let objects = event.object.iter().chain(&event.previous);
-        let nodes = objects.map(|object| selection.field(resource, object, NODE).map(Index::Node));
-        match (event.bytes() <= INDEXED_BYTES_MAX).then(|| nodes.collect::<Option<Vec<Index>>>()).flatten() {
-            Some(nodes) => indexes.extend(nodes),
-            None => indexes.extend(watched().cloned()),
+        if watched().next().is_some() {
+            match self.nodes_of(event) {
+                Some(nodes) => indexes.extend(nodes.iter().cloned().map(Index::Node)),
+                None => indexes.extend(watched().cloned()),
+            }
         }
         indexes.dedup();
         indexes
+    }
+
+    fn nodes_of<'e>(&self, event: &'e Event) -> Option<&'e [String]> {
+        let (resource, selection) = self.nodes.as_ref().filter(|_| event.bytes() <= INDEXED_BYTES_MAX)?;
+        let objects = event.object.iter().chain(&event.previous);
+        event
+            .nodes
+            .get_or_init(|| objects.map(|object| selection.field(resource, object, NODE)).collect())
+            .as_deref()
+    }
+
+    /// Tells cheaply whether an event can concern a watcher. After a restart, thousands of them read the same history.
+    pub(crate) fn filter(&self, id: u64) -> impl Fn(&Event) -> bool {
+        let index = self.slots.get(&id).map(|slot| &slot.index);
+        move |event| match index {
+            Some(Index::Name(_, name)) => event.key.ends_with(name),
+            Some(Index::Node(node)) => self.nodes_of(event).is_none_or(|nodes| nodes.contains(node)),
+            _ => true,
+        }
     }
 }

@@ -39,6 +39,10 @@ type Verdict = Result<(), String>;
 pub struct Nodes(RwLock<Relations>);
 
 impl Nodes {
+    /// What [`Nodes::update`] reads of an object.
+    pub const PARTS: [&str; 4] =
+        ["metadata", "spec", "status.resourceClaimStatuses", "status.extendedResourceClaimStatus"];
+
     /// Group and name of the resources whose changes must be reported.
     pub fn sources() -> [(&'static str, &'static str); SOURCES.len()] {
         SOURCES.map(|BuiltIn(group, plural)| (group, plural))

@@ -207,10 +207,8 @@ pub fn glance(resource: &Resource, raw: Raw<'_>, names: &[&str]) -> Result<Value
         return decode(resource, &plain, revision);
     };
     let mut part = Vec::new();
-    members::write(
-        all.into_iter().filter(|member| names.iter().chain(&COMMON).any(|name| is_named(member, name))),
-        &mut part,
-    );
+    let tops = || names.iter().chain(&COMMON).filter_map(|name| name.split('.').next());
+    members::write(all.into_iter().filter(|member| tops().any(|name| is_named(member, name))), &mut part);
     decode(resource, &part, revision)
 }
 

@@ -4,14 +4,14 @@ use super::{
     decode::field_of,
     wire::{Fields, Wire, put_bytes},
 };
-use crate::types::{TYPES, TypeId};
+use crate::types::{Kind, TYPES, Type, TypeId};
 
 /// Field numbers: `metadata` in every kind, and `managedFields` in it.
 const METADATA: u32 = 1;
 const OWNERS: u32 = 17;
 
-/// Returns a message with only the given fields, or with all fields if `names` is empty. `managedFields` are always removed,
-/// because they are often larger than the rest.
+/// Returns a message with only the given fields, such as `spec.nodeName`, or with all fields if `names` is empty.
+/// `managedFields` are always removed, because they are often larger than the rest.
 pub fn part(id: TypeId, message: &[u8], names: &[&str]) -> Result<Vec<u8>, String> {
     let ty = TYPES.get(id);
     filtered(message, |number, value, out| match value {
@@ -20,8 +20,34 @@ pub fn part(id: TypeId, message: &[u8], names: &[&str]) -> Result<Vec<u8>, Strin
             put_bytes(out, METADATA, &metadata);
             Ok(false)
         }
-        _ => Ok(names.is_empty() || field_of(ty, number).is_some_and(|field| names.contains(&field.name))),
+        _ => Ok(names.is_empty() || is_whole(ty, (number, value), names, out)?),
     })
+}
+
+/// Whether all of a field is needed. If only parts of it are, they are written.
+fn is_whole(
+    ty: &'static Type,
+    (number, value): (u32, Wire<'_>),
+    names: &[&str],
+    out: &mut Vec<u8>,
+) -> Result<bool, String> {
+    let Some(field) = field_of(ty, number) else { return Ok(false) };
+    if field.inline || names.contains(&field.name) {
+        return Ok(true);
+    }
+    let below: Vec<&str> =
+        names.iter().filter_map(|name| name.strip_prefix(field.name)?.strip_prefix('.')).collect();
+    match (&field.kind, value) {
+        _ if below.is_empty() => Ok(false),
+        (Kind::Struct(id), Wire::Bytes(message)) => {
+            let kept = filtered(message, |number, value, out| {
+                is_whole(TYPES.get(*id), (number, value), &below, out)
+            })?;
+            put_bytes(out, number, &kept);
+            Ok(false)
+        }
+        _ => Ok(true),
+    }
 }
 
 /// Copies the fields of a message for which `keep` returns true.

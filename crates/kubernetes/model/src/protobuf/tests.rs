@@ -152,3 +152,13 @@ fn invalid_messages_are_refused_without_a_panic() {
         let _ = (decode(id, &noise), part(id, &noise, &[]), write_json(id, &noise, "", 7, &mut Vec::new()));
     }
 }
+
+#[test]
+fn a_part_has_the_named_paths() {
+    let id = TYPES.named("core.v1.Pod").unwrap();
+    // A spec with the restartPolicy `a` and the nodeName `b`, and a status with the phase `c`.
+    let message = b"\x12\x06\x1a\x01a\x52\x01b\x1a\x03\x0a\x01c";
+    assert_eq!(part(id, message, &["spec.nodeName"]).unwrap(), b"\x12\x03\x52\x01b");
+    assert_eq!(part(id, message, &["spec.nodeName", "spec", "status.phase"]).unwrap(), message);
+    assert_eq!(part(id, message, &["specs.nodeName"]).unwrap(), b"");
+}

@@ -85,8 +85,9 @@ impl Watcher {
         }
         let batch = slot.unread.start..slot.unread.end.min(slot.unread.start + BATCH_MAX);
         slot.unread.start = batch.end;
+        let concerns = watchers.filter(self.id);
         let is_own = |event: &&Arc<Event>| {
-            event.revision > self.after && event.key.starts_with(self.prefix.as_bytes())
+            event.revision > self.after && concerns(event) && event.key.starts_with(self.prefix.as_bytes())
         };
         Poll::Ready(Ok(batch.filter_map(|number| history.get(number)).filter(is_own).cloned().collect()))
     }

@@ -285,3 +285,15 @@ async fn a_follower_can_skip_a_resource() {
     let revision = fixture.put_pod("n/a", "a").await;
     assert_eq!(follower.next().await.unwrap()[0].revision, revision);
 }
+
+#[tokio::test]
+async fn a_watcher_of_a_node_passes_over_the_history_of_others() {
+    let fixture = Fixture::new().await;
+    let mut watcher = fixture.watch("", "spec.nodeName=a");
+    let (came, _, left) = (
+        fixture.put_pod("n/p", "a").await,
+        fixture.put_pod("n/q", "b").await,
+        fixture.put_pod("n/p", "b").await,
+    );
+    assert!(watcher.next().await.unwrap().iter().map(|event| event.revision).eq([came, left]));
+}
