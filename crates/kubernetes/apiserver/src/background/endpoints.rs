@@ -38,7 +38,7 @@ pub(super) async fn run(engine: &Arc<Engine>) {
         }
         report(withdraw(engine, own).await);
     }
-    std::future::pending().await
+    std::future::pending::<()>().await;
 }
 
 /// Removes this server from the endpoints, so that clients need not wait for its lease to expire.

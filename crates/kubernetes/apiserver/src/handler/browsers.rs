@@ -34,7 +34,9 @@ impl Browsers {
     }
 
     pub(super) fn add_to(&self, response: &mut HeaderMap, allowed: Option<HeaderValue>) {
-        response.extend(self.strict_transport.clone().map(|own| (header::STRICT_TRANSPORT_SECURITY, own)));
+        if let Some(directives) = &self.strict_transport {
+            response.insert(header::STRICT_TRANSPORT_SECURITY, directives.clone());
+        }
         if let Some(origin) = allowed {
             response.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
             for (name, value) in CORS {

@@ -136,7 +136,9 @@ async fn keep_within(engine: &Engine, mut answer: Answer, links: Links) -> Resul
         && (is_gzip || text(header::CONTENT_ENCODING).is_empty())
         && response.status() != StatusCode::PARTIAL_CONTENT
         && !response.body().is_end_stream();
-    response.headers_mut().extend(location.map(|link| (header::LOCATION, link)));
+    if let Some(link) = location {
+        response.headers_mut().insert(header::LOCATION, link);
+    }
     if is_page {
         let body = Limited::new(response.body_mut(), PAGE_BYTES_MAX).collect().await;
         let body = body.map_err(|why| unreachable(format!("the page cannot be read: {why}")))?.to_bytes();
@@ -207,6 +209,14 @@ pub(super) async fn to_remote(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_redirect_has_only_the_new_location() {
+        let moved = Response::builder().header(header::LOCATION, "/a/").body(Bytes::new()).unwrap();
+        let links = Links { authority: "pod:80".to_owned(), prefix: "/proxy".to_owned() };
+        let answer = keep_within(&*crate::testing::engine(&[]).await, moved.into(), links).await.unwrap();
+        assert!(answer.response.headers().get_all(header::LOCATION).iter().eq(["/proxy/a/"]));
+    }
 
     #[test]
     fn the_rest_of_a_path_is_not_changed() {
