@@ -54,8 +54,6 @@ async fn maintain(engine: Arc<Engine>) {
     let mut position = state.revision();
     drop(state);
     refresh(&engine, [true; 3]);
-    // Kubelets would wait for this, so the server is not ready before.
-    engine.index_nodes();
     let is_ready = begin(&engine, &mut position).await;
     // The controllers have another thread, so that their work does not delay roles and definitions.
     let own = Arc::clone(&engine);

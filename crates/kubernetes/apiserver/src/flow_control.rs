@@ -23,7 +23,7 @@ use self::{
 use crate::{
     metrics::{Metrics, flows::Executing},
     settings::Settings,
-    status::{Result, Status},
+    status::{Details, Result, Status},
     workers::Lane,
 };
 
@@ -127,7 +127,11 @@ impl FlowControl {
             Err(Refusal::ConcurrencyLimit) => "concurrency-limit",
             Err(Refusal::QueueFull) => "queue-full",
         };
-        Err(Status::too_many_requests())
+        let retry_after = self.seats().retry_after(&schema.level, Instant::now()).into();
+        Err(Status {
+            details: Some(Box::new(Details { retry_after, ..Details::default() })),
+            ..Status::too_many_requests()
+        })
     }
 
     fn seats(&self) -> MutexGuard<'_, Seats> {

@@ -263,9 +263,8 @@ async fn decided_user(
             }
             decide(&own, &user, &headers, &target, &Effort::unlimited())
         };
-        // A slow webhook must not hold one of the few turns of the workers, nor must the first index of all pods.
-        decided = match engine.access.authorizers.may_block || (needs_index && !engine.readiness.has_begun())
-        {
+        // A slow webhook must not hold one of the few turns of the workers.
+        decided = match engine.access.authorizers.may_block {
             true => engine.workers.run_beside(again).await,
             false => engine.workers.run(0, again).await,
         };

@@ -171,7 +171,8 @@ pub fn start(
     let backends = BackendTls::read(&settings).map_err(StartError::File)?;
     let address =
         serve::Address::Tcp(std::net::SocketAddr::new(settings.bind_address, settings.port).to_string());
-    let sockets = serve::open(&listen(address, tls, &settings))
+    // Thousands of kubelets that waited in the backlog would all be served in the same moment.
+    let sockets = serve::reserve(&listen(address, tls, &settings))
         .map_err(|error| StartError::Listen(error.to_string()))?;
     let address = match settings.bind_address.is_unspecified() {
         true => format!("127.0.0.1:{}", port_of(&sockets)),
@@ -193,6 +194,7 @@ pub fn start(
     let api = Arc::new(handler::Api::new(engine));
     let routes = Routes::default()
         .page(&[Traffic::All], "/", move |peer, request| handler::answer(Arc::clone(&api), peer, request));
+    let sockets = sockets.open().map_err(|error| StartError::Listen(error.to_string()))?;
     server.network = Some(routes.serve(config, sockets)?);
     if let (Some(path), Some(authority)) = (kubeconfig, authority) {
         let admin = authority.for_user("admin", "system:masters")?;
@@ -264,7 +266,7 @@ fn listen(address: Address, tls: serve::Tls, settings: &Settings) -> Listen {
     }
 }
 
-fn port_of(sockets: &serve::Sockets) -> u16 {
+fn port_of(sockets: &serve::Reserved) -> u16 {
     let text = sockets.addresses().first().map(ToString::to_string).unwrap_or_default();
     text.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or_default()
 }
@@ -357,6 +359,8 @@ fn begin(
             metrics,
             address,
         ));
+        // It decodes all pods, and each request of a kubelet would wait for that.
+        engine.index_nodes();
         if opened.send(Ok(Arc::clone(&engine))).is_ok() {
             tokio::select! {
                 // An error means that the server was dropped.

@@ -175,7 +175,7 @@ impl Cache {
     /// Extends the history of the resource that `prefix` belongs to back to a revision, if that is from before the cache
     /// was filled, and the store still has the changes.
     pub async fn reach_back(&self, prefix: &str, revision: Revision) {
-        Box::pin(backfill::run(&self.source, self.shared(), prefix, revision)).await;
+        Box::pin(backfill::run(&self.source, &self.running.shared, prefix, revision)).await;
     }
 
     /// Watches the changes after a revision, below the prefix of a resource or of one of its namespaces.

@@ -83,7 +83,7 @@ pub use peer::Peer;
 pub use replies::{ReplyBuffer, Running};
 pub use routes::{Call, Replies, Requests, Routes};
 pub use server::{Server, StartError, start};
-pub use sockets::{OpenError, Sockets, open};
+pub use sockets::{OpenError, Reserved, Sockets, open, reserve};
 pub use status::{Code, Status};
 pub use thread::{Phase, Thread};
 pub use tls::{

@@ -79,7 +79,7 @@ impl Drop for SocketFile {
     }
 }
 
-/// Opens a listener.
+/// Binds a socket. One for TCP refuses connections until [`begin`].
 ///
 /// # Errors
 /// Returns the text that Go would return, because operators search for it.
@@ -92,6 +92,18 @@ pub(crate) fn open(listener: &Listener, reuse_port: bool) -> Result<(Listening, 
             open_unix(path).map_err(|e| format!("listen unix {}: bind: {}", path.display(), os_text(&e)))
         }
     }
+}
+
+/// Lets the kernel accept connections.
+///
+/// # Errors
+/// As for [`open`].
+pub(crate) fn begin(socket: &Listening) -> Result<(), String> {
+    let Listening::Tcp(socket) = socket else { return Ok(()) };
+    SockRef::from(socket).listen(BACKLOG).map_err(|error| {
+        let address = socket.local_addr().map(|own| own.to_string()).unwrap_or_default();
+        format!("listen tcp {address}: bind: {}", os_text(&error))
+    })
 }
 
 /// The text of an error without the number that Rust appends.
@@ -150,7 +162,6 @@ fn bind_tcp(address: SocketAddr, reuse_port: bool) -> io::Result<std::net::TcpLi
     }
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;
-    socket.listen(BACKLOG)?;
     Ok(socket.into())
 }
 

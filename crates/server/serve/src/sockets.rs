@@ -59,6 +59,31 @@ impl Sockets {
 /// # Errors
 /// Fails if a listener or a certificate cannot be used. No listener is left open then.
 pub fn open(listen: &Listen) -> Result<Sockets, OpenError> {
+    reserve(listen)?.open()
+}
+
+/// Addresses at which connections are still refused, so that clients back off or try another server.
+pub struct Reserved(Sockets);
+
+impl Reserved {
+    /// Like [`Sockets::addresses`].
+    pub fn addresses(&self) -> &[Bound] {
+        self.0.addresses()
+    }
+
+    /// # Errors
+    /// Fails if another server has begun to listen at one of them.
+    pub fn open(self) -> Result<Sockets, OpenError> {
+        self.0.listening.iter().try_for_each(listen::begin).map_err(OpenError::Listen)?;
+        Ok(self.0)
+    }
+}
+
+/// The first half of [`open`], for a server whose start takes long.
+///
+/// # Errors
+/// As for [`open`].
+pub fn reserve(listen: &Listen) -> Result<Reserved, OpenError> {
     let client_tls = acceptor(listen, TlsSide::Client)?;
     let peer_tls = acceptor(listen, TlsSide::Peer)?;
     let mut sockets = Sockets::default();
@@ -86,7 +111,7 @@ pub fn open(listen: &Listen) -> Result<Sockets, OpenError> {
         sockets.addresses.push(bound);
         sockets.purposes.push(Purpose { traffic: listener.traffic, tls, mixed: false });
     }
-    Ok(sockets)
+    Ok(Reserved(sockets))
 }
 
 /// The TLS acceptor for the secure listeners of one side; `None` if there are none, or if there is no
@@ -118,6 +143,16 @@ fn without_tls(listener: &Listener) -> OpenError {
 mod tests {
     use super::*;
     use crate::config::Address;
+
+    #[test]
+    fn a_reserved_port_refuses_connections() {
+        let listeners = vec![Listener::parse("http://127.0.0.1:0", Traffic::All).unwrap()];
+        let reserved = reserve(&Listen { listeners, ..Listen::default() }).unwrap();
+        let address = reserved.addresses()[0].to_string();
+        assert!(std::net::TcpStream::connect(&address).is_err());
+        let _sockets = reserved.open().unwrap();
+        assert!(std::net::TcpStream::connect(&address).is_ok());
+    }
 
     #[test]
     fn listeners_with_the_same_address_share_a_socket() {

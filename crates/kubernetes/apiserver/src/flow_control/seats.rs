@@ -7,11 +7,16 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::{Duration, Instant},
 };
 
 use tokio::sync::oneshot;
 
 use crate::workers::Lane;
+
+/// Refused requests of a level are asked to come back this far apart, but within the longest delay of Kubernetes.
+const RETRY_GAP: Duration = Duration::from_millis(5);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(32);
 
 /// What a priority level may use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -64,6 +69,8 @@ struct Level {
     /// Flows with waiting requests, by their used seats and their turn.
     order: BTreeSet<(u32, u64, Arc<str>)>,
     lane: Lane,
+    /// When the last refused request is to come back.
+    last_retry: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -160,6 +167,15 @@ impl Seats {
         };
         self.leave(&ticket);
         Err(refusal)
+    }
+
+    /// The seconds that a refused request should wait. If thousands came back each second, refusing them would take all the time.
+    pub(super) fn retry_after(&mut self, level: &str, now: Instant) -> u8 {
+        let Some(level) = self.levels.get_mut(level) else { return 1 };
+        let delay =
+            (level.last_retry.unwrap_or(now).saturating_duration_since(now) + RETRY_GAP).min(RETRY_DELAY_MAX);
+        level.last_retry = Some(now + delay);
+        delay.as_secs().max(1) as u8
     }
 
     /// Frees the seats of a request, or its place in the queue.

@@ -36,7 +36,7 @@ struct Replayed {
 }
 
 /// A failure leaves the history as it is, and the caller then finds the revision too old.
-pub(super) async fn run(source: &Source, shared: &Shared, prefix: &str, revision: Revision) {
+pub(super) async fn run(source: &Source, shared: &Arc<Shared>, prefix: &str, revision: Revision) {
     let key = resource_prefix(source.root, prefix.as_bytes());
     let gap = || shared.state().resource(key).history.gap(revision);
     // A cache for one watch has only the keys of its namespace.
@@ -45,13 +45,22 @@ pub(super) async fn run(source: &Source, shared: &Shared, prefix: &str, revision
     else {
         return;
     };
+    // The thread of the request is very busy after a restart, and others still need the changes if its client leaves.
+    let filled = shared.runtime.spawn(fill(source.clone(), Arc::clone(shared), prefix.to_owned(), revision));
+    // A panic was already reported by its thread.
+    let _ = filled.await;
+}
+
+/// `prefix` is that of a whole resource.
+async fn fill(source: Source, shared: Arc<Shared>, prefix: String, revision: Revision) {
+    let key = prefix.as_bytes();
     let turn = Arc::clone(&shared.state().resource(key).backfill);
     let _turn = turn.lock().await;
     for _ in 0..ATTEMPTS {
-        let Some(gap) = gap() else { return };
+        let Some(gap) = shared.state().resource(key).history.gap(revision) else { return };
         let (wanted, until) = (gap.after, gap.until);
         shared.state().resource(key).statistics.backfills += 1;
-        let floor = match timeout(TIME_MAX, replay(source, prefix, &gap)).await {
+        let floor = match timeout(TIME_MAX, replay(&source, &prefix, &gap)).await {
             Ok(Ok(replayed)) => {
                 let after = replayed.after;
                 // A panic was already reported by its thread.

@@ -7,6 +7,7 @@ use std::{
 
 use mainstay_client::Revision;
 use tokio::{
+    runtime::Handle,
     sync::{Notify, watch},
     time::Instant,
 };
@@ -26,6 +27,8 @@ pub(super) struct Shared {
     /// Notified when a reader needs to know up to which revision the watch is complete.
     pub(super) ask: Notify,
     pub(super) by_node: Indexes,
+    /// That of the task which fills the cache.
+    pub(super) runtime: Handle,
 }
 
 impl Shared {
@@ -38,6 +41,7 @@ impl Shared {
             silent: AtomicBool::new(false),
             ask: Notify::new(),
             by_node: Indexes::default(),
+            runtime: Handle::current(),
         }
     }
 

@@ -1,6 +1,11 @@
 //! Client certificates that are verified for each request, since a connection can outlast its certificate or authority.
 
-use std::{cell::Cell, fmt, sync::Arc};
+use std::{
+    cell::RefCell,
+    fmt,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use rustls::{
     pki_types::{CertificateDer, UnixTime},
@@ -16,17 +21,41 @@ pub struct Credential {
     chain: Vec<CertificateDer<'static>>,
     names: Option<der::Names>,
     acceptor: Arc<Acceptor>,
-    as_user: Verdict,
-    as_proxy: Verdict,
+    as_user: RefCell<Verdict>,
+    as_proxy: RefCell<Verdict>,
 }
 
-/// The last verdict. It holds for its second, which is the unit of validity in certificates.
-type Verdict = Cell<Option<(UnixTime, bool)>>;
+/// How far ahead a certificate is verified, in seconds.
+const AHEAD: u64 = 120;
+
+/// The last verdict. Times are in seconds, the unit of validity in certificates.
+#[derive(Default)]
+struct Verdict {
+    time: u64,
+    /// The certificate is valid from `time` to this one, inclusive. `None` if it is invalid at `time`.
+    valid_until: Option<u64>,
+    /// It is replaced when the files of the authorities change.
+    verifier: Weak<Verifier>,
+}
+
+impl Verdict {
+    /// A kubelet calls every ten seconds, and a signature would be a large part of each call. A certificate that was valid
+    /// a moment ago, and will be valid in a moment, is valid in between.
+    fn advance(&mut self, now: u64, is_valid_at: impl Fn(u64) -> bool) {
+        let known = self.valid_until.filter(|_| (self.time..self.time + AHEAD).contains(&now));
+        self.time = now;
+        self.valid_until = match known {
+            Some(until) if now <= until => known,
+            Some(_) if is_valid_at(now + AHEAD) => Some(now + AHEAD),
+            _ => is_valid_at(now).then_some(now),
+        };
+    }
+}
 
 impl Credential {
     pub(super) fn new(chain: Vec<CertificateDer<'static>>, acceptor: Arc<Acceptor>) -> Credential {
         let names = chain.first().and_then(|leaf| der::names(leaf));
-        Credential { chain, names, acceptor, as_user: Cell::new(None), as_proxy: Cell::new(None) }
+        Credential { chain, names, acceptor, as_user: RefCell::default(), as_proxy: RefCell::default() }
     }
 
     /// The names in the certificate, if it is valid now and leads to one of the current authorities.
@@ -42,25 +71,44 @@ impl Credential {
 
     fn verify_by(
         &self,
-        verdict: &Verdict,
+        verdict: &RefCell<Verdict>,
         verifier: fn(&DeferredTls) -> Option<Arc<Verifier>>,
     ) -> Option<&der::Names> {
-        let now = UnixTime::now();
-        let is_valid = match verdict.get() {
-            Some((time, is_valid)) if time == now => is_valid,
-            _ => {
-                let verifier = verifier(&self.acceptor.refreshed().loaded)?;
-                let (leaf, others) = self.chain.split_first()?;
-                verifier.verify_client_cert(leaf, others, now).is_ok()
+        let (now, mut verdict) = (UnixTime::now().as_secs(), verdict.borrow_mut());
+        if verdict.time != now {
+            let verifier = verifier(&self.acceptor.refreshed().loaded)?;
+            if verdict.verifier.as_ptr() != Arc::as_ptr(&verifier) {
+                *verdict = Verdict { verifier: Arc::downgrade(&verifier), ..Verdict::default() };
             }
-        };
-        verdict.set(Some((now, is_valid)));
-        self.names.as_ref().filter(|_| is_valid)
+            let (leaf, others) = self.chain.split_first()?;
+            let time = |seconds| UnixTime::since_unix_epoch(Duration::from_secs(seconds));
+            verdict.advance(now, |seconds| verifier.verify_client_cert(leaf, others, time(seconds)).is_ok());
+        }
+        verdict.valid_until.and(self.names.as_ref())
     }
 }
 
 impl fmt::Debug for Credential {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Credential").field("names", &self.names).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn few_verifications_give_the_right_verdict_for_each_second() {
+        let (validity, calls, mut verdict) = (100..=3000, RefCell::new(Vec::new()), Verdict::default());
+        // At the end, the clock is set back.
+        for now in (1..3200).chain([2000, 2001, 99]) {
+            verdict.advance(now, |time| {
+                calls.borrow_mut().push(now);
+                validity.contains(&time)
+            });
+            assert_eq!(verdict.valid_until.is_some(), validity.contains(&now), "{now}");
+        }
+        assert_eq!(calls.take().into_iter().filter(|now| (500..1000).contains(now)).count(), 4);
     }
 }

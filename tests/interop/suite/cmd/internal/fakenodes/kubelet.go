@@ -145,15 +145,11 @@ func (k *kubelet) reportRunning(ctx context.Context, pod *corev1.Pod) error {
 
 func now() string { return time.Now().UTC().Format(time.RFC3339) }
 
-// every repeats work, beginning at a random moment of the first interval.
+// every repeats work, beginning at a random moment of the first interval. Like a kubelet, it does not make up for missed turns.
 func every(ctx context.Context, interval time.Duration, work func()) {
-	for next := time.Now().Add(rand.N(interval)); ; next = next.Add(interval) {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(time.Until(next)):
-			work()
-		}
+	time.Sleep(rand.N(interval))
+	for ticks := time.Tick(interval); ctx.Err() == nil; <-ticks {
+		work()
 	}
 }
 
