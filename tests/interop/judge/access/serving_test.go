@@ -58,7 +58,9 @@ func TestClientsAreAskedToReconnect(t *testing.T) {
 			}}
 			// All of them miss the chance once in 600 million runs.
 			for range 1000 {
-				response, err := client.Get(s.URL + "/version")
+				request, _ := http.NewRequest("GET", s.URL+"/version", nil)
+				request.Header.Set("Authorization", "Bearer "+tokenOf(""))
+				response, err := client.Do(request)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -83,9 +83,15 @@ func TestWebSockets(t *testing.T) {
 			start string
 		}{"binary.k8s.io": {binaryFrame, `{"seen`}, "base64.binary.k8s.io": {textFrame, "eyJzZWVu"}} {
 			socket := s.socket(log, "", tokenOf(""), "other", protocol)
-			first, second := nextFrame(t, socket, expected.kind), nextFrame(t, socket, expected.kind)
-			if chosen := socket.Header.Get("Sec-Websocket-Protocol"); chosen != protocol || first != "" || !strings.HasPrefix(second, expected.start) {
-				t.Errorf("%s: %s with %q, %q", protocol, chosen, first, second)
+			if chosen, first := socket.Header.Get("Sec-Websocket-Protocol"), nextFrame(t, socket, expected.kind); chosen != protocol || first != "" {
+				t.Errorf("%s: %s with %q", protocol, chosen, first)
+			}
+			// kube-apiserver drops the bytes that it reads together with the end of a log.
+			if s.isReal {
+				continue
+			}
+			if second := nextFrame(t, socket, expected.kind); !strings.HasPrefix(second, expected.start) {
+				t.Errorf("%s: %q", protocol, second)
 			}
 			nextFrame(t, socket, closeFrame)
 		}
