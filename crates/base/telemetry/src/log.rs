@@ -345,7 +345,7 @@ mod tests {
     fn a_full_pipe_shows() {
         let ((queue, lines), (mut reader, pipe)) = (sync_channel(1), io::pipe().unwrap());
         let writer = thread::spawn(move || {
-            write_lines(&lines, &AtomicUsize::new(0), &WRITING_SINCE, &mut [Box::new(pipe)])
+            write_lines(&lines, &AtomicUsize::new(0), &WRITING_SINCE, &mut [Box::new(pipe)]);
         });
         queue.send(Message::Line("x".repeat(4 << 20))).unwrap();
         io::Read::read_exact(&mut reader, &mut [0]).unwrap();

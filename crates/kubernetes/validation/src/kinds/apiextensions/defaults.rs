@@ -50,7 +50,7 @@ fn walk(defaults: &mut Defaults, schema: Schema<'_>, place: Position<'_>, e: &mu
                 walk(defaults, child, Position::Metadata(&[name]), e);
             }
             (Position::Metadata(way), _) => {
-                walk(defaults, child, Position::Metadata(&[way, &[name]].concat()), e)
+                walk(defaults, child, Position::Metadata(&[way, &[name]].concat()), e);
             }
             _ => walk(defaults, child, Position::Other, e),
         }
