@@ -15,6 +15,11 @@ use crate::{
 
 /// The engine of `kube-apiserver` with these flags, once its system objects exist.
 pub(crate) async fn engine(flags: &[&str]) -> Arc<Engine> {
+    engine_with(flags, Options::default()).await
+}
+
+/// The same over a store with these options.
+pub(crate) async fn engine_with(flags: &[&str], options: Options) -> Arc<Engine> {
     let words: Vec<String> =
         ["--etcd-servers=memory"].iter().chain(flags).map(|word| (*word).to_owned()).collect();
     let Ok(Command::Serve(settings)) = Settings::parse(Program::Kubernetes, &words) else {
@@ -22,7 +27,7 @@ pub(crate) async fn engine(flags: &[&str]) -> Arc<Engine> {
     };
     let access = crate::server::access(&settings, tempfile::tempdir().unwrap().path()).unwrap();
     let access = (access, crate::backend_tls::BackendTls::read(&settings).unwrap());
-    let (store, built_in) = (Store::in_memory(Options::default()).await, Catalog::built_in());
+    let (store, built_in) = (Store::in_memory(options).await, Catalog::built_in());
     let metrics = Arc::new(Metrics::new(&built_in));
     let registry = Registry::new(built_in, Default::default(), settings.runtime_config.clone());
     let engine =

@@ -154,18 +154,30 @@ async fn an_apply_reads_yaml_and_is_stored_once() {
     api.refused("APPLY", &format!("{MAPS}/b?fieldManager=one"), &gone, 409, "uid mismatch").await;
 }
 
+/// Stops the cache for good at the next change that has this value.
+#[derive(Debug, Default)]
+struct Barrier(tokio::sync::watch::Sender<Option<Vec<u8>>>);
+
+impl kube_storage::Gate for Barrier {
+    fn hold(&self, value: &[u8]) -> Option<kube_storage::Passage> {
+        let is_it = self.0.send_if_modified(|wanted| wanted.take_if(|wanted| wanted == value).is_some());
+        is_it.then(|| Box::pin(std::future::pending()) as _)
+    }
+}
+
 #[tokio::test]
 async fn an_update_of_a_version_that_only_the_cache_has_is_a_conflict() {
-    let api = Api::start().await;
+    let barrier = Arc::new(Barrier::default());
+    let options = kube_storage::Options { gate: Some(Arc::clone(&barrier) as _), ..Default::default() };
+    let api = Api(crate::testing::engine_with(&[], options).await);
     let store = &api.0.store;
-    let changes = [json!({}), json!({"data": {"a": "2"}}), json!({"data": {"not valid": "2"}})];
-    for (name, change) in ["same", "changed", "invalid"].into_iter().zip(changes) {
-        let (old, key) =
-            (api.ok("POST", MAPS, &map(name)).await, store.own_key(&format!("configmaps/default/{name}")));
-        let entry = store.cache.latest().await.unwrap().get(&key).unwrap().clone();
-        // The cache is filled on this thread, and gets no turn from here on.
-        store.update_if(key.clone(), entry.mod_revision, entry.value).await.unwrap();
-        assert_eq!(store.cache.any().get(&key).unwrap().mod_revision, entry.mod_revision);
-        api.refused("PUT", &format!("{MAPS}/{name}"), &with(old, &change), 409, "has been modified").await;
+    let (old, key) = (api.ok("POST", MAPS, &map("m")).await, store.own_key("configmaps/default/m"));
+    let entry = store.cache.latest().await.unwrap().get(&key).unwrap().clone();
+    barrier.0.send_replace(Some(entry.value.to_vec()));
+    store.update_if(key.clone(), entry.mod_revision, entry.value).await.unwrap();
+    barrier.0.subscribe().wait_for(Option::is_none).await.unwrap();
+    for change in [json!({}), json!({"data": {"a": "2"}}), json!({"data": {"not valid": "2"}})] {
+        api.refused("PUT", &format!("{MAPS}/m"), &with(old.clone(), &change), 409, "has been modified").await;
     }
+    assert_eq!(store.cache.any().get(&key).unwrap().mod_revision, entry.mod_revision);
 }
