@@ -2,8 +2,6 @@
 
 use std::{cmp::Ordering, fmt, net::IpAddr};
 
-use golang::quote;
-
 /// The protocol of a URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scheme {
@@ -30,13 +28,8 @@ pub struct Url {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UrlError {
     /// The text is not a URL.
-    #[error("parse {}: {reason}", quote(.text))]
-    Syntax {
-        /// The text.
-        text: String,
-        /// Describes the defect.
-        reason: String,
-    },
+    #[error(transparent)]
+    Syntax(#[from] golang::url::Error),
     /// The scheme is not one of the four.
     #[error("URL scheme must be http, https, unix, or unixs: {0}")]
     Scheme(String),
@@ -114,17 +107,19 @@ impl Url {
     /// See [`UrlError`].
     pub fn parse(text: &str) -> Result<Url, UrlError> {
         let text = text.trim();
-        let (scheme, rest) = split_scheme(text).map_err(|reason| syntax(text, reason))?;
-        let (authority, path) = split_authority(&scheme, rest).map_err(|reason| syntax(text, reason))?;
-        check_authority(authority).map_err(|reason| syntax(text, reason))?;
-        let known = Scheme::parse(&scheme).ok_or_else(|| UrlError::Scheme(text.into()))?;
-        if !known.is_unix() {
-            check_host_port(authority).ok_or_else(|| UrlError::Address(text.into()))?;
-            if !path.is_empty() {
+        let url = golang::url::Url::parse_address(text)?;
+        let scheme = Scheme::parse(&url.scheme).ok_or_else(|| UrlError::Scheme(text.into()))?;
+        let rest = &text[url.scheme.len() + 1..];
+        let address = rest.strip_prefix("//").unwrap_or(rest);
+        if !scheme.is_unix() {
+            if url.user.is_some() || url.port().is_none_or(str::is_empty) {
+                return Err(UrlError::Address(text.into()));
+            }
+            if address != url.host {
                 return Err(UrlError::Path(text.into()));
             }
         }
-        Ok(Url { scheme: known, address: format!("{authority}{path}"), text: format!("{scheme}:{rest}") })
+        Ok(Url { scheme, address: address.into(), text: format!("{scheme}:{rest}") })
     }
 
     /// The protocol.
@@ -172,63 +167,6 @@ impl Url {
     }
 }
 
-fn syntax(text: &str, reason: String) -> UrlError {
-    UrlError::Syntax { text: text.into(), reason }
-}
-
-/// The scheme in lower case, or empty if there is none, and the text after its colon.
-fn split_scheme(text: &str) -> Result<(String, &str), String> {
-    if text.chars().any(|c| c < ' ' || c == '\u{7f}') {
-        return Err("net/url: invalid control character in URL".into());
-    }
-    let end = text.find(|c: char| !c.is_ascii_alphanumeric() && !"+-.".contains(c));
-    match end {
-        Some(0) if text.starts_with(':') => Err("missing protocol scheme".into()),
-        Some(end) if text[end..].starts_with(':') && text.starts_with(|c: char| c.is_ascii_alphabetic()) => {
-            Ok((text[..end].to_ascii_lowercase(), &text[end + 1..]))
-        }
-        _ => Ok((String::new(), text)),
-    }
-}
-
-/// The text between `//` and the next slash, and the text after it.
-fn split_authority<'a>(scheme: &str, rest: &'a str) -> Result<(&'a str, &'a str), String> {
-    if let Some(rest) = rest.strip_prefix("//") {
-        return Ok(rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len())));
-    }
-    let first_segment = rest.split(['/', '?', '#']).next().unwrap_or_default();
-    if scheme.is_empty() && first_segment.contains(':') {
-        return Err("first path segment in URL cannot contain colon".into());
-    }
-    Ok(("", rest))
-}
-
-/// Checks a host with an optional port like Go's parser.
-fn check_authority(authority: &str) -> Result<(), String> {
-    let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
-    if let Some(c) = host.chars().find(|c| " \"<>\\^`{|}".contains(*c)) {
-        return Err(format!("invalid character {} in host name", quote(&c.to_string())));
-    }
-    let port = if host.starts_with('[') {
-        let end = host.rfind(']').ok_or("missing ']' in host")?;
-        &host[end + 1..]
-    } else {
-        &host[host.find(':').unwrap_or(host.len())..]
-    };
-    let digits = port.strip_prefix(':').unwrap_or(port);
-    if (digits.is_empty() || port.starts_with(':')) && digits.bytes().all(|b| b.is_ascii_digit()) {
-        Ok(())
-    } else {
-        Err(format!("invalid port {} after host", quote(port)))
-    }
-}
-
-/// Returns the host, which may be empty, and the port.
-fn check_host_port(authority: &str) -> Option<()> {
-    let (_, port) = authority.rsplit_once(':')?;
-    (!authority.contains('@') && !port.is_empty() && !port.ends_with(']')).then_some(())
-}
-
 /// Parses URLs separated by commas. Returns them sorted and without duplicates.
 ///
 /// # Errors
@@ -271,6 +209,8 @@ mod tests {
             ("unix:///run/x", "/run/x"),
             ("unixs://a.sock", "a.sock"),
             ("unix:a", "a"),
+            ("unix:///run/100%", "/run/100%"),
+            ("http://[fe80::1%eth0]:1", "[fe80::1%eth0]:1"),
         ] {
             assert_eq!(Url::parse(text).unwrap().address(), address, "{text}");
         }

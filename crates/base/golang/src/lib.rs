@@ -5,6 +5,7 @@ pub mod duration;
 mod files;
 mod number;
 mod text;
+pub mod url;
 
 pub use files::{io_text, join, path_error};
 pub use number::{NumberError, parse_bool, parse_signed, parse_unsigned};

@@ -5,7 +5,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use golang::{NumberError, duration};
+use golang::{NumberError, duration, url::Url};
 
 fn number<T: ToString>(parsed: Result<T, NumberError>) -> String {
     parsed.map_or_else(|error| format!("{error:?}"), |number| number.to_string())
@@ -21,6 +21,13 @@ fn ours(function: &str, input: &[u8]) -> String {
         "bool" => number(golang::parse_bool(text).ok_or(NumberError::Syntax)),
         "quote" => golang::quote_bytes(input),
         "join" => golang::join(text, "member/../wal"),
+        "url" => match Url::parse(text) {
+            Ok(Url { scheme, user, host, path, query, fragment }) => {
+                format!("{scheme} {} {host} {path} {query} {fragment}", user.is_some())
+            }
+            Err(error) => error.to_string(),
+        },
+        "target" => Url::is_request_target(text).to_string(),
         other => panic!("there is no function {other}"),
     }
 }

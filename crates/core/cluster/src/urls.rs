@@ -11,13 +11,8 @@ pub enum UrlError {
     #[error("no valid URLs given")]
     Empty,
     /// The text is not a URL.
-    #[error("parse {url:?}: {reason}")]
-    Syntax {
-        /// The text.
-        url: String,
-        /// Describes the defect.
-        reason: String,
-    },
+    #[error(transparent)]
+    Syntax(#[from] golang::url::Error),
     /// The scheme is missing or not supported.
     #[error("URL scheme must be http, https, unix, or unixs: {0}")]
     Scheme(String),
@@ -43,105 +38,12 @@ pub fn parse_urls<T: AsRef<str>>(texts: &[T]) -> Result<Vec<String>, UrlError> {
 }
 
 fn parse_url(text: &str) -> Result<String, UrlError> {
-    let syntax = |reason: &str| UrlError::Syntax { url: text.to_owned(), reason: reason.to_owned() };
-    if text.bytes().any(|byte| byte < b' ' || byte == 0x7f) {
-        return Err(syntax("net/url: invalid control character in URL"));
-    }
-    let (scheme, rest) = match split_scheme(text) {
-        Split::Scheme(scheme, rest) => (scheme, rest),
-        Split::Missing => return Err(syntax("missing protocol scheme")),
-        Split::None if text.split('/').next().is_some_and(|first| first.contains(':')) => {
-            return Err(syntax("first path segment in URL cannot contain colon"));
-        }
-        Split::None => return Err(UrlError::Scheme(text.to_owned())),
-    };
-    let (authority, path) = split_authority(rest);
-    check_authority(authority).map_err(|reason| syntax(&reason))?;
-    match scheme.as_str() {
-        "unix" | "unixs" => {}
-        "http" | "https" => {
-            let host = authority.rsplit('@').next().unwrap_or(authority);
-            if !has_port(host) {
-                return Err(UrlError::HostPort(text.to_owned()));
-            }
-            if !path.is_empty() {
-                return Err(UrlError::Path(text.to_owned()));
-            }
-        }
-        _ => return Err(UrlError::Scheme(text.to_owned())),
-    }
-    Ok(format!("{scheme}:{rest}"))
-}
-
-enum Split<'a> {
-    /// The scheme in lower case, and the text after its colon.
-    Scheme(String, &'a str),
-    /// The text starts with a colon.
-    Missing,
-    /// There is no colon, or it does not follow a valid scheme.
-    None,
-}
-
-fn split_scheme(text: &str) -> Split<'_> {
-    match text.split_once(':') {
-        Some(("", _)) => Split::Missing,
-        Some((scheme, rest)) if is_scheme(scheme) => Split::Scheme(scheme.to_ascii_lowercase(), rest),
-        _ => Split::None,
-    }
-}
-
-fn is_scheme(text: &str) -> bool {
-    text.starts_with(|c: char| c.is_ascii_alphabetic())
-        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'-' | b'.'))
-}
-
-/// The part between `//` and the next `/`, `?` or `#`, and the path after it. Both are empty without `//`,
-/// because such a URL has no host.
-fn split_authority(rest: &str) -> (&str, &str) {
-    let Some(rest) = rest.strip_prefix("//") else { return ("", "") };
-    let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
-    let (authority, tail) = rest.split_at(end);
-    let path_end = tail.find(['?', '#']).unwrap_or(tail.len());
-    (authority, &tail[..path_end])
-}
-
-/// Checks the syntax of `[user@]host[:port]`.
-fn check_authority(authority: &str) -> Result<(), String> {
-    let host = authority.rsplit('@').next().unwrap_or(authority);
-    let after = if host.starts_with('[') {
-        let end = host.rfind(']').ok_or("missing ']' in host")?;
-        &host[end + 1..]
-    } else {
-        check_host(host)?;
-        host.find(':').map_or("", |colon| &host[colon..])
-    };
-    let is_port = after.is_empty()
-        || after.strip_prefix(':').is_some_and(|port| port.bytes().all(|byte| byte.is_ascii_digit()));
-    if is_port { Ok(()) } else { Err(format!("invalid port {after:?} after host")) }
-}
-
-fn check_host(host: &str) -> Result<(), String> {
-    let bytes = host.as_bytes();
-    for (i, c) in host.char_indices() {
-        let hex = bytes.get(i + 1..i + 3).is_some_and(|two| two.iter().all(u8::is_ascii_hexdigit));
-        if c == '%' && !hex {
-            let end = (i + 3).min(host.len());
-            let part = String::from_utf8_lossy(&bytes[i..end]);
-            return Err(format!("invalid URL escape {part:?}"));
-        }
-        if matches!(c, ' ' | '"' | '<' | '>' | '\\' | '^' | '`' | '{' | '|' | '}') {
-            return Err(format!("invalid character {:?} in host name", c.to_string()));
-        }
-    }
-    Ok(())
-}
-
-/// Whether Go's SplitHostPort accepts the text: there must be a colon after the host, and no other one
-/// outside of brackets.
-fn has_port(host: &str) -> bool {
-    match host.strip_prefix('[') {
-        Some(rest) => rest.split_once(']').is_some_and(|(_, after)| after.starts_with(':')),
-        None => host.matches(':').count() == 1,
+    let url = golang::url::Url::parse_address(text)?;
+    match url.scheme.as_str() {
+        "http" | "https" if url.port().is_none() => Err(UrlError::HostPort(text.to_owned())),
+        "http" | "https" if !url.path.is_empty() => Err(UrlError::Path(text.to_owned())),
+        scheme @ ("http" | "https" | "unix" | "unixs") => Ok([scheme, &text[scheme.len()..]].concat()),
+        _ => Err(UrlError::Scheme(text.to_owned())),
     }
 }
 

@@ -28,7 +28,7 @@ static FORMATS: [Format; 13] = [
     Format { name: "labelValue", problem: |text| names::problem(names::Format::LabelValue, text) },
     Format {
         name: "uri",
-        problem: |text| (!kube_model::url::Url::is_request_target(text)).then(|| "invalid URI".to_owned()),
+        problem: |text| (!golang::url::Url::is_request_target(text)).then(|| "invalid URI".to_owned()),
     },
     Format {
         name: "uuid",

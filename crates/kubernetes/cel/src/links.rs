@@ -1,9 +1,7 @@
 //! URLs.
 
-use kube_model::{
-    query::{Query, decode},
-    url::Url,
-};
+use golang::url::Url;
+use kube_model::query::{Query, decode};
 
 use super::{
     meter::{Outcome, Trouble},

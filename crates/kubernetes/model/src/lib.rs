@@ -34,7 +34,6 @@ pub mod status;
 pub mod tables;
 pub mod typed;
 pub mod types;
-pub mod url;
 pub mod user;
 pub mod version;
 pub mod view;

@@ -3,7 +3,7 @@
 
 use std::{net::Ipv6Addr, sync::LazyLock};
 
-use kube_model::url::Url;
+use golang::url::Url;
 use regex::Regex;
 
 use crate::prelude::*;

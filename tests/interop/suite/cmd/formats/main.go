@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log"
 	"math/rand/v2"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -26,6 +27,8 @@ var (
 	radixes = []string{"0x", "0X", "0b", "0o", "_", "f", "\u00e9"}
 	words   = []string{"1", "0", "t", "T", "f", "F", "true", "True", "TRUE", "tRUE", "false", "False", "FALSE", " "}
 	parts   = []string{"/", "/", ".", "..", "a", "b c"}
+	starts  = []string{"", "/", "//", "http://", "HTTPS://", "unix://", "unix:", "1x:", ":"}
+	pieces  = []string{"x", "x.y", "[::1]", "[", ":", ":80", "@", "/", "?", "#", "%", "%25", " ", "<", "|", "*", "\u00e9", "\x01"}
 	// Whether a character is printable depends on the version of Unicode, so all of these are old or unassigned.
 	letters = []string{"a", " ", "'", "\"", "\\", "\x00", "\a", "\b", "\t", "\n", "\v", "\f", "\r", "\x1b", "\x7f",
 		"\x80", "\xc3", "\xff", "\xed\xa0\x80", "\u0085", "\u00a0", "\u00ad", "\u00e9", "\u0301", "\u200b", "\u200d",
@@ -49,6 +52,16 @@ func duration(text string) string {
 		return err.Error()
 	}
 	return fmt.Sprint(int64(parsed), " ", parsed)
+}
+
+// link prints the parts of a URL with their escapes. The only valid escape among the pieces is that of a percent sign.
+func link(text string) string {
+	u, err := url.Parse(text)
+	if err != nil {
+		return err.Error()
+	}
+	escaped := strings.NewReplacer("%", "%25").Replace
+	return fmt.Sprintf("%s %v %s %s %s %s", u.Scheme, u.User != nil, escaped(u.Host), escaped(u.Path), u.RawQuery, escaped(u.Fragment))
 }
 
 func main() {
@@ -78,6 +91,10 @@ func main() {
 		write("quote", text, strconv.Quote(text))
 		text = mix(parts)
 		write("join", text, filepath.Join(text, "member/../wal"))
+		text = pick(starts) + mix(pieces)
+		write("url", text, link(text))
+		_, err := url.ParseRequestURI(text)
+		write("target", text, fmt.Sprint(err == nil))
 	}
 	if err := out.Flush(); err != nil {
 		log.Fatal(err)

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use kube_model::url::Url;
+use golang::url::Url;
 use kube_model::{
     api::admissionregistration_v1::{ServiceReference, WebhookClientConfig},
     webhook::REVIEWS,

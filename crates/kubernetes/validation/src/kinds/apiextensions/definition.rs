@@ -1,10 +1,10 @@
 //! Definitions of custom resources: their names and their status.
 
+use golang::url::Url;
 use kube_model::api::apiextensions_v1::{
     CustomResourceDefinition as Definition, CustomResourceDefinitionMut as DefinitionMut,
     CustomResourceDefinitionNames as Names,
 };
-use kube_model::url::Url;
 
 use super::{acceptance::set_condition, conversion, keywords, versions};
 use crate::{definitions::stored_version, errors::kind_problem, prelude::*};
