@@ -22,6 +22,7 @@ const FLOORS: [(&str, &[&str]); 10] = [
             "telemetry",
             "http2",
             "tls",
+            "signing",
             "proto",
             "config",
             "cmdline",

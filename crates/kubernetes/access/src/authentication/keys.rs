@@ -4,56 +4,21 @@ use std::path::Path;
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use rcgen::PublicKeyData;
-use ring::{
-    digest::{SHA256, digest},
-    rand::SystemRandom,
-    signature::{
-        ECDSA_P256_SHA256_FIXED, ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair,
-        RSA_PKCS1_2048_8192_SHA256, RSA_PKCS1_SHA256, RsaKeyPair, UnparsedPublicKey, VerificationAlgorithm,
-    },
-};
-use rustls_pki_types::{
-    PrivateKeyDer,
-    pem::{PemObject, SectionKind},
-};
+use ring::digest::{SHA256, digest};
+use rustls_pki_types::pem::{PemObject, SectionKind};
 use serde_json::{Value, json};
-use tls::der::element;
+use signing::{Algorithm, KeyType, PrivateKey};
 
 use crate::files::{self, FileError};
 
 const NOT_PEM: &str = "this is not PEM, which is base64 between a line with BEGIN and a line with END";
-
-/// DER tags (X.690, 8.1.2).
-const BITS: u8 = 0x03;
-const PUBLIC_PART: u8 = 0xa1;
-/// Object identifiers: 1.2.840.10045.2.1 for elliptic-curve keys, and 1.2.840.10045.3.1.7 for the curve
-/// P-256.
-const EC: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01];
-const P256: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
-/// The object identifier 1.2.840.113549.1.1.1.
-const RSA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, 0x01];
-const KNOWN: &str = "it is neither RSA nor on the curve P-256, which are what tokens can be signed with here";
-
-/// The algorithm of a signature, as in the header of a token.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Algorithm {
-    Es256,
-    Rs256,
-}
-
-impl Algorithm {
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Algorithm::Es256 => "ES256",
-            Algorithm::Rs256 => "RS256",
-        }
-    }
-}
+const KNOWN: &str =
+    "it is neither RSA nor on the curve P-256 or P-384, which are the keys that can sign tokens";
 
 /// A private key.
-pub(super) enum Signer {
-    Ec(Box<EcdsaKeyPair>),
-    Rsa(Box<RsaKeyPair>),
+pub(super) struct Signer {
+    private: PrivateKey,
+    pub(super) public: PublicKey,
 }
 
 impl Signer {
@@ -63,7 +28,7 @@ impl Signer {
             tls::FileError::Read(_, error) => FileError::new(path, error),
             tls::FileError::Content(_, why) => FileError::new(path, why),
         })?;
-        Signer::new(&key).map_err(|why| FileError::new(path, why))
+        Signer::new(key.secret_der()).ok_or_else(|| FileError::new(path, KNOWN))
     }
 
     /// The key that this server has created. It is created at the first start.
@@ -75,111 +40,50 @@ impl Signer {
         Signer::read(path)
     }
 
-    fn new(key: &PrivateKeyDer<'_>) -> Result<Signer, String> {
-        let random = SystemRandom::new();
-        match key {
-            PrivateKeyDer::Pkcs1(der) => rsa(RsaKeyPair::from_der(der.secret_pkcs1_der())),
-            PrivateKeyDer::Pkcs8(der) => {
-                let der = der.secret_pkcs8_der();
-                let ec = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, der, &random);
-                ec.map(|pair| Signer::Ec(Box::new(pair))).or_else(|_| rsa(RsaKeyPair::from_pkcs8(der)))
-            }
-            PrivateKeyDer::Sec1(der) => {
-                let (secret, public) = parts_of_sec1(der.secret_sec1_der()).ok_or(KNOWN)?;
-                let pair = EcdsaKeyPair::from_private_key_and_public_key(
-                    &ECDSA_P256_SHA256_FIXED_SIGNING,
-                    secret,
-                    public,
-                    &random,
-                );
-                pair.map(|pair| Signer::Ec(Box::new(pair))).map_err(|_| KNOWN.to_owned())
-            }
-            _ => Err(KNOWN.to_owned()),
-        }
-    }
-
-    pub(super) fn algorithm(&self) -> Algorithm {
-        match self {
-            Signer::Ec(_) => Algorithm::Es256,
-            Signer::Rsa(_) => Algorithm::Rs256,
-        }
-    }
-
-    pub(super) fn public(&self) -> PublicKey {
-        let bytes = match self {
-            Signer::Ec(pair) => pair.public_key().as_ref().to_vec(),
-            Signer::Rsa(pair) => pair.public_key().as_ref().to_vec(),
-        };
-        PublicKey { algorithm: self.algorithm(), bytes }
+    fn new(der: &[u8]) -> Option<Signer> {
+        let private = PrivateKey::from_der(der, None)?;
+        Some(Signer { public: PublicKey::new(private.public())?, private })
     }
 
     /// `None` when the system has no random numbers.
     pub(super) fn sign(&self, text: &[u8]) -> Option<Vec<u8>> {
-        let random = SystemRandom::new();
-        match self {
-            Signer::Ec(pair) => pair.sign(&random, text).ok().map(|signature| signature.as_ref().to_vec()),
-            Signer::Rsa(pair) => {
-                let mut signature = vec![0; pair.public().modulus_len()];
-                pair.sign(&RSA_PKCS1_SHA256, &random, text, &mut signature).ok().map(|()| signature)
-            }
-        }
+        self.private.sign(Algorithm::named(self.public.algorithm)?, text)
     }
-}
-
-fn rsa(pair: Result<RsaKeyPair, ring::error::KeyRejected>) -> Result<Signer, String> {
-    pair.map(|pair| Signer::Rsa(Box::new(pair))).map_err(|_| KNOWN.to_owned())
-}
-
-/// The secret and the public part of a key in the format of openssl (RFC 5915): version, secret, curve,
-/// public part.
-fn parts_of_sec1(der: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (_, fields, _) = element(der)?;
-    let (_, _, rest) = element(fields)?;
-    let (_, secret, mut rest) = element(rest)?;
-    while let Some((tag, field, more)) = element(rest) {
-        if tag == PUBLIC_PART {
-            return Some((secret, bits(field)?));
-        }
-        rest = more;
-    }
-    None
-}
-
-/// The content of a bit string that consists of whole bytes.
-fn bits(der: &[u8]) -> Option<&[u8]> {
-    let (tag, content, _) = element(der)?;
-    content.strip_prefix(&[0]).filter(|_| tag == BITS)
 }
 
 /// A public key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PublicKey {
-    algorithm: Algorithm,
-    /// The key in the encoding of certificates.
-    bytes: Vec<u8>,
+    key: signing::PublicKey,
+    /// The only algorithm that Kubernetes uses with such a key, as the header of a token names it.
+    pub(super) algorithm: &'static str,
+    in_certificates: &'static rcgen::SignatureAlgorithm,
 }
 
 impl PublicKeyData for PublicKey {
     fn der_bytes(&self) -> &[u8] {
-        &self.bytes
+        &self.key.bytes
     }
 
     fn algorithm(&self) -> &'static rcgen::SignatureAlgorithm {
-        match self.algorithm {
-            Algorithm::Es256 => &rcgen::PKCS_ECDSA_P256_SHA256,
-            Algorithm::Rs256 => &rcgen::PKCS_RSA_SHA256,
-        }
+        self.in_certificates
     }
 }
 
 impl PublicKey {
-    pub(super) fn has_signed(&self, algorithm: &str, text: &[u8], signature: &[u8]) -> bool {
-        let how: &'static dyn VerificationAlgorithm = match self.algorithm {
-            Algorithm::Es256 => &ECDSA_P256_SHA256_FIXED,
-            Algorithm::Rs256 => &RSA_PKCS1_2048_8192_SHA256,
+    fn new(key: signing::PublicKey) -> Option<PublicKey> {
+        let (algorithm, in_certificates) = match key.key_type {
+            KeyType::Rsa => ("RS256", &rcgen::PKCS_RSA_SHA256),
+            KeyType::P256 => ("ES256", &rcgen::PKCS_ECDSA_P256_SHA256),
+            KeyType::P384 => ("ES384", &rcgen::PKCS_ECDSA_P384_SHA384),
+            KeyType::Ed25519 => return None,
         };
-        algorithm == self.algorithm.name()
-            && UnparsedPublicKey::new(how, &self.bytes).verify(text, signature).is_ok()
+        Some(PublicKey { key, algorithm, in_certificates })
+    }
+
+    pub(super) fn has_signed(&self, algorithm: &str, text: &[u8], signature: &[u8]) -> bool {
+        algorithm == self.algorithm
+            && Algorithm::named(algorithm).is_some_and(|own| self.key.verifies(own, text, signature))
     }
 
     /// The name of the key in tokens. As in Kubernetes, it is the hash of its `SubjectPublicKeyInfo`.
@@ -190,34 +94,17 @@ impl PublicKey {
     /// The key as a JSON Web Key (RFC 7518, 6).
     pub(super) fn web_key(&self) -> Option<Value> {
         let text = |bytes: &[u8]| Value::from(URL_SAFE_NO_PAD.encode(bytes));
-        let mut key = json!({"use": "sig", "kid": self.id(), "alg": self.algorithm.name()});
-        match self.algorithm {
-            Algorithm::Es256 => {
-                // The first byte says that the point is not compressed.
-                let (x, y) = self.bytes.get(1..)?.split_at_checked(32)?;
-                (key["kty"], key["crv"], key["x"], key["y"]) =
-                    ("EC".into(), "P-256".into(), text(x), text(y));
-            }
-            Algorithm::Rs256 => {
-                let (_, modulus, rest) = element(element(&self.bytes)?.1)?;
-                let modulus = modulus.strip_prefix(&[0]).unwrap_or(modulus);
-                (key["kty"], key["n"], key["e"]) = ("RSA".into(), text(modulus), text(element(rest)?.1));
-            }
+        let mut key = json!({"use": "sig", "kid": self.id(), "alg": self.algorithm});
+        if self.key.key_type == KeyType::Rsa {
+            key["kty"] = "RSA".into();
+            [key["n"], key["e"]] = self.key.rsa_numbers()?.map(text);
+        } else {
+            // The first byte says that the point is not compressed.
+            let (x, y) = self.key.bytes.get(1..)?.split_at_checked(self.key.bytes.len() / 2)?;
+            (key["kty"], key["crv"]) = ("EC".into(), format!("P-{}", x.len() * 8).into());
+            [key["x"], key["y"]] = [x, y].map(text);
         }
         Some(key)
-    }
-
-    /// Reads a `SubjectPublicKeyInfo` (RFC 5280, 4.1).
-    fn from_info(der: &[u8]) -> Option<PublicKey> {
-        let (_, info, _) = element(der)?;
-        let (_, algorithm, key) = element(info)?;
-        let (_, kind, parameters) = element(algorithm)?;
-        let algorithm = match kind {
-            EC if element(parameters)?.1 == P256 => Algorithm::Es256,
-            RSA => Algorithm::Rs256,
-            _ => return None,
-        };
-        Some(PublicKey { algorithm, bytes: bits(key)?.to_vec() })
     }
 }
 
@@ -234,15 +121,11 @@ pub(super) fn public_keys(path: &Path) -> Result<Vec<PublicKey>, FileError> {
         // The library's error may contain the key.
         let (kind, der) = section.map_err(|_| wrong(NOT_PEM.to_owned()))?;
         let key = match kind {
-            SectionKind::PublicKey => PublicKey::from_info(&der),
-            SectionKind::Certificate => {
-                // The key follows the subject of the certificate.
-                tls::der::from_subject(&der).and_then(|rest| PublicKey::from_info(element(rest)?.2))
+            SectionKind::PublicKey | SectionKind::Certificate => {
+                signing::PublicKey::from_der(&der).and_then(PublicKey::new)
             }
             SectionKind::PrivateKey | SectionKind::RsaPrivateKey | SectionKind::EcPrivateKey => {
-                PrivateKeyDer::from_pem(kind, der)
-                    .and_then(|key| Signer::new(&key).ok())
-                    .map(|key| key.public())
+                Signer::new(&der).map(|key| key.public)
             }
             _ => continue,
         };
@@ -266,7 +149,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let pair = rcgen::KeyPair::generate().unwrap();
         let certificate = rcgen::CertificateParams::default().self_signed(&pair).unwrap().pem();
+        let longer = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).unwrap();
         for (secret, public) in [
+            (longer.serialize_pem(), longer.public_key_pem()),
             (pair.serialize_pem(), certificate),
             (pair.serialize_pem(), pair.public_key_pem()),
             (RSA_KEY.to_owned(), RSA_KEY.to_owned()),
@@ -278,8 +163,8 @@ mod tests {
             // Some editors save files with these line ends.
             fs::write(&path, public.replace('\n', "\r\n")).unwrap();
             let keys = public_keys(&path).unwrap();
-            assert_eq!(keys, [signer.public()]);
-            let (name, signature) = (signer.algorithm().name(), signer.sign(b"text").unwrap());
+            assert_eq!(keys, std::slice::from_ref(&signer.public));
+            let (name, signature) = (signer.public.algorithm, signer.sign(b"text").unwrap());
             assert!(keys[0].has_signed(name, b"text", &signature));
             assert!(
                 !keys[0].has_signed(name, b"other", &signature)
@@ -312,6 +197,10 @@ mod tests {
         assert!(wrong("").contains("no key and no certificate"));
         assert!(
             wrong("-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n").contains("neither RSA")
+        );
+        assert!(
+            wrong(&rcgen::KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap().serialize_pem())
+                .contains(KNOWN)
         );
         assert!(public_keys(&dir.path().join("none")).is_err());
     }

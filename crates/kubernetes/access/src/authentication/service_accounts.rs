@@ -85,7 +85,7 @@ impl ServiceAccounts {
             Some(path) => Signer::read(path)?,
             None => Signer::own(&dir.join("service-accounts.key"))?,
         };
-        let own = signer.public();
+        let own = signer.public.clone();
         let (signer_id, mut known) = (own.id(), vec![own]);
         for path in &settings.public_keys {
             known.extend(public_keys(path)?);
@@ -185,7 +185,7 @@ impl ServiceAccounts {
     }
 
     fn sign(&self, claims: &Value) -> Result<String> {
-        let header = json!({"alg": self.signer.algorithm().name(), "kid": self.signer_id, "typ": "JWT"});
+        let header = json!({"alg": self.signer.public.algorithm, "kid": self.signer_id, "typ": "JWT"});
         let text = [&header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
         let signature = self.signer.sign(text.as_bytes());
         let signature = signature.ok_or_else(|| Status::internal("the token cannot be signed"))?;
