@@ -14,8 +14,9 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use cli::flag;
 use client::{Client, Settings, Watches};
-use cmdline::Flags;
+use cmdline::{Flags, typed};
 use mainstay_server::program::{Running, Stop, new_dir};
 use proto::{
     etcdserverpb::{PutRequest, RangeRequest, ResponseHeader, WatchCreateRequest},
@@ -45,18 +46,18 @@ pub(crate) fn end_with_demo() -> Result<()> {
 /// # Errors
 /// Fails if a flag is invalid, if a member does not start, or if a response is wrong.
 pub fn run(flags: &Flags) -> Result<ExitCode> {
-    let time = |name| {
-        Some(flags.nanos(name)).filter(|nanos| *nanos > 0).map(|nanos| Duration::from_nanos(nanos as u64))
+    let time = |name: typed::Nanos| {
+        Some(flags.get(name)).filter(|nanos| *nanos > 0).map(|nanos| Duration::from_nanos(nanos as u64))
     };
-    let members = usize::try_from(flags.int("nodes")).ok().filter(|count| (1..=7).contains(count));
+    let members = usize::try_from(flags.get(flag::NODES)).ok().filter(|count| (1..=7).contains(count));
     let plan = cluster::Plan {
         members: members.context("--nodes must be between 1 and 7")?,
-        load: u64::try_from(flags.int("load")).context("--load must be 0 or more")?,
-        kill_every: time("kill-leader-every"),
-        time: time("for"),
+        load: u64::try_from(flags.get(flag::LOAD)).context("--load must be 0 or more")?,
+        kill_every: time(flag::KILL_LEADER_EVERY),
+        time: time(flag::FOR),
     };
     if plan.members == 1 && plan.load == 0 && plan.kill_every.is_none() && plan.time.is_none() {
-        return one(flags.bool("stay"));
+        return one(flags.get(flag::STAY));
     }
     cluster::run(&plan)?;
     Ok(ExitCode::SUCCESS)

@@ -67,19 +67,10 @@ impl Flag {
         Flag { name, short: None, kind, default, help, hidden: false, required: false, values: &[] }
     }
 
-    /// Creates a boolean flag with the default false.
-    pub const fn switch(name: &'static str, help: &'static str) -> Flag {
-        Flag::new(name, Kind::Bool, "false", help)
-    }
-
-    /// Creates a text flag with an empty default.
-    pub const fn text(name: &'static str, help: &'static str) -> Flag {
-        Flag::new(name, Kind::Text, "", help)
-    }
-
-    /// Creates an integer flag with the default 0.
-    pub const fn int(name: &'static str, help: &'static str) -> Flag {
-        Flag::new(name, Kind::Int, "0", help)
+    /// Sets the default, which must be valid for the kind.
+    pub const fn default(mut self, default: &'static str) -> Flag {
+        self.default = default;
+        self
     }
 
     /// Sets the letter.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{Command, Flag, Value, problem::Problem};
+use crate::{Command, Flag, Value, problem::Problem, typed::Typed};
 
 /// A flag and its value.
 #[derive(Clone, Debug)]
@@ -108,79 +108,20 @@ impl Flags {
     }
 
     /// Whether the flag was given.
-    pub fn changed(&self, name: &str) -> bool {
-        self.find(name).is_some_and(|entry| entry.changed)
+    pub fn changed(&self, name: impl AsRef<str>) -> bool {
+        self.find(name.as_ref()).is_some_and(|entry| entry.changed)
     }
 
-    fn value(&self, name: &str) -> &Value {
-        let Some(entry) = self.find(name) else { panic!("the flag --{name} is not declared") };
-        &entry.value
-    }
-
-    /// The value of a boolean flag.
+    /// The value of a flag.
     ///
     /// # Panics
-    /// Like the following methods, panics if the flag is not declared with this kind, which is a mistake in
-    /// the tool.
-    pub fn bool(&self, name: &str) -> bool {
-        match self.value(name) {
-            Value::Bool(value) => *value,
-            other => panic!("the flag --{name} holds {other:?}"),
-        }
+    /// If the command does not have it, which is a mistake in the tool.
+    pub fn get<F: Typed>(&self, flag: F) -> F::Value<'_> {
+        self.optional(flag).unwrap_or_else(|| panic!("the flag --{} is not declared", flag.as_ref()))
     }
 
-    /// The value of a signed integer flag.
-    ///
-    /// # Panics
-    /// Like [`Flags::bool`].
-    pub fn int(&self, name: &str) -> i64 {
-        match self.value(name) {
-            Value::Int(value) => *value,
-            other => panic!("the flag --{name} holds {other:?}"),
-        }
-    }
-
-    /// The value of an unsigned integer flag.
-    ///
-    /// # Panics
-    /// Like [`Flags::bool`].
-    pub fn uint(&self, name: &str) -> u64 {
-        match self.value(name) {
-            Value::Uint(value) => *value,
-            other => panic!("the flag --{name} holds {other:?}"),
-        }
-    }
-
-    /// The value of a duration flag in nanoseconds, which may be negative.
-    ///
-    /// # Panics
-    /// Like [`Flags::bool`].
-    pub fn nanos(&self, name: &str) -> i64 {
-        match self.value(name) {
-            Value::Duration(value) => *value,
-            other => panic!("the flag --{name} holds {other:?}"),
-        }
-    }
-
-    /// The value of a text flag.
-    ///
-    /// # Panics
-    /// Like [`Flags::bool`].
-    pub fn text(&self, name: &str) -> &str {
-        match self.value(name) {
-            Value::Text(value) => value,
-            other => panic!("the flag --{name} holds {other:?}"),
-        }
-    }
-
-    /// The value of a list flag.
-    ///
-    /// # Panics
-    /// Like [`Flags::bool`].
-    pub fn list(&self, name: &str) -> &[String] {
-        match self.value(name) {
-            Value::List(value) => value,
-            other => panic!("the flag --{name} holds {other:?}"),
-        }
+    /// The value of a flag that only some of the calling commands have.
+    pub fn optional<F: Typed>(&self, flag: F) -> Option<F::Value<'_>> {
+        F::of(&self.find(flag.as_ref())?.value)
     }
 }

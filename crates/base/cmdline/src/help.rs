@@ -3,6 +3,7 @@
 use crate::{
     Call, Command, Flag, Program,
     parse::{Path, known},
+    typed,
 };
 
 /// Minimum width of the column with names in lists of commands.
@@ -91,7 +92,7 @@ fn describe<R>(program: &Program<R>, path: &Path<R>, with_help: bool) -> String 
         into.push((entry.flag, entry.flag.help.to_owned()));
     }
     if with_help && flags.find("help").is_none() {
-        let flag = Flag::switch("help", "").short('h');
+        let flag = typed::Bool("help").help("").short('h');
         let at = local.partition_point(|(other, _)| other.name < "help");
         local.insert(at, (flag, format!("help for {}", command.name)));
     }

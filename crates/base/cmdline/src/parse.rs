@@ -3,7 +3,7 @@
 use crate::{
     Action, Call, Command, Flag, Flags, Kind, Positional, Program, help,
     problem::{Problem, quote_letter},
-    suggest,
+    suggest, typed,
     words::quote,
 };
 
@@ -80,7 +80,7 @@ impl<R: Copy + 'static> Program<R> {
             Ok(args) => args,
             Err(error) => return usage(error),
         };
-        if flags.bool("help") || !command.runs() {
+        if flags.get(typed::Bool("help")) || !command.runs() {
             return Outcome::Print { stdout: help::page(self, &path), stderr: String::new() };
         }
         if let Err(error) = check_args(command, &path, &args).and_then(|()| check_required(&flags)) {

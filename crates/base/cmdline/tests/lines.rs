@@ -1,12 +1,14 @@
 //! Command lines of a small tool, with the texts of cobra and pflag.
 
-use cmdline::{Action, Command, Flag, Group, Kind, Notice, Outcome, Positional, Program, Shell, script};
+use cmdline::{
+    Action, Command, Flag, Group, Kind, Notice, Outcome, Positional, Program, Shell, script, typed,
+};
 
 const GLOBAL: &[Flag] = &[
     Flag::new("endpoints", Kind::List, "127.0.0.1:2379", "where servers are").hidden(),
     Flag::new("write-out", Kind::Text, "simple", "the format").short('w'),
     Flag::new("dial-timeout", Kind::Duration, "2s", "patience").hidden(),
-    Flag::switch("hex", "print hexadecimal numbers").hidden(),
+    typed::Bool("hex").help("print hexadecimal numbers").hidden(),
 ];
 static GET: Command<&str> = Command {
     name: "get",
@@ -14,9 +16,9 @@ static GET: Command<&str> = Command {
     short: "Reads a key",
     group: "kv",
     flags: &[
-        Flag::int("limit", "how many"),
+        typed::Int("limit").help("how many"),
         Flag::new("max", Kind::Uint, "7", "how many at most"),
-        Flag::switch("all", "everything").short('a'),
+        typed::Bool("all").help("everything").short('a'),
     ],
     action: Action::Run("get"),
     ..Command::NEW
@@ -26,8 +28,8 @@ static ADD: Command<&str> = Command {
     usage: "<name>",
     short: "Adds one",
     flags: &[
-        Flag::text("url", "where it is").required(),
-        Flag::text("a-name", "how it is called").required(),
+        typed::Text("url").help("where it is").required(),
+        typed::Text("a-name").help("how it is called").required(),
     ],
     action: Action::Run("add"),
     ..Command::NEW
@@ -37,7 +39,7 @@ static MEMBER: Command<&str> = Command {
     usage: "<subcommand>",
     short: "Members",
     group: "cluster",
-    persistent: &[Flag::switch("cluster", "all of them")],
+    persistent: &[typed::Bool("cluster").help("all of them")],
     commands: &[&ADD],
     ..Command::NEW
 };
@@ -55,7 +57,7 @@ static PROGRAM: Program<&str> = Program {
     root: &Command {
         name: "tool",
         short: "A tool.",
-        flags: &[Flag::switch("help", "").short('h').hidden()],
+        flags: &[typed::Bool("help").help("").short('h').hidden()],
         persistent: GLOBAL,
         commands: &[&GET, &MEMBER, &COMPLETION, &HELP],
         ..Command::NEW
@@ -109,19 +111,26 @@ fn flags_and_words_mix() {
     let call = call("--hex get a --limit=0x10 -aw json b --endpoints a,b --endpoints c -- --max 3");
     assert_eq!((call.run, call.path.as_slice()), ("get", ["get"].as_slice()));
     assert_eq!(call.args, ["a", "b", "--max", "3"]);
-    assert_eq!((call.flags.int("limit"), call.flags.uint("max")), (16, 7));
-    assert!(call.flags.bool("hex") && call.flags.bool("all") && !call.flags.changed("max"));
-    assert_eq!((call.flags.text("write-out"), call.flags.nanos("dial-timeout")), ("json", 2_000_000_000));
-    assert_eq!(call.flags.list("endpoints"), ["a", "b", "c"]);
+    assert_eq!((call.flags.get(typed::Int("limit")), call.flags.get(typed::Uint("max"))), (16, 7));
+    assert!(
+        call.flags.get(typed::Bool("hex"))
+            && call.flags.get(typed::Bool("all"))
+            && !call.flags.changed("max")
+    );
+    assert_eq!(
+        (call.flags.get(typed::Text("write-out")), call.flags.get(typed::Nanos("dial-timeout"))),
+        ("json", 2_000_000_000)
+    );
+    assert_eq!(call.flags.get(typed::List("endpoints")), ["a", "b", "c"]);
 }
 
 #[test]
 fn short_flags_accept_values_in_four_forms() {
     for line in ["get -wjson", "get -w json", "get -w=json", "get -aw=json"] {
-        assert_eq!(call(line).flags.text("write-out"), "json", "{line}");
+        assert_eq!(call(line).flags.get(typed::Text("write-out")), "json", "{line}");
     }
-    assert_eq!(call("get -w =json").flags.text("write-out"), "=json");
-    assert_eq!(call("get -w=").flags.text("write-out"), "=");
+    assert_eq!(call("get -w =json").flags.get(typed::Text("write-out")), "=json");
+    assert_eq!(call("get -w=").flags.get(typed::Text("write-out")), "=");
     assert_eq!(call("get - -w x").args, ["-"]);
 }
 
@@ -266,8 +275,8 @@ fn variables_apply_unless_the_flag_is_given() {
         ("TOOLS", "z"),
     ]);
     let told = flags.set_from_variables("TOOL", &set, &["OTHER"]);
-    assert_eq!(flags.list("endpoints"), ["c", "d"]);
-    assert_eq!((flags.nanos("dial-timeout"), flags.int("limit")), (2_000_000_000, 0));
+    assert_eq!(flags.get(typed::List("endpoints")), ["c", "d"]);
+    assert_eq!((flags.get(typed::Nanos("dial-timeout")), flags.get(typed::Int("limit"))), (2_000_000_000, 0));
     let unknown = |text: &str| Notice::Unknown(text.to_owned());
     assert_eq!(told, [unknown("TOOL_LIMIT=3"), unknown("TOOL_WRITE_OUT=")]);
 

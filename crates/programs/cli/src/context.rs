@@ -6,11 +6,12 @@ use std::{
 };
 
 use client::{Client, Endpoint, Settings, Tls, endpoint_entries, with_usual_port};
-use cmdline::{Call, Flags, value_of, variable_name, words};
+use cmdline::{Call, Flags, typed, value_of, variable_name, words};
 use config::certs_dir::CertsDir;
 
 use crate::{
     fail::{Done, Failed},
+    flag,
     output::{self, Format},
     tree::Run,
 };
@@ -50,7 +51,7 @@ impl Context {
                 from_variables.push(name);
             }
         }
-        let name = flags.text("output");
+        let name = flags.get(flag::OUTPUT);
         let format = Format::from_name(name).ok_or_else(|| {
             Failed::misused(format!("--output has no format {name:?}"))
                 .next(format!("one of {}", Format::NAMES.join(", ")))
@@ -73,25 +74,26 @@ impl Context {
     /// # Errors
     /// When flags contradict each other.
     pub(crate) fn settings(&self) -> Done<Settings> {
-        let file = |name: &str| -> Option<PathBuf> {
-            Some(self.flags.text(name)).filter(|path| !path.is_empty()).map(|path| words::to_os(path).into())
+        let file = |name: typed::Text| -> Option<PathBuf> {
+            Some(self.flags.get(name)).filter(|path| !path.is_empty()).map(|path| words::to_os(path).into())
         };
         let mut tls = Tls {
-            ca: file("cacert"),
-            cert: file("cert"),
-            key: file("key"),
-            skip_verify: self.flags.bool("insecure-skip-tls-verify"),
+            ca: file(flag::CACERT),
+            cert: file(flag::CERT),
+            key: file(flag::KEY),
+            skip_verify: self.flags.get(flag::INSECURE_SKIP_TLS_VERIFY),
             server_name: None,
         };
         if tls.cert.is_some() != tls.key.is_some() {
             return Err(Failed::misused("--cert and --key must be given together"));
         }
         let mut is_certified = false;
-        if let Some(dir) = file("certs-dir") {
-            is_certified = certify(&mut tls, &dir, self.flags.text("user"))
+        if let Some(dir) = file(flag::CERTS_DIR) {
+            is_certified = certify(&mut tls, &dir, self.flags.get(flag::USER))
                 .map_err(|why| Failed::misused(format!("--certs-dir: {why}")))?;
         }
-        let login = if is_certified && self.flags.text("password").is_empty() { None } else { self.login()? };
+        let login =
+            if is_certified && self.flags.get(flag::PASSWORD).is_empty() { None } else { self.login()? };
         let endpoints = self.endpoints()?;
         Ok(Settings {
             endpoints,
@@ -106,7 +108,7 @@ impl Context {
 
     /// The name and the password; `None` if no user is given.
     fn login(&self) -> Done<Option<(String, String)>> {
-        let (user, password) = (self.flags.text("user"), self.flags.text("password"));
+        let (user, password) = (self.flags.get(flag::USER), self.flags.get(flag::PASSWORD));
         if user.is_empty() {
             return Ok(None);
         }
@@ -132,7 +134,7 @@ impl Context {
 
     /// The valid endpoints. Invalid ones only cause warnings if there are valid ones.
     fn endpoints(&self) -> Done<Vec<String>> {
-        let listed = endpoint_entries(self.flags.list("endpoints"));
+        let listed = endpoint_entries(self.flags.get(flag::ENDPOINTS));
         let (mut good, mut bad) = (Vec::new(), Vec::new());
         for entry in listed.iter().map(|entry| with_usual_port(entry)) {
             match Endpoint::parse(&entry, false) {
@@ -171,7 +173,7 @@ impl Context {
     }
 
     pub(crate) fn timeout(&self) -> Duration {
-        Duration::from_nanos(u64::try_from(self.flags.nanos("timeout")).unwrap_or(0).max(1_000_000))
+        Duration::from_nanos(u64::try_from(self.flags.get(flag::TIMEOUT)).unwrap_or(0).max(1_000_000))
     }
 
     pub(crate) fn arg(&self, at: usize) -> &str {

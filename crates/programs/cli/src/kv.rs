@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 use crate::{
     context::Context,
     fail::{Done, Failed},
+    flag,
     output::{Row, shown},
 };
 
@@ -86,7 +87,7 @@ impl Span {
     /// Reads `KEY`, `KEY END` or `--prefix KEY`. An empty prefix selects all keys.
     pub(crate) fn of(context: &Context) -> Done<Span> {
         let key = context.bytes(0);
-        match (context.flags.bool("prefix"), context.args.len()) {
+        match (context.flags.get(flag::PREFIX), context.args.len()) {
             (true, 2) => Err(Failed::misused("END and --prefix cannot be used together")),
             (true, _) if key.is_empty() => Ok(Span { key: vec![0], end: vec![0] }),
             (true, _) => Ok(Span { end: prefix_end(&key), key }),

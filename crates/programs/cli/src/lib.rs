@@ -7,6 +7,7 @@ mod commands;
 mod completion;
 mod context;
 mod fail;
+pub mod flag;
 mod kv;
 mod man;
 mod output;

@@ -18,7 +18,7 @@ mod undo;
 
 use std::pin::Pin;
 
-use cmdline::{Command, Flag, Group, Kind, Program};
+use cmdline::{Command, Flag, Group, Program};
 
 use self::{
     backup::{BACKUP, RESTORE},
@@ -33,7 +33,7 @@ use self::{
     },
     undo::UNDO,
 };
-use crate::{context::Context, fail::Done, output::Format};
+use crate::{context::Context, fail::Done, flag, output::Format};
 
 /// The function of a command.
 pub(crate) type Run = fn(Context) -> Pin<Box<dyn Future<Output = Done>>>;
@@ -130,23 +130,21 @@ const INSTEAD: &[(&str, &str)] = &[
 ];
 
 const GLOBAL: &[Flag] = &[
-    Flag::new(
-        "endpoints",
-        Kind::List,
-        "127.0.0.1:2379",
-        "comma-separated addresses of members, as HOST:PORT or URLs",
-    ),
-    Flag::text("certs-dir", "directory with ca.crt, and the certificate of root, of --user, or the only one"),
-    Flag::text("cacert", "file with the certificates of trusted authorities"),
-    Flag::text("cert", "file with the client certificate"),
-    Flag::text("key", "file with the key of the client certificate"),
-    Flag::switch("insecure-skip-tls-verify", "accept any certificate; for tests only"),
-    Flag::text("user", "NAME:PASSWORD to log in with"),
-    Flag::text("password", "password, if it is not in --user"),
-    Flag::new("timeout", Kind::Duration, "5s", "timeout for a request"),
-    Flag::text("output", "table, json, jsonl, yaml or name; readable text by default")
+    flag::ENDPOINTS
+        .help("comma-separated addresses of members, as HOST:PORT or URLs")
+        .default("127.0.0.1:2379"),
+    flag::CERTS_DIR.help("directory with ca.crt, and the certificate of root, of --user, or the only one"),
+    flag::CACERT.help("file with the certificates of trusted authorities"),
+    flag::CERT.help("file with the client certificate"),
+    flag::KEY.help("file with the key of the client certificate"),
+    flag::INSECURE_SKIP_TLS_VERIFY.help("accept any certificate; for tests only"),
+    flag::USER.help("NAME:PASSWORD to log in with"),
+    flag::PASSWORD.help("password, if it is not in --user"),
+    flag::TIMEOUT.help("timeout for a request").default("5s"),
+    flag::OUTPUT
+        .help("table, json, jsonl, yaml or name; readable text by default")
         .short('o')
         .values(Format::NAMES),
 ];
 
-const YES: Flag = Flag::switch("yes", "do not ask").short('y');
+const YES: Flag = flag::YES.help("do not ask").short('y');

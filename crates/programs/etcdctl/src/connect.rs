@@ -3,7 +3,7 @@
 use std::{path::Path, time::Duration};
 
 use client::{Client, Endpoint, Settings, Tls, endpoint_entries};
-use cmdline::{Notice, variable_name, words};
+use cmdline::{Notice, typed, variable_name, words};
 use discovery::SystemNames;
 use telemetry::{
     log,
@@ -13,6 +13,7 @@ use telemetry::{
 use crate::{
     context::Context,
     fail::{BAD_ARGS, BAD_CONNECTION, BAD_FEATURE, ERROR, Failed, tell_reason},
+    flag,
     output::tell,
     password,
     print::Printer,
@@ -144,7 +145,7 @@ impl Context {
     /// Reads the environment variables, then the global flags. Requests have no timeout yet.
     pub(crate) async fn reach(&mut self) -> Result<Reach, Failed> {
         self.take_variables()?;
-        if self.flags.bool("debug") {
+        if self.flags.get(flag::DEBUG) {
             for entry in self.flags.iter().filter(|entry| entry.inherited) {
                 tell(&format!("{}={}\n", variable_name(PREFIX, entry.flag.name), entry.value));
             }
@@ -154,33 +155,33 @@ impl Context {
         let secure =
             tls.ca.is_some() || tls.cert.is_some() || tls.skip_verify || self.server_name().is_some();
         let (login, token) = self.credentials()?;
-        let printer = Printer::new(self.flags.text("write-out"), self.flags.bool("hex"))
+        let printer = Printer::new(self.flags.get(flag::WRITE_OUT), self.flags.get(flag::HEX))
             .ok_or_else(|| Failed::new(BAD_FEATURE, "unsupported output format"))?;
         let defaults = Settings::default();
-        let limit = |name: &str, default: usize| match usize::try_from(self.flags.int(name)) {
+        let limit = |name: typed::Int, default: usize| match usize::try_from(self.flags.get(name)) {
             Ok(0) | Err(_) => default,
             Ok(limit) => limit,
         };
-        let keepalive = text::wait(self.flags.nanos("keepalive-time"));
+        let keepalive = text::wait(self.flags.get(flag::KEEPALIVE_TIME));
         let settings = Settings {
             endpoints,
-            secure: secure || !self.flags.bool("insecure-transport"),
+            secure: secure || !self.flags.get(flag::INSECURE_TRANSPORT),
             tls,
             login,
             token,
-            dial_timeout: match text::wait(self.flags.nanos("dial-timeout")) {
+            dial_timeout: match text::wait(self.flags.get(flag::DIAL_TIMEOUT)) {
                 Duration::ZERO => NEVER,
                 patience => patience,
             },
             request_timeout: None,
             wait: true,
             keepalive_time: if keepalive.is_zero() { NEVER } else { keepalive.max(PING_MIN) },
-            keepalive_timeout: text::wait(self.flags.nanos("keepalive-timeout")),
+            keepalive_timeout: text::wait(self.flags.get(flag::KEEPALIVE_TIMEOUT)),
             keepalive_while_idle: false,
-            request_bytes_max: limit("max-request-bytes", defaults.request_bytes_max),
-            reply_bytes_max: limit("max-recv-bytes", defaults.reply_bytes_max),
+            request_bytes_max: limit(flag::MAX_REQUEST_BYTES, defaults.request_bytes_max),
+            reply_bytes_max: limit(flag::MAX_RECV_BYTES, defaults.reply_bytes_max),
         };
-        let (send, receive) = (self.flags.int("max-request-bytes"), self.flags.int("max-recv-bytes"));
+        let (send, receive) = (self.flags.get(flag::MAX_REQUEST_BYTES), self.flags.get(flag::MAX_RECV_BYTES));
         if receive > 0 && send > receive {
             let text = format!(
                 "gRPC message recv limit ({receive} bytes) must be greater than send limit ({send} bytes)"
@@ -207,7 +208,7 @@ impl Context {
         }
         // If the user name on the command line contains a password, it takes precedence over one from the
         // environment.
-        let pair = self.flags.changed("user") && self.flags.text("user").contains(':');
+        let pair = self.flags.changed(flag::USER) && self.flags.get(flag::USER).contains(':');
         for (name, value) in std::mem::take(&mut self.usual) {
             if !(self.flags.changed(&name) || pair && name == "password") {
                 // Invalid values are ignored, as for all environment variables.
@@ -219,10 +220,10 @@ impl Context {
 
     /// Returns the endpoints from DNS if a domain is given, otherwise from the flag.
     pub(crate) async fn endpoints(&self) -> Result<Vec<String>, Failed> {
-        let domain = self.flags.text("discovery-srv");
+        let domain = self.flags.get(flag::DISCOVERY_SRV);
         if !domain.is_empty() {
             let mut found = self.ask_dns(domain).await?;
-            if !self.flags.bool("insecure-discovery") {
+            if !self.flags.get(flag::INSECURE_DISCOVERY) {
                 found.retain(|endpoint| {
                     let secure = !endpoint.starts_with("http://");
                     if !secure {
@@ -235,24 +236,24 @@ impl Context {
                 return Ok(found);
             }
         }
-        Ok(endpoint_entries(self.flags.list("endpoints")))
+        Ok(endpoint_entries(self.flags.get(flag::ENDPOINTS)))
     }
 
     async fn ask_dns(&self, domain: &str) -> Result<Vec<String>, Failed> {
         let names = SystemNames::new().map_err(Failed::error)?;
-        let suffix = self.flags.text("discovery-srv-name");
+        let suffix = self.flags.get(flag::DISCOVERY_SRV_NAME);
         let found = discovery::client_endpoints(&names, domain, suffix).await.map_err(Failed::error)?;
         Ok(found.iter().map(ToString::to_string).collect())
     }
 
     /// The name for which certificates must be valid, if it differs from that of the endpoint.
     fn server_name(&self) -> Option<String> {
-        let domain = self.flags.text("discovery-srv");
-        (!domain.is_empty() && !self.flags.bool("insecure-discovery")).then(|| domain.to_owned())
+        let domain = self.flags.get(flag::DISCOVERY_SRV);
+        (!domain.is_empty() && !self.flags.get(flag::INSECURE_DISCOVERY)).then(|| domain.to_owned())
     }
 
     fn tls(&self) -> Result<Tls, Failed> {
-        let file = |name: &str| match self.flags.text(name) {
+        let file = |name: typed::Text| match self.flags.get(name) {
             "" if self.flags.changed(name) => {
                 Err(Failed::args(format!("empty string is passed to --{name} option")))
             }
@@ -260,21 +261,21 @@ impl Context {
             path => Ok(Some(words::to_os(path).into())),
         };
         Ok(Tls {
-            cert: file("cert")?,
-            key: file("key")?,
-            ca: file("cacert")?,
-            skip_verify: self.flags.bool("insecure-skip-tls-verify"),
+            cert: file(flag::CERT)?,
+            key: file(flag::KEY)?,
+            ca: file(flag::CACERT)?,
+            skip_verify: self.flags.get(flag::INSECURE_SKIP_TLS_VERIFY),
             server_name: self.server_name(),
         })
     }
 
     /// Returns user name and password for a login, or a token.
     fn credentials(&self) -> Result<(Login, Option<String>), Failed> {
-        let token = self.flags.text("auth-jwt-token");
+        let token = self.flags.get(flag::AUTH_JWT_TOKEN);
         if !token.is_empty() {
             return Ok((None, Some(token.to_owned())));
         }
-        let login = login(self.flags.text("user"), self.flags.text("password"), "Password: ")?;
+        let login = login(self.flags.get(flag::USER), self.flags.get(flag::PASSWORD), "Password: ")?;
         Ok((login, None))
     }
 }

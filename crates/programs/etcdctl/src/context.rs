@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cmdline::{Call, Flags};
 
-use crate::{fail::Failed, text, tree::Run};
+use crate::{fail::Failed, flag, text, tree::Run};
 
 /// One call of a command: its flags, its arguments, and its environment.
 #[derive(Debug)]
@@ -52,7 +52,7 @@ impl Context {
 
     /// Timeout of a request.
     pub(crate) fn command_timeout(&self) -> Duration {
-        text::wait(self.flags.nanos("command-timeout"))
+        text::wait(self.flags.get(flag::COMMAND_TIMEOUT))
     }
 
     pub(crate) fn variable(&self, name: &str) -> &str {

@@ -7,6 +7,7 @@ mod commands;
 mod connect;
 mod context;
 mod fail;
+mod flag;
 mod output;
 mod password;
 mod print;

@@ -8,12 +8,13 @@ pub(crate) use keys::{DEL, GET, PUT, WATCH};
 
 use std::pin::Pin;
 
-use cmdline::{Action, Command, Flag, Group, Kind, Positional, Program};
+use cmdline::{Action, Command, Flag, Group, Positional, Program};
 
 use crate::{
     commands::{check, elect, lock, mirror, tool},
     context::Context,
     fail::Done,
+    flag,
 };
 
 /// The function of a command.
@@ -30,7 +31,7 @@ pub(crate) static PROGRAM: Program<Run> = Program {
     root: &Command {
         name: "etcdctl",
         short: "A command line client of etcd's v3 API.",
-        flags: &[Flag::switch("help", "").short('h').hidden()],
+        flags: &[flag::HELP.help("").short('h').hidden()],
         persistent: GLOBAL,
         commands: &[
             &GET,
@@ -73,38 +74,35 @@ pub(crate) static PROGRAM: Program<Run> = Program {
 };
 
 const GLOBAL: &[Flag] = &[
-    Flag::new("endpoints", Kind::List, "127.0.0.1:2379", "addresses of members, with commas between them")
+    flag::ENDPOINTS.help("addresses of members, with commas between them").default("127.0.0.1:2379").hidden(),
+    flag::DEBUG.help("print the variables in effect").hidden(),
+    flag::WRITE_OUT
+        .help("the format of replies (fields, json, protobuf, simple, table)")
+        .default("simple")
+        .short('w')
+        .hidden()
+        .values(&["fields", "json", "protobuf", "simple", "table"]),
+    flag::HEX.help("print bytes and ids as hexadecimal numbers").hidden(),
+    flag::DIAL_TIMEOUT.help("time limit for connecting and logging in").default("2s").hidden(),
+    flag::COMMAND_TIMEOUT.help("time limit for a command, except those that run on").default("5s").hidden(),
+    flag::KEEPALIVE_TIME.help("idle time after which the server is pinged").default("2s").hidden(),
+    flag::KEEPALIVE_TIMEOUT.help("time limit for the answer to a ping").default("6s").hidden(),
+    flag::MAX_REQUEST_BYTES.help("size limit of a request; 0 leaves it to the server").hidden(),
+    flag::MAX_RECV_BYTES.help("size limit of a reply; 0 stands for 2147483647").hidden(),
+    flag::INSECURE_TRANSPORT
+        .help("connect without TLS to endpoints without a scheme")
+        .default("true")
         .hidden(),
-    Flag::switch("debug", "print the variables in effect").hidden(),
-    Flag::new(
-        "write-out",
-        Kind::Text,
-        "simple",
-        "the format of replies (fields, json, protobuf, simple, table)",
-    )
-    .short('w')
-    .hidden()
-    .values(&["fields", "json", "protobuf", "simple", "table"]),
-    Flag::switch("hex", "print bytes and ids as hexadecimal numbers").hidden(),
-    Flag::new("dial-timeout", Kind::Duration, "2s", "time limit for connecting and logging in").hidden(),
-    Flag::new("command-timeout", Kind::Duration, "5s", "time limit for a command, except those that run on")
-        .hidden(),
-    Flag::new("keepalive-time", Kind::Duration, "2s", "idle time after which the server is pinged").hidden(),
-    Flag::new("keepalive-timeout", Kind::Duration, "6s", "time limit for the answer to a ping").hidden(),
-    Flag::int("max-request-bytes", "size limit of a request; 0 leaves it to the server").hidden(),
-    Flag::int("max-recv-bytes", "size limit of a reply; 0 stands for 2147483647").hidden(),
-    Flag::new("insecure-transport", Kind::Bool, "true", "connect without TLS to endpoints without a scheme")
-        .hidden(),
-    Flag::new("insecure-discovery", Kind::Bool, "true", "accept endpoints without TLS from DNS").hidden(),
-    Flag::switch("insecure-skip-tls-verify", "accept any certificate; for tests only").hidden(),
-    Flag::text("cert", "file with the client certificate").hidden(),
-    Flag::text("key", "file with the key of the client certificate").hidden(),
-    Flag::text("cacert", "file with the certificates of trusted authorities").hidden(),
-    Flag::text("auth-jwt-token", "signed token, in place of a login").hidden(),
-    Flag::text("user", "NAME[:PASSWORD] to log in with; a missing password is asked for").hidden(),
-    Flag::text("password", "password, if it is not in --user").hidden(),
-    Flag::text("discovery-srv", "domain whose SRV records name the endpoints").short('d').hidden(),
-    Flag::text("discovery-srv-name", "suffix of the service in SRV records").hidden(),
+    flag::INSECURE_DISCOVERY.help("accept endpoints without TLS from DNS").default("true").hidden(),
+    flag::INSECURE_SKIP_TLS_VERIFY.help("accept any certificate; for tests only").hidden(),
+    flag::CERT.help("file with the client certificate").hidden(),
+    flag::KEY.help("file with the key of the client certificate").hidden(),
+    flag::CACERT.help("file with the certificates of trusted authorities").hidden(),
+    flag::AUTH_JWT_TOKEN.help("signed token, in place of a login").hidden(),
+    flag::USER.help("NAME[:PASSWORD] to log in with; a missing password is asked for").hidden(),
+    flag::PASSWORD.help("password, if it is not in --user").hidden(),
+    flag::DISCOVERY_SRV.help("domain whose SRV records name the endpoints").short('d').hidden(),
+    flag::DISCOVERY_SRV_NAME.help("suffix of the service in SRV records").hidden(),
 ];
 
 static VERSION: Command<Run> = Command {
@@ -161,17 +159,17 @@ static MIRROR: Command<Run> = Command {
     short: "Copies keys to another cluster and keeps them equal",
     group: UTILITY,
     flags: &[
-        Flag::text("prefix", "copy only keys with this prefix"),
-        Flag::int("rev", "start with the changes of this revision, without a first copy"),
-        Flag::new("max-txn-ops", Kind::Uint, "128", "largest number of operations in a transaction"),
-        Flag::text("dest-prefix", "prefix at the destination, in place of --prefix"),
-        Flag::switch("no-dest-prefix", "remove the prefix at the destination"),
-        Flag::text("dest-cert", "file with the client certificate for the destination"),
-        Flag::text("dest-key", "file with the key of the client certificate"),
-        Flag::text("dest-cacert", "file with the certificates of authorities trusted for the destination"),
-        Flag::new("dest-insecure-transport", Kind::Bool, "true", "connect to the destination without TLS"),
-        Flag::text("dest-user", "NAME[:PASSWORD] to log in with at the destination"),
-        Flag::text("dest-password", "password to log in with at the destination"),
+        flag::KEY_PREFIX.help("copy only keys with this prefix"),
+        flag::REV.help("start with the changes of this revision, without a first copy"),
+        flag::MAX_TXN_OPS.help("largest number of operations in a transaction").default("128"),
+        flag::DEST_PREFIX.help("prefix at the destination, in place of --prefix"),
+        flag::NO_DEST_PREFIX.help("remove the prefix at the destination"),
+        flag::DEST_CERT.help("file with the client certificate for the destination"),
+        flag::DEST_KEY.help("file with the key of the client certificate"),
+        flag::DEST_CACERT.help("file with the certificates of authorities trusted for the destination"),
+        flag::DEST_INSECURE_TRANSPORT.help("connect to the destination without TLS").default("true"),
+        flag::DEST_USER.help("NAME[:PASSWORD] to log in with at the destination"),
+        flag::DEST_PASSWORD.help("password to log in with at the destination"),
     ],
     action: Action::Run(|context| Box::pin(mirror::run(context))),
     ..Command::NEW
@@ -182,7 +180,7 @@ static LOCK: Command<Run> = Command {
     usage: "<lockname> [exec-command arg1 arg2 ...]",
     short: "Acquires a lock and holds it, or runs a command while it is held",
     group: CONCURRENCY,
-    flags: &[Flag::new("ttl", Kind::Int, "10", "seconds until the lock is free if this client fails")],
+    flags: &[flag::TTL.help("seconds until the lock is free if this client fails").default("10")],
     action: Action::Run(|context| Box::pin(lock::run(context))),
     ..Command::NEW
 };
@@ -192,7 +190,7 @@ static ELECT: Command<Run> = Command {
     usage: "<election-name> [proposal]",
     short: "Takes part in an election, or follows its leader",
     group: CONCURRENCY,
-    flags: &[Flag::switch("listen", "follow the leader without taking part").short('l')],
+    flags: &[flag::LISTEN.help("follow the leader without taking part").short('l')],
     action: Action::Run(|context| Box::pin(elect::run(context))),
     ..Command::NEW
 };
@@ -214,11 +212,10 @@ static PERF: Command<Run> = Command {
     usage: "[options]",
     short: "Measures how fast the cluster writes",
     flags: &[
-        Flag::new("load", Kind::Text, "s", "the workload: s(small), m(medium), l(large), xl(xLarge)")
-            .values(LOADS),
-        Flag::new("prefix", Kind::Text, "/etcdctl-check-perf/", "prefix of the keys of the test"),
-        Flag::switch("auto-compact", "compact afterwards"),
-        Flag::switch("auto-defrag", "defragment afterwards"),
+        flag::LOAD.help("the workload: s(small), m(medium), l(large), xl(xLarge)").default("s").values(LOADS),
+        flag::KEY_PREFIX.help("prefix of the keys of the test").default("/etcdctl-check-perf/"),
+        flag::AUTO_COMPACT.help("compact afterwards"),
+        flag::AUTO_DEFRAG.help("defragment afterwards"),
     ],
     action: Action::Run(|context| Box::pin(check::perf(context))),
     ..Command::NEW
@@ -230,11 +227,10 @@ static DATASCALE: Command<Run> = Command {
     short: "Measures the memory that keys take in a server",
     long: "Measures the memory that keys take in the server at the first endpoint.",
     flags: &[
-        Flag::new("load", Kind::Text, "s", "the workload: s(small), m(medium), l(large), xl(xLarge)")
-            .values(LOADS),
-        Flag::new("prefix", Kind::Text, "/etcdctl-check-datascale/", "prefix of the keys of the test"),
-        Flag::switch("auto-compact", "compact afterwards"),
-        Flag::switch("auto-defrag", "defragment afterwards"),
+        flag::LOAD.help("the workload: s(small), m(medium), l(large), xl(xLarge)").default("s").values(LOADS),
+        flag::KEY_PREFIX.help("prefix of the keys of the test").default("/etcdctl-check-datascale/"),
+        flag::AUTO_COMPACT.help("compact afterwards"),
+        flag::AUTO_DEFRAG.help("defragment afterwards"),
     ],
     action: Action::Run(|context| Box::pin(check::data_scale(context))),
     ..Command::NEW

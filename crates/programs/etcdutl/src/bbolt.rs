@@ -7,8 +7,9 @@ mod trees;
 
 use std::{io::Write, path::Path};
 
+use crate::flag;
 use bolt::Snapshot;
-use cmdline::{Action, Call, Command, Flag, Kind, Outcome, Positional, Program};
+use cmdline::{Action, Call, Command, Flag, Outcome, Positional, Program, typed};
 use golang::quote_bytes;
 use snapshots::{
     Failure,
@@ -22,8 +23,8 @@ pub(crate) struct Run(fn(&Call<Run>, &mut dyn Write) -> Result<(), Failure>);
 const FORMATS: &[&str] = &["auto", "ascii-encoded", "hex", "bytes", "redacted"];
 const FORMAT_HELP: &str = "Output format one of: auto|ascii-encoded|hex|bytes|redacted";
 
-const fn format_flag(name: &'static str, help: &'static str) -> Flag {
-    Flag::new(name, Kind::Text, "auto", help).values(FORMATS)
+const fn format_flag(name: typed::Text, help: &'static str) -> Flag {
+    name.help(help).default("auto").values(FORMATS)
 }
 
 const fn command(
@@ -42,7 +43,7 @@ const ONE: Positional = Positional::Exactly(1);
 const BUCKETS: Command<Run> =
     command("buckets", FILE, "print a list of buckets in bbolt database", ONE, trees::buckets);
 const CHECK: Command<Run> = Command {
-    flags: &[Flag::new("from-page", Kind::Uint, "0", "check db integrity starting from the given page ID")],
+    flags: &[flag::FROM_PAGE.help("check db integrity starting from the given page ID")],
     ..command("check", FILE, "verify integrity of bbolt database data", ONE, trees::check)
 };
 const DUMP: Command<Run> = command(
@@ -54,8 +55,11 @@ const DUMP: Command<Run> = command(
 );
 const GET: Command<Run> = Command {
     flags: &[
-        format_flag("format", "Output format one of: auto|ascii-encoded|hex|bytes|redacted (default: auto)"),
-        Flag::new("parse-format", Kind::Text, "ascii-encoded", "Input format one of: ascii-encoded|hex"),
+        format_flag(
+            flag::FORMAT,
+            "Output format one of: auto|ascii-encoded|hex|bytes|redacted (default: auto)",
+        ),
+        flag::PARSE_FORMAT.help("Input format one of: ascii-encoded|hex").default("ascii-encoded"),
     ],
     ..command(
         "get",
@@ -70,7 +74,7 @@ const INFO: Command<Run> =
 const INSPECT: Command<Run> =
     command("inspect", FILE, "inspect the structure of the database", ONE, trees::inspect);
 const KEYS: Command<Run> = Command {
-    flags: &[format_flag("format", FORMAT_HELP).short('f')],
+    flags: &[format_flag(flag::FORMAT, FORMAT_HELP).short('f')],
     ..command(
         "keys",
         "<bbolt-file> <buckets>",
@@ -81,9 +85,9 @@ const KEYS: Command<Run> = Command {
 };
 const PAGE: Command<Run> = Command {
     flags: &[
-        Flag::switch("all", "List all pages."),
+        flag::ALL.help("List all pages."),
         format_flag(
-            "format-value",
+            flag::FORMAT_VALUE,
             "Output format one of: auto|ascii-encoded|hex|bytes|redacted. Applies to values on the leaf page.",
         ),
     ],
@@ -97,9 +101,9 @@ const PAGE: Command<Run> = Command {
 };
 const PAGE_ITEM: Command<Run> = Command {
     flags: &[
-        format_flag("format", FORMAT_HELP),
-        Flag::switch("key-only", "Print only the key"),
-        Flag::switch("value-only", "Print only the value"),
+        format_flag(flag::FORMAT, FORMAT_HELP),
+        flag::KEY_ONLY.help("Print only the key"),
+        flag::VALUE_ONLY.help("Print only the value"),
     ],
     ..command(
         "page-item",

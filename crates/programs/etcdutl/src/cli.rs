@@ -9,14 +9,14 @@ use std::{
     time::Duration,
 };
 
-use cmdline::{Call, Flag, Flags, Outcome, Program, Shell, script};
+use cmdline::{Call, Flag, Flags, Outcome, Program, Shell, script, typed};
 use snapshots::{Failure, Key, dbfile::Patience, logs::Log, restore::Restore};
 
 use self::commands::{PROGRAM, RESTORE_FLAGS};
 pub use self::{check::migrate_check, repair::repair};
 
 use crate::{
-    defrag, hashkv,
+    defrag, flag, hashkv,
     migrate::{Migrate, parse_target},
     print::{self, Format},
     status,
@@ -122,7 +122,7 @@ fn complain(text: &str) {
 
 /// Returns the value of `--timeout`. Zero or less means that there is no timeout.
 fn patience(flags: &Flags) -> Patience {
-    match u64::try_from(flags.nanos("timeout")) {
+    match u64::try_from(flags.get(flag::TIMEOUT)) {
         Ok(0) | Err(_) => None,
         Ok(nanos) => Some(Duration::from_nanos(nanos)),
     }
@@ -133,7 +133,7 @@ fn key(flags: &Flags) -> Result<Option<cipher::KeySource>, Failure> {
 }
 
 fn format(flags: &Flags) -> Result<Format, Failure> {
-    Format::from_name(flags.text("write-out"))
+    Format::from_name(flags.get(flag::WRITE_OUT))
 }
 
 fn completion(call: &Call<Run>) -> Result<String, Failure> {
@@ -147,7 +147,7 @@ fn version(_: &Call<Run>) -> Result<String, Failure> {
 
 fn run_defrag(call: &Call<Run>) -> Result<String, Failure> {
     defrag::defrag(
-        call.flags.text("data-dir"),
+        call.flags.get(flag::DATA_DIR),
         patience(&call.flags),
         key(&call.flags)?.as_ref(),
         Log::Stderr,
@@ -157,7 +157,7 @@ fn run_defrag(call: &Call<Run>) -> Result<String, Failure> {
 
 fn run_hash_kv(call: &Call<Run>) -> Result<String, Failure> {
     let format = format(&call.flags)?;
-    let revision = call.flags.int("rev");
+    let revision = call.flags.get(flag::REV);
     let found =
         hashkv::hash_kv(call.args[0].as_ref(), revision, patience(&call.flags), key(&call.flags)?.as_ref())?;
     print::hash_kv(format, &found)
@@ -165,9 +165,9 @@ fn run_hash_kv(call: &Call<Run>) -> Result<String, Failure> {
 
 fn run_migrate(call: &Call<Run>) -> Result<String, Failure> {
     let migrate = Migrate {
-        data_dir: call.flags.text("data-dir").to_owned(),
-        target: parse_target(call.flags.text("target-version"))?,
-        force: call.flags.bool("force"),
+        data_dir: call.flags.get(flag::DATA_DIR).to_owned(),
+        target: parse_target(call.flags.get(flag::TARGET_VERSION))?,
+        force: call.flags.get(flag::FORCE),
         patience: patience(&call.flags),
     };
     migrate.run(key(&call.flags)?.as_ref(), Log::Stderr)?;
@@ -176,7 +176,7 @@ fn run_migrate(call: &Call<Run>) -> Result<String, Failure> {
 
 fn run_status(call: &Call<Run>) -> Result<String, Failure> {
     snapshot_status(
-        call.flags.text("write-out"),
+        call.flags.get(flag::WRITE_OUT),
         patience(&call.flags),
         key(&call.flags)?.as_ref(),
         &call.args,
@@ -223,19 +223,19 @@ pub fn snapshot_restore_with(flags: &Flags, args: &[String]) -> Result<(), Failu
     let [snapshot] = args else {
         return Err(Failure::bad_args("snapshot restore requires exactly one argument"));
     };
-    let text = |name| flags.text(name).to_owned();
+    let text = |name: typed::Text| flags.get(name).to_owned();
     let restore = Restore {
         snapshot: snapshot.clone(),
-        name: text("name"),
-        data_dir: text("data-dir"),
-        wal_dir: text("wal-dir"),
-        advertise_peer_urls: text("initial-advertise-peer-urls"),
-        initial_cluster: text("initial-cluster"),
-        initial_cluster_token: text("initial-cluster-token"),
-        skip_hash_check: flags.bool("skip-hash-check"),
-        memory_map_bytes: flags.uint("initial-memory-map-size"),
-        bump_revision: flags.uint("bump-revision"),
-        mark_compacted: flags.bool("mark-compacted"),
+        name: text(flag::NAME),
+        data_dir: text(flag::DATA_DIR),
+        wal_dir: text(flag::WAL_DIR),
+        advertise_peer_urls: text(flag::INITIAL_ADVERTISE_PEER_URLS),
+        initial_cluster: text(flag::INITIAL_CLUSTER),
+        initial_cluster_token: text(flag::INITIAL_CLUSTER_TOKEN),
+        skip_hash_check: flags.get(flag::SKIP_HASH_CHECK),
+        memory_map_bytes: flags.get(flag::INITIAL_MEMORY_MAP_SIZE),
+        bump_revision: flags.get(flag::BUMP_REVISION),
+        mark_compacted: flags.get(flag::MARK_COMPACTED),
         keep_old_ids: false,
     };
     restore.run(key(flags)?.as_ref(), Log::Stderr)

@@ -16,6 +16,7 @@ mod bbolt;
 mod cli;
 mod data_dir;
 mod defrag;
+mod flag;
 mod hashkv;
 mod loss;
 mod migrate;

@@ -3,16 +3,26 @@
 use std::{sync::Arc, time::Duration};
 
 use cipher::KeySource;
-use cmdline::{Flag, Flags, Kind, words};
+use cmdline::{
+    Flag, Flags,
+    typed::{Nanos, Text},
+    words,
+};
 
 use crate::Source;
 
+const FILE: Text = Text("encryption-key-file");
+const COMMAND: Text = Text("encryption-key-command");
+const SOCKET: Text = Text("encryption-kms-socket");
+/// The time limit for a command or a plugin.
+pub const TIMEOUT: Nanos = Nanos("encryption-key-timeout");
+
 /// The file, the command, the socket, and the timeout.
 pub const FLAGS: [Flag; 4] = [
-    Flag::text("encryption-key-file", "file with the key of an encrypted data directory"),
-    Flag::text("encryption-key-command", "command that prints this key"),
-    Flag::text("encryption-kms-socket", "socket of the KMS v2 plugin that has this key"),
-    Flag::new("encryption-key-timeout", Kind::Duration, "10s", "time limit for that command or plugin"),
+    FILE.help("file with the key of an encrypted data directory"),
+    COMMAND.help("command that prints this key"),
+    SOCKET.help("socket of the KMS v2 plugin that has this key"),
+    TIMEOUT.help("time limit for that command or plugin").default("10s"),
 ];
 
 /// The source that [`FLAGS`] name; `None` if none of them is given, or the command does not have them.
@@ -20,13 +30,12 @@ pub const FLAGS: [Flag; 4] = [
 /// # Errors
 /// Says what is wrong with the flags.
 pub fn from_flags(flags: &Flags) -> Result<Option<KeySource>, String> {
-    let [file, command, socket, timeout] = FLAGS.map(|flag| flag.name);
     // An unset variable in a script must not turn encryption off.
-    let given = |name| match flags.find(name).filter(|entry| entry.changed).map(|_| flags.text(name)) {
+    let given = |name: Text| match flags.changed(name).then(|| flags.get(name)) {
         Some("") => Err(format!("--{name} is empty")),
         text => Ok(text),
     };
-    let (file, command, socket) = (given(file)?, given(command)?, given(socket)?);
+    let (file, command, socket) = (given(FILE)?, given(COMMAND)?, given(SOCKET)?);
     if [file, command, socket] == [None; 3] {
         return Ok(None);
     }
@@ -34,7 +43,7 @@ pub fn from_flags(flags: &Flags) -> Result<Option<KeySource>, String> {
         key_file: file.map(|path| words::to_os(path).into()),
         key_command: command.map(str::to_owned),
         kms_socket: socket.map(str::to_owned),
-        timeout: Duration::from_nanos(u64::try_from(flags.nanos(timeout)).unwrap_or(0)),
+        timeout: Duration::from_nanos(u64::try_from(flags.get(TIMEOUT)).unwrap_or(0)),
         rotate_every: None,
     })?;
     Ok(Some(KeySource::new(Arc::new(source))))
@@ -42,8 +51,8 @@ pub fn from_flags(flags: &Flags) -> Result<Option<KeySource>, String> {
 
 /// The names and values of those of [`FLAGS`] that name a key, for another command line.
 pub fn words_of(flags: &Flags) -> Vec<(&'static str, &str)> {
-    let given = FLAGS[..3].iter().filter(|flag| flags.find(flag.name).is_some_and(|entry| entry.changed));
-    given.map(|flag| (flag.name, flags.text(flag.name))).collect()
+    let given = [FILE, COMMAND, SOCKET].into_iter().filter(|flag| flags.changed(flag));
+    given.map(|flag| (flag.0, flags.get(flag))).collect()
 }
 
 #[cfg(test)]

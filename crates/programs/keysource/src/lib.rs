@@ -14,7 +14,7 @@ mod parse;
 mod report;
 mod source;
 
-pub use flags::{FLAGS, from_flags, words_of};
+pub use flags::{FLAGS, TIMEOUT, from_flags, words_of};
 pub use keyfile::{add_key, create_key_file};
 pub use kms::Kms;
 pub use report::{KeyReport, Problem, Report};

@@ -11,7 +11,7 @@ use tls::ClientTls;
 use tokio::{net::TcpStream, time::timeout};
 use tokio_rustls::TlsConnector;
 
-use crate::failure::Failure;
+use crate::{failure::Failure, flag};
 
 /// Timeout for checking whether a discovered endpoint answers.
 const CHECK_PATIENCE: Duration = Duration::from_secs(5);
@@ -70,15 +70,15 @@ pub(crate) fn split_host_port(text: &str) -> Option<(&str, &str)> {
 /// # Errors
 /// When DNS has no records.
 pub(crate) async fn discover(flags: &Flags, authorities: &str) -> Result<Vec<ClientEndpoint>, Failure> {
-    let domain = flags.text("discovery-srv");
+    let domain = flags.get(flag::DISCOVERY_SRV);
     if domain.is_empty() {
         return Ok(Vec::new());
     }
     let names = SystemNames::new().map_err(Failure::stderr)?;
-    let found = client_endpoints(&names, domain, flags.text("discovery-srv-name")).await;
+    let found = client_endpoints(&names, domain, flags.get(flag::DISCOVERY_SRV_NAME)).await;
     let found = found.map_err(Failure::stderr)?;
     log!(Info, "discovered cluster from SRV", "srv-server" => domain, "endpoints" => texts(&found));
-    if flags.bool("insecure-discovery") {
+    if flags.get(flag::INSECURE_DISCOVERY) {
         return Ok(found);
     }
     log!(Info, "validating discovered SRV endpoints", "srv-server" => domain, "endpoints" => texts(&found));

@@ -22,6 +22,7 @@ use crate::{
     Context,
     endpoints::{self, Target, split_host_port},
     failure::Failure,
+    flag,
     signals::{StopSignals, end_by},
 };
 
@@ -43,7 +44,7 @@ pub(crate) fn start(context: &Context) -> Result<(), Failure> {
 
 async fn serve(context: &Context) -> Result<i32, Failure> {
     let flags = &context.flags;
-    let retry_delay = match flags.nanos("retry-delay") {
+    let retry_delay = match flags.get(flag::RETRY_DELAY) {
         0 => RETRY_DELAY,
         nanos => u64::try_from(nanos).map(Duration::from_nanos).map_err(|_| {
             let given = golang::duration::format(nanos);
@@ -51,7 +52,7 @@ async fn serve(context: &Context) -> Result<i32, Failure> {
         })?,
     };
     let targets = targets(flags).await?;
-    let listen_addr = flags.text("listen-addr");
+    let listen_addr = flags.get(flag::LISTEN_ADDR);
     check_loop(listen_addr, &targets).await?;
     if targets.is_empty() {
         return Err(Failure::stdout("no endpoints found"));
@@ -73,7 +74,7 @@ async fn serve(context: &Context) -> Result<i32, Failure> {
 
 /// Returns the endpoints from DNS or from the flag.
 async fn targets(flags: &Flags) -> Result<Vec<Target>, Failure> {
-    let found = endpoints::discover(flags, flags.text("trusted-ca-file")).await?;
+    let found = endpoints::discover(flags, flags.get(flag::TRUSTED_CA_FILE)).await?;
     if !found.is_empty() {
         let target = |found: discovery::ClientEndpoint| Target {
             host: found.service.target,
@@ -87,7 +88,7 @@ async fn targets(flags: &Flags) -> Result<Vec<Target>, Failure> {
         Target::parse(endpoint)
             .ok_or_else(|| Failure::stdout(format!("error parsing endpoint {}", quote(endpoint))))
     };
-    flags.list("endpoints").iter().map(parse).collect()
+    flags.get(flag::ENDPOINTS).iter().map(parse).collect()
 }
 
 /// Refuses endpoints that are the gateway itself.

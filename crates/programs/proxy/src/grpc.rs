@@ -59,6 +59,7 @@ use self::{
 use crate::{
     Context, endpoints,
     failure::Failure,
+    flag,
     signals::{StopSignals, end_by},
 };
 
@@ -116,7 +117,7 @@ fn end_of(status: tonic::Status) -> End {
 pub(crate) fn start(context: &Context) -> Result<(), Failure> {
     let flags = &context.flags;
     settings::check(flags)?;
-    let level = if flags.bool("debug") { Level::Debug } else { Level::Info };
+    let level = if flags.get(flag::DEBUG) { Level::Debug } else { Level::Info };
     telemetry::log::start(level, Format::Json, &[Output::Stderr]).map_err(Failure::stderr)?;
     let sockets = serve::open(&settings::listen(flags, context.process)?).map_err(Failure::stderr)?;
     let address = sockets.addresses()[0].to_string();
@@ -138,11 +139,11 @@ async fn run(context: &Context, sockets: Sockets, address: String) -> Result<i32
     let proxy = prepare(flags, threads).await?;
     let upstream = Arc::clone(&proxy.store.upstream);
     tokio::spawn(Arc::clone(&upstream).stay_connected(upstream.background()));
-    let interval = settings::time(flags, "endpoints-auto-sync-interval");
+    let interval = settings::time(flags, flag::ENDPOINTS_AUTO_SYNC_INTERVAL);
     if !interval.is_zero() {
         tokio::spawn(Arc::clone(&upstream).sync(interval));
     }
-    if flags.bool("experimental-serializable-ordering") {
+    if flags.get(flag::EXPERIMENTAL_SERIALIZABLE_ORDERING) {
         tokio::select! {
             () = recover_ordering(&proxy) => {}
             signal = signals.came() => return Ok(signal),
@@ -153,10 +154,10 @@ async fn run(context: &Context, sockets: Sockets, address: String) -> Result<i32
     }
     let (stop, stopped) = tokio::sync::watch::channel(false);
     let mut registered = None;
-    if !flags.text("resolver-prefix").is_empty() {
+    if !flags.get(flag::RESOLVER_PREFIX).is_empty() {
         tokio::spawn(members::follow(Arc::clone(&proxy)));
         registered =
-            Some(tokio::spawn(members::register(Arc::clone(&proxy), flags.int("resolver-ttl"), stopped)));
+            Some(tokio::spawn(members::register(Arc::clone(&proxy), flags.get(flag::RESOLVER_TTL), stopped)));
     }
     let config = Config {
         limits: settings::limits(flags),
@@ -199,26 +200,26 @@ async fn run(context: &Context, sockets: Sockets, address: String) -> Result<i32
 }
 
 async fn prepare(flags: &Flags, threads: usize) -> Result<Arc<Proxy>, Failure> {
-    let found = endpoints::discover(flags, flags.text("cacert")).await?;
+    let found = endpoints::discover(flags, flags.get(flag::CACERT)).await?;
     let mut endpoints: Vec<String> = found.iter().map(ToString::to_string).collect();
     if endpoints.is_empty() {
-        endpoints = flags.list("endpoints").to_vec();
+        endpoints = flags.get(flag::ENDPOINTS).to_vec();
     }
     if endpoints.is_empty() {
         return Err(Failure::stderr("etcdclient: no available endpoints"));
     }
     let upstream = Arc::new(Upstream::open(settings::upstream(flags, endpoints)?, threads).await?);
-    let namespace = Namespace::new(flags.text("namespace"));
-    let leasing = flags.text("experimental-leasing-prefix");
+    let namespace = Namespace::new(flags.get(flag::NAMESPACE));
+    let leasing = flags.get(flag::EXPERIMENTAL_LEASING_PREFIX);
     Ok(Arc::new(Proxy {
-        store: Store::new(upstream, namespace.clone(), flags.bool("experimental-serializable-ordering")),
-        members: Members::new(flags.text("advertise-client-url"), flags.text("resolver-prefix")),
+        store: Store::new(upstream, namespace.clone(), flags.get(flag::EXPERIMENTAL_SERIALIZABLE_ORDERING)),
+        members: Members::new(flags.get(flag::ADVERTISE_CLIENT_URL), flags.get(flag::RESOLVER_PREFIX)),
         leasing: (!leasing.is_empty()).then(|| Arc::new(Leasing::new(leasing))),
         cache: Mutex::default(),
         hub: Mutex::new(Hub::new(namespace)),
         keepalives: KeepAlives::default(),
         calls: Calls::default(),
-        logs_messages: flags.bool("experimental-enable-grpc-logging"),
+        logs_messages: flags.get(flag::EXPERIMENTAL_ENABLE_GRPC_LOGGING),
         background: Handle::current(),
     }))
 }
@@ -252,7 +253,7 @@ fn routes(proxy: &Arc<Proxy>, flags: &Flags) -> Routes {
         let proxy = Arc::clone(proxy);
         routes = routes.service(service, move |call| calls::serve(Arc::clone(&proxy), call));
     }
-    pages::add(routes, proxy, &settings::itself(flags), flags.bool("enable-pprof"))
+    pages::add(routes, proxy, &settings::itself(flags), flags.get(flag::ENABLE_PPROF))
 }
 
 fn notify(notice: Notice) {

@@ -5,6 +5,7 @@
 
 mod endpoints;
 mod failure;
+mod flag;
 mod gateway;
 mod grpc;
 mod signals;

@@ -1,8 +1,8 @@
 //! The command lines of the proxies.
 
-use cmdline::{Action, Command, Flag, Kind, Program};
+use cmdline::{Action, Command, Flag, Program};
 
-use crate::{Run, gateway, grpc};
+use crate::{Run, flag, gateway, grpc};
 
 /// The commands of `etcd` that are proxies.
 pub(crate) static PROGRAM: Program<Run> = Program {
@@ -28,16 +28,10 @@ static GATEWAY_START: Command<Run> = Command {
         DISCOVERY_SRV,
         DISCOVERY_SRV_NAME,
         INSECURE_DISCOVERY,
-        Flag::text(
-            "trusted-ca-file",
+        flag::TRUSTED_CA_FILE.help(
             "file with the authorities (PEM) that must have signed the certificates of discovered endpoints",
         ),
-        Flag::new(
-            "retry-delay",
-            Kind::Duration,
-            "1m0s",
-            "pause before unreachable endpoints are tried again",
-        ),
+        flag::RETRY_DELAY.help("pause before unreachable endpoints are tried again").default("1m0s"),
     ],
     action: Action::Run(gateway::start),
     ..Command::NEW
@@ -59,113 +53,70 @@ static GRPC_PROXY_START: Command<Run> = Command {
         DISCOVERY_SRV,
         DISCOVERY_SRV_NAME,
         INSECURE_DISCOVERY,
-        time(
-            "endpoints-auto-sync-interval",
-            "0s",
-            "interval for updating the endpoints from the member list; 0 for never",
-        ),
-        time("dial-keepalive-time", "0s", "time without data before a member is pinged; 0 for never"),
-        time("dial-keepalive-timeout", "20s", "time limit for the response to this ping"),
-        Flag::switch("permit-without-stream", "ping members also while there are no calls"),
-        Flag::new("max-send-bytes", Kind::Int, "1572864", "maximum size of a request to a member, in bytes"),
-        Flag::new(
-            "max-recv-bytes",
-            Kind::Int,
-            "2147483647",
-            "maximum size of a reply from a member, in bytes",
-        ),
-        Flag::text(
-            "cert",
-            "file with the certificate for connections to members (PEM); it must have no common name",
-        ),
-        Flag::text("key", "file with its key (PEM)"),
-        Flag::text(
-            "cacert",
-            "file with the authorities (PEM) that must have signed the certificates of members",
-        ),
-        Flag::switch("insecure-skip-tls-verify", "accept any certificate of a member; for tests only"),
+        flag::ENDPOINTS_AUTO_SYNC_INTERVAL
+            .help("interval for updating the endpoints from the member list; 0 for never"),
+        flag::DIAL_KEEPALIVE_TIME.help("time without data before a member is pinged; 0 for never"),
+        flag::DIAL_KEEPALIVE_TIMEOUT.help("time limit for the response to this ping").default("20s"),
+        flag::PERMIT_WITHOUT_STREAM.help("ping members also while there are no calls"),
+        flag::MAX_SEND_BYTES.help("maximum size of a request to a member, in bytes").default("1572864"),
+        flag::MAX_RECV_BYTES.help("maximum size of a reply from a member, in bytes").default("2147483647"),
+        flag::CERT
+            .help("file with the certificate for connections to members (PEM); it must have no common name"),
+        flag::KEY.help("file with its key (PEM)"),
+        flag::CACERT
+            .help("file with the authorities (PEM) that must have signed the certificates of members"),
+        flag::INSECURE_SKIP_TLS_VERIFY.help("accept any certificate of a member; for tests only"),
         // Flags for connections from clients.
         LISTEN_ADDR,
-        Flag::text("metrics-addr", "URL of an additional listener for metrics and health"),
-        Flag::text("cert-file", "file with the certificate of this proxy for clients (PEM)"),
-        Flag::text("key-file", "file with its key (PEM)"),
-        Flag::text(
-            "trusted-ca-file",
-            "file with the authorities (PEM) that must have signed the certificates of clients",
-        ),
-        Flag::new(
-            "listen-cipher-suites",
-            Kind::List,
-            "",
-            "cipher suites of TLS 1.2 for clients, separated by commas",
-        ),
-        Flag::switch("auto-tls", "create a self-signed certificate for clients, and use it"),
-        Flag::text("client-crl-file", "file with a revocation list for certificates of clients (PEM)"),
-        Flag::new(
-            "self-signed-cert-validity",
-            Kind::Uint,
-            "1",
-            "validity of the self-signed certificate, in years",
-        ),
-        Flag::new(
-            "tls-min-version",
-            Kind::Text,
-            "TLS1.2",
-            "minimum version of TLS for clients: TLS1.2 or TLS1.3",
-        ),
-        Flag::text("tls-max-version", "maximum version of TLS for clients; empty for the newest"),
-        Flag::new("data-dir", Kind::Text, "default.proxy", "directory for the self-signed certificate"),
-        time("grpc-keepalive-min-time", "5s", "minimum interval between pings from a client"),
-        time("grpc-keepalive-interval", "2h0m0s", "time without data before a client is pinged; 0 for never"),
-        time("grpc-keepalive-timeout", "20s", "time limit for the response to this ping"),
-        Flag::new(
-            "max-concurrent-streams",
-            Kind::Uint32,
-            "4294967295",
-            "maximum number of concurrent calls on a connection of a client; 0 for no limit",
-        ),
+        flag::METRICS_ADDR.help("URL of an additional listener for metrics and health"),
+        flag::CERT_FILE.help("file with the certificate of this proxy for clients (PEM)"),
+        flag::KEY_FILE.help("file with its key (PEM)"),
+        flag::TRUSTED_CA_FILE
+            .help("file with the authorities (PEM) that must have signed the certificates of clients"),
+        flag::LISTEN_CIPHER_SUITES.help("cipher suites of TLS 1.2 for clients, separated by commas"),
+        flag::AUTO_TLS.help("create a self-signed certificate for clients, and use it"),
+        flag::CLIENT_CRL_FILE.help("file with a revocation list for certificates of clients (PEM)"),
+        flag::SELF_SIGNED_CERT_VALIDITY
+            .help("validity of the self-signed certificate, in years")
+            .default("1"),
+        flag::TLS_MIN_VERSION.help("minimum version of TLS for clients: TLS1.2 or TLS1.3").default("TLS1.2"),
+        flag::TLS_MAX_VERSION.help("maximum version of TLS for clients; empty for the newest"),
+        flag::DATA_DIR.help("directory for the self-signed certificate").default("default.proxy"),
+        flag::GRPC_KEEPALIVE_MIN_TIME.help("minimum interval between pings from a client").default("5s"),
+        flag::GRPC_KEEPALIVE_INTERVAL
+            .help("time without data before a client is pinged; 0 for never")
+            .default("2h0m0s"),
+        flag::GRPC_KEEPALIVE_TIMEOUT.help("time limit for the response to this ping").default("20s"),
+        flag::MAX_CONCURRENT_STREAMS
+            .help("maximum number of concurrent calls on a connection of a client; 0 for no limit")
+            .default("4294967295"),
         // Flags for the view that clients have.
-        Flag::new(
-            "advertise-client-url",
-            Kind::Text,
-            "127.0.0.1:23790",
-            "address of this proxy in the member list for clients",
-        ),
-        Flag::text(
-            "resolver-prefix",
-            "key prefix for the registrations of proxies, which clients see as members",
-        ),
-        Flag::int("resolver-ttl", "seconds until the registration expires after the proxy was killed"),
-        Flag::text("namespace", "prefix that is added to all keys of clients"),
-        Flag::switch("enable-pprof", "serve profiles of this process at /debug/pprof/"),
-        Flag::switch(
-            "experimental-serializable-ordering",
-            "never return an older revision than before, even from another member",
-        ),
-        Flag::text(
-            "experimental-leasing-prefix",
-            "key prefix for the owners of keys; the owner answers reads of a key from memory",
-        ),
-        Flag::switch(
-            "experimental-enable-grpc-logging",
-            "log all requests and replies, except those with passwords",
-        ),
-        Flag::switch("debug", "log more details"),
+        flag::ADVERTISE_CLIENT_URL
+            .help("address of this proxy in the member list for clients")
+            .default("127.0.0.1:23790"),
+        flag::RESOLVER_PREFIX
+            .help("key prefix for the registrations of proxies, which clients see as members"),
+        flag::RESOLVER_TTL.help("seconds until the registration expires after the proxy was killed"),
+        flag::NAMESPACE.help("prefix that is added to all keys of clients"),
+        flag::ENABLE_PPROF.help("serve profiles of this process at /debug/pprof/"),
+        flag::EXPERIMENTAL_SERIALIZABLE_ORDERING
+            .help("never return an older revision than before, even from another member"),
+        flag::EXPERIMENTAL_LEASING_PREFIX
+            .help("key prefix for the owners of keys; the owner answers reads of a key from memory"),
+        flag::EXPERIMENTAL_ENABLE_GRPC_LOGGING
+            .help("log all requests and replies, except those with passwords"),
+        flag::DEBUG.help("log more details"),
     ],
     action: Action::Run(grpc::start),
     ..Command::NEW
 };
 
-const fn time(name: &'static str, default: &'static str, help: &'static str) -> Flag {
-    Flag::new(name, Kind::Duration, default, help)
-}
-
-const LISTEN_ADDR: Flag = Flag::new("listen-addr", Kind::Text, "127.0.0.1:23790", "HOST:PORT for clients");
+const LISTEN_ADDR: Flag = flag::LISTEN_ADDR.help("HOST:PORT for clients").default("127.0.0.1:23790");
 const ENDPOINTS: Flag =
-    Flag::new("endpoints", Kind::List, "127.0.0.1:2379", "addresses of members, separated by commas");
+    flag::ENDPOINTS.help("addresses of members, separated by commas").default("127.0.0.1:2379");
 const DISCOVERY_SRV: Flag =
-    Flag::text("discovery-srv", "DNS domain whose SRV records name the members, in place of --endpoints");
+    flag::DISCOVERY_SRV.help("DNS domain whose SRV records name the members, in place of --endpoints");
 const DISCOVERY_SRV_NAME: Flag =
-    Flag::text("discovery-srv-name", "suffix of the service in SRV records, as in etcd-client-ssl-SUFFIX");
+    flag::DISCOVERY_SRV_NAME.help("suffix of the service in SRV records, as in etcd-client-ssl-SUFFIX");
 const INSECURE_DISCOVERY: Flag =
-    Flag::switch("insecure-discovery", "accept discovered endpoints without TLS, and do not check any");
+    flag::INSECURE_DISCOVERY.help("accept discovered endpoints without TLS, and do not check any");

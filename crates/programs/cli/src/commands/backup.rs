@@ -15,6 +15,7 @@ use backup::{
     Target, Time, Until, Verdict,
 };
 use client::Interrupt;
+use cmdline::typed;
 use serde_json::json;
 use snapshots::NewMember;
 
@@ -30,6 +31,7 @@ use super::{encryption, recover::quoted};
 use crate::{
     context::Context,
     fail::{Done, Failed},
+    flag,
     output::{self, Row, size},
 };
 
@@ -48,7 +50,7 @@ impl From<Error> for Failed {
 /// Where the backup is, as the user wrote it. Commands that read accept both `--to` and `--from`.
 fn location(context: &Context) -> Done<&str> {
     let flags = &context.flags;
-    match ["to", "from"].map(|name| flags.changed(name).then(|| flags.text(name))) {
+    match [flag::TO, flag::FROM].map(|name| flags.changed(name).then(|| flags.get(name))) {
         [Some(location), None] | [None, Some(location)] => Ok(location),
         [None, None] => Err(Failed::misused("--from or --to must say where the backup is")),
         [Some(_), Some(_)] => Err(Failed::misused("--from and --to mean the same here: give one of them")),
@@ -58,30 +60,26 @@ fn location(context: &Context) -> Done<&str> {
 /// Where the backup is, and how it is packed.
 fn target(context: &Context) -> Done<Target> {
     let flags = &context.flags;
-    let given = |name| flags.find(name).map_or("", |_| flags.text(name));
-    let is_compressed = flags.find("compress").is_some() && flags.bool("compress");
-    let packing = Packing::new(is_compressed, given("encrypt-to"))
+    let given = |name: typed::Text| flags.optional(name).unwrap_or_default();
+    let is_compressed = flags.optional(flag::COMPRESS) == Some(true);
+    let packing = Packing::new(is_compressed, given(flag::ENCRYPT_TO))
         .map_err(|error| Failed::misused(format!("--encrypt-to: {error}")))?
-        .with_key_file(given("key-file"))
+        .with_key_file(given(flag::KEY_FILE))
         .map_err(|error| Failed::misused(format!("--key-file: {error}")))?;
     Ok(Target::open_with(location(context)?, access(context))?.packed(packing))
 }
 
 fn access(context: &Context) -> Access {
     let flags = &context.flags;
-    Access {
-        instance_credentials: flags.find("instance-credentials").is_some()
-            && flags.bool("instance-credentials"),
-    }
+    Access { instance_credentials: flags.optional(flag::INSTANCE_CREDENTIALS) == Some(true) }
 }
 
 fn settings(context: &Context) -> Done<Settings> {
     let flags = &context.flags;
-    let given = |name| flags.find(name).map(|_| flags.text(name));
-    let schedule = given("schedule").unwrap_or("every 12h");
-    let retention = given("keep").map(Retention::parse).transpose().map_err(Failed::misused)?;
-    let check_every = flags.find("check-every").map_or(0, |_| flags.nanos("check-every"));
-    if flags.find("check-every").is_some() && check_every <= 0 {
+    let schedule = flags.optional(flag::SCHEDULE).unwrap_or("every 12h");
+    let retention = flags.optional(flag::KEEP).map(Retention::parse).transpose().map_err(Failed::misused)?;
+    let check_every = flags.optional(flag::CHECK_EVERY);
+    if check_every.is_some_and(|nanos| nanos <= 0) {
         return Err(Failed::misused("--check-every must be more than 0"));
     }
     Ok(Settings {
@@ -89,7 +87,7 @@ fn settings(context: &Context) -> Done<Settings> {
         target: target(context)?,
         schedule: Schedule::parse(schedule).map_err(Failed::misused)?,
         retention: retention.unwrap_or_default(),
-        check_every: Duration::from_nanos(check_every.unsigned_abs()),
+        check_every: Duration::from_nanos(check_every.unwrap_or(0).unsigned_abs()),
     })
 }
 
@@ -170,13 +168,13 @@ pub(crate) async fn list(context: Context) -> Done {
 
 pub(crate) async fn prune(context: Context) -> Done {
     let target = target(&context)?;
-    let retention = Retention::parse(context.flags.text("keep")).map_err(Failed::misused)?;
-    let (archive, pruning, plan) = match context.flags.bool("accept-loss") {
+    let retention = Retention::parse(context.flags.get(flag::KEEP)).map_err(Failed::misused)?;
+    let (archive, pruning, plan) = match context.flags.get(flag::ACCEPT_LOSS) {
         true => accepting_loss(&target)?,
         false => by_retention(&target, retention)?,
     };
     if let Some(plan) = plan {
-        output::confirm(context.flags.bool("yes"), &plan)?;
+        output::confirm(context.flags.get(flag::YES), &plan)?;
     }
     let removed = archive.prune(&pruning)?;
     let row = Row::new([("removed", json!(removed))], vec![removed.to_string()]);
@@ -222,12 +220,12 @@ fn accepting_loss(target: &Target) -> Done<(Archive, Pruning, Option<String>)> {
 }
 
 fn until(context: &Context) -> Done<Until> {
-    let (at, revision) = (context.flags.text("at"), context.flags.int("revision"));
+    let (at, revision) = (context.flags.get(flag::AT), context.flags.get(flag::REVISION));
     match (at, revision) {
-        ("", 0) if !context.flags.changed("revision") => Ok(Until::Newest),
+        ("", 0) if !context.flags.changed(flag::REVISION) => Ok(Until::Newest),
         ("", 1..) => Ok(Until::Revision(revision)),
         ("", _) => Err(Failed::misused("--revision must be more than 0")),
-        (at, _) if !context.flags.changed("revision") => {
+        (at, _) if !context.flags.changed(flag::REVISION) => {
             Ok(Until::Time(Time::parse(at, backup::clock()).map_err(Failed::misused)?))
         }
         _ => Err(Failed::misused("--at and --revision cannot be given together")),
@@ -251,19 +249,20 @@ fn for_others(from: &str, access: Access, key_file: &str, plan: &str, cluster: &
 }
 
 pub(crate) async fn restore(context: Context) -> Done {
-    let text = |name: &str| context.flags.text(name).to_owned();
-    let (name, cluster, given) = (text("name"), text("initial-cluster"), text("initial-advertise-peer-urls"));
+    let text = |name: typed::Text| context.flags.get(name).to_owned();
+    let (name, cluster, given) =
+        (text(flag::NAME), text(flag::INITIAL_CLUSTER), text(flag::INITIAL_ADVERTISE_PEER_URLS));
     let restore = Restore {
         target: target(&context)?,
         until: until(&context)?,
-        lineage: Some(text("lineage")).filter(|lineage| !lineage.is_empty()),
-        keep_revisions: context.flags.bool("keep-revisions"),
-        plan: Some(text("plan")).filter(|plan| !plan.is_empty()),
+        lineage: Some(text(flag::LINEAGE)).filter(|lineage| !lineage.is_empty()),
+        keep_revisions: context.flags.get(flag::KEEP_REVISIONS),
+        plan: Some(text(flag::PLAN)).filter(|plan| !plan.is_empty()),
         member: NewMember {
-            data_dir: text("data-dir"),
-            wal_dir: text("wal-dir"),
+            data_dir: text(flag::DATA_DIR),
+            wal_dir: text(flag::WAL_DIR),
             advertise_peer_urls: if given.is_empty() { peer_urls(&cluster, &name) } else { given },
-            initial_cluster_token: text("initial-cluster-token"),
+            initial_cluster_token: text(flag::INITIAL_CLUSTER_TOKEN),
             name: name.clone(),
             initial_cluster: cluster.clone(),
             keys: None,
@@ -299,7 +298,7 @@ pub(crate) async fn restore(context: Context) -> Done {
         encryption::key_flags(&context)
     ));
     if let Some(plan) = &restored.plan_id {
-        let command = for_others(&text("from"), access(&context), &text("key-file"), plan, &cluster);
+        let command = for_others(&text(flag::FROM), access(&context), &text(flag::KEY_FILE), plan, &cluster);
         plain.push_str("restore the other members with exactly this --plan: without it they make clusters of their own\n");
         plain.push_str(&format!("the others: {command}{}\n", encryption::key_flags(&context)));
     }

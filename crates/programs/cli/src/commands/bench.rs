@@ -13,6 +13,7 @@ use std::{
 
 use bytes::Bytes;
 use client::{Client, Interrupt, Watches, prefix_end};
+use cmdline::typed;
 use proto::etcdserverpb::{self as pb, compare, request_op::Request as Operation};
 use tokio::task::{JoinError, JoinSet, LocalSet};
 
@@ -21,7 +22,7 @@ use self::{calls::Caller, report::Stopwatch};
 use crate::{
     context::Context,
     fail::{Done, Failed},
-    output,
+    flag, output,
     progress::Progress,
 };
 
@@ -41,8 +42,8 @@ pub(crate) enum Kind {
 }
 
 /// The value of a flag that must be above zero.
-pub(super) fn positive(context: &Context, flag: &str) -> Done<usize> {
-    usize::try_from(context.flags.int(flag))
+pub(super) fn positive(context: &Context, flag: typed::Int) -> Done<usize> {
+    usize::try_from(context.flags.get(flag))
         .ok()
         .filter(|number| *number > 0)
         .ok_or_else(|| Failed::misused(format!("--{flag} must be above 0")))
@@ -126,12 +127,15 @@ impl Load {
 }
 
 pub(crate) async fn run(context: Context, kind: Kind) -> Done {
-    let requests =
-        if kind == Kind::Everyday { everyday::updates(&context)? } else { positive(&context, "requests")? };
+    let requests = if kind == Kind::Everyday {
+        everyday::updates(&context)?
+    } else {
+        positive(&context, flag::REQUESTS)?
+    };
     if kind != Kind::Everyday {
-        positive(&context, "clients").and(positive(&context, "in-flight"))?;
+        positive(&context, flag::CLIENTS).and(positive(&context, flag::IN_FLIGHT))?;
     }
-    let prefix = context.flags.text("prefix").to_owned();
+    let prefix = context.flags.get(flag::KEY_PREFIX).to_owned();
     if prefix.is_empty() {
         return Err(Failed::misused("--prefix cannot be empty: all keys below it are deleted in the end"));
     }
@@ -139,8 +143,8 @@ pub(crate) async fn run(context: Context, kind: Kind) -> Done {
     let load = Rc::new(Load {
         kind,
         prefix,
-        keys: positive(&context, "keys")?,
-        value: vec![b'v'; positive(&context, "value-size")?].into(),
+        keys: positive(&context, flag::KEYS)?,
+        value: vec![b'v'; positive(&context, flag::VALUE_SIZE)?].into(),
         left: Cell::new(requests),
         random: Cell::new(0x9e37_79b9_7f4a_7c15),
         times: RefCell::default(),
@@ -190,7 +194,7 @@ async fn drive(context: &Context, load: &Rc<Load>, first: &Client) -> Done<repor
     if load.kind == Kind::Everyday {
         return everyday::drive(context, load, first).await;
     }
-    let (clients, in_flight) = (positive(context, "clients")?, positive(context, "in-flight")?);
+    let (clients, in_flight) = (positive(context, flag::CLIENTS)?, positive(context, flag::IN_FLIGHT)?);
     output::tell(&format!(
         "{} from {}, {in_flight} at once on each, below {:?}\n",
         output::count(load.left.get() as i64, "request"),

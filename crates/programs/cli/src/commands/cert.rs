@@ -23,6 +23,7 @@ use self::{
 use crate::{
     context::Context,
     fail::{Done, Failed},
+    flag,
     output::{self, Row},
     table::Tone,
 };
@@ -34,8 +35,8 @@ const DAYS_MAX: i64 = 365_250;
 const USER_EXISTS: &str = "etcdserver: user name already exists";
 
 fn folder(context: &Context) -> Folder {
-    let is_shared = !context.flags.changed("dir") && !context.flags.text("certs-dir").is_empty();
-    Folder::new(words::to_os(context.flags.text(if is_shared { "certs-dir" } else { "dir" })).into())
+    let is_shared = !context.flags.changed(flag::DIR) && !context.flags.get(flag::CERTS_DIR).is_empty();
+    Folder::new(words::to_os(context.flags.get(if is_shared { flag::CERTS_DIR } else { flag::DIR })).into())
 }
 
 /// Seconds since 1970.
@@ -46,7 +47,7 @@ pub(super) fn now() -> i64 {
 
 /// The end of a certificate that is created now, by `--days`.
 fn end(context: &Context) -> Done<i64> {
-    let days = context.flags.int("days");
+    let days = context.flags.get(flag::DAYS);
     match days {
         1..=DAYS_MAX => Ok(now() + days * DAY),
         _ => Err(Failed::misused(format!("--days must be from 1 to {DAYS_MAX}, not {days}"))),
@@ -89,8 +90,8 @@ fn read_back(der: &[u8]) -> Done<Facts> {
 pub(crate) async fn init(context: Context) -> Done {
     let (folder, ends) = (folder(&context), end(&context)?);
     let pair = folder.pair(AUTHORITY)?;
-    let (certificate, key) = own(context.flags.text("name"), ends)?;
-    folder.write(&pair, &certificate.pem(), &key.serialize_pem(), context.flags.bool("overwrite"))?;
+    let (certificate, key) = own(context.flags.get(flag::NAME), ends)?;
+    folder.write(&pair, &certificate.pem(), &key.serialize_pem(), context.flags.get(flag::OVERWRITE))?;
     let dir = dir_flag(&context);
     let next =
         format!("next:  mainstay cert member NAME HOST...{dir}   and   mainstay cert user NAME{dir}\n");
@@ -99,7 +100,11 @@ pub(crate) async fn init(context: Context) -> Done {
 
 /// The `--dir` flag for printed commands; empty for the default folder.
 fn dir_flag(context: &Context) -> String {
-    if context.flags.changed("dir") { format!(" --dir {}", context.flags.text("dir")) } else { String::new() }
+    if context.flags.changed(flag::DIR) {
+        format!(" --dir {}", context.flags.get(flag::DIR))
+    } else {
+        String::new()
+    }
 }
 
 /// Signs a certificate for a new key and writes both.
@@ -112,7 +117,7 @@ fn issue(context: &Context, name: &str, subject: &Subject) -> Done<(Folder, Pair
     let authority = Authority::open(&folder)?;
     let key = authority::new_key()?;
     let certificate = authority.sign(subject, &key, ends)?;
-    folder.write(&pair, &certificate.pem(), &key.serialize_pem(), context.flags.bool("overwrite"))?;
+    folder.write(&pair, &certificate.pem(), &key.serialize_pem(), context.flags.get(flag::OVERWRITE))?;
     let facts = read_back(certificate.der())?;
     Ok((folder, pair, facts))
 }
@@ -137,12 +142,12 @@ pub(crate) async fn member(context: Context) -> Done {
 
 pub(crate) async fn user(context: Context) -> Done {
     let name = context.arg(0).to_owned();
-    let for_browser = context.flags.bool("pkcs12");
+    let for_browser = context.flags.get(flag::PKCS12);
     if for_browser {
         can_export(&context, &name)?;
     }
     let (folder, pair, facts) = issue(&context, &name, &Subject { name: name.clone(), hosts: Vec::new() })?;
-    let roles: Vec<&String> = context.flags.list("role").iter().filter(|role| !role.is_empty()).collect();
+    let roles: Vec<&String> = context.flags.get(flag::ROLE).iter().filter(|role| !role.is_empty()).collect();
     if !roles.is_empty() {
         add_user(&context, &name, &roles).await.map_err(|failed| {
             let what = format!(
@@ -186,7 +191,7 @@ fn can_export(context: &Context, name: &str) -> Done {
         );
     }
     let path = folder(context).pkcs12_of(name);
-    if path.exists() && !context.flags.bool("overwrite") {
+    if path.exists() && !context.flags.get(flag::OVERWRITE) {
         let what = format!("{} exists, and was left as it is", path.display());
         return Err(Failed::new(what).next("--overwrite replaces it"));
     }
@@ -252,7 +257,7 @@ async fn add_user(context: &Context, name: &str, roles: &[&String]) -> Done {
 
 pub(crate) async fn renew(context: Context) -> Done {
     let (folder, ends) = (folder(&context), end(&context)?);
-    let soon = now() + context.flags.int("within").clamp(0, DAYS_MAX) * DAY;
+    let soon = now() + context.flags.get(flag::WITHIN).clamp(0, DAYS_MAX) * DAY;
     let mut names = context.args.clone();
     if names.is_empty() {
         for name in folder.names()? {
@@ -287,7 +292,10 @@ pub(crate) async fn renew(context: Context) -> Done {
         rows.push(row(&pair.certificate, &read_back(certificate.der())?));
     }
     if rows.is_empty() && context.format == output::Format::Plain {
-        return output::say(format!("no certificate expires within {} days\n", context.flags.int("within")));
+        return output::say(format!(
+            "no certificate expires within {} days\n",
+            context.flags.get(flag::WITHIN)
+        ));
     }
     output::rows(context.format, HEADS, rows)
 }

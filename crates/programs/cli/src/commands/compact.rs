@@ -10,6 +10,7 @@ use super::status::look;
 use crate::{
     context::Context,
     fail::{Done, Failed},
+    flag,
     output::{self, Row, size},
 };
 
@@ -37,7 +38,7 @@ async fn defragment(member: &Client) -> Done<(i64, i64)> {
 pub(crate) async fn run(context: Context) -> Done {
     let client = context.connect().await?;
     let now = client.status(pb::StatusRequest {}).await?.header.map_or(0, |header| header.revision);
-    let keep = context.flags.int("keep");
+    let keep = context.flags.get(flag::KEEP_COUNT);
     let Some(revision) = now.checked_sub(keep).filter(|revision| keep >= 0 && *revision > 0) else {
         return Err(Failed::misused(format!("--keep must be from 0 to {}", now - 1)));
     };
@@ -47,7 +48,7 @@ pub(crate) async fn run(context: Context) -> Done {
          a member of etcd answers no requests meanwhile",
         output::count(seen.len() as i64, "member")
     );
-    output::confirm(context.flags.bool("yes"), &plan)?;
+    output::confirm(context.flags.get(flag::YES), &plan)?;
     // Compaction and defragmentation may take longer than the timeout of a request.
     let client = context.connect_patiently().await?;
     match client.compact(pb::CompactionRequest { revision, physical: true }).await {

@@ -28,7 +28,7 @@ use super::{
 use crate::{
     context::Context,
     fail::{Done, Failed},
-    output,
+    flag, output,
 };
 
 /// Time between the two copies of the metrics. Their difference shows the load.
@@ -142,7 +142,7 @@ async fn gather(context: &Context, archive: &mut Archive) -> Done {
             add(archive, &format!("top/{:x}.json", one.id), format!("{:#}\n", veil.top(top)).as_bytes())?;
         }
     }
-    let log = context.flags.text("log");
+    let log = context.flags.get(flag::LOG);
     if !log.is_empty() {
         let text = end_of_log(Path::new(&words::to_os(log)))
             .map_err(|error| Failed::new(format!("--log {log}: {error}")))?;

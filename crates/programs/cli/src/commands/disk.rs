@@ -13,6 +13,7 @@ use super::bench::Times;
 use crate::{
     context::Context,
     fail::{Done, Failed, UNHEALTHY},
+    flag,
     output::{self, Row},
     progress::Progress,
 };
@@ -25,8 +26,10 @@ const BAD: Duration = Duration::from_millis(25);
 
 pub(crate) async fn run(context: Context) -> Done {
     let folder = if context.args.is_empty() { ".".into() } else { cmdline::words::to_os(context.arg(0)) };
-    let (count, bytes) =
-        (super::bench::positive(&context, "requests")?, super::bench::positive(&context, "value-size")?);
+    let (count, bytes) = (
+        super::bench::positive(&context, flag::REQUESTS)?,
+        super::bench::positive(&context, flag::VALUE_SIZE)?,
+    );
     let file = Scratch(Path::new(&folder).join(format!(".mainstay-bench-{}", std::process::id())));
     let failed = |error: std::io::Error| {
         Failed::new(format!("{} cannot be written: {error}", file.0.display()))

@@ -26,6 +26,7 @@ use super::{
 use crate::{
     context::Context,
     fail::Done,
+    flag,
     output::{self, Format, shown, size},
 };
 
@@ -323,7 +324,7 @@ async fn access(context: &Context, client: &Client, seen: &[Seen], found: &mut V
     }
     let asked = client.auth_status(pb::AuthStatusRequest {}).await;
     // A certificate identifies the client as well as a password does.
-    if asked.is_ok_and(|status| !status.enabled) && context.flags.text("cert").is_empty() && !local {
+    if asked.is_ok_and(|status| !status.enabled) && context.flags.get(flag::CERT).is_empty() && !local {
         found.push(Finding {
             weight: Weight::Warn,
             what: "clients need neither a certificate nor a password".into(),

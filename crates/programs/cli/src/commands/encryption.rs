@@ -20,6 +20,7 @@ use super::{recover::quoted, status::members as statuses};
 use crate::{
     context::Context,
     fail::{Done, Failed, UNHEALTHY},
+    flag,
     output::{self, Format, Row, shown},
 };
 
@@ -48,7 +49,7 @@ fn path_of(word: &str) -> PathBuf {
 }
 
 pub(crate) async fn new_key(context: Context) -> Done {
-    let (name, adds) = (context.arg(0), context.flags.bool("add"));
+    let (name, adds) = (context.arg(0), context.flags.get(flag::ADD));
     let written =
         if adds { keysource::add_key(&path_of(name)) } else { keysource::create_key_file(&path_of(name)) };
     let id = written.map_err(|error| match error.kind() {
@@ -82,7 +83,7 @@ fn convert(context: &Context, encrypt: bool) -> Done {
         )
     })?;
     let name = context.arg(0);
-    let wal_dir = Some(context.flags.text("wal-dir")).filter(|dir| !dir.is_empty()).map(path_of);
+    let wal_dir = Some(context.flags.get(flag::WAL_DIR)).filter(|dir| !dir.is_empty()).map(path_of);
     let conversion = etcdutl::convert(&path_of(name), wal_dir.as_deref(), source, encrypt)?;
     for left in leftovers(&path_of(name), wal_dir.as_deref()).iter().filter(|_| encrypt) {
         let left = shown(left.as_os_str().as_encoded_bytes());
@@ -151,7 +152,7 @@ fn of_directory(name: &str, path: &Path) -> Done<Member> {
 async fn ask(context: &Context) -> Done<(Settings, Vec<Member>)> {
     let client = context.connect().await?;
     let settings = Settings { token: client.token(), ..client.settings().clone() };
-    let members = match context.flags.text("http-endpoints") {
+    let members = match context.flags.get(flag::HTTP_ENDPOINTS) {
         "" => statuses(&client).await?.iter().map(Member::of).collect(),
         list => {
             let at = |place: &str| Member {
@@ -184,7 +185,7 @@ pub(crate) async fn rotate(context: Context) -> Done {
         member.report = begin(&settings, &member.endpoint).await;
     }
     let is_busy = |member: &Member| member.key().is_some_and(|key| key.rotation_percent.is_some());
-    while context.flags.bool("wait") && members.iter().any(is_busy) {
+    while context.flags.get(flag::WAIT) && members.iter().any(is_busy) {
         tokio::time::sleep(POLL).await;
         members = members::ask(&settings, members, context.timeout()).await;
     }

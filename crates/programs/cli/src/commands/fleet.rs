@@ -25,6 +25,7 @@ use self::{
 use crate::{
     context::Context,
     fail::{Done, Failed, UNHEALTHY},
+    flag,
     output::{self, Format, Row, shown},
     table::{Screen, Tone},
 };
@@ -79,12 +80,12 @@ impl Report {
 /// If the file is invalid; without a message, if a cluster is red.
 pub(crate) async fn run(context: Context) -> Done {
     let clusters = file::read(context.arg(0), context.timeout())?;
-    let address = context.flags.text("listen");
+    let address = context.flags.get(flag::LISTEN);
     if !address.is_empty() {
         return page::serve(address, clusters).await;
     }
     let reports = look_at(&clusters).await;
-    if context.flags.bool("discovery") {
+    if context.flags.get(flag::DISCOVERY) {
         output::say(format!("{:#}\n", page::discovery(&reports)))?;
         return Ok(());
     }

@@ -11,6 +11,7 @@ use serde_json::json;
 use crate::{
     context::Context,
     fail::{Done, FAILED, Failed},
+    flag,
     kv::{self, Span},
     output::{self, Format, Row, shown, size},
 };
@@ -21,14 +22,14 @@ const PART: usize = 10_000;
 pub(crate) async fn get(context: Context) -> Done {
     let span = Span::of(&context)?;
     let client = context.connect().await?;
-    let (keys_only, limit) = (context.flags.bool("keys-only"), context.flags.int("limit"));
+    let (keys_only, limit) = (context.flags.get(flag::KEYS_ONLY), context.flags.get(flag::LIMIT));
     let request = pb::RangeRequest {
-        revision: context.flags.int("rev"),
-        serializable: context.flags.bool("stale"),
+        revision: context.flags.get(flag::REV),
+        serializable: context.flags.get(flag::STALE),
         keys_only,
         ..span.request()
     };
-    if context.flags.bool("count") {
+    if context.flags.get(flag::COUNT_ONLY) {
         let reply = client.range(pb::RangeRequest { count_only: true, ..request }).await?;
         let row = Row::new([("count", json!(reply.count))], vec![reply.count.to_string()]);
         return output::one(context.format, row, format!("{}\n", reply.count));
@@ -86,14 +87,14 @@ pub(crate) async fn put(context: Context) -> Done {
         }
         Some(text) => words::to_bytes(text),
     };
-    let lease = match context.flags.text("lease") {
+    let lease = match context.flags.get(flag::LEASE) {
         "" => 0,
         text => kv::lease_id(text)?,
     };
-    let wanted = match (context.flags.bool("if-absent"), context.flags.changed("if-revision")) {
+    let wanted = match (context.flags.get(flag::IF_ABSENT), context.flags.changed(flag::IF_REVISION)) {
         (true, true) => return Err(Failed::misused("--if-absent and --if-revision cannot be used together")),
         (true, false) => Some(0),
-        (false, true) => Some(context.flags.int("if-revision")),
+        (false, true) => Some(context.flags.get(flag::IF_REVISION)),
         (false, false) => None,
     };
     let client = context.connect().await?;
@@ -155,7 +156,7 @@ pub(crate) async fn del(context: Context) -> Done {
     let span = Span::of(&context)?;
     let client = context.connect().await?;
     let count = client.range(pb::RangeRequest { count_only: true, ..span.request() }).await?.count;
-    let what = match (span.is_one(), context.flags.bool("prefix")) {
+    let what = match (span.is_one(), context.flags.get(flag::PREFIX)) {
         (true, _) => format!("the key {:?}", shown(&span.key)),
         (false, true) if context.arg(0).is_empty() => format!("all keys ({count})"),
         (false, true) => {
@@ -169,7 +170,7 @@ pub(crate) async fn del(context: Context) -> Done {
         output::tell("nothing to delete: there is no such key\n");
         return Err(Failed::quietly(FAILED));
     }
-    output::confirm(context.flags.bool("yes"), &format!("this deletes {what}"))?;
+    output::confirm(context.flags.get(flag::YES), &format!("this deletes {what}"))?;
     let request = pb::DeleteRangeRequest {
         key: span.key.clone().into(),
         range_end: span.end.clone().into(),

@@ -6,6 +6,7 @@ use serde_json::json;
 use crate::{
     context::Context,
     fail::{Done, Failed},
+    flag,
     kv::{lease_id, lease_text},
     output::{self, Format, Row, shown},
 };
@@ -82,7 +83,7 @@ pub(crate) async fn revoke(context: Context) -> Done {
         lease_text(id),
         output::count(keys.len() as i64, "key")
     );
-    output::confirm(context.flags.bool("yes"), &plan)?;
+    output::confirm(context.flags.get(flag::YES), &plan)?;
     client.lease_revoke(pb::LeaseRevokeRequest { id }).await?;
     let row =
         Row::new([("lease", json!(lease_text(id))), ("deleted", json!(keys.len()))], vec![lease_text(id)]);
@@ -96,7 +97,7 @@ pub(crate) async fn revoke(context: Context) -> Done {
 pub(crate) async fn keep_alive(context: Context) -> Done {
     let id = lease_id(context.arg(0))?;
     let client = context.connect_patiently().await?;
-    let once = context.flags.bool("once");
+    let once = context.flags.get(flag::ONCE);
     let mut alive = client.keep_alive(id);
     loop {
         let reply = match once {

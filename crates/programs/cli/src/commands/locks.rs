@@ -24,7 +24,7 @@ use tokio::{
 use crate::{
     context::Context,
     fail::{Done, FAILED, Failed},
-    kv,
+    flag, kv,
     output::{self, Row, shown},
 };
 
@@ -34,7 +34,7 @@ fn taken<T>(signals: io::Result<T>) -> Done<T> {
 }
 
 async fn session(context: &Context, client: &Client) -> Done<Session> {
-    let ttl = context.flags.int("ttl");
+    let ttl = context.flags.get(flag::TTL);
     if ttl < 1 {
         return Err(Failed::misused("--ttl must be 1 or more"));
     }
@@ -164,7 +164,7 @@ fn code(status: ExitStatus) -> u8 {
 }
 
 pub(crate) async fn elect(context: Context) -> Done {
-    if context.flags.bool("once") {
+    if context.flags.get(flag::ONCE) {
         return leader(&context).await;
     }
     let client = context.connect_patiently().await?;

@@ -9,6 +9,7 @@ use serde_json::json;
 use crate::{
     context::Context,
     fail::{Done, Failed},
+    flag,
     output::{self, Row},
 };
 
@@ -84,11 +85,11 @@ pub(crate) async fn add(context: Context) -> Done {
     check_urls(urls)?;
     let client = context.connect().await?;
     let before = all(&client).await?;
-    let learner = !context.flags.bool("voter");
+    let learner = !context.flags.get(flag::VOTER);
     let voters = before.iter().filter(|member| !member.is_learner).count();
     if !learner && voters == 1 {
         let plan = "with two voting members both are needed: no write succeeds until the new one has started";
-        output::confirm(context.flags.bool("yes"), plan)?;
+        output::confirm(context.flags.get(flag::YES), plan)?;
     }
     let request = pb::MemberAddRequest { peer_ur_ls: urls.to_vec(), is_learner: learner };
     let reply = client.member_add(request).await?;
@@ -145,7 +146,7 @@ pub(crate) async fn remove(context: Context) -> Done {
     let (members, word) = (all(&client).await?, context.arg(0));
     let member = match called(&members, word)? {
         Some(member) => member,
-        None if context.flags.bool("if-exists") => {
+        None if context.flags.get(flag::IF_EXISTS) => {
             output::tell(&format!("there is no member {word:?}, so none was removed\n"));
             return Ok(());
         }
@@ -164,7 +165,7 @@ pub(crate) async fn remove(context: Context) -> Done {
         output::count(left as i64, "voting member"),
         left.saturating_sub(1) / 2
     );
-    output::confirm(context.flags.bool("yes"), &plan)?;
+    output::confirm(context.flags.get(flag::YES), &plan)?;
     client.member_remove(pb::MemberRemoveRequest { id: member.id }).await?;
     let plain = format!("removed {:x}; its data directory can be deleted\n", member.id);
     output::one(context.format, row(&member), plain)

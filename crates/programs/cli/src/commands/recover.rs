@@ -27,6 +27,7 @@ use super::encryption;
 use crate::{
     context::Context,
     fail::{Done, Failed},
+    flag,
     output::{self, Format, Row, count},
 };
 
@@ -45,7 +46,7 @@ impl From<Failure> for Failed {
 }
 
 fn wal_dir(context: &Context) -> Option<PathBuf> {
-    Some(context.flags.text("wal-dir")).filter(|dir| !dir.is_empty()).map(|dir| words::to_os(dir).into())
+    Some(context.flags.get(flag::WAL_DIR)).filter(|dir| !dir.is_empty()).map(|dir| words::to_os(dir).into())
 }
 
 /// # Errors
@@ -151,19 +152,18 @@ fn differences(left: &[Survivor], chosen: usize, key: Key<'_>) -> Vec<String> {
 pub(crate) async fn apply(context: Context) -> Done {
     let (dir, wal_dir) = (PathBuf::from(words::to_os(context.arg(0))), wal_dir(&context));
     let (key, key_flags) = (encryption::key(&context)?, encryption::key_flags(&context));
-    let renewal = Renewal::of(&dir, wal_dir.as_deref(), context.flags.text("state"), key.as_ref()).map_err(
-        |failure| {
+    let renewal = Renewal::of(&dir, wal_dir.as_deref(), context.flags.get(flag::STATE), key.as_ref())
+        .map_err(|failure| {
             let next = format!("mainstay recover plan {}{key_flags}", quoted(context.arg(0)));
             Failed::from(failure).next(next)
-        },
-    )?;
+        })?;
     let survivor = renewal.survivor().clone();
     if let Some(unclear) = check_silence(&context, &survivor).await? {
         return Err(unclear);
     }
     warn_of_age(&survivor);
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let raised_by = if context.flags.bool("keep-revisions") { 0 } else { RAISED_BY };
+    let raised_by = if context.flags.get(flag::KEEP_REVISIONS) { 0 } else { RAISED_BY };
     let aside = renewal.run(&format!("recovered-{}", since.as_nanos()), raised_by)?;
     let aside: Vec<String> = aside.iter().map(|path| path.display().to_string()).collect();
     let revision = survivor.revision + i64::try_from(raised_by).unwrap_or_default();

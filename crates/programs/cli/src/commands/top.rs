@@ -23,6 +23,7 @@ use super::status::{self, Seen};
 use crate::{
     context::Context,
     fail::{Done, Failed},
+    flag,
     output::{self, Format, Row, shown},
     table::{self, Screen},
 };
@@ -87,7 +88,7 @@ struct Before {
 /// # Errors
 /// If no member can be reached.
 pub(crate) async fn run(context: Context) -> Done {
-    let interval = Duration::from_nanos(u64::try_from(context.flags.nanos("interval")).unwrap_or(0));
+    let interval = Duration::from_nanos(u64::try_from(context.flags.get(flag::INTERVAL)).unwrap_or(0));
     let interval = interval.max(Duration::from_millis(200));
     let mut before = Before::default();
     if context.format != Format::Plain {
@@ -96,7 +97,7 @@ pub(crate) async fn run(context: Context) -> Done {
         let (_, _, busy) = look(&context, &mut before).await?;
         return output::rows(context.format, &["KIND", "NAME", "PER SECOND", "WRITES"], rows_of(&busy));
     }
-    let on_terminal = io::stdout().is_terminal() && !context.flags.bool("once");
+    let on_terminal = io::stdout().is_terminal() && !context.flags.get(flag::ONCE);
     if !on_terminal {
         look(&context, &mut before).await?;
         tokio::time::sleep(interval).await;

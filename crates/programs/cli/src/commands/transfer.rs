@@ -16,6 +16,7 @@ use serde_json::{Map, Value, json};
 use crate::{
     context::Context,
     fail::{Done, Failed},
+    flag,
     kv::{self, Span},
     output::{self, Row, shown},
     progress::Progress,
@@ -32,7 +33,7 @@ pub(crate) async fn export(context: Context) -> Done {
     let all = Span { key: vec![0], end: vec![0] };
     let span = if key.is_empty() { all } else { Span { end: client::prefix_end(&key), key } };
     let client = context.connect().await?;
-    let request = pb::RangeRequest { revision: context.flags.int("rev"), ..span.request() };
+    let request = pb::RangeRequest { revision: context.flags.get(flag::REV), ..span.request() };
     let (mut progress, mut count) = (None, 0);
     let revision = kv::pages(&client, request, 0, |pairs, left| {
         let mut text = String::new();
@@ -71,7 +72,7 @@ struct Tally {
 }
 
 pub(crate) async fn import(context: Context) -> Done {
-    let (dry, cas) = (context.flags.bool("dry-run"), context.flags.bool("cas"));
+    let (dry, cas) = (context.flags.get(flag::DRY_RUN), context.flags.get(flag::CAS));
     let wanted = read(context.arg(0))?;
     let client = context.connect().await?;
     let mut tally = Tally::default();
@@ -105,7 +106,7 @@ pub(crate) async fn import(context: Context) -> Done {
         return Ok(());
     }
     if tally.changed > 0 {
-        output::confirm(context.flags.bool("yes"), &format!("this overwrites values: {plan}"))?;
+        output::confirm(context.flags.get(flag::YES), &format!("this overwrites values: {plan}"))?;
     }
     for batch in batches {
         write(&client, batch, cas, &mut tally).await?;

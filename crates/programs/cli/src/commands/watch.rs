@@ -7,6 +7,7 @@ use serde_json::json;
 use crate::{
     context::Context,
     fail::{Done, Failed},
+    flag,
     kv::{self, Span},
     output::{self, shown},
 };
@@ -18,10 +19,10 @@ pub(crate) async fn run(context: Context) -> Done {
     let create = pb::WatchCreateRequest {
         key: span.key.into(),
         range_end: span.end.into(),
-        start_revision: context.flags.int("rev"),
+        start_revision: context.flags.get(flag::REV),
         ..Default::default()
     };
-    let (keys_only, count) = (context.flags.bool("keys-only"), context.flags.int("count"));
+    let (keys_only, count) = (context.flags.get(flag::KEYS_ONLY), context.flags.get(flag::COUNT));
     watches.add(create).await;
     let mut seen = 0;
     loop {

@@ -1,34 +1,24 @@
 //! Commands for backups and restores.
 
-use cmdline::{Action, Command, Flag, Kind, Positional};
+use cmdline::{Action, Command, Flag, Positional};
 
 use super::{BACKUPS, Run, YES, encryption};
-use crate::commands::backup;
+use crate::{commands::backup, flag};
 
 const WHERE: &str =
     "where the backup is: a directory, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX";
-const TO: Flag = Flag::text("to", WHERE).required();
+const TO: Flag = flag::TO.help(WHERE).required();
 /// Commands that only read accept either name.
-const FROM: Flag = Flag::text("from", WHERE);
-const OR_TO: Flag = Flag::text("to", "the same as --from");
-pub(super) const INSTANCE_CREDENTIALS: Flag = Flag::switch(
-    "instance-credentials",
-    "without other credentials for the bucket, ask the metadata service of this cloud instance",
-);
-const KEEP: Flag = Flag::new(
-    "keep",
-    Kind::Text,
-    "last=5,daily=7,weekly=4",
-    "full backups to keep; any point in time since the oldest of the last=N can be restored. With points=2d that holds for two \
-     days, and before that for one point in each hour",
-);
+const FROM: Flag = flag::FROM.help(WHERE);
+const OR_TO: Flag = flag::TO.help("the same as --from");
+pub(super) const INSTANCE_CREDENTIALS: Flag = flag::INSTANCE_CREDENTIALS
+    .help("without other credentials for the bucket, ask the metadata service of this cloud instance");
+const KEEP: Flag = flag::KEEP.help("full backups to keep; any point in time since the oldest of the last=N can be restored. With points=2d that holds for two \
+     days, and before that for one point in each hour").default("last=5,daily=7,weekly=4");
 
-const COMPRESS: Flag = Flag::switch("compress", "compress what is stored; full backups are then .db.gz");
-const ENCRYPT_TO: Flag = Flag::text(
-    "encrypt-to",
-    "encrypt what is stored to public keys, age1..., or to the keys in a file; several are separated by commas",
-);
-const KEY_FILE: Flag = Flag::text("key-file", "file with the private key, if the backup is encrypted");
+const COMPRESS: Flag = flag::COMPRESS.help("compress what is stored; full backups are then .db.gz");
+const ENCRYPT_TO: Flag = flag::ENCRYPT_TO.help("encrypt what is stored to public keys, age1..., or to the keys in a file; several are separated by commas");
+const KEY_FILE: Flag = flag::KEY_FILE.help("file with the private key, if the backup is encrypted");
 
 pub(super) static BACKUP: Command<Run> = Command {
     name: "backup",
@@ -54,14 +44,11 @@ static RUN: Command<Run> = Command {
     flags: &[
         TO,
         INSTANCE_CREDENTIALS,
-        Flag::new(
-            "schedule",
-            Kind::Text,
-            "every 12h",
-            "when to take full backups: \"every 12h\", or \"at 00:00,12:00\" in UTC",
-        ),
+        flag::SCHEDULE
+            .help("when to take full backups: \"every 12h\", or \"at 00:00,12:00\" in UTC")
+            .default("every 12h"),
         KEEP,
-        Flag::new("check-every", Kind::Duration, "10m", "how often to record a member's hash of all keys"),
+        flag::CHECK_EVERY.help("how often to record a member's hash of all keys").default("10m"),
         COMPRESS,
         ENCRYPT_TO,
     ],
@@ -109,7 +96,7 @@ static GET: Command<Run> = Command {
         OR_TO,
         INSTANCE_CREDENTIALS,
         KEY_FILE,
-        Flag::int("revision", "the full backup of this revision, as `list` shows it; the newest without it"),
+        flag::REVISION.help("the full backup of this revision, as `list` shows it; the newest without it"),
     ],
     positional: Positional::Exactly(1),
     action: run!(backup::get),
@@ -142,10 +129,8 @@ static DRILL: Command<Run> = Command {
         OR_TO,
         INSTANCE_CREDENTIALS,
         KEY_FILE,
-        Flag::text(
-            "scratch-dir",
-            "an empty or missing directory for the member; by default in the temporary directory",
-        ),
+        flag::SCRATCH_DIR
+            .help("an empty or missing directory for the member; by default in the temporary directory"),
         Flag { help: "file with a key that encrypts the scratch member", ..encryption::KEY_FILE },
         encryption::KEY_COMMAND,
         encryption::KMS_SOCKET,
@@ -165,10 +150,8 @@ static PRUNE: Command<Run> = Command {
         KEEP,
         KEY_FILE,
         ENCRYPT_TO,
-        Flag::switch(
-            "accept-loss",
-            "instead, remove damaged objects and stop reporting older changes that are lost",
-        ),
+        flag::ACCEPT_LOSS
+            .help("instead, remove damaged objects and stop reporting older changes that are lost"),
         YES,
     ],
     positional: Positional::Never,
@@ -184,34 +167,20 @@ pub(super) static RESTORE: Command<Run> = Command {
     example: "  mainstay restore --from /var/backups/etcd --data-dir /var/lib/etcd\n  mainstay restore --from /var/backups/etcd --data-dir /var/lib/etcd --at \"10m ago\"",
     group: BACKUPS,
     flags: &[
-        Flag::text("from", WHERE).required(),
+        flag::FROM.help(WHERE).required(),
         INSTANCE_CREDENTIALS,
-        Flag::text("data-dir", "the directory to make; it must be missing or empty").required(),
+        flag::DATA_DIR.help("the directory to make; it must be missing or empty").required(),
         KEY_FILE,
-        Flag::text("at", "the state at a time, such as 2026-12-21T04:05:06Z or \"10m ago\""),
-        Flag::int("revision", "the state at a revision"),
-        Flag::text("lineage", "restore from this lineage only, by its name in `mainstay backup list`"),
-        Flag::switch(
-            "keep-revisions",
-            "continue at the restored revision; watchers and caches then do not notice the restore",
-        ),
-        Flag::text(
-            "plan",
-            "restore the same state as another member, by the plan that its restore printed; \"new\" for another cluster",
-        ),
-        Flag::new("name", Kind::Text, "default", "name of the member"),
-        Flag::text("wal-dir", "directory of the log, if it is not in the data directory"),
-        Flag::new(
-            "initial-cluster",
-            Kind::Text,
-            "default=http://localhost:2380",
-            "all members of the new cluster: NAME=PEER_URL,...",
-        ),
-        Flag::text("initial-cluster-token", "token of the new cluster; a unique one by default"),
-        Flag::text(
-            "initial-advertise-peer-urls",
-            "peer URLs of this member, if they are not as in --initial-cluster",
-        ),
+        flag::AT.help("the state at a time, such as 2026-12-21T04:05:06Z or \"10m ago\""),
+        flag::REVISION.help("the state at a revision"),
+        flag::LINEAGE.help("restore from this lineage only, by its name in `mainstay backup list`"),
+        flag::KEEP_REVISIONS.help("continue at the restored revision; watchers and caches then do not notice the restore"),
+        flag::PLAN.help("restore the same state as another member, by the plan that its restore printed; \"new\" for another cluster"),
+        flag::NAME.help("name of the member").default("default"),
+        flag::WAL_DIR.help("directory of the log, if it is not in the data directory"),
+        flag::INITIAL_CLUSTER.help("all members of the new cluster: NAME=PEER_URL,...").default("default=http://localhost:2380"),
+        flag::INITIAL_CLUSTER_TOKEN.help("token of the new cluster; a unique one by default"),
+        flag::INITIAL_ADVERTISE_PEER_URLS.help("peer URLs of this member, if they are not as in --initial-cluster"),
         Flag { help: "file with a key that encrypts the new data directory", ..encryption::KEY_FILE },
         encryption::KEY_COMMAND,
         encryption::KMS_SOCKET,

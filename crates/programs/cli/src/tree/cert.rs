@@ -1,13 +1,13 @@
 //! Commands for certificates of members and users.
 
-use cmdline::{Action, Command, Flag, Kind, Positional};
+use cmdline::{Action, Command, Flag, Positional};
 
 use super::{Run, TOOLS};
-use crate::commands::cert;
+use crate::{commands::cert, flag};
 
-const DIR: Flag = Flag::new("dir", Kind::Text, "certs", "directory of the certificates and their keys");
-const DAYS: Flag = Flag::new("days", Kind::Int, "365", "days until it expires");
-const OVERWRITE: Flag = Flag::switch("overwrite", "replace files that exist, with new keys");
+const DIR: Flag = flag::DIR.help("directory of the certificates and their keys").default("certs");
+const DAYS: Flag = flag::DAYS.help("days until it expires").default("365");
+const OVERWRITE: Flag = flag::OVERWRITE.help("replace files that exist, with new keys");
 
 pub(super) static CERT: Command<Run> = Command {
     name: "cert",
@@ -33,8 +33,8 @@ static INIT: Command<Run> = Command {
     short: "Make a certificate authority: ca.crt for members and clients to trust, and the secret ca.key",
     flags: &[
         DIR,
-        Flag::new("name", Kind::Text, "mainstay", "name of the authority"),
-        Flag::new("days", Kind::Int, "3650", "days until it expires"),
+        flag::NAME.help("name of the authority").default("mainstay"),
+        flag::DAYS.help("days until it expires").default("3650"),
         OVERWRITE,
     ],
     positional: Positional::Never,
@@ -64,8 +64,8 @@ static USER: Command<Run> = Command {
         DIR,
         DAYS,
         OVERWRITE,
-        Flag::switch("pkcs12", "also write NAME.p12 for a browser, and print its random password"),
-        Flag::new("role", Kind::List, "", "comma-separated roles for the user"),
+        flag::PKCS12.help("also write NAME.p12 for a browser, and print its random password"),
+        flag::ROLE.help("comma-separated roles for the user"),
     ],
     positional: Positional::Exactly(1),
     action: run!(cert::user),
@@ -78,7 +78,7 @@ static EXPORT: Command<Run> = Command {
     short: "Write an existing certificate and its key to NAME.p12, for a browser",
     long: "Write an existing certificate and its key to NAME.p12, a PKCS#12 file that browsers import. Its password is random, \
            and is printed but not stored.",
-    flags: &[DIR, Flag::switch("overwrite", "replace NAME.p12 if it exists")],
+    flags: &[DIR, flag::OVERWRITE.help("replace NAME.p12 if it exists")],
     positional: Positional::Exactly(1),
     action: run!(cert::export),
     ..Command::NEW
@@ -93,7 +93,7 @@ static RENEW: Command<Run> = Command {
     flags: &[
         DIR,
         DAYS,
-        Flag::new("within", Kind::Int, "30", "renew certificates that expire within this many days"),
+        flag::WITHIN.help("renew certificates that expire within this many days").default("30"),
     ],
     positional: Positional::Any,
     action: run!(cert::renew),

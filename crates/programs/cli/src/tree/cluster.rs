@@ -1,9 +1,12 @@
 //! Commands for clusters and their members.
 
-use cmdline::{Action, Command, Flag, Kind, Positional};
+use cmdline::{Action, Command, Flag, Positional};
 
 use super::{CLUSTER, Run, YES};
-use crate::commands::{bench, compact, debug, disk, doctor, fleet, member, status, top};
+use crate::{
+    commands::{bench, compact, debug, disk, doctor, fleet, member, status, top},
+    flag,
+};
 
 pub(super) static STATUS: Command<Run> = Command {
     name: "status",
@@ -23,8 +26,8 @@ pub(super) static TOP: Command<Run> = Command {
            watchers. For real etcd only the calls are known. Keys and clients are shown to users who may read every key.",
     group: CLUSTER,
     flags: &[
-        Flag::new("interval", Kind::Duration, "2s", "time between two updates"),
-        Flag::switch("once", "update once, also on a terminal"),
+        flag::INTERVAL.help("time between two updates").default("2s"),
+        flag::ONCE.help("update once, also on a terminal"),
     ],
     positional: Positional::Never,
     action: run!(top::run),
@@ -67,7 +70,7 @@ static ADD: Command<Run> = Command {
     name: "add",
     usage: "NAME PEER_URL...",
     short: "Add a member, as a learner unless --voter is given, and print how to start it",
-    flags: &[Flag::switch("voter", "make it a voting member at once, before it has caught up"), YES],
+    flags: &[flag::VOTER.help("make it a voting member at once, before it has caught up"), YES],
     positional: Positional::AtLeast(2),
     action: run!(member::add),
     ..Command::NEW
@@ -77,7 +80,7 @@ static REMOVE: Command<Run> = Command {
     name: "remove",
     usage: "MEMBER",
     short: "Remove a member by its id or name",
-    flags: &[YES, Flag::switch("if-exists", "succeed if a quorum lists no such member")],
+    flags: &[YES, flag::IF_EXISTS.help("succeed if a quorum lists no such member")],
     positional: Positional::Exactly(1),
     action: run!(member::remove),
     ..Command::NEW
@@ -116,14 +119,14 @@ pub(super) static COMPACT: Command<Run> = Command {
     long: "Remove old revisions of keys and free their space: compacts the history, defragments one member after the \
            other, and clears the alarm that stops writes when a database is full.",
     group: CLUSTER,
-    flags: &[Flag::int("keep", "number of revisions to keep, for watches and reads in the past"), YES],
+    flags: &[flag::KEEP_COUNT.help("number of revisions to keep, for watches and reads in the past"), YES],
     positional: Positional::Never,
     action: run!(compact::run),
     ..Command::NEW
 };
 
 const METRICS: Flag =
-    Flag::text("metrics", "comma-separated URLs of metrics pages; by default those of the endpoints");
+    flag::METRICS.help("comma-separated URLs of metrics pages; by default those of the endpoints");
 
 pub(super) static DOCTOR: Command<Run> = Command {
     name: "doctor",
@@ -146,8 +149,8 @@ pub(super) static FLEET: Command<Run> = Command {
     example: "  clusters:\n  - name: shop\n    endpoints: [https://db1:2379, https://db2:2379]\n    cacert: shop/ca.pem\n    cert: shop/client.pem\n    key: shop/client-key.pem\n    backup: /backups/shop     # a backup of Mainstay, also s3://..., or a directory with snapshots\n    backup-age: 26h           # for snapshots, and full backups alone\n\n  mainstay fleet clusters.yaml\n  mainstay fleet clusters.yaml --listen 127.0.0.1:9380",
     group: CLUSTER,
     flags: &[
-        Flag::text("listen", "HOST:PORT to serve the results at, as a page that is kept up to date"),
-        Flag::switch("discovery", "print the members in the format of Prometheus' file_sd_configs"),
+        flag::LISTEN.help("HOST:PORT to serve the results at, as a page that is kept up to date"),
+        flag::DISCOVERY.help("print the members in the format of Prometheus' file_sd_configs"),
     ],
     positional: Positional::Exactly(1),
     action: run!(fleet::run),
@@ -160,8 +163,7 @@ pub(super) static DEBUG: Command<Run> = Command {
     short: "Write an archive for a bug report, without values and readable keys",
     group: CLUSTER,
     flags: &[
-        Flag::text(
-            "log",
+        flag::LOG.help(
             "file with the log of a member, of which the end is added without texts that could name keys",
         ),
         METRICS,
@@ -201,27 +203,24 @@ macro_rules! bench {
     };
 }
 
-const BENCH_PREFIX: Flag = Flag::new(
-    "prefix",
-    Kind::Text,
-    "mainstay-bench/",
-    "prefix of the keys of the run; they are deleted at the end",
-);
+const BENCH_PREFIX: Flag = flag::KEY_PREFIX
+    .help("prefix of the keys of the run; they are deleted at the end")
+    .default("mainstay-bench/");
 const BENCH_FLAGS: &[Flag] = &[
-    Flag::new("requests", Kind::Int, "10000", "number of requests"),
-    Flag::new("clients", Kind::Int, "10", "connections"),
-    Flag::new("in-flight", Kind::Int, "10", "requests at once on each connection"),
-    Flag::new("value-size", Kind::Int, "256", "size of a value in bytes"),
-    Flag::new("keys", Kind::Int, "1000", "number of different keys; a list reads all of them"),
+    flag::REQUESTS.help("number of requests").default("10000"),
+    flag::CLIENTS.help("connections").default("10"),
+    flag::IN_FLIGHT.help("requests at once on each connection").default("10"),
+    flag::VALUE_SIZE.help("size of a value in bytes").default("256"),
+    flag::KEYS.help("number of different keys; a list reads all of them").default("1000"),
     BENCH_PREFIX,
 ];
 
 static BENCH_EVERYDAY: Command<Run> = Command {
     flags: &[
-        Flag::new("rate", Kind::Int, "300", "updates a second; there are half as many gets"),
-        Flag::new("duration", Kind::Duration, "10s", "how long the load runs"),
-        Flag::new("value-size", Kind::Int, "4096", "size of a value in bytes"),
-        Flag::new("keys", Kind::Int, "2000", "number of different keys"),
+        flag::RATE.help("updates a second; there are half as many gets").default("300"),
+        flag::DURATION.help("how long the load runs").default("10s"),
+        flag::VALUE_SIZE.help("size of a value in bytes").default("4096"),
+        flag::KEYS.help("number of different keys").default("2000"),
         BENCH_PREFIX,
     ],
     ..bench!(
@@ -244,8 +243,8 @@ static BENCH_DISK: Command<Run> = Command {
     usage: "[DIRECTORY]",
     short: "Measure how long a disk takes to sync small writes, and judge it",
     flags: &[
-        Flag::new("requests", Kind::Int, "1000", "number of writes"),
-        Flag::new("value-size", Kind::Int, "2300", "size of a write in bytes"),
+        flag::REQUESTS.help("number of writes").default("1000"),
+        flag::VALUE_SIZE.help("size of a write in bytes").default("2300"),
     ],
     positional: Positional::Between(0, 1),
     action: run!(disk::run),

@@ -4,23 +4,21 @@ use cmdline::{Action, Command, Flag, Positional};
 use keysource::FLAGS;
 
 use super::{CLUSTER, Run};
-use crate::commands::encryption;
+use crate::{commands::encryption, flag};
 
 pub(super) const KEY_FILE: Flag = FLAGS[0];
 pub(super) const KEY_COMMAND: Flag = FLAGS[1];
 pub(super) const KMS_SOCKET: Flag = FLAGS[2];
 pub(super) const KEY_TIMEOUT: Flag = FLAGS[3];
 
-const HTTP_ENDPOINTS: Flag = Flag::text(
-    "http-endpoints",
-    "ask these comma-separated addresses; for members with --listen-client-http-urls",
-);
+const HTTP_ENDPOINTS: Flag = flag::HTTP_ENDPOINTS
+    .help("ask these comma-separated addresses; for members with --listen-client-http-urls");
 const CONVERT: &[Flag] = &[
     KEY_FILE,
     KEY_COMMAND,
     KMS_SOCKET,
     KEY_TIMEOUT,
-    Flag::text("wal-dir", "directory of the log, if it is not in the data directory"),
+    flag::WAL_DIR.help("directory of the log, if it is not in the data directory"),
 ];
 
 pub(super) static ENCRYPTION: Command<Run> = Command {
@@ -38,7 +36,7 @@ static NEW_KEY: Command<Run> = Command {
     usage: "FILE",
     short: "Write a random key for --encryption-key-file",
     example: "  mainstay encryption new-key /etc/mainstay/key\n  mainstay encryption new-key /etc/mainstay/key --add",
-    flags: &[Flag::switch("add", "add it in front of the keys in the file; a running member switches to it")],
+    flags: &[flag::ADD.help("add it in front of the keys in the file; a running member switches to it")],
     positional: Positional::Exactly(1),
     action: run!(encryption::new_key),
     ..Command::NEW
@@ -61,7 +59,7 @@ static ROTATE: Command<Run> = Command {
     long: "Give every encrypted member, or those that are named, a new data key under the key that its source has now. The old \
            key is not needed from then on. Each member encrypts its data again in the background, and resumes after a restart. \
            With authentication, this needs the role root.",
-    flags: &[Flag::switch("wait", "wait until no data needs an old data key"), HTTP_ENDPOINTS],
+    flags: &[flag::WAIT.help("wait until no data needs an old data key"), HTTP_ENDPOINTS],
     positional: Positional::Any,
     action: run!(encryption::rotate),
     ..Command::NEW

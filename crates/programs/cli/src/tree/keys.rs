@@ -1,13 +1,16 @@
 //! Commands for keys, leases and locks.
 
-use cmdline::{Action, Command, Flag, Kind, Positional};
+use cmdline::{Action, Command, Flag, Positional};
 
 use super::{KEYS, Run, YES};
-use crate::commands::{keys, leases, locks, transfer, txn, watch};
+use crate::{
+    commands::{keys, leases, locks, transfer, txn, watch},
+    flag,
+};
 
-const PREFIX: Flag = Flag::switch("prefix", "all keys with the prefix KEY; every key if it is empty");
-const REV: Flag = Flag::int("rev", "as of this revision; 0 for now");
-const TTL: Flag = Flag::new("ttl", Kind::Int, "60", "seconds until it is released if this client fails");
+const PREFIX: Flag = flag::PREFIX.help("all keys with the prefix KEY; every key if it is empty");
+const REV: Flag = flag::REV.help("as of this revision; 0 for now");
+const TTL: Flag = flag::TTL.help("seconds until it is released if this client fails").default("60");
 
 pub(super) static GET: Command<Run> = Command {
     name: "get",
@@ -18,10 +21,10 @@ pub(super) static GET: Command<Run> = Command {
     flags: &[
         PREFIX,
         REV,
-        Flag::int("limit", "maximum number of keys; 0 for all"),
-        Flag::switch("keys-only", "keys without values"),
-        Flag::switch("count", "print the number of keys only"),
-        Flag::switch("stale", "read from the member itself, which may be behind the others"),
+        flag::LIMIT.help("maximum number of keys; 0 for all"),
+        flag::KEYS_ONLY.help("keys without values"),
+        flag::COUNT_ONLY.help("print the number of keys only"),
+        flag::STALE.help("read from the member itself, which may be behind the others"),
     ],
     positional: Positional::Between(1, 2),
     action: run!(keys::get),
@@ -35,9 +38,9 @@ pub(super) static PUT: Command<Run> = Command {
     example: "  mainstay put greeting hello\n  mainstay put config - < config.json\n  mainstay put greeting hello --if-absent",
     group: KEYS,
     flags: &[
-        Flag::text("lease", "attach the key to this lease"),
-        Flag::switch("if-absent", "only if the key does not exist"),
-        Flag::int("if-revision", "only if this is the key's mod_revision"),
+        flag::LEASE.help("attach the key to this lease"),
+        flag::IF_ABSENT.help("only if the key does not exist"),
+        flag::IF_REVISION.help("only if this is the key's mod_revision"),
     ],
     positional: Positional::Between(1, 2),
     action: run!(keys::put),
@@ -77,9 +80,9 @@ pub(super) static WATCH: Command<Run> = Command {
     group: KEYS,
     flags: &[
         PREFIX,
-        Flag::int("rev", "start with this revision; 0 for new changes only"),
-        Flag::switch("keys-only", "keys without values"),
-        Flag::int("count", "stop after this number of changes; 0 for never"),
+        flag::REV.help("start with this revision; 0 for new changes only"),
+        flag::KEYS_ONLY.help("keys without values"),
+        flag::COUNT.help("stop after this number of changes; 0 for never"),
     ],
     positional: Positional::Between(1, 2),
     action: run!(watch::run),
@@ -114,8 +117,8 @@ static IMPORT: Command<Run> = Command {
            json` print is read as well. Before existing values are overwritten it asks (--yes). Keys that another client \
            changes at the same time are left alone. Leases are not imported.",
     flags: &[
-        Flag::switch("dry-run", "only show what would be written"),
-        Flag::switch("cas", "overwrite a key only if it still has its exported mod_revision"),
+        flag::DRY_RUN.help("only show what would be written"),
+        flag::CAS.help("overwrite a key only if it still has its exported mod_revision"),
         YES,
     ],
     positional: Positional::Between(0, 1),
@@ -167,7 +170,7 @@ static KEEP_ALIVE: Command<Run> = Command {
     name: "keep-alive",
     usage: "LEASE",
     short: "Renew a lease until interrupted",
-    flags: &[Flag::switch("once", "renew it once")],
+    flags: &[flag::ONCE.help("renew it once")],
     positional: Positional::Exactly(1),
     action: run!(leases::keep_alive),
     ..Command::NEW
@@ -201,7 +204,7 @@ pub(super) static ELECT: Command<Run> = Command {
     usage: "NAME [VALUE]",
     short: "Become the leader of an election; without VALUE follow who leads",
     group: KEYS,
-    flags: &[TTL, Flag::switch("once", "print who leads now, and stop")],
+    flags: &[TTL, flag::ONCE.help("print who leads now, and stop")],
     positional: Positional::Between(1, 2),
     action: run!(locks::elect),
     ..Command::NEW

@@ -3,9 +3,9 @@
 use cmdline::{Action, Command, Flag, Positional};
 
 use super::{BACKUPS, Run, encryption};
-use crate::commands::recover;
+use crate::{commands::recover, flag};
 
-const WAL_DIR: Flag = Flag::text("wal-dir", "directory of the log, if it is not in the data directory");
+const WAL_DIR: Flag = flag::WAL_DIR.help("directory of the log, if it is not in the data directory");
 
 pub(super) static RECOVER: Command<Run> = Command {
     name: "recover",
@@ -44,16 +44,13 @@ static APPLY: Command<Run> = Command {
     long: "Turn the survivor in a data directory into a new cluster of one member, with all of its data. The old files stay beside \
            it, as they were. `mainstay recover plan` prints this command with its flags.",
     flags: &[
-        Flag::text("state", "what the directory held when the plan was made").required(),
+        flag::STATE.help("what the directory held when the plan was made").required(),
         WAL_DIR,
         encryption::KEY_FILE,
         encryption::KEY_COMMAND,
         encryption::KMS_SOCKET,
         encryption::KEY_TIMEOUT,
-        Flag::switch(
-            "keep-revisions",
-            "continue at the survivor's revision; watchers and caches that have seen later ones then do not notice",
-        ),
+        flag::KEEP_REVISIONS.help("continue at the survivor's revision; watchers and caches that have seen later ones then do not notice"),
     ],
     positional: Positional::Exactly(1),
     action: run!(recover::apply),

@@ -1,9 +1,9 @@
 //! The server, etcd's tools, and commands for shells.
 
-use cmdline::{Action, Command, Flag, Kind, Positional, Shell};
+use cmdline::{Action, Command, Positional, Shell};
 
 use super::{Run, SERVE, TOOLS};
-use crate::{completion, fail::Failed, man};
+use crate::{completion, fail::Failed, flag, man};
 
 pub(super) static COMPLETION: Command<Run> = Command {
     name: "completion",
@@ -64,11 +64,11 @@ pub(super) static SERVER: Command<Run> =
     elsewhere!("server", SERVE, "[flags of etcd]", "Start a member; flags are those of etcd");
 pub(super) static DEMO: Command<Run> = Command {
     flags: &[
-        Flag::switch("stay", "one member: keep serving until interrupted"),
-        Flag::new("nodes", Kind::Int, "1", "number of members, 1 to 7; several of them use TLS"),
-        Flag::int("load", "puts per second"),
-        Flag::new("kill-leader-every", Kind::Duration, "0s", "kill the leader again and again; 0 for never"),
-        Flag::new("for", Kind::Duration, "0s", "stop after this time; 0 to run until interrupted"),
+        flag::STAY.help("one member: keep serving until interrupted"),
+        flag::NODES.help("number of members, 1 to 7; several of them use TLS").default("1"),
+        flag::LOAD.help("puts per second"),
+        flag::KILL_LEADER_EVERY.help("kill the leader again and again; 0 for never"),
+        flag::FOR.help("stop after this time; 0 to run until interrupted"),
     ],
     example: "  mainstay demo\n  mainstay demo --nodes 3 --load 500 --kill-leader-every 30s",
     positional: Positional::Never,

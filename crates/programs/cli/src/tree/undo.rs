@@ -1,9 +1,9 @@
 //! The command that writes earlier values back.
 
-use cmdline::{Action, Command, Flag, Kind, Positional};
+use cmdline::{Action, Command, Flag, Positional};
 
 use super::{BACKUPS, Run, YES, backup::INSTANCE_CREDENTIALS, encryption};
-use crate::commands::backup::undo;
+use crate::{commands::backup::undo, flag};
 
 pub(super) static UNDO: Command<Run> = Command {
     name: "undo",
@@ -13,28 +13,24 @@ pub(super) static UNDO: Command<Run> = Command {
     example: "  mainstay undo --from /var/backups/etcd --prefix app/ --at \"10m ago\"\n  mainstay undo --from /var/backups/etcd --prefix app/ --revision 4711 --only deleted --dry-run",
     group: BACKUPS,
     flags: &[
-        Flag::text("from", "where the backup is: a directory, or the URL of a bucket").required(),
+        flag::FROM.help("where the backup is: a directory, or the URL of a bucket").required(),
         INSTANCE_CREDENTIALS,
-        Flag::text("prefix", "undo the keys that begin with this; '' for all keys"),
-        Flag::text("at", "go back to a time, such as 2026-12-21T04:05:06Z or \"10m ago\""),
-        Flag::int("revision", "go back to a revision"),
-        Flag::text("lineage", "use this lineage only, by its name in `mainstay backup list`"),
-        Flag::text("key-file", "file with the private key, if the backup is encrypted"),
-        Flag::new(
-            "only",
-            Kind::List,
-            "deleted,changed,created",
-            "undo only the keys that were deleted, changed or created since",
-        )
-        .values(&["deleted", "changed", "created"]),
-        Flag::switch(
-            "include-leased",
+        flag::KEY_PREFIX.help("undo the keys that begin with this; '' for all keys"),
+        flag::AT.help("go back to a time, such as 2026-12-21T04:05:06Z or \"10m ago\""),
+        flag::REVISION.help("go back to a revision"),
+        flag::LINEAGE.help("use this lineage only, by its name in `mainstay backup list`"),
+        flag::KEY_FILE.help("file with the private key, if the backup is encrypted"),
+        flag::ONLY
+            .help("undo only the keys that were deleted, changed or created since")
+            .default("deleted,changed,created")
+            .values(&["deleted", "changed", "created"]),
+        flag::INCLUDE_LEASED.help(
             "also write keys whose lease has expired, without a lease, and keys that have another lease now",
         ),
-        Flag::switch("other-cluster", "accept the backup of another cluster"),
-        Flag::switch("dry-run", "list all differences, and write nothing"),
-        Flag::switch("resume", "finish an interrupted undo of this prefix, as it was confirmed"),
-        Flag::switch("restart", "forget an interrupted undo of this prefix, and compare the keys again"),
+        flag::OTHER_CLUSTER.help("accept the backup of another cluster"),
+        flag::DRY_RUN.help("list all differences, and write nothing"),
+        flag::RESUME.help("finish an interrupted undo of this prefix, as it was confirmed"),
+        flag::RESTART.help("forget an interrupted undo of this prefix, and compare the keys again"),
         Flag {
             help: "file with a key that encrypts the names of keys in the journal",
             ..encryption::KEY_FILE

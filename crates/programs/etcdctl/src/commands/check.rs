@@ -14,6 +14,7 @@ use crate::{
     connect::{Reach, open},
     context::Context,
     fail::{BAD_FEATURE, Done, ERROR, Failed, INVALID_INPUT, text},
+    flag,
     output::say,
 };
 
@@ -41,7 +42,7 @@ const WORKLOADS: [Workload; 4] = [
 ];
 
 fn workload(context: &Context) -> Result<&'static Workload, Failed> {
-    let name = context.flags.text("load");
+    let name = context.flags.get(flag::LOAD);
     let found = WORKLOADS.iter().find(|load| load.names.contains(&name));
     found.ok_or_else(|| Failed::new(BAD_FEATURE, format!("unknown load option {name}")))
 }
@@ -49,14 +50,14 @@ fn workload(context: &Context) -> Result<&'static Workload, Failed> {
 pub(crate) async fn perf(mut context: Context) -> Done {
     let workload = workload(&context)?;
     let (reach, clients) = prepare(&mut context, workload).await?;
-    let prefix = context.flags.text("prefix").to_owned();
+    let prefix = context.flags.get(flag::KEY_PREFIX).to_owned();
     check_empty(&clients[0], &prefix, '\'').await?;
     let load = Load { prefix: prefix.clone(), key_bytes: 256, value_bytes: 1024 };
     let told = load.run(&clients, Pace::PerSecond(workload.writes, PERF_TIME)).await;
     let cleaned = delete_all(&clients[0], &prefix).await;
     match cleaned {
         Err(error) => say(format!("FAIL: Cleanup failed during key deletion: ERROR({})\n", text(&error)))?,
-        Ok(revision) if context.flags.bool("auto-compact") => compact(&clients[0], revision).await?,
+        Ok(revision) if context.flags.get(flag::AUTO_COMPACT) => compact(&clients[0], revision).await?,
         Ok(_) => {}
     }
     defragment(&context, &reach).await?;
@@ -94,7 +95,7 @@ pub(crate) async fn perf(mut context: Context) -> Done {
 pub(crate) async fn data_scale(mut context: Context) -> Done {
     let workload = workload(&context)?;
     let (reach, clients) = prepare(&mut context, workload).await?;
-    let prefix = context.flags.text("prefix").to_owned();
+    let prefix = context.flags.get(flag::KEY_PREFIX).to_owned();
     check_empty(&clients[0], &prefix, ' ').await?;
     let endpoint = &reach.settings.endpoints[0];
     let before = memory::resident(endpoint, &reach.settings).await;
@@ -108,7 +109,7 @@ pub(crate) async fn data_scale(mut context: Context) -> Done {
     let after = memory::resident(endpoint, &reach.settings).await;
     let Some(after) = said(after, "after")? else { return Err(Failed::quietly(ERROR)) };
     let revision = delete_all(&clients[0], &prefix).await?;
-    if context.flags.bool("auto-compact") {
+    if context.flags.get(flag::AUTO_COMPACT) {
         compact(&clients[0], revision).await?;
     }
     defragment(&context, &reach).await?;
@@ -183,7 +184,7 @@ async fn compact(client: &Client, revision: i64) -> Done {
 }
 
 async fn defragment(context: &Context, reach: &Reach) -> Done {
-    if !context.flags.bool("auto-defrag") {
+    if !context.flags.get(flag::AUTO_DEFRAG) {
         return Ok(());
     }
     for endpoint in &reach.settings.endpoints {

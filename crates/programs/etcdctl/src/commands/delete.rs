@@ -10,6 +10,7 @@ use super::get::range;
 use crate::{
     context::Context,
     fail::{Done, Failed},
+    flag,
     output::tell,
 };
 
@@ -36,7 +37,7 @@ pub(crate) async fn request(flags: &Flags, args: &[String]) -> Result<pb::Delete
             ));
         }
     };
-    let (prefix, from_key) = (flags.bool("prefix"), flags.bool("from-key"));
+    let (prefix, from_key) = (flags.get(flag::PREFIX), flags.get(flag::FROM_KEY));
     if prefix && from_key {
         return Err(Failed::args("`--prefix` and `--from-key` cannot be set at the same time, choose one"));
     }
@@ -46,7 +47,7 @@ pub(crate) async fn request(flags: &Flags, args: &[String]) -> Result<pb::Delete
                 "too many arguments, only accept one argument when `--prefix` or `--from-key` is set",
             ));
         }
-        if !flags.bool("range") {
+        if !flags.get(flag::RANGE) {
             tell(&format!(
                 "Warning: Keys between {} and {} will be deleted. Please interrupt the command within next 2 seconds to cancel. You can provide `--range` flag to avoid the delay.\n",
                 quote(key),
@@ -59,6 +60,6 @@ pub(crate) async fn request(flags: &Flags, args: &[String]) -> Result<pb::Delete
     Ok(pb::DeleteRangeRequest {
         key: key.into(),
         range_end: range_end.into(),
-        prev_kv: flags.bool("prev-kv"),
+        prev_kv: flags.get(flag::PREV_KV),
     })
 }

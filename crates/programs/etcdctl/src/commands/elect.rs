@@ -8,6 +8,7 @@ use super::lock::{PATIENCE, release};
 use crate::{
     context::Context,
     fail::{Done, Failed},
+    flag,
     print::Printer,
 };
 
@@ -19,7 +20,7 @@ pub(crate) async fn run(mut context: Context) -> Done {
         return Err(Failed::args("elect takes one election name argument and an optional proposal argument"));
     }
     let (client, printer) = context.connect_patiently().await?;
-    let listen = context.flags.bool("listen");
+    let listen = context.flags.get(flag::LISTEN);
     match context.args.as_slice() {
         [name] if listen => observe(&client, &printer, name).await,
         [_] => Err(Failed::args("no proposal argument but -l not set")),

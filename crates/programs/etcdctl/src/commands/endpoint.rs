@@ -10,6 +10,7 @@ use crate::{
     connect::{Reach, open},
     context::Context,
     fail::{Done, ERROR, Failed, reason, tell_reason, text},
+    flag,
     output::tell,
     print::{EndpointReply, Health},
     text::took,
@@ -96,7 +97,7 @@ pub(crate) async fn status(mut context: Context) -> Done {
 }
 
 pub(crate) async fn hash_kv(mut context: Context) -> Done {
-    let revision = context.flags.int("rev");
+    let revision = context.flags.get(flag::REV);
     let reach = context.reach().await?;
     let (mut list, mut failed) = (Vec::new(), None);
     for endpoint in endpoints(&context, &reach).await? {
@@ -124,8 +125,8 @@ pub(crate) fn for_one(context: &Context, reach: &Reach, endpoint: &str) -> Setti
 /// # Errors
 /// When the members cannot be listed.
 pub(crate) async fn endpoints(context: &Context, reach: &Reach) -> Result<Vec<String>, Failed> {
-    if !context.flags.bool("cluster") {
-        return Ok(client::endpoint_entries(context.flags.list("endpoints")));
+    if !context.flags.get(flag::CLUSTER) {
+        return Ok(client::endpoint_entries(context.flags.get(flag::ENDPOINTS)));
     }
     let settings = Settings { request_timeout: Some(context.command_timeout()), ..reach.settings.clone() };
     let client = open(&settings).await.map_err(|failed| failed.with_code(ERROR))?;

@@ -10,20 +10,21 @@ use proto::etcdserverpb::{
 use crate::{
     context::{Context, serializable},
     fail::{BAD_FEATURE, Done, Failed},
+    flag,
     print::Format,
 };
 
 pub(crate) async fn run(mut context: Context) -> Done {
     let request = request(&context.flags, &context.args)?;
     let (client, mut printer) = context.connect().await?;
-    let reply = match context.flags.bool("stream") {
+    let reply = match context.flags.get(flag::STREAM) {
         true => streamed(&client, request, context.command_timeout()).await?,
         false => client.range(request).await?,
     };
-    if context.flags.bool("count-only") && !printer.is(Format::Fields) {
+    if context.flags.get(flag::COUNT_ONLY) && !printer.is(Format::Fields) {
         return Err(Failed::args("--count-only is only for `--write-out=fields`"));
     }
-    if context.flags.bool("print-value-only") {
+    if context.flags.get(flag::PRINT_VALUE_ONLY) {
         if !printer.is(Format::Simple) {
             return Err(Failed::args("print-value-only is only for `--write-out=simple`"));
         }
@@ -67,34 +68,34 @@ pub(crate) fn request(flags: &Flags, args: &[String]) -> Result<pb::RangeRequest
             "get command needs one argument as key and an optional argument as range_end",
         ));
     };
-    let (prefix, from_key) = (flags.bool("prefix"), flags.bool("from-key"));
+    let (prefix, from_key) = (flags.get(flag::PREFIX), flags.get(flag::FROM_KEY));
     if prefix && from_key {
         return Err(Failed::args("`--prefix` and `--from-key` cannot be set at the same time, choose one"));
     }
-    if flags.bool("keys-only") && flags.bool("count-only") {
+    if flags.get(flag::KEYS_ONLY) && flags.get(flag::COUNT_ONLY) {
         return Err(Failed::args(
             "`--keys-only` and `--count-only` cannot be set at the same time, choose one",
         ));
     }
-    let serializable = serializable(flags.text("consistency"), flags.text("consistency"))?;
+    let serializable = serializable(flags.get(flag::CONSISTENCY), flags.get(flag::CONSISTENCY))?;
     if !rest.is_empty() && (prefix || from_key) {
         return Err(Failed::args(
             "too many arguments, only accept one argument when `--prefix` or `--from-key` is set",
         ));
     }
-    let order = match flags.text("order").to_uppercase().as_str() {
+    let order = match flags.get(flag::ORDER).to_uppercase().as_str() {
         "" => SortOrder::None,
         "ASCEND" => SortOrder::Ascend,
         "DESCEND" => SortOrder::Descend,
-        _ => return Err(Failed::new(BAD_FEATURE, format!("bad sort order {}", flags.text("order")))),
+        _ => return Err(Failed::new(BAD_FEATURE, format!("bad sort order {}", flags.get(flag::ORDER)))),
     };
-    let target = match flags.text("sort-by").to_uppercase().as_str() {
+    let target = match flags.get(flag::SORT_BY).to_uppercase().as_str() {
         "" | "KEY" => SortTarget::Key,
         "CREATE" => SortTarget::Create,
         "MODIFY" => SortTarget::Mod,
         "VALUE" => SortTarget::Value,
         "VERSION" => SortTarget::Version,
-        _ => return Err(Failed::new(BAD_FEATURE, format!("bad sort target {}", flags.text("sort-by")))),
+        _ => return Err(Failed::new(BAD_FEATURE, format!("bad sort target {}", flags.get(flag::SORT_BY)))),
     };
     let between = |name: &str, min: i64, max: i64| match max > 0 && min > max {
         true => {
@@ -104,22 +105,22 @@ pub(crate) fn request(flags: &Flags, args: &[String]) -> Result<pb::RangeRequest
         false => Ok((min.max(0), max.max(0))),
     };
     let (min_create_revision, max_create_revision) =
-        between("Create", flags.int("min-create-rev"), flags.int("max-create-rev"))?;
+        between("Create", flags.get(flag::MIN_CREATE_REV), flags.get(flag::MAX_CREATE_REV))?;
     let (min_mod_revision, max_mod_revision) =
-        between("Mod", flags.int("min-mod-rev"), flags.int("max-mod-rev"))?;
+        between("Mod", flags.get(flag::MIN_MOD_REV), flags.get(flag::MAX_MOD_REV))?;
     let (key, range_end) = range(key, rest.first().map(String::as_str), prefix, from_key);
     // Keys are already in ascending order.
     let order = if target == SortTarget::Key && order == SortOrder::Ascend { SortOrder::None } else { order };
     Ok(pb::RangeRequest {
         key: key.into(),
         range_end: range_end.into(),
-        limit: flags.int("limit"),
-        revision: flags.int("rev").max(0),
+        limit: flags.get(flag::LIMIT),
+        revision: flags.get(flag::REV).max(0),
         sort_order: order.into(),
         sort_target: target.into(),
         serializable,
-        keys_only: flags.bool("keys-only"),
-        count_only: flags.bool("count-only"),
+        keys_only: flags.get(flag::KEYS_ONLY),
+        count_only: flags.get(flag::COUNT_ONLY),
         min_mod_revision,
         max_mod_revision,
         min_create_revision,

@@ -5,6 +5,7 @@ use proto::etcdserverpb as pb;
 use crate::{
     context::Context,
     fail::{BAD_CONNECTION, Done, Failed, text},
+    flag,
     output::say,
     print::Format,
     text::parse_int,
@@ -30,7 +31,7 @@ pub(crate) async fn revoke(mut context: Context) -> Done {
 
 pub(crate) async fn time_to_live(mut context: Context) -> Done {
     context.one("lease timetolive command needs lease ID as argument")?;
-    let keys = context.flags.bool("keys");
+    let keys = context.flags.get(flag::KEYS);
     let (client, printer) = context.connect_patiently().await?;
     let id = id(&context.args[0])?;
     let told = client.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys }).await;
@@ -45,7 +46,7 @@ pub(crate) async fn list(mut context: Context) -> Done {
 pub(crate) async fn keep_alive(mut context: Context) -> Done {
     let id = id(context.one("lease keep-alive command needs lease ID as argument")?)?;
     let (client, printer) = context.connect_patiently().await?;
-    if context.flags.bool("once") {
+    if context.flags.get(flag::ONCE) {
         return printer.keep_alive(&client.keep_alive_once(id).await.map_err(bad_connection)?);
     }
     let mut alive = client.keep_alive(id);

@@ -10,6 +10,7 @@ use tokio::time::timeout;
 use crate::{
     context::Context,
     fail::{Done, ERROR, Failed},
+    flag,
     print::Printer,
 };
 
@@ -22,7 +23,7 @@ pub(crate) async fn run(mut context: Context) -> Done {
     }
     let (client, printer) = context.connect_patiently().await?;
     // etcdctl uses its default for a TTL below one second.
-    let ttl = match context.flags.int("ttl") {
+    let ttl = match context.flags.get(flag::TTL) {
         ttl if ttl > 0 => ttl,
         _ => 60,
     };

@@ -6,6 +6,7 @@ use proto::etcdserverpb as pb;
 use crate::{
     context::{Context, serializable},
     fail::{Done, Failed},
+    flag,
     output::say,
     print::Format,
     text::parse_uint,
@@ -26,7 +27,7 @@ pub(crate) async fn add(mut context: Context) -> Done {
     let urls = peer_urls(&context)?;
     let (client, printer) = context.connect().await?;
     check_urls(&urls)?;
-    let request = pb::MemberAddRequest { peer_ur_ls: urls, is_learner: context.flags.bool("learner") };
+    let request = pb::MemberAddRequest { peer_ur_ls: urls, is_learner: context.flags.get(flag::LEARNER) };
     let reply = client.member_add(request).await?;
     printer.member_add(&reply)?;
     if !printer.is(Format::Simple) {
@@ -45,7 +46,7 @@ pub(crate) async fn add(mut context: Context) -> Done {
         "\nETCD_NAME={}\nETCD_INITIAL_CLUSTER={}\nETCD_INITIAL_ADVERTISE_PEER_URLS={}\nETCD_INITIAL_CLUSTER_STATE=\"existing\"\n",
         quote(&name),
         quote(&cluster.join(",")),
-        quote(context.flags.text("peer-urls"))
+        quote(context.flags.get(flag::PEER_URLS))
     ))
 }
 
@@ -71,7 +72,7 @@ pub(crate) async fn promote(mut context: Context) -> Done {
 }
 
 pub(crate) async fn list(mut context: Context) -> Done {
-    let linearizable = !serializable(context.flags.text("consistency"), "l")?;
+    let linearizable = !serializable(context.flags.get(flag::CONSISTENCY), "l")?;
     let (client, printer) = context.connect().await?;
     printer.member_list(&client.member_list(pb::MemberListRequest { linearizable }).await?)
 }
@@ -88,7 +89,7 @@ fn check_urls(urls: &[String]) -> Result<(), Failed> {
 }
 
 fn peer_urls(context: &Context) -> Result<Vec<String>, Failed> {
-    match context.flags.text("peer-urls") {
+    match context.flags.get(flag::PEER_URLS) {
         "" => Err(Failed::args("member peer urls not provided")),
         urls => Ok(urls.split(',').map(str::to_owned).collect()),
     }

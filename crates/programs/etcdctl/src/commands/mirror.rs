@@ -3,7 +3,7 @@
 use std::{cell::Cell, time::Duration};
 
 use client::{Client, Settings, Tls, Watches, prefix_end};
-use cmdline::words::to_bytes;
+use cmdline::{typed, words::to_bytes};
 use proto::{
     etcdserverpb::{self as pb, request_op::Request},
     mvccpb::{Event, event::EventType},
@@ -13,6 +13,7 @@ use crate::{
     connect::{login, open},
     context::Context,
     fail::{Done, Failed},
+    flag,
     output::say,
 };
 
@@ -24,22 +25,26 @@ const REPORT: Duration = Duration::from_secs(30);
 pub(crate) async fn run(mut context: Context) -> Done {
     let destination = context.one("make-mirror takes one destination argument")?.to_owned();
     let flags = &context.flags;
-    let login = login(flags.text("dest-user"), flags.text("dest-password"), "Destination Password: ")?;
-    let file = |name: &str| Some(flags.text(name)).filter(|path| !path.is_empty()).map(Into::into);
-    let tls =
-        Tls { ca: file("dest-cacert"), cert: file("dest-cert"), key: file("dest-key"), ..Tls::default() };
-    let secure = tls.ca.is_some() || tls.cert.is_some() || !flags.bool("dest-insecure-transport");
+    let login = login(flags.get(flag::DEST_USER), flags.get(flag::DEST_PASSWORD), "Destination Password: ")?;
+    let file = |name: typed::Text| Some(flags.get(name)).filter(|path| !path.is_empty()).map(Into::into);
+    let tls = Tls {
+        ca: file(flag::DEST_CACERT),
+        cert: file(flag::DEST_CERT),
+        key: file(flag::DEST_KEY),
+        ..Tls::default()
+    };
+    let secure = tls.ca.is_some() || tls.cert.is_some() || !flags.get(flag::DEST_INSECURE_TRANSPORT);
     let mirror = Mirror {
-        prefix: to_bytes(flags.text("prefix")),
-        to: match flags.text("dest-prefix") {
-            "" if !flags.bool("no-dest-prefix") => to_bytes(flags.text("prefix")),
+        prefix: to_bytes(flags.get(flag::KEY_PREFIX)),
+        to: match flags.get(flag::DEST_PREFIX) {
+            "" if !flags.get(flag::NO_DEST_PREFIX) => to_bytes(flags.get(flag::KEY_PREFIX)),
             to => to_bytes(to),
         },
-        operations_max: usize::try_from(flags.uint("max-txn-ops")).unwrap_or(usize::MAX),
+        operations_max: usize::try_from(flags.get(flag::MAX_TXN_OPS)).unwrap_or(usize::MAX),
         copied: Cell::new(0),
     };
-    let contradict = flags.bool("no-dest-prefix") && !flags.text("dest-prefix").is_empty();
-    let from = flags.int("rev").max(1) - 1;
+    let contradict = flags.get(flag::NO_DEST_PREFIX) && !flags.get(flag::DEST_PREFIX).is_empty();
+    let from = flags.get(flag::REV).max(1) - 1;
     let reach = context.reach().await?;
     let settings =
         Settings { endpoints: vec![destination], tls, secure, login, token: None, ..reach.settings.clone() };

@@ -8,6 +8,7 @@ use proto::etcdserverpb as pb;
 use crate::{
     context::Context,
     fail::{Done, Failed},
+    flag,
     text::parse_int,
 };
 
@@ -35,7 +36,7 @@ pub(crate) fn request(
     otherwise: impl FnOnce() -> Option<Vec<u8>>,
 ) -> Result<pb::PutRequest, Failed> {
     let [key, rest @ ..] = args else { return Err(Failed::args(USAGE)) };
-    let ignore_value = flags.bool("ignore-value");
+    let ignore_value = flags.get(flag::IGNORE_VALUE);
     if ignore_value && !rest.is_empty() {
         return Err(Failed::args("put command needs only 1 argument when 'ignore-value' is set"));
     }
@@ -44,14 +45,14 @@ pub(crate) fn request(
         Some(value) => words::to_bytes(value),
         None => otherwise().ok_or_else(|| Failed::args(USAGE))?,
     };
-    let lease = parse_int(flags.text("lease"), 16)
+    let lease = parse_int(flags.get(flag::LEASE), 16)
         .map_err(|error| Failed::args(format!("bad lease ID ({error}), expecting ID in Hex")))?;
     Ok(pb::PutRequest {
         key: words::to_bytes(key).into(),
         value: value.into(),
         lease,
-        prev_kv: flags.bool("prev-kv"),
+        prev_kv: flags.get(flag::PREV_KV),
         ignore_value,
-        ignore_lease: flags.bool("ignore-lease"),
+        ignore_lease: flags.get(flag::IGNORE_LEASE),
     })
 }

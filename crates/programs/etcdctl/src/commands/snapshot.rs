@@ -19,6 +19,7 @@ use crate::{
     connect::{Reach, explain_waiting, open, start_log},
     context::Context,
     fail::{BAD_ARGS, Done, Failed, INTERRUPTED, raw_text},
+    flag,
     output::{say, tell},
     text::took,
 };
@@ -86,7 +87,7 @@ pub(crate) async fn save(mut context: Context) -> Done {
     let place = Destination::of(&path);
     let reach = context.reach().await?;
     start_log();
-    let limit = context.flags.changed("command-timeout").then(|| context.command_timeout());
+    let limit = context.flags.changed(flag::COMMAND_TIMEOUT).then(|| context.command_timeout());
     let saving = save_to(&reach, &place);
     let saved = match limit {
         None => saving.await,
@@ -125,7 +126,7 @@ fn deprecated(command: &str) {
 pub(crate) async fn status(context: Context) -> Done {
     deprecated("status");
     let text =
-        etcdutl::snapshot_status_with(context.flags.text("write-out"), &context.args).map_err(failed)?;
+        etcdutl::snapshot_status_with(context.flags.get(flag::WRITE_OUT), &context.args).map_err(failed)?;
     say(text)
 }
 

@@ -11,6 +11,7 @@ use super::{delete, get, put};
 use crate::{
     context::Context,
     fail::{Done, Failed, INVALID_INPUT},
+    flag,
     output::{say, tell},
     text::{closes, open_quote, parse_int, unquote, words},
     tree::{DEL, GET, PUT, Run},
@@ -18,7 +19,7 @@ use crate::{
 
 pub(crate) async fn run(mut context: Context) -> Done {
     context.none("txn command does not accept argument")?;
-    let interactive = context.flags.bool("interactive");
+    let interactive = context.flags.get(flag::INTERACTIVE);
     let (client, printer) = context.connect_patiently().await?;
     let prompt = |text: &str| if interactive { say(text) } else { Ok(()) };
     let mut request = pb::TxnRequest::default();

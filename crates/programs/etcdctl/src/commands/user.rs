@@ -7,16 +7,17 @@ use proto::{authpb, etcdserverpb as pb};
 use crate::{
     context::Context,
     fail::{Done, Failed},
+    flag,
     output::say,
     password::ask,
 };
 
 pub(crate) async fn add(mut context: Context) -> Done {
     let given = context.one("user add command requires user name as its argument")?.to_owned();
-    let (name, password, no_password) = if context.flags.bool("no-password") {
+    let (name, password, no_password) = if context.flags.get(flag::NO_PASSWORD) {
         (given, String::new(), true)
     } else {
-        match (context.flags.text("new-user-password"), given.split_once(':')) {
+        match (context.flags.get(flag::NEW_USER_PASSWORD), given.split_once(':')) {
             ("", Some(("", _))) => return Err(Failed::args("empty user name is not allowed")),
             ("", Some((name, password))) => (name.to_owned(), password.to_owned(), false),
             ("", None) => {
@@ -50,7 +51,7 @@ pub(crate) async fn get(mut context: Context) -> Done {
     let name = context.one("user get command requires user name as its argument")?.to_owned();
     let (client, printer) = context.connect_patiently().await?;
     let reply = client.user_get(pb::AuthUserGetRequest { name: name.clone() }).await?;
-    if !context.flags.bool("detail") {
+    if !context.flags.get(flag::DETAIL) {
         return printer.user_get(&name, &reply);
     }
     say(format!("User: {name}\n"))?;
@@ -97,7 +98,7 @@ fn two(context: &Context, otherwise: &str) -> Result<[String; 2], Failed> {
 
 /// Reads a new password. The user types it twice, or it is the first word on standard input.
 fn new_password(context: &Context, name: &str) -> Result<String, Failed> {
-    if !context.flags.bool("interactive") {
+    if !context.flags.get(flag::INTERACTIVE) {
         return Ok(first_word(std::io::stdin().lock()));
     }
     let asked = |prompt: String| {

@@ -16,6 +16,7 @@ use super::lock::{not_started, status_text};
 use crate::{
     context::Context,
     fail::{Done, ERROR, Failed, INTERRUPTED, INVALID_INPUT, text},
+    flag,
     output::{say, tell},
     print::{Printer, event_name},
     text::words,
@@ -33,7 +34,7 @@ pub(crate) async fn run(mut context: Context) -> Done {
         )));
     }
     let from_variables: Vec<String> = [key, range_end].into_iter().filter(|text| !text.is_empty()).collect();
-    if context.flags.bool("interactive") {
+    if context.flags.get(flag::INTERACTIVE) {
         return interactive(&mut context, &from_variables).await;
     }
     let asked = args::from_line(&context.words, &context.args, &from_variables).map_err(Failed::args)?;

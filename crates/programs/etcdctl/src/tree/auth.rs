@@ -1,9 +1,12 @@
 //! Commands for users and roles.
 
-use cmdline::{Action, Command, Flag, Kind};
+use cmdline::{Action, Command, Flag};
 
 use super::{AUTH, Run};
-use crate::commands::{auth, role, user};
+use crate::{
+    commands::{auth, role, user},
+    flag,
+};
 
 pub(super) static AUTH_COMMAND: Command<Run> = Command {
     name: "auth",
@@ -53,7 +56,7 @@ pub(super) static USER: Command<Run> = Command {
             name: "get",
             usage: "<user name> [options]",
             short: "Shows a user's roles",
-            flags: &[Flag::switch("detail", "also show the permissions of the roles")],
+            flags: &[flag::DETAIL.help("also show the permissions of the roles")],
             action: Action::Run(|context| Box::pin(user::get(context))),
             ..Command::NEW
         },
@@ -89,12 +92,8 @@ pub(super) static USER: Command<Run> = Command {
     ..Command::NEW
 };
 
-const INTERACTIVE: Flag = Flag::new(
-    "interactive",
-    Kind::Bool,
-    "true",
-    "ask for the password; without, read it from standard input",
-);
+const INTERACTIVE: Flag =
+    flag::INTERACTIVE.help("ask for the password; without, read it from standard input").default("true");
 
 static USER_ADD: Command<Run> = Command {
     name: "add",
@@ -102,8 +101,8 @@ static USER_ADD: Command<Run> = Command {
     short: "Adds a user",
     flags: &[
         INTERACTIVE,
-        Flag::text("new-user-password", "the password"),
-        Flag::switch("no-password", "the user logs in by a certificate's name only"),
+        flag::NEW_USER_PASSWORD.help("the password"),
+        flag::NO_PASSWORD.help("the user logs in by a certificate's name only"),
     ],
     action: Action::Run(|context| Box::pin(user::add(context))),
     ..Command::NEW
@@ -148,8 +147,8 @@ pub(super) static ROLE: Command<Run> = Command {
             usage: "[options] <role name> <permission type> <key> [endkey]",
             short: "Grants a permission for keys to a role",
             flags: &[
-                Flag::switch("prefix", "all keys with this prefix"),
-                Flag::switch("from-key", "this key and all greater ones"),
+                flag::PREFIX.help("all keys with this prefix"),
+                flag::FROM_KEY.help("this key and all greater ones"),
             ],
             action: Action::Run(|context| Box::pin(role::grant_permission(context))),
             ..Command::NEW
@@ -159,8 +158,8 @@ pub(super) static ROLE: Command<Run> = Command {
             usage: "<role name> <key> [endkey]",
             short: "Revokes a permission for keys from a role",
             flags: &[
-                Flag::switch("prefix", "all keys with this prefix"),
-                Flag::switch("from-key", "this key and all greater ones"),
+                flag::PREFIX.help("all keys with this prefix"),
+                flag::FROM_KEY.help("this key and all greater ones"),
             ],
             action: Action::Run(|context| Box::pin(role::revoke_permission(context))),
             ..Command::NEW

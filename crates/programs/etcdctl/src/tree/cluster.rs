@@ -1,11 +1,14 @@
 //! Commands for members, endpoints and maintenance.
 
-use cmdline::{Action, Command, Flag, Kind};
+use cmdline::{Action, Command, Flag};
 
 use super::{CLUSTER, Run};
-use crate::commands::{alarm, defrag, downgrade, endpoint, member, move_leader, snapshot};
+use crate::{
+    commands::{alarm, defrag, downgrade, endpoint, member, move_leader, snapshot},
+    flag,
+};
 
-const ALL: Flag = Flag::switch("cluster", "use the endpoints of all members");
+const ALL: Flag = flag::CLUSTER.help("use the endpoints of all members");
 
 pub(super) static ALARM: Command<Run> = Command {
     name: "alarm",
@@ -63,7 +66,7 @@ pub(super) static ENDPOINT: Command<Run> = Command {
         &Command {
             name: "hashkv",
             short: "Shows a hash over the keys of each endpoint",
-            persistent: &[Flag::int("rev", "hash the keys up to this revision (0 for the latest)")],
+            persistent: &[flag::REV.help("hash the keys up to this revision (0 for the latest)")],
             action: Action::Run(|context| Box::pin(endpoint::hash_kv(context))),
             ..Command::NEW
         },
@@ -136,8 +139,8 @@ static ADD: Command<Run> = Command {
     usage: "<memberName> [options]",
     short: "Adds a member",
     flags: &[
-        Flag::text("peer-urls", "its peer URLs, with commas between them"),
-        Flag::switch("learner", "add it as a learner, without a vote"),
+        flag::PEER_URLS.help("its peer URLs, with commas between them"),
+        flag::LEARNER.help("add it as a learner, without a vote"),
     ],
     action: Action::Run(|context| Box::pin(member::add(context))),
     ..Command::NEW
@@ -155,7 +158,7 @@ static UPDATE: Command<Run> = Command {
     name: "update",
     usage: "<memberID> [options]",
     short: "Changes the peer URLs of a member",
-    flags: &[Flag::text("peer-urls", "its peer URLs, with commas between them")],
+    flags: &[flag::PEER_URLS.help("its peer URLs, with commas between them")],
     action: Action::Run(|context| Box::pin(member::update(context))),
     ..Command::NEW
 };
@@ -164,9 +167,7 @@ static LIST: Command<Run> = Command {
     name: "list",
     short: "Lists all members",
     long: "Lists all members. The format table names the columns.",
-    flags: &[
-        Flag::new("consistency", Kind::Text, "l", "Linearizable(l) or Serializable(s)").values(&["l", "s"])
-    ],
+    flags: &[flag::CONSISTENCY.help("Linearizable(l) or Serializable(s)").default("l").values(&["l", "s"])],
     action: Action::Run(|context| Box::pin(member::list(context))),
     ..Command::NEW
 };

@@ -1,9 +1,12 @@
 //! Commands for keys and leases.
 
-use cmdline::{Action, Command, Flag, Kind};
+use cmdline::{Action, Command};
 
 use super::{KEYS, Run};
-use crate::commands::{compaction, delete, get, lease, put, txn, watch};
+use crate::{
+    commands::{compaction, delete, get, lease, put, txn, watch},
+    flag,
+};
 
 pub(crate) static GET: Command<Run> = Command {
     name: "get",
@@ -11,22 +14,23 @@ pub(crate) static GET: Command<Run> = Command {
     short: "Reads a key or a range of keys",
     group: KEYS,
     flags: &[
-        Flag::new("consistency", Kind::Text, "l", "Linearizable(l) or Serializable(s)").values(&["l", "s"]),
-        Flag::text("order", "ASCEND (default) or DESCEND").values(&["ASCEND", "DESCEND"]),
-        Flag::text("sort-by", "CREATE, KEY, MODIFY, VALUE, or VERSION")
+        flag::CONSISTENCY.help("Linearizable(l) or Serializable(s)").default("l").values(&["l", "s"]),
+        flag::ORDER.help("ASCEND (default) or DESCEND").values(&["ASCEND", "DESCEND"]),
+        flag::SORT_BY
+            .help("CREATE, KEY, MODIFY, VALUE, or VERSION")
             .values(&["CREATE", "KEY", "MODIFY", "VALUE", "VERSION"]),
-        Flag::int("limit", "largest number of keys"),
-        Flag::switch("prefix", "all keys with this prefix"),
-        Flag::switch("from-key", "this key and all greater ones"),
-        Flag::int("rev", "read at this revision"),
-        Flag::switch("keys-only", "keys without values"),
-        Flag::switch("count-only", "print only the number of keys"),
-        Flag::switch("print-value-only", "values without keys, in the format simple"),
-        Flag::int("min-create-rev", "only keys created at this revision or later"),
-        Flag::int("max-create-rev", "only keys created at this revision or before"),
-        Flag::int("min-mod-rev", "only keys changed at this revision or later"),
-        Flag::int("max-mod-rev", "only keys changed at this revision or before"),
-        Flag::switch("stream", "receive the reply in pieces (RangeStream)"),
+        flag::LIMIT.help("largest number of keys"),
+        flag::PREFIX.help("all keys with this prefix"),
+        flag::FROM_KEY.help("this key and all greater ones"),
+        flag::REV.help("read at this revision"),
+        flag::KEYS_ONLY.help("keys without values"),
+        flag::COUNT_ONLY.help("print only the number of keys"),
+        flag::PRINT_VALUE_ONLY.help("values without keys, in the format simple"),
+        flag::MIN_CREATE_REV.help("only keys created at this revision or later"),
+        flag::MAX_CREATE_REV.help("only keys created at this revision or before"),
+        flag::MIN_MOD_REV.help("only keys changed at this revision or later"),
+        flag::MAX_MOD_REV.help("only keys changed at this revision or before"),
+        flag::STREAM.help("receive the reply in pieces (RangeStream)"),
     ],
     action: Action::Run(|context| Box::pin(get::run(context))),
     ..Command::NEW
@@ -43,10 +47,10 @@ A value that begins with '-' looks like a flag; put '--' before it:
 $ put <key> -- <value>",
     group: KEYS,
     flags: &[
-        Flag::new("lease", Kind::Text, "0", "lease (a hexadecimal number) to attach the key to"),
-        Flag::switch("prev-kv", "also show the previous key and value"),
-        Flag::switch("ignore-value", "keep the current value"),
-        Flag::switch("ignore-lease", "keep the current lease"),
+        flag::LEASE.help("lease (a hexadecimal number) to attach the key to").default("0"),
+        flag::PREV_KV.help("also show the previous key and value"),
+        flag::IGNORE_VALUE.help("keep the current value"),
+        flag::IGNORE_LEASE.help("keep the current lease"),
     ],
     action: Action::Run(|context| Box::pin(put::run(context))),
     ..Command::NEW
@@ -58,10 +62,10 @@ pub(crate) static DEL: Command<Run> = Command {
     short: "Deletes a key or a range of keys [key, range_end)",
     group: KEYS,
     flags: &[
-        Flag::switch("prefix", "all keys with this prefix"),
-        Flag::switch("prev-kv", "also show the previous key and value"),
-        Flag::switch("from-key", "this key and all greater ones"),
-        Flag::switch("range", "delete [key, range_end) without a delay"),
+        flag::PREFIX.help("all keys with this prefix"),
+        flag::PREV_KV.help("also show the previous key and value"),
+        flag::FROM_KEY.help("this key and all greater ones"),
+        flag::RANGE.help("delete [key, range_end) without a delay"),
     ],
     action: Action::Run(|context| Box::pin(delete::run(context))),
     ..Command::NEW
@@ -86,7 +90,7 @@ put key2 \"and another one\"
 
 Compares are version, create, mod, value or lease of a key, one of = != < >, and a value in quotes.",
     group: KEYS,
-    flags: &[Flag::switch("interactive", "print which block is expected").short('i')],
+    flags: &[flag::INTERACTIVE.help("print which block is expected").short('i')],
     action: Action::Run(|context| Box::pin(txn::run(context))),
     ..Command::NEW
 };
@@ -96,7 +100,7 @@ pub(super) static COMPACTION: Command<Run> = Command {
     usage: "[options] <revision>",
     short: "Removes old revisions from the history",
     group: KEYS,
-    flags: &[Flag::switch("physical", "wait until the old revisions are removed from the database")],
+    flags: &[flag::PHYSICAL.help("wait until the old revisions are removed from the database")],
     action: Action::Run(|context| Box::pin(compaction::run(context))),
     ..Command::NEW
 };
@@ -107,11 +111,11 @@ pub(crate) static WATCH: Command<Run> = Command {
     short: "Prints changes of keys as they happen",
     group: KEYS,
     flags: &[
-        Flag::switch("interactive", "read watch commands from standard input").short('i'),
-        Flag::switch("prefix", "all keys with this prefix"),
-        Flag::int("rev", "start at this revision"),
-        Flag::switch("prev-kv", "also show the previous key and value"),
-        Flag::switch("progress-notify", "report progress from time to time"),
+        flag::INTERACTIVE.help("read watch commands from standard input").short('i'),
+        flag::PREFIX.help("all keys with this prefix"),
+        flag::REV.help("start at this revision"),
+        flag::PREV_KV.help("also show the previous key and value"),
+        flag::PROGRESS_NOTIFY.help("report progress from time to time"),
     ],
     action: Action::Run(|context| Box::pin(watch::run(context))),
     ..Command::NEW
@@ -147,7 +151,7 @@ static TIME_TO_LIVE: Command<Run> = Command {
     name: "timetolive",
     usage: "<leaseID> [options]",
     short: "Shows the remaining time of a lease",
-    flags: &[Flag::switch("keys", "also show the keys of the lease")],
+    flags: &[flag::KEYS.help("also show the keys of the lease")],
     action: Action::Run(|context| Box::pin(lease::time_to_live(context))),
     ..Command::NEW
 };
@@ -163,7 +167,7 @@ static KEEP_ALIVE: Command<Run> = Command {
     name: "keep-alive",
     usage: "[options] <leaseID>",
     short: "Renews a lease again and again",
-    flags: &[Flag::switch("once", "renew it once")],
+    flags: &[flag::ONCE.help("renew it once")],
     action: Action::Run(|context| Box::pin(lease::keep_alive(context))),
     ..Command::NEW
 };

@@ -15,6 +15,7 @@ use super::{
     format::{format_bytes, page_key},
     open, unwritten,
 };
+use crate::flag;
 
 const SEPARATOR: &str = "===============================================\n";
 /// Bytes per line of a dump.
@@ -96,7 +97,7 @@ pub(super) fn pages(call: &Call<Run>, out: &mut dyn Write) -> Result<(), Failure
 
 pub(super) fn page(call: &Call<Run>, out: &mut dyn Write) -> Result<(), Failure> {
     let ids = numbers(&call.args[1..])?;
-    let all = call.flags.bool("all");
+    let all = call.flags.get(flag::ALL);
     match (all, ids.is_empty()) {
         (false, true) => return Err(Failure::new("page id required")),
         (true, false) => {
@@ -105,7 +106,7 @@ pub(super) fn page(call: &Call<Run>, out: &mut dyn Write) -> Result<(), Failure>
         _ => {}
     }
     let path = check_source(&call.args[0])?;
-    let format = call.flags.text("format-value");
+    let format = call.flags.get(flag::FORMAT_VALUE);
     let file = Pages::open(&*disk(), path);
     let mut show = |id: u64, first: bool| -> Result<u64, Failure> {
         let shown = match &file {
@@ -203,7 +204,7 @@ fn bucket_text(value: &[u8]) -> String {
 
 pub(super) fn page_item(call: &Call<Run>, out: &mut dyn Write) -> Result<(), Failure> {
     let (page_id, item_id) = (number(&call.args[1])?, number(&call.args[2])?);
-    let (key_only, value_only) = (call.flags.bool("key-only"), call.flags.bool("value-only"));
+    let (key_only, value_only) = (call.flags.get(flag::KEY_ONLY), call.flags.get(flag::VALUE_ONLY));
     if key_only && value_only {
         return Err(Failure::new("the --key-only or --value-only flag may be set, but not both"));
     }
@@ -223,7 +224,7 @@ pub(super) fn page_item(call: &Call<Run>, out: &mut dyn Write) -> Result<(), Fai
         )));
     }
     let item = page.leaf_item(index).map_err(failed)?;
-    let format = call.flags.text("format");
+    let format = call.flags.get(flag::FORMAT);
     for (bytes, wanted) in [(item.key, !value_only), (item.value, !key_only)] {
         if wanted {
             out.write_all(&format_bytes(bytes, format)?).map_err(unwritten)?;

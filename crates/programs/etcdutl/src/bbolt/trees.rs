@@ -12,6 +12,7 @@ use super::{
     format::{format_bytes, parse_bytes},
     open, unwritten,
 };
+use crate::flag;
 
 fn failed(error: BoltError) -> Failure {
     Failure::new(text_of(&error))
@@ -30,7 +31,7 @@ pub(super) fn buckets(call: &Call<Run>, out: &mut dyn Write) -> Result<(), Failu
 
 pub(super) fn check(call: &Call<Run>, out: &mut dyn Write) -> Result<(), Failure> {
     let snapshot = open(&call.args[0])?;
-    let problems = match call.flags.uint("from-page") {
+    let problems = match call.flags.get(flag::FROM_PAGE) {
         0 => {
             let mut problems = bolt::check_metas(&snapshot);
             problems.extend(bolt::check(&snapshot));
@@ -68,7 +69,7 @@ pub(super) fn keys(call: &Call<Run>, out: &mut dyn Write) -> Result<(), Failure>
     let mut elements = find(&snapshot, &call.args[1..])?.elements();
     while let Some(element) = elements.next().map_err(failed)? {
         let (Element::Key(name, _) | Element::Bucket(name, _)) = element;
-        line(out, &format_bytes(&name, call.flags.text("format"))?)?;
+        line(out, &format_bytes(&name, call.flags.get(flag::FORMAT))?)?;
     }
     Ok(())
 }
@@ -79,13 +80,13 @@ pub(super) fn get(call: &Call<Run>, out: &mut dyn Write) -> Result<(), Failure> 
     if path.is_empty() {
         return Err(Failure::new("path required"));
     }
-    let key = parse_bytes(text, call.flags.text("parse-format"))?;
+    let key = parse_bytes(text, call.flags.get(flag::PARSE_FORMAT))?;
     if key.is_empty() {
         return Err(Failure::new("key is required: key required"));
     }
     let snapshot = open(path)?;
     match find(&snapshot, names)?.find(&key).map_err(failed)? {
-        Some(Element::Key(_, value)) => line(out, &format_bytes(&value, call.flags.text("format"))?),
+        Some(Element::Key(_, value)) => line(out, &format_bytes(&value, call.flags.get(flag::FORMAT))?),
         _ => Err(Failure::new(format!(
             "Error key not found for key: {} hex: \"{}\"",
             quote_bytes(&key),

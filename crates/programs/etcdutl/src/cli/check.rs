@@ -1,10 +1,10 @@
 //! `mainstay migrate check`: reports whether a server would start with existing files.
 
-use cmdline::{Action, Call, Command, Flag, Kind, Positional, Program};
+use cmdline::{Action, Call, Command, Positional, Program};
 use snapshots::Failure;
 
 use super::{Run, answer, print};
-use crate::report;
+use crate::{flag, report};
 
 const HELP: Command<Run> = Command::help("");
 
@@ -14,9 +14,9 @@ const CHECK: Command<Run> = Command {
     short: "Shows what a data directory or snapshot contains, and what to know before a move",
     long: "Reads the data directory of a member that is stopped, or a snapshot, of etcd's or ours, and says what it holds and what would surprise when another server takes it over. Never writes.",
     flags: &[
-        Flag::new("output", Kind::Text, "table", "table or json").short('o').values(&["table", "json"]),
-        Flag::text("wal-dir", "where the log is, if not in the data directory"),
-        Flag::new("max-learners", Kind::Uint, "1", "the --max-learners that the server will have"),
+        flag::OUTPUT.help("table or json").default("table").short('o').values(&["table", "json"]),
+        flag::WAL_DIR.help("where the log is, if not in the data directory"),
+        flag::MAX_LEARNERS.help("the --max-learners that the server will have").default("1"),
         keysource::FLAGS[0],
         keysource::FLAGS[1],
         keysource::FLAGS[2],
@@ -47,17 +47,17 @@ pub fn migrate_check(words: &[String]) -> u8 {
 }
 
 fn run_check(call: &Call<Run>) -> Result<String, Failure> {
-    let json = match call.flags.text("output") {
+    let json = match call.flags.get(flag::OUTPUT) {
         "json" => true,
         "table" => false,
         other => {
             return Err(Failure::bad_args(format!("--output is table or json, not {other:?}")));
         }
     };
-    let wal_dir = Some(call.flags.text("wal-dir")).filter(|dir| !dir.is_empty());
+    let wal_dir = Some(call.flags.get(flag::WAL_DIR)).filter(|dir| !dir.is_empty());
     let start = report::Start {
         wal_dir: wal_dir.map(AsRef::as_ref),
-        learners_max: usize::try_from(call.flags.uint("max-learners")).unwrap_or(usize::MAX),
+        learners_max: usize::try_from(call.flags.get(flag::MAX_LEARNERS)).unwrap_or(usize::MAX),
     };
     let report = report::read(call.args[0].as_ref(), start, super::key(&call.flags)?.as_ref())?;
     let text = if json { report.to_json() } else { report.to_table() };

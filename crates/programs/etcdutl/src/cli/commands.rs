@@ -1,8 +1,9 @@
 //! The commands and flags of etcdutl, with its help texts.
 
-use cmdline::{Action, Command, Flag, Kind, Positional, Program};
+use cmdline::{Action, Command, Flag, Positional, Program};
 
 use super::{Run, completion, run_defrag, run_hash_kv, run_migrate, run_restore, run_status, version};
+use crate::flag;
 
 /// Hides the heading on help pages.
 const HEADLESS: &str = " ";
@@ -24,7 +25,7 @@ const DEFRAG: Command<Run> = Command {
     name: "defrag",
     short: "Defragments the storage of the etcd",
     long: HEADLESS,
-    flags: &[Flag::text("data-dir", "Required. Defragments a data directory not in use by etcd.").required()],
+    flags: &[flag::DATA_DIR.help("Required. Defragments a data directory not in use by etcd.").required()],
     action: Action::Run(Run(run_defrag)),
     ..Command::NEW
 };
@@ -33,7 +34,7 @@ const HASHKV: Command<Run> = Command {
     usage: "<filename>",
     short: "Prints the KV history hash of a given file",
     long: HEADLESS,
-    flags: &[Flag::int("rev", "maximum revision to hash (default: latest revision)")],
+    flags: &[flag::REV.help("maximum revision to hash (default: latest revision)")],
     positional: Positional::Exactly(1),
     action: Action::Run(Run(run_hash_kv)),
     ..Command::NEW
@@ -44,15 +45,9 @@ const MIGRATE: Command<Run> = Command {
     short: "Migrates schema of etcd data dir files to make them compatible with different etcd version",
     long: HEADLESS,
     flags: &[
-        Flag::text("data-dir", "Path to the etcd data dir").required(),
-        Flag::switch(
-            "force",
-            "Ignore migration failure and forcefully override storage version. Not recommended.",
-        ),
-        Flag::text(
-            "target-version",
-            "Target etcd version to migrate contents of data dir. Minimal value 3.5. Format \"X.Y\" for example 3.6.",
-        )
+        flag::DATA_DIR.help("Path to the etcd data dir").required(),
+        flag::FORCE.help("Ignore migration failure and forcefully override storage version. Not recommended."),
+        flag::TARGET_VERSION.help("Target etcd version to migrate contents of data dir. Minimal value 3.5. Format \"X.Y\" for example 3.6.")
         .required(),
     ],
     action: Action::Run(Run(run_migrate)),
@@ -91,42 +86,16 @@ const VERSION_COMMAND: Command<Run> = Command {
 };
 
 pub(super) const RESTORE_FLAGS: &[Flag] = &[
-    Flag::new("bump-revision", Kind::Uint, "0", "How much to increase the latest revision after restore"),
-    Flag::text("data-dir", "Path to the output data directory"),
-    Flag::new(
-        "initial-advertise-peer-urls",
-        Kind::Text,
-        "http://localhost:2380",
-        "List of this member's peer URLs to advertise to the rest of the cluster",
-    ),
-    Flag::new(
-        "initial-cluster",
-        Kind::Text,
-        "default=http://localhost:2380",
-        "Initial cluster configuration for restore bootstrap",
-    ),
-    Flag::new(
-        "initial-cluster-token",
-        Kind::Text,
-        "etcd-cluster",
-        "Initial cluster token for the etcd cluster during restore bootstrap",
-    ),
-    Flag::new(
-        "initial-memory-map-size",
-        Kind::Uint,
-        "10737418240",
-        "Initial memory map size of the database in bytes. It uses the default value if not defined or defined to 0",
-    ),
-    Flag::switch(
-        "mark-compacted",
-        "Mark the latest revision after restore as the point of scheduled compaction (required if --bump-revision > 0, disallowed otherwise)",
-    ),
-    Flag::new("name", Kind::Text, "default", "Human-readable name for this member"),
-    Flag::switch(
-        "skip-hash-check",
-        "Ignore snapshot integrity hash value (required if copied from data directory)",
-    ),
-    Flag::text("wal-dir", "Path to the WAL directory (use --data-dir if none given)"),
+    flag::BUMP_REVISION.help("How much to increase the latest revision after restore"),
+    flag::DATA_DIR.help("Path to the output data directory"),
+    flag::INITIAL_ADVERTISE_PEER_URLS.help("List of this member's peer URLs to advertise to the rest of the cluster").default("http://localhost:2380"),
+    flag::INITIAL_CLUSTER.help("Initial cluster configuration for restore bootstrap").default("default=http://localhost:2380"),
+    flag::INITIAL_CLUSTER_TOKEN.help("Initial cluster token for the etcd cluster during restore bootstrap").default("etcd-cluster"),
+    flag::INITIAL_MEMORY_MAP_SIZE.help("Initial memory map size of the database in bytes. It uses the default value if not defined or defined to 0").default("10737418240"),
+    flag::MARK_COMPACTED.help("Mark the latest revision after restore as the point of scheduled compaction (required if --bump-revision > 0, disallowed otherwise)"),
+    flag::NAME.help("Human-readable name for this member").default("default"),
+    flag::SKIP_HASH_CHECK.help("Ignore snapshot integrity hash value (required if copied from data directory)"),
+    flag::WAL_DIR.help("Path to the WAL directory (use --data-dir if none given)"),
 ];
 
 pub(super) static PROGRAM: Program<Run> = Program {
@@ -135,20 +104,14 @@ pub(super) static PROGRAM: Program<Run> = Program {
         short: "An administrative command line tool for etcd3.",
         long: HEADLESS,
         persistent: &[
-            Flag::new(
-                "timeout",
-                Kind::Duration,
-                "10s",
-                "time to wait to obtain a file lock on db file, 0 to block indefinitely",
-            ),
-            Flag::new(
-                "write-out",
-                Kind::Text,
-                "simple",
-                "set the output format (fields, json, protobuf, simple, table)",
-            )
-            .short('w')
-            .values(FORMATS),
+            flag::TIMEOUT
+                .help("time to wait to obtain a file lock on db file, 0 to block indefinitely")
+                .default("10s"),
+            flag::WRITE_OUT
+                .help("set the output format (fields, json, protobuf, simple, table)")
+                .default("simple")
+                .short('w')
+                .values(FORMATS),
             // The help is that of etcdutl.
             keysource::FLAGS[0].hidden(),
             keysource::FLAGS[1].hidden(),

@@ -1,10 +1,10 @@
 //! `mainstay repair`: reports what a damaged data directory has lost.
 
-use cmdline::{Action, Call, Command, Flag, Kind, Positional, Program};
+use cmdline::{Action, Call, Command, Positional, Program};
 use snapshots::Failure;
 
 use super::{Run, answer, print};
-use crate::loss;
+use crate::{flag, loss};
 
 pub(super) static PROGRAM: Program<Run> = Program {
     root: &Command {
@@ -14,8 +14,8 @@ pub(super) static PROGRAM: Program<Run> = Program {
         short: "Shows what a damaged data directory has lost",
         long: "Reads the data directory of a member that is stopped and says which rows of the database and which entries of the log cannot be read any more. Never writes.\n\nA member of a cluster needs none of this: when it starts, it takes what it lost from the others. One that is alone refuses to start; what is lost comes back from a snapshot (etcdutl snapshot restore).",
         flags: &[
-            Flag::new("show-loss", Kind::Bool, "false", "say what is lost"),
-            Flag::text("wal-dir", "where the log is, if not in the data directory"),
+            flag::SHOW_LOSS.help("say what is lost"),
+            flag::WAL_DIR.help("where the log is, if not in the data directory"),
             keysource::FLAGS[0],
             keysource::FLAGS[1],
             keysource::FLAGS[2],
@@ -37,13 +37,13 @@ pub fn repair(words: &[String]) -> u8 {
 }
 
 fn run_repair(call: &Call<Run>) -> Result<String, Failure> {
-    if !call.flags.bool("show-loss") {
+    if !call.flags.get(flag::SHOW_LOSS) {
         return Err(Failure::bad_args(
             "a member repairs itself from the others when it starts; alone, only --show-loss can be done"
                 .to_owned(),
         ));
     }
-    let wal_dir = Some(call.flags.text("wal-dir")).filter(|dir| !dir.is_empty());
+    let wal_dir = Some(call.flags.get(flag::WAL_DIR)).filter(|dir| !dir.is_empty());
     let loss =
         loss::read(call.args[0].as_ref(), wal_dir.map(AsRef::as_ref), super::key(&call.flags)?.as_ref())?;
     if loss.any {

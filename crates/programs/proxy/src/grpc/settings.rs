@@ -2,11 +2,11 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use cmdline::Flags;
+use cmdline::{Flags, typed};
 use serve::{Address, Keepalive, Limits, Listen, Listener, Tls, TlsVersion, Traffic};
 use telemetry::log;
 
-use crate::{Process, failure::Failure};
+use crate::{Process, failure::Failure, flag};
 
 /// An interval for timers that should never fire.
 const NEVER: Duration = Duration::from_secs(u32::MAX as u64);
@@ -24,41 +24,41 @@ const REQUEST_BYTES_MAX: usize = 4 << 20;
 /// Names the invalid flags.
 pub(super) fn check(flags: &Flags) -> Result<(), Failure> {
     let refuse = |text: String| Err(Failure::stderr(text));
-    let (prefix, ttl) = (flags.text("resolver-prefix"), flags.int("resolver-ttl"));
+    let (prefix, ttl) = (flags.get(flag::RESOLVER_PREFIX), flags.get(flag::RESOLVER_TTL));
     if !prefix.is_empty() && ttl < 1 {
         return refuse(format!("invalid resolver-ttl {ttl}"));
     }
     if prefix.is_empty() && ttl > 0 {
         return refuse(format!("invalid resolver-prefix {prefix:?}"));
     }
-    if !prefix.is_empty() && flags.text("advertise-client-url").is_empty() {
+    if !prefix.is_empty() && flags.get(flag::ADVERTISE_CLIENT_URL).is_empty() {
         return refuse("invalid advertise-client-url \"\"".to_owned());
     }
-    if flags.bool("auto-tls") && flags.uint("self-signed-cert-validity") == 0 {
+    if flags.get(flag::AUTO_TLS) && flags.get(flag::SELF_SIGNED_CERT_VALIDITY) == 0 {
         return refuse("selfSignedCertValidity is invalid,it should be greater than 0".to_owned());
     }
-    let (min, max) = (version(flags, "tls-min-version")?, version(flags, "tls-max-version")?);
+    let (min, max) = (version(flags, flag::TLS_MIN_VERSION)?, version(flags, flag::TLS_MAX_VERSION)?);
     if max.is_some() && min > max {
-        let (min, max) = (flags.text("tls-min-version"), flags.text("tls-max-version"));
+        let (min, max) = (flags.get(flag::TLS_MIN_VERSION), flags.get(flag::TLS_MAX_VERSION));
         return refuse(format!("min version ({min}) is greater than max version ({max})"));
     }
-    if min == Some(TlsVersion::Tls13) && !flags.list("listen-cipher-suites").is_empty() {
+    if min == Some(TlsVersion::Tls13) && !flags.get(flag::LISTEN_CIPHER_SUITES).is_empty() {
         return refuse("cipher suites cannot be configured when only TLS1.3 is enabled".to_owned());
     }
-    for name in ["dial-keepalive-time", "dial-keepalive-timeout", "endpoints-auto-sync-interval"]
+    for name in [flag::DIAL_KEEPALIVE_TIME, flag::DIAL_KEEPALIVE_TIMEOUT, flag::ENDPOINTS_AUTO_SYNC_INTERVAL]
         .into_iter()
-        .chain(["grpc-keepalive-min-time", "grpc-keepalive-interval", "grpc-keepalive-timeout"])
+        .chain([flag::GRPC_KEEPALIVE_MIN_TIME, flag::GRPC_KEEPALIVE_INTERVAL, flag::GRPC_KEEPALIVE_TIMEOUT])
     {
-        if flags.nanos(name) < 0 {
-            let given = golang::duration::format(flags.nanos(name));
+        if flags.get(name) < 0 {
+            let given = golang::duration::format(flags.get(name));
             return refuse(format!("invalid {name} {given}: it must not be negative"));
         }
     }
     Ok(())
 }
 
-fn version(flags: &Flags, name: &str) -> Result<Option<TlsVersion>, Failure> {
-    match flags.text(name) {
+fn version(flags: &Flags, name: typed::Text) -> Result<Option<TlsVersion>, Failure> {
+    match flags.get(name) {
         "" => Ok(None),
         "TLS1.2" => Ok(Some(TlsVersion::Tls12)),
         "TLS1.3" => Ok(Some(TlsVersion::Tls13)),
@@ -69,12 +69,12 @@ fn version(flags: &Flags, name: &str) -> Result<Option<TlsVersion>, Failure> {
 }
 
 /// Returns a duration. [`check`] has refused negative ones.
-pub(super) fn time(flags: &Flags, name: &str) -> Duration {
-    Duration::from_nanos(flags.nanos(name).max(0).unsigned_abs())
+pub(super) fn time(flags: &Flags, name: typed::Nanos) -> Duration {
+    Duration::from_nanos(flags.get(name).max(0).unsigned_abs())
 }
 
-fn file(flags: &Flags, name: &str) -> Option<PathBuf> {
-    let path = flags.text(name);
+fn file(flags: &Flags, name: typed::Text) -> Option<PathBuf> {
+    let path = flags.get(name);
     (!path.is_empty()).then(|| path.into())
 }
 
@@ -84,9 +84,9 @@ fn file(flags: &Flags, name: &str) -> Option<PathBuf> {
 /// When the address is invalid, or a certificate lacks its key.
 pub(super) fn listen(flags: &Flags, process: Process) -> Result<Listen, Failure> {
     let tls = tls(flags, process)?;
-    let address = Address::Tcp(flags.text("listen-addr").to_owned());
+    let address = Address::Tcp(flags.get(flag::LISTEN_ADDR).to_owned());
     let mut listeners = vec![Listener { address, secure: tls.is_some(), traffic: Traffic::All }];
-    let metrics = flags.text("metrics-addr");
+    let metrics = flags.get(flag::METRICS_ADDR);
     if !metrics.is_empty() {
         listeners.push(Listener::parse(metrics, Traffic::Metrics).map_err(Failure::stderr)?);
     }
@@ -95,16 +95,16 @@ pub(super) fn listen(flags: &Flags, process: Process) -> Result<Listen, Failure>
 
 /// TLS settings for clients, or `None` without TLS.
 fn tls(flags: &Flags, process: Process) -> Result<Option<Tls>, Failure> {
-    let trusted_ca = file(flags, "trusted-ca-file");
-    let (cert, key) = match (file(flags, "cert-file"), file(flags, "key-file")) {
+    let trusted_ca = file(flags, flag::TRUSTED_CA_FILE);
+    let (cert, key) = match (file(flags, flag::CERT_FILE), file(flags, flag::KEY_FILE)) {
         (Some(cert), Some(key)) => (cert, key),
         (None, None) if trusted_ca.is_none() => {
-            if !flags.bool("auto-tls") {
+            if !flags.get(flag::AUTO_TLS) {
                 return Ok(None);
             }
-            let dir = PathBuf::from(flags.text("data-dir")).join("fixtures").join("proxy");
-            let years = u32::try_from(flags.uint("self-signed-cert-validity")).unwrap_or(u32::MAX);
-            (process.certificate)(&dir, flags.text("listen-addr"), years).map_err(Failure::stderr)?
+            let dir = PathBuf::from(flags.get(flag::DATA_DIR)).join("fixtures").join("proxy");
+            let years = u32::try_from(flags.get(flag::SELF_SIGNED_CERT_VALIDITY)).unwrap_or(u32::MAX);
+            (process.certificate)(&dir, flags.get(flag::LISTEN_ADDR), years).map_err(Failure::stderr)?
         }
         (cert, key) => {
             let shown = |path: Option<PathBuf>| path.unwrap_or_default().display().to_string();
@@ -114,15 +114,15 @@ fn tls(flags: &Flags, process: Process) -> Result<Option<Tls>, Failure> {
         }
     };
     log!(Info, "gRPC proxy server TLS", "cert" => cert.display().to_string(), "key" => key.display().to_string(),
-        "trusted-ca" => flags.text("trusted-ca-file"), "crl-file" => flags.text("client-crl-file"));
+        "trusted-ca" => flags.get(flag::TRUSTED_CA_FILE), "crl-file" => flags.get(flag::CLIENT_CRL_FILE));
     Ok(Some(Tls {
         cert,
         key,
         trusted_ca,
-        crl: file(flags, "client-crl-file"),
-        cipher_suites: flags.list("listen-cipher-suites").to_vec(),
-        version_min: version(flags, "tls-min-version")?,
-        version_max: version(flags, "tls-max-version")?,
+        crl: file(flags, flag::CLIENT_CRL_FILE),
+        cipher_suites: flags.get(flag::LISTEN_CIPHER_SUITES).to_vec(),
+        version_min: version(flags, flag::TLS_MIN_VERSION)?,
+        version_max: version(flags, flag::TLS_MAX_VERSION)?,
         ..Tls::default()
     }))
 }
@@ -130,7 +130,7 @@ fn tls(flags: &Flags, process: Process) -> Result<Option<Tls>, Failure> {
 /// Limits for clients.
 pub(super) fn limits(flags: &Flags) -> Limits {
     // In gRPC, zero means no limit.
-    let streams_max = u32::try_from(flags.uint("max-concurrent-streams")).unwrap_or(u32::MAX);
+    let streams_max = u32::try_from(flags.get(flag::MAX_CONCURRENT_STREAMS)).unwrap_or(u32::MAX);
     Limits {
         streams_max: if streams_max == 0 { u32::MAX } else { streams_max },
         message_bytes_max: REQUEST_BYTES_MAX,
@@ -141,9 +141,9 @@ pub(super) fn limits(flags: &Flags) -> Limits {
 /// Keepalive pings between clients and this proxy.
 pub(super) fn keepalive(flags: &Flags) -> Keepalive {
     Keepalive {
-        min_time: time(flags, "grpc-keepalive-min-time"),
-        interval: time(flags, "grpc-keepalive-interval"),
-        timeout: time(flags, "grpc-keepalive-timeout"),
+        min_time: time(flags, flag::GRPC_KEEPALIVE_MIN_TIME),
+        interval: time(flags, flag::GRPC_KEEPALIVE_INTERVAL),
+        timeout: time(flags, flag::GRPC_KEEPALIVE_TIMEOUT),
     }
 }
 
@@ -154,15 +154,15 @@ pub(super) fn keepalive(flags: &Flags) -> Keepalive {
 /// client as the user with this name.
 pub(super) fn upstream(flags: &Flags, endpoints: Vec<String>) -> Result<client::Settings, Failure> {
     let tls = client::Tls {
-        ca: file(flags, "cacert"),
-        cert: file(flags, "cert"),
-        key: file(flags, "key"),
-        skip_verify: flags.bool("insecure-skip-tls-verify"),
+        ca: file(flags, flag::CACERT),
+        cert: file(flags, flag::CERT),
+        key: file(flags, flag::KEY),
+        skip_verify: flags.get(flag::INSECURE_SKIP_TLS_VERIFY),
         server_name: None,
     };
     let secure = tls.ca.is_some() || tls.cert.is_some() || tls.key.is_some() || tls.skip_verify;
     if tls.cert.is_some() != tls.key.is_some() {
-        let (key, cert) = (flags.text("key"), flags.text("cert"));
+        let (key, cert) = (flags.get(flag::KEY), flags.get(flag::CERT));
         let text = format!("KeyFile and CertFile must both be present[key: {key}, cert: {cert}]");
         return Err(Failure::stderr(text));
     }
@@ -180,9 +180,9 @@ pub(super) fn upstream(flags: &Flags, endpoints: Vec<String>) -> Result<client::
             "--insecure-skip-tls-verify was given, so the certificates of etcd's members are not checked: an attacker on the network can read and change everything"
         );
     }
-    let keepalive = time(flags, "dial-keepalive-time");
+    let keepalive = time(flags, flag::DIAL_KEEPALIVE_TIME);
     let defaults = client::Settings::default();
-    let limit = |name: &str, default| match usize::try_from(flags.int(name)) {
+    let limit = |name: typed::Int, default| match usize::try_from(flags.get(name)) {
         Ok(0) | Err(_) => default,
         Ok(limit) => limit,
     };
@@ -194,10 +194,10 @@ pub(super) fn upstream(flags: &Flags, endpoints: Vec<String>) -> Result<client::
         request_timeout: None,
         wait: true,
         keepalive_time: if keepalive.is_zero() { NEVER } else { keepalive.max(PING_MIN) },
-        keepalive_timeout: time(flags, "dial-keepalive-timeout"),
-        keepalive_while_idle: flags.bool("permit-without-stream"),
-        request_bytes_max: limit("max-send-bytes", defaults.request_bytes_max),
-        reply_bytes_max: limit("max-recv-bytes", defaults.reply_bytes_max),
+        keepalive_timeout: time(flags, flag::DIAL_KEEPALIVE_TIMEOUT),
+        keepalive_while_idle: flags.get(flag::PERMIT_WITHOUT_STREAM),
+        request_bytes_max: limit(flag::MAX_SEND_BYTES, defaults.request_bytes_max),
+        reply_bytes_max: limit(flag::MAX_RECV_BYTES, defaults.reply_bytes_max),
         ..defaults
     })
 }
@@ -205,16 +205,16 @@ pub(super) fn upstream(flags: &Flags, endpoints: Vec<String>) -> Result<client::
 /// The settings with which this proxy connects to itself for health checks. `None` if it advertises no
 /// address.
 pub(super) fn itself(flags: &Flags) -> Option<client::Settings> {
-    let advertised = flags.text("advertise-client-url");
-    let given = file(flags, "cert-file").is_some();
-    let made = !given && flags.bool("auto-tls");
+    let advertised = flags.get(flag::ADVERTISE_CLIENT_URL);
+    let given = file(flags, flag::CERT_FILE).is_some();
+    let made = !given && flags.get(flag::AUTO_TLS);
     (!advertised.is_empty()).then(|| client::Settings {
         endpoints: vec![advertised.to_owned()],
         secure: given || made,
         tls: client::Tls {
-            ca: file(flags, "trusted-ca-file"),
-            cert: file(flags, "cert-file"),
-            key: file(flags, "key-file"),
+            ca: file(flags, flag::TRUSTED_CA_FILE),
+            cert: file(flags, flag::CERT_FILE),
+            key: file(flags, flag::KEY_FILE),
             skip_verify: made,
             server_name: None,
         },

@@ -22,6 +22,7 @@ use super::{answer, bytes, span, target};
 use crate::{
     context::Context,
     fail::{Done, Failed, MISUSED},
+    flag,
     output::{self, Row},
 };
 
@@ -56,7 +57,7 @@ fn scratch(context: &Context) -> Done<Scratch> {
     // Other users can write to the temporary directory, but they cannot guess this name and create it first.
     let name = format!("mainstay-drill-{:016x}", RandomState::new().hash_one(0_u8));
     let sockets = std::env::temp_dir().join(name);
-    let path = match context.flags.text("scratch-dir") {
+    let path = match context.flags.get(flag::SCRATCH_DIR) {
         "" => sockets.join("scratch"),
         path => PathBuf::from(path),
     };

@@ -9,12 +9,13 @@ use super::{bytes, target};
 use crate::{
     context::Context,
     fail::{Done, Failed},
+    flag,
     output::{self, Row, size},
 };
 
 pub(crate) async fn run(context: Context) -> Done {
-    let (to, revision) = (context.arg(0), context.flags.int("revision"));
-    let wanted = Some(revision).filter(|_| context.flags.changed("revision"));
+    let (to, revision) = (context.arg(0), context.flags.get(flag::REVISION));
+    let wanted = Some(revision).filter(|_| context.flags.changed(flag::REVISION));
     let full = Archive::read(&target(&context)?)?.get(wanted, Path::new(to))?;
     let length = std::fs::metadata(to).map_err(|error| Failed::new(format!("{to}: {error}")))?.len();
     let row = Row::new(

@@ -13,7 +13,7 @@ use super::{target, told::ProgressPrinter, until};
 use crate::{
     context::Context,
     fail::{Done, Failed, INCOMPLETE},
-    output,
+    flag, output,
     progress::Progress,
 };
 
@@ -28,7 +28,7 @@ pub(crate) async fn run(context: Context) -> Done {
         prepared = prepare(&context, &undo) => prepared?,
         () = interrupt.wait() => return Err(Failed::new("interrupted; this run has written nothing")),
     };
-    let is_dry = context.flags.bool("dry-run");
+    let is_dry = context.flags.get(flag::DRY_RUN);
     let pending = changes.totals()?.with(Outcome::Pending);
     if !is_dry && pending > 0 {
         changes.confirm()?;
@@ -63,14 +63,14 @@ pub(crate) async fn run(context: Context) -> Done {
 
 fn settings(context: &Context) -> Done<Undo> {
     let flags = &context.flags;
-    if !flags.changed("prefix") {
+    if !flags.changed(flag::PREFIX) {
         return Err(Failed::misused("--prefix is missing").next("--prefix app/, or --prefix '' for all keys"));
     }
-    if flags.bool("resume") && flags.bool("restart") {
+    if flags.get(flag::RESUME) && flags.get(flag::RESTART) {
         return Err(Failed::misused("--resume and --restart cannot be given together"));
     }
     let until = until(context)?;
-    if until == Until::Newest && !flags.bool("resume") {
+    if until == Until::Newest && !flags.get(flag::RESUME) {
         let from = super::quoted(super::location(context)?);
         let next = format!(
             "--at \"10m ago\", or --revision N; `mainstay backup show --from {from}` shows what the backup has"
@@ -84,7 +84,7 @@ fn settings(context: &Context) -> Done<Undo> {
         other => Err(Failed::misused(format!("--only has no {other:?}"))
             .next("deleted, changed or created, with commas between them")),
     };
-    let actions = flags.list("only").iter().map(action).collect::<Done<Vec<_>>>()?;
+    let actions = flags.get(flag::ONLY).iter().map(action).collect::<Done<Vec<_>>>()?;
     if actions.is_empty() {
         return Err(
             Failed::misused("--only is empty").next("deleted, changed or created, with commas between them")
@@ -93,11 +93,11 @@ fn settings(context: &Context) -> Done<Undo> {
     Ok(Undo {
         target: target(context)?,
         until,
-        lineage: Some(flags.text("lineage").to_owned()).filter(|lineage| !lineage.is_empty()),
-        prefix: words::to_bytes(flags.text("prefix")),
+        lineage: Some(flags.get(flag::LINEAGE).to_owned()).filter(|lineage| !lineage.is_empty()),
+        prefix: words::to_bytes(flags.get(flag::KEY_PREFIX)),
         actions,
-        include_leased: flags.bool("include-leased"),
-        other_cluster: flags.bool("other-cluster"),
+        include_leased: flags.get(flag::INCLUDE_LEASED),
+        other_cluster: flags.get(flag::OTHER_CLUSTER),
         key: crate::commands::encryption::key(context)?,
     })
 }
@@ -105,9 +105,10 @@ fn settings(context: &Context) -> Done<Undo> {
 /// Finds the differences, and has them confirmed unless this is a dry run.
 async fn prepare(context: &Context, undo: &Undo) -> Done<(Client, Changes)> {
     let flags = &context.flags;
-    let (client, is_dry) = (context.connect().await?, flags.bool("dry-run"));
+    let (client, is_dry) = (context.connect().await?, flags.get(flag::DRY_RUN));
     // "10m ago" may be after the mistake by now, so the same command must not silently begin anew.
-    if !is_dry && !flags.bool("resume") && undo.is_unfinished(&client).await? && !flags.bool("restart") {
+    if !is_dry && !flags.get(flag::RESUME) && undo.is_unfinished(&client).await? && !flags.get(flag::RESTART)
+    {
         return Err(Failed::misused("an earlier undo of this prefix is unfinished")
             .next("--resume finishes it as it was confirmed; --restart compares the keys again"));
     }
@@ -116,7 +117,7 @@ async fn prepare(context: &Context, undo: &Undo) -> Done<(Client, Changes)> {
         Step::Reading => told.draw("reading the backup"),
         Step::Compared(keys) => told.draw(&format!("{} compared", listing::keys(keys))),
     };
-    let changes = match flags.bool("resume") {
+    let changes = match flags.get(flag::RESUME) {
         true => undo.resume(&client, &report).await,
         false => undo.compare(&client, &report).await,
     };
@@ -126,13 +127,13 @@ async fn prepare(context: &Context, undo: &Undo) -> Done<(Client, Changes)> {
         return Ok((client, changes));
     }
     let totals = changes.totals()?;
-    if flags.bool("resume") {
+    if flags.get(flag::RESUME) {
         output::tell(&format!("resuming: {}\n", listing::summary(&changes, &totals)));
         return Ok((client, changes));
     }
     listing::preview(&changes, &totals)?;
     if totals.with(Outcome::Pending) > 0 {
-        let (yes, summary) = (flags.bool("yes"), listing::summary(&changes, &totals));
+        let (yes, summary) = (flags.get(flag::YES), listing::summary(&changes, &totals));
         if yes {
             output::tell(&format!("{summary}\n"));
         }
@@ -140,7 +141,7 @@ async fn prepare(context: &Context, undo: &Undo) -> Done<(Client, Changes)> {
         let asked = tokio::task::spawn_blocking(move || output::confirm(yes, &summary)).await;
         asked.map_err(|error| Failed::new(format!("not done: {error}")))??;
     }
-    if flags.bool("restart") {
+    if flags.get(flag::RESTART) {
         undo.abandon(&client).await?;
     }
     Ok((client, changes))

@@ -23,7 +23,7 @@ use super::{
 use crate::{
     context::Context,
     fail::{Done, Failed},
-    output,
+    flag, output,
 };
 
 /// Pauses are drawn from this many different lengths.
@@ -31,7 +31,8 @@ const STEPS: usize = 1 << 30;
 
 /// The number of updates of the run.
 pub(super) fn updates(context: &Context) -> Done<usize> {
-    let updates = (positive(context, "rate")? as f64 * context.flags.nanos("duration") as f64 / 1e9).ceil();
+    let updates =
+        (positive(context, flag::RATE)? as f64 * context.flags.get(flag::DURATION) as f64 / 1e9).ceil();
     if updates < 1.0 {
         return Err(Failed::misused("--duration must be above 0"));
     }
@@ -42,7 +43,7 @@ pub(super) fn updates(context: &Context) -> Done<usize> {
 type Idle = RefCell<VecDeque<(Vec<u8>, i64)>>;
 
 pub(super) async fn drive(context: &Context, load: &Rc<Load>, first: &Client) -> Done<Spent> {
-    let rate = positive(context, "rate")?;
+    let rate = positive(context, flag::RATE)?;
     prepare(load, first).await?;
     let keys = first.range(pb::RangeRequest { keys_only: true, ..load.all() }).await?.kvs;
     let idle = Rc::new(Idle::new(keys.iter().map(|pair| (pair.key.to_vec(), pair.mod_revision)).collect()));

@@ -7,7 +7,7 @@ use super::{
     metrics::Metrics,
     states,
 };
-use crate::{commands::status::Seen, context::Context, fail::Done};
+use crate::{commands::status::Seen, context::Context, fail::Done, flag};
 
 /// Minimum number of samples for a quantile. With fewer, a slow start alone would be reported.
 const SAMPLES_MIN: f64 = 1000.0;
@@ -17,7 +17,7 @@ pub(super) type Page = (String, Result<Metrics, String>);
 /// Fetches the pages in `--metrics`, or else those of the endpoints.
 pub(super) async fn pages(context: &Context, seen: &[Seen]) -> Done<Vec<Page>> {
     let settings = context.settings()?;
-    let asked = context.flags.text("metrics");
+    let asked = context.flags.get(flag::METRICS);
     let places: Vec<String> = match asked {
         "" => states(seen).map(|(one, _)| one.endpoint.clone()).collect(),
         list => list.split(',').map(|place| place.trim().to_owned()).collect(),

@@ -2,7 +2,7 @@
 
 use cmdline::{Flags, parse_flags};
 
-use crate::tree::WATCH;
+use crate::{flag, tree::WATCH};
 
 pub(super) const BAD_NUMBER: &str = "bad number of arguments";
 const CONFLICT: &str = "bad number of arguments (found conflicting environment key)";
@@ -29,10 +29,10 @@ pub(super) struct Options {
 impl Options {
     pub(super) fn from_flags(flags: &Flags) -> Options {
         Options {
-            prefix: flags.bool("prefix"),
-            revision: flags.int("rev"),
-            prev_kv: flags.bool("prev-kv"),
-            progress_notify: flags.bool("progress-notify"),
+            prefix: flags.get(flag::PREFIX),
+            revision: flags.get(flag::REV),
+            prev_kv: flags.get(flag::PREV_KV),
+            progress_notify: flags.get(flag::PROGRESS_NOTIFY),
         }
     }
 }

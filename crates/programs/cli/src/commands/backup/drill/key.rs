@@ -10,6 +10,7 @@ use crate::{
     commands::encryption,
     context::Context,
     fail::{Done, Failed},
+    flag,
 };
 
 /// The variable in which the member gets a random key, which must not be in a file or in its arguments.
@@ -31,13 +32,10 @@ impl DrillKey {
         if let Some(source) = encryption::key(context)? {
             let given = keysource::words_of(&context.flags);
             let mut flags: Vec<_> = given.iter().map(|(name, value)| format!("--{name}={value}")).collect();
-            flags.push(format!(
-                "--encryption-key-timeout={}ns",
-                context.flags.nanos("encryption-key-timeout")
-            ));
+            flags.push(format!("--encryption-key-timeout={}ns", context.flags.get(keysource::TIMEOUT)));
             return Ok(DrillKey { source: Some(source), flags, random: None });
         }
-        if context.flags.text("key-file").is_empty() {
+        if context.flags.get(flag::KEY_FILE).is_empty() {
             return Ok(DrillKey::default());
         }
         let (mut key, random) = (KeyBytes::default(), cipher::system_randomness());

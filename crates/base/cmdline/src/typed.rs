@@ -1,0 +1,58 @@
+//! The names of flags with their types. A tool has a constant for each, with which it both declares and reads the flag,
+//! so a misspelt name or a wrong type does not compile.
+
+use std::fmt;
+
+use crate::flag::{Flag, Kind, Value};
+
+/// The name of a flag with a known type.
+pub trait Typed: Copy + AsRef<str> {
+    /// What a command reads.
+    type Value<'a>;
+
+    /// `None` for a value of another type.
+    fn of(value: &Value) -> Option<Self::Value<'_>>;
+}
+
+macro_rules! typed {
+    ($name:ident, $kind:ident, $zero:literal, $read:ty, $pattern:pat => $value:expr) => {
+        #[doc = concat!("The name of a flag of [`Kind::", stringify!($kind), "`].")]
+        #[derive(Clone, Copy, Debug)]
+        pub struct $name(pub &'static str);
+
+        impl $name {
+            /// Declares the flag with this description. Its default is zero or empty.
+            pub const fn help(self, help: &'static str) -> Flag {
+                Flag::new(self.0, Kind::$kind, $zero, help)
+            }
+        }
+
+        impl Typed for $name {
+            type Value<'a> = $read;
+
+            fn of(value: &Value) -> Option<Self::Value<'_>> {
+                if let $pattern = value { Some($value) } else { None }
+            }
+        }
+
+        impl AsRef<str> for $name {
+            fn as_ref(&self) -> &str {
+                self.0
+            }
+        }
+
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(self.0)
+            }
+        }
+    };
+}
+
+typed!(Bool, Bool, "false", bool, Value::Bool(value) => *value);
+typed!(Int, Int, "0", i64, Value::Int(value) => *value);
+typed!(Uint, Uint, "0", u64, Value::Uint(value) => *value);
+typed!(Uint32, Uint32, "0", u64, Value::Uint(value) => *value);
+typed!(Nanos, Duration, "0s", i64, Value::Duration(value) => *value);
+typed!(Text, Text, "", &'a str, Value::Text(value) => value.as_str());
+typed!(List, List, "", &'a [String], Value::List(value) => value.as_slice());

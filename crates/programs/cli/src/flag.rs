@@ -1,0 +1,92 @@
+//! The names and types of the flags. Each command declares its own with a description and a default.
+
+use cmdline::typed::{Bool, Int, List, Nanos, Text};
+
+pub(crate) const ACCEPT_LOSS: Bool = Bool("accept-loss");
+pub(crate) const ADD: Bool = Bool("add");
+pub(crate) const AT: Text = Text("at");
+pub(crate) const CACERT: Text = Text("cacert");
+pub(crate) const CAS: Bool = Bool("cas");
+pub(crate) const CERT: Text = Text("cert");
+pub(crate) const CERTS_DIR: Text = Text("certs-dir");
+pub(crate) const CHECK_EVERY: Nanos = Nanos("check-every");
+pub(crate) const CLIENTS: Int = Int("clients");
+pub(crate) const COMPRESS: Bool = Bool("compress");
+pub(crate) const COUNT: Int = Int("count");
+pub(crate) const COUNT_ONLY: Bool = Bool("count");
+pub(crate) const DATA_DIR: Text = Text("data-dir");
+pub(crate) const DAYS: Int = Int("days");
+pub(crate) const DIR: Text = Text("dir");
+pub(crate) const DISCOVERY: Bool = Bool("discovery");
+pub(crate) const DRY_RUN: Bool = Bool("dry-run");
+pub(crate) const DURATION: Nanos = Nanos("duration");
+pub(crate) const ENCRYPT_TO: Text = Text("encrypt-to");
+pub(crate) const ENDPOINTS: List = List("endpoints");
+/// For `mainstay demo`.
+pub const FOR: Nanos = Nanos("for");
+pub(crate) const FROM: Text = Text("from");
+pub(crate) const HTTP_ENDPOINTS: Text = Text("http-endpoints");
+pub(crate) const IF_ABSENT: Bool = Bool("if-absent");
+pub(crate) const IF_EXISTS: Bool = Bool("if-exists");
+pub(crate) const IF_REVISION: Int = Int("if-revision");
+pub(crate) const INCLUDE_LEASED: Bool = Bool("include-leased");
+pub(crate) const INITIAL_ADVERTISE_PEER_URLS: Text = Text("initial-advertise-peer-urls");
+pub(crate) const INITIAL_CLUSTER: Text = Text("initial-cluster");
+pub(crate) const INITIAL_CLUSTER_TOKEN: Text = Text("initial-cluster-token");
+pub(crate) const INSECURE_SKIP_TLS_VERIFY: Bool = Bool("insecure-skip-tls-verify");
+pub(crate) const INSTANCE_CREDENTIALS: Bool = Bool("instance-credentials");
+pub(crate) const INTERVAL: Nanos = Nanos("interval");
+pub(crate) const IN_FLIGHT: Int = Int("in-flight");
+pub(crate) const KEEP: Text = Text("keep");
+pub(crate) const KEEP_COUNT: Int = Int("keep");
+pub(crate) const KEEP_REVISIONS: Bool = Bool("keep-revisions");
+pub(crate) const KEY: Text = Text("key");
+pub(crate) const KEYS: Int = Int("keys");
+pub(crate) const KEYS_ONLY: Bool = Bool("keys-only");
+pub(crate) const KEY_FILE: Text = Text("key-file");
+pub(crate) const KEY_PREFIX: Text = Text("prefix");
+/// For `mainstay demo`.
+pub const KILL_LEADER_EVERY: Nanos = Nanos("kill-leader-every");
+pub(crate) const LEASE: Text = Text("lease");
+pub(crate) const LIMIT: Int = Int("limit");
+pub(crate) const LINEAGE: Text = Text("lineage");
+pub(crate) const LISTEN: Text = Text("listen");
+/// For `mainstay demo`.
+pub const LOAD: Int = Int("load");
+pub(crate) const LOG: Text = Text("log");
+pub(crate) const METRICS: Text = Text("metrics");
+pub(crate) const NAME: Text = Text("name");
+/// For `mainstay demo`.
+pub const NODES: Int = Int("nodes");
+pub(crate) const ONCE: Bool = Bool("once");
+pub(crate) const ONLY: List = List("only");
+pub(crate) const OTHER_CLUSTER: Bool = Bool("other-cluster");
+pub(crate) const OUTPUT: Text = Text("output");
+pub(crate) const OVERWRITE: Bool = Bool("overwrite");
+pub(crate) const PASSWORD: Text = Text("password");
+pub(crate) const PKCS12: Bool = Bool("pkcs12");
+pub(crate) const PLAN: Text = Text("plan");
+pub(crate) const PREFIX: Bool = Bool("prefix");
+pub(crate) const RATE: Int = Int("rate");
+pub(crate) const REQUESTS: Int = Int("requests");
+pub(crate) const RESTART: Bool = Bool("restart");
+pub(crate) const RESUME: Bool = Bool("resume");
+pub(crate) const REV: Int = Int("rev");
+pub(crate) const REVISION: Int = Int("revision");
+pub(crate) const ROLE: List = List("role");
+pub(crate) const SCHEDULE: Text = Text("schedule");
+pub(crate) const SCRATCH_DIR: Text = Text("scratch-dir");
+pub(crate) const STALE: Bool = Bool("stale");
+pub(crate) const STATE: Text = Text("state");
+/// For `mainstay demo`.
+pub const STAY: Bool = Bool("stay");
+pub(crate) const TIMEOUT: Nanos = Nanos("timeout");
+pub(crate) const TO: Text = Text("to");
+pub(crate) const TTL: Int = Int("ttl");
+pub(crate) const USER: Text = Text("user");
+pub(crate) const VALUE_SIZE: Int = Int("value-size");
+pub(crate) const VOTER: Bool = Bool("voter");
+pub(crate) const WAIT: Bool = Bool("wait");
+pub(crate) const WAL_DIR: Text = Text("wal-dir");
+pub(crate) const WITHIN: Int = Int("within");
+pub(crate) const YES: Bool = Bool("yes");

@@ -1,0 +1,44 @@
+//! The names and types of the flags. Each command declares its own with a description and a default.
+
+use cmdline::typed::{Bool, Int, List, Nanos, Text, Uint, Uint32};
+
+pub(crate) const ADVERTISE_CLIENT_URL: Text = Text("advertise-client-url");
+pub(crate) const AUTO_TLS: Bool = Bool("auto-tls");
+pub(crate) const CACERT: Text = Text("cacert");
+pub(crate) const CERT: Text = Text("cert");
+pub(crate) const CERT_FILE: Text = Text("cert-file");
+pub(crate) const CLIENT_CRL_FILE: Text = Text("client-crl-file");
+pub(crate) const DATA_DIR: Text = Text("data-dir");
+pub(crate) const DEBUG: Bool = Bool("debug");
+pub(crate) const DIAL_KEEPALIVE_TIME: Nanos = Nanos("dial-keepalive-time");
+pub(crate) const DIAL_KEEPALIVE_TIMEOUT: Nanos = Nanos("dial-keepalive-timeout");
+pub(crate) const DISCOVERY_SRV: Text = Text("discovery-srv");
+pub(crate) const DISCOVERY_SRV_NAME: Text = Text("discovery-srv-name");
+pub(crate) const ENABLE_PPROF: Bool = Bool("enable-pprof");
+pub(crate) const ENDPOINTS: List = List("endpoints");
+pub(crate) const ENDPOINTS_AUTO_SYNC_INTERVAL: Nanos = Nanos("endpoints-auto-sync-interval");
+pub(crate) const EXPERIMENTAL_ENABLE_GRPC_LOGGING: Bool = Bool("experimental-enable-grpc-logging");
+pub(crate) const EXPERIMENTAL_LEASING_PREFIX: Text = Text("experimental-leasing-prefix");
+pub(crate) const EXPERIMENTAL_SERIALIZABLE_ORDERING: Bool = Bool("experimental-serializable-ordering");
+pub(crate) const GRPC_KEEPALIVE_INTERVAL: Nanos = Nanos("grpc-keepalive-interval");
+pub(crate) const GRPC_KEEPALIVE_MIN_TIME: Nanos = Nanos("grpc-keepalive-min-time");
+pub(crate) const GRPC_KEEPALIVE_TIMEOUT: Nanos = Nanos("grpc-keepalive-timeout");
+pub(crate) const INSECURE_DISCOVERY: Bool = Bool("insecure-discovery");
+pub(crate) const INSECURE_SKIP_TLS_VERIFY: Bool = Bool("insecure-skip-tls-verify");
+pub(crate) const KEY: Text = Text("key");
+pub(crate) const KEY_FILE: Text = Text("key-file");
+pub(crate) const LISTEN_ADDR: Text = Text("listen-addr");
+pub(crate) const LISTEN_CIPHER_SUITES: List = List("listen-cipher-suites");
+pub(crate) const MAX_CONCURRENT_STREAMS: Uint32 = Uint32("max-concurrent-streams");
+pub(crate) const MAX_RECV_BYTES: Int = Int("max-recv-bytes");
+pub(crate) const MAX_SEND_BYTES: Int = Int("max-send-bytes");
+pub(crate) const METRICS_ADDR: Text = Text("metrics-addr");
+pub(crate) const NAMESPACE: Text = Text("namespace");
+pub(crate) const PERMIT_WITHOUT_STREAM: Bool = Bool("permit-without-stream");
+pub(crate) const RESOLVER_PREFIX: Text = Text("resolver-prefix");
+pub(crate) const RESOLVER_TTL: Int = Int("resolver-ttl");
+pub(crate) const RETRY_DELAY: Nanos = Nanos("retry-delay");
+pub(crate) const SELF_SIGNED_CERT_VALIDITY: Uint = Uint("self-signed-cert-validity");
+pub(crate) const TLS_MAX_VERSION: Text = Text("tls-max-version");
+pub(crate) const TLS_MIN_VERSION: Text = Text("tls-min-version");
+pub(crate) const TRUSTED_CA_FILE: Text = Text("trusted-ca-file");
