@@ -81,6 +81,8 @@ struct Current {
     seen: Vec<Option<Stamp>>,
     /// When to load the files again, after they could not be loaded.
     retry: Option<Instant>,
+    /// The second in which a request last had the files checked.
+    checked: u64,
 }
 
 impl Acceptor {
@@ -94,7 +96,7 @@ impl Acceptor {
             tls,
             extras,
             members: None,
-            current: Mutex::new(Current { loaded, error: None, seen, retry: None }),
+            current: Mutex::new(Current { loaded, error: None, seen, retry: None, checked: 0 }),
         })
     }
 
@@ -107,6 +109,17 @@ impl Acceptor {
     fn current(&self) -> (Arc<ServerConfig>, Option<TlsError>) {
         let mut current = self.refreshed();
         (Arc::clone(&current.loaded.config), current.error.take())
+    }
+
+    /// Like [`Acceptor::refreshed`], but the requests of one second share a look at the files.
+    fn refreshed_in(&self, second: u64) -> MutexGuard<'_, Current> {
+        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        if current.checked != second {
+            drop(current);
+            current = self.refreshed();
+            current.checked = second;
+        }
+        current
     }
 
     /// Loads the files again if they have changed.

@@ -76,7 +76,7 @@ impl Credential {
     ) -> Option<&der::Names> {
         let (now, mut verdict) = (UnixTime::now().as_secs(), verdict.borrow_mut());
         if verdict.time != now {
-            let verifier = verifier(&self.acceptor.refreshed().loaded)?;
+            let verifier = verifier(&self.acceptor.refreshed_in(now).loaded)?;
             if verdict.verifier.as_ptr() != Arc::as_ptr(&verifier) {
                 *verdict = Verdict { verifier: Arc::downgrade(&verifier), ..Verdict::default() };
             }
