@@ -5,7 +5,7 @@ use std::{
         Arc, Condvar, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use telemetry::log;
@@ -148,12 +148,13 @@ impl Gauge {
 
     /// Waits until a measurement is due or requested. Returns `false` when the member has ended.
     pub(super) fn wait_for_look(&self) -> bool {
-        let looks = self.looks();
-        let pause = self.0.wanted.wait_timeout_while(looks, LOOK_PAUSE, |looks| !looks.ended);
-        let (looks, _) = pause.unwrap_or_else(PoisonError::into_inner);
-        let idle = |looks: &mut Looks| !looks.wanted && !looks.ended;
-        let waited = self.0.wanted.wait_timeout_while(looks, LOOK_EVERY - LOOK_PAUSE, idle);
+        let (begun, idle) = (Instant::now(), |looks: &mut Looks| !looks.wanted && !looks.ended);
+        let waited = self.0.wanted.wait_timeout_while(self.looks(), LOOK_EVERY, idle);
         let (mut looks, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        if let Some(rest) = LOOK_PAUSE.checked_sub(begun.elapsed()) {
+            let paused = self.0.wanted.wait_timeout_while(looks, rest, |looks| !looks.ended);
+            (looks, _) = paused.unwrap_or_else(PoisonError::into_inner);
+        }
         looks.wanted = false;
         !looks.ended
     }
