@@ -10,6 +10,26 @@ use crate::{cluster::BuiltIn, pods::containers};
 /// The annotation of a pod that only shows a static pod of a node.
 pub(crate) const MIRROR: &str = "kubernetes.io/config.mirror";
 
+/// The fields of a pod that say what it uses, and on which node. A start decodes them for all pods.
+pub(crate) const POD_PARTS: [&str; 16] = [
+    "metadata.annotations",
+    "metadata.name",
+    "metadata.namespace",
+    "spec.containers.env.valueFrom",
+    "spec.containers.envFrom",
+    "spec.ephemeralContainers.env.valueFrom",
+    "spec.ephemeralContainers.envFrom",
+    "spec.imagePullSecrets",
+    "spec.initContainers.env.valueFrom",
+    "spec.initContainers.envFrom",
+    "spec.nodeName",
+    "spec.resourceClaims",
+    "spec.serviceAccountName",
+    "spec.volumes",
+    "status.extendedResourceClaimStatus",
+    "status.resourceClaimStatuses",
+];
+
 /// The names of the secrets that a pod uses.
 pub(crate) fn secrets(spec: PodSpec<'_>) -> Vec<&str> {
     let mut names: Vec<&str> = spec.image_pull_secrets().iter().map(|own| own.name().get()).collect();
@@ -103,4 +123,42 @@ pub(crate) fn of_volume(volume: PersistentVolume<'_>) -> Vec<(&str, &str)> {
         *namespace = spec.claim_ref().namespace().get();
     }
     secrets
+}
+
+#[cfg(test)]
+mod tests {
+    use kube_model::{
+        protobuf::{Mask, decode, encode},
+        types::{Kind, TYPES},
+    };
+    use serde_json::Value;
+
+    use super::*;
+
+    /// A value with all structures, lists and texts. Each text is its own path.
+    fn complete(kind: &Kind, path: &str) -> Option<Value> {
+        Some(match kind {
+            Kind::Text => path.into(),
+            Kind::List(element) => vec![complete(element, path)?].into(),
+            Kind::Struct(id) => {
+                let fields = TYPES.get(*id).flat.values();
+                fields
+                    .filter_map(|own| Some((own.name, complete(&own.kind, &format!("{path}.{}", own.name))?)))
+                    .collect()
+            }
+            _ => return None,
+        })
+    }
+
+    #[test]
+    fn the_parts_of_a_pod_have_all_its_references() {
+        let id = TYPES.named("core.v1.Pod").unwrap();
+        let whole = complete(&Kind::Struct(id), "").unwrap();
+        let used = |paths: &[&str]| {
+            let part = Mask::new(id, paths).apply(&encode(id, &whole)).unwrap();
+            of_pod(Pod::of(&decode(id, &part).unwrap()))
+        };
+        assert_eq!(used(&POD_PARTS), of_pod(Pod::of(&whole)));
+        assert_ne!(used(&POD_PARTS[4..]), used(&POD_PARTS));
+    }
 }

@@ -17,13 +17,19 @@ mod quotas;
 mod registration;
 mod system;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    thread,
+    time::{Duration, Instant},
+};
 
 use kube_access::authorization::RbacKind;
 use kube_storage::{Error, Event, Follower, Revision, raw};
 use serde_json::Value;
 use telemetry::log;
 
+use self::places::{BUSY, HEARTBEATS};
 use crate::{
     catalog::{Catalog, Resource},
     codec, definitions,
@@ -34,7 +40,7 @@ use crate::{
 
 /// The pause between attempts to create the system objects.
 const PAUSE: Duration = Duration::from_secs(1);
-/// How long changes are collected for the node authorizer, so that a pod that changes often is decoded less often.
+/// The shortest time between two updates of the node authorizer.
 const INDEX_PAUSE: Duration = Duration::from_millis(10);
 
 /// Runs all background tasks on other threads, until the store is lost.
@@ -50,7 +56,7 @@ pub(crate) async fn run(engine: &Arc<Engine>) {
 
 /// Creates the system objects. Then follows the store until it is lost.
 async fn maintain(engine: Arc<Engine>) {
-    let (state, changes) = engine.store.cache.follow();
+    let (state, changes) = engine.store.cache.follow(&BUSY);
     let mut position = state.revision();
     drop(state);
     refresh(&engine, [true; 3]);
@@ -89,7 +95,7 @@ async fn maintain(engine: Arc<Engine>) {
 /// Returns when a store of `--etcd-servers-overrides` is lost. Its cache would otherwise be served as it is.
 async fn loss_of_other_store(engine: &Engine) {
     while engine.store.all().count() > 1 {
-        match engine.store.follow_changes().next().await {
+        match engine.store.follow_changes(&BUSY).next().await {
             Ok(_) | Err(Error::Compacted { .. }) => tokio::time::sleep(PAUSE).await,
             Err(error) => {
                 return log!(Error, "the connection to a store is lost", "error" => error.to_string());
@@ -106,11 +112,14 @@ async fn index_nodes(engine: &Arc<Engine>) {
     }
     let own = Arc::clone(engine);
     let job = async move || loop {
-        let mut changes = own.store.follow_changes();
-        changes.skip(&own.leases());
+        let mut changes = own.store.follow_changes(&HEARTBEATS);
         own.index_nodes();
+        let indexed = Instant::now();
         match changes.next().await {
-            Ok(_) | Err(Error::Compacted { .. }) => tokio::time::sleep(INDEX_PAUSE).await,
+            // A timer would also wake the thread of the store.
+            Ok(_) | Err(Error::Compacted { .. }) => {
+                thread::sleep(INDEX_PAUSE.saturating_sub(indexed.elapsed()));
+            }
             Err(_) => return Ok(()),
         }
     };
@@ -142,7 +151,6 @@ async fn begin(engine: &Arc<Engine>, position: &mut Revision) -> bool {
 async fn follow(engine: &Engine, mut changes: Follower, position: Revision) {
     // Changes of each part of `Concerned` up to these revisions are applied.
     let mut applied = [position; 3];
-    changes.skip(&engine.leases());
     loop {
         match changes.next().await {
             Ok(events) => {
@@ -164,8 +172,7 @@ async fn follow(engine: &Engine, mut changes: Follower, position: Revision) {
             }
             Err(Error::Compacted { .. }) => {
                 let state;
-                (state, changes) = engine.store.cache.follow();
-                changes.skip(&engine.leases());
+                (state, changes) = engine.store.cache.follow(&BUSY);
                 let now = state.revision();
                 refresh(engine, [true; 3]);
                 applied = [now; 3];

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 use kube_access::{Cluster, Pending, Step, outbound::Outbound};
 use kube_model::{
     catalog::{Catalog, Resource},
-    codec,
+    codec::{self, Projection},
 };
 use kube_storage::{Entry, Objects, Store, raw};
 use serde_json::Value;
@@ -27,11 +27,11 @@ pub(crate) struct ClusterView {
 
 /// Decodes an object without its `managedFields`. One that cannot be read is logged and counts as absent.
 pub(crate) fn readable(resource: &Resource, entry: &Entry) -> Option<Value> {
-    readable_parts(resource, entry, &[])
+    readable_parts(&Projection::new(resource, &[]), entry)
 }
 
-pub(crate) fn readable_parts(resource: &Resource, entry: &Entry, parts: &[&str]) -> Option<Value> {
-    let object = codec::glance(resource, raw(entry), parts).inspect_err(|status| {
+pub(crate) fn readable_parts(parts: &Projection<'_>, entry: &Entry) -> Option<Value> {
+    let object = parts.read(raw(entry)).inspect_err(|status| {
         log!(Warn, "skipping an object that cannot be read", "key" => entry.key.to_string(), "error" => status.message.as_str());
     });
     object.ok()
@@ -64,7 +64,7 @@ impl Cluster for ClusterView {
         parts: &[&str],
     ) -> Option<Value> {
         let key = self.key_of(resource, namespace, name)?;
-        readable_parts(resource, self.store.cached(&key).get(&key)?, parts)
+        readable_parts(&Projection::new(resource, parts), self.store.cached(&key).get(&key)?)
     }
 
     fn cached_list(&self, resource: &Resource, namespace: &str, limit: usize) -> Vec<Value> {

@@ -57,14 +57,14 @@ pub(crate) use backends::{backend, is_long_running, is_passed_on};
 pub(crate) use create::{create, prepared};
 pub(crate) use definitions::{establish, write_status};
 pub(crate) use delete::{FOREGROUND, ORPHAN, delete, delete_collection};
-pub(crate) use list::{Listed, Take, get, list};
+pub(crate) use list::{Listed, Take, get, index_pods, list};
 pub(crate) use options::Deletion;
 pub(crate) use patch::{PatchKind, patch};
 pub(crate) use scale::scale_of;
 pub(crate) use state::Engine;
 pub(crate) use subresources::get_below;
 pub(crate) use update::update;
-pub(crate) use watch::{Watching, watch};
+pub(crate) use watch::{Watching, await_history, watch};
 
 /// Time limit for a write with all its attempts, as in Kubernetes.
 const WRITE_TIME: Duration = Duration::from_secs(60);
@@ -171,15 +171,17 @@ impl<'a> Call<'a> {
 
     /// The current state of an object.
     pub(crate) async fn read(&self, name: &str) -> Result<Option<Value>> {
-        // A name from a body can contain a slash, which would lead to the key of another object.
-        if name.is_empty() || name.contains('/') || self.namespace().contains('/') {
-            return Ok(None);
-        }
-        let Some(entry) = self.engine.store.get(self.key(name)).await? else { return Ok(None) };
+        let Some(key) = self.checked_key(name) else { return Ok(None) };
+        let Some(entry) = self.engine.store.get(key).await? else { return Ok(None) };
         let mut object = self.load(&entry)?;
         converters::convert_all(&self.engine.cluster, self.resource, std::slice::from_mut(&mut object))
             .await?;
         Ok(Some(object))
+    }
+
+    /// `None` for a name that no object can have. One with a slash would lead to the key of another object.
+    fn checked_key(&self, name: &str) -> Option<String> {
+        (!name.is_empty() && !name.contains('/') && !self.namespace().contains('/')).then(|| self.key(name))
     }
 
     pub(crate) fn load(&self, entry: &Entry) -> Result<Value> {

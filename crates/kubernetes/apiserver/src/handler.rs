@@ -1,10 +1,13 @@
 //! Handles HTTP requests: authenticates, authorizes, and calls the engine.
 
+mod access;
 mod browsers;
+mod pacing;
 mod pages;
 mod passed_on;
 mod reply;
 mod resources;
+mod route;
 mod websocket;
 mod weight;
 
@@ -16,30 +19,30 @@ use std::{
 
 use http::{HeaderMap, HeaderValue, Method, Request, header, request::Parts};
 use hyper::body::Body;
-use kube_access::{
-    audit::Record,
-    authentication::ClientCertificate,
-    authorization::{Decision, Effort},
-    node_of,
-};
-use kube_model::user::User;
-use serve::{Answer, Credential, Peer, RequestBody};
+use kube_access::audit::Record;
+use serve::{Answer, Peer, RequestBody};
 use tokio::time::timeout;
 
 use self::{
-    browsers::Browsers, passed_on::Original, reply::Reply, resources::Incoming, websocket::Socket,
+    access::decided_user,
+    browsers::Browsers,
+    passed_on::Original,
+    reply::Reply,
+    resources::Incoming,
+    route::{check_method, route},
+    websocket::Socket,
     weight::Weighed,
 };
 use crate::{
     catalog::{Catalog, Encoding, Resource, Schema},
-    chance,
-    engine::{Engine, is_long_running, is_passed_on},
+    engine::{Engine, await_history, is_long_running, is_passed_on},
     flow_control::{Class, Seat},
     health,
     in_flight::InFlight,
     media::{self, Offer, View},
     metrics::{Labels, Measured, Metrics},
     query::Query,
+    random,
     request::{Target, Verb},
     status::{Result, Status},
     workers::Lane,
@@ -99,7 +102,7 @@ struct Notes {
 /// Answers any request.
 pub(crate) async fn answer(api: Arc<Api>, peer: Rc<Peer>, request: Request<RequestBody>) -> Answer {
     let goaway_chance = api.engine.settings.serving.goaway_chance;
-    if goaway_chance > 0 && chance::number() < goaway_chance {
+    if goaway_chance > 0 && random::jitter() < goaway_chance {
         peer.ask_to_reconnect();
     }
     let origin = api.browsers.allowed(request.headers());
@@ -209,6 +212,11 @@ async fn serve(
         )
         .await;
     }
+    if is_watch {
+        // Neither wait holds a seat: the watches of nodes have the same priority level as their leases.
+        await_history(engine, &request.resource, &request.query).await;
+        pacing::turn().await;
+    }
     let objects = weigh(&request, &engine.registry.catalog()).objects(&narrowed);
     let seat = api.seat(class, Some(measure), &request.query, (objects, is_watch)).await?;
     let lanes = lanes(seat.as_ref());
@@ -225,71 +233,6 @@ async fn serve(
 
 fn lanes(seat: Option<&Seat<'_>>) -> Vec<Lane> {
     seat.map(Seat::lanes).unwrap_or_default()
-}
-
-/// The user whose rights apply to a request, and whether they allow it.
-async fn decided_user(
-    engine: &Arc<Engine>,
-    peer: &Peer,
-    headers: &HeaderMap,
-    target: &Target,
-    record: Option<&Record>,
-) -> Result<(User, Decision)> {
-    let certificate = match peer.credential.as_ref().map(Credential::verify) {
-        None => ClientCertificate::Absent,
-        Some(None) => ClientCertificate::Invalid,
-        Some(Some(names)) => ClientCertificate::Valid(names),
-    };
-    let authenticators = &engine.access.authenticators;
-    let proxy = peer.credential.as_ref().and_then(Credential::verify_proxy);
-    let mut user = match proxy.and_then(|proxy| authenticators.named_by(proxy, headers)) {
-        Some(user) => user,
-        None => authenticators.authenticate(&engine.cluster, certificate, headers, &target.path).await?,
-    };
-    record.map(|record| record.authenticated(&user)).transpose()?;
-    let effort = Effort::small();
-    let mut decided = decide(engine, &user, headers, target, &effort);
-    // A kubelet asks for the secrets of a pod as soon as it sees it, which can be before the index has it.
-    let is_refused_node = |(other, decision): &(Option<User>, Decision)| {
-        node_of(other.as_ref().unwrap_or(&user)).is_some() && !matches!(decision, Decision::Allow(_))
-    };
-    let needs_index = decided.as_ref().is_ok_and(is_refused_node);
-    if effort.is_spent() || needs_index {
-        let (own, user, headers, target) =
-            (Arc::clone(engine), user.clone(), headers.clone(), target.clone());
-        let again = async move || {
-            if needs_index {
-                own.index_nodes();
-            }
-            decide(&own, &user, &headers, &target, &Effort::unlimited())
-        };
-        // A slow webhook must not hold one of the few turns of the workers.
-        decided = match engine.access.authorizers.may_block {
-            true => engine.workers.run_beside(again).await,
-            false => engine.workers.run(0, again).await,
-        };
-    }
-    let (other, decision) = decided?;
-    if let Some(other) = other {
-        record.inspect(|record| record.impersonates(&other));
-        user = other;
-    }
-    record.inspect(|record| record.decided(&decision));
-    Ok((user, decision))
-}
-
-/// The user that is impersonated, if any, and the decision about the request.
-fn decide(
-    engine: &Engine,
-    user: &User,
-    headers: &HeaderMap,
-    target: &Target,
-    effort: &Effort,
-) -> Result<(Option<User>, Decision)> {
-    let authorizers = &engine.access.authorizers;
-    let other = authorizers.impersonate(user, target, headers, effort)?;
-    let decision = authorizers.decide_within(other.as_ref().unwrap_or(user), target, effort);
-    Ok((other, decision))
 }
 
 async fn page(
@@ -384,70 +327,6 @@ fn labels(resource: &Arc<Resource>, target: &Target, parts: &Parts, query: &Quer
     }
 }
 
-/// The resource of a request, if it serves this path and verb.
-fn route(catalog: &Catalog, target: &Target) -> Result<Arc<Resource>> {
-    let resource = catalog.resource(&target.group, &target.version, &target.resource);
-    let resource = resource.ok_or_else(|| unknown_resource(catalog, target))?;
-    if !is_place(resource, target) {
-        // A request without a namespace can only list and watch.
-        let is_list = resource.namespaced && target.namespace.is_empty() && target.name.is_empty();
-        return Err(if is_list { Status::method_not_allowed() } else { Status::unknown_path() });
-    }
-    check_verb(resource, target)?;
-    Ok(Arc::clone(resource))
-}
-
-/// The error for an unknown resource. As in Kubernetes, it differs between built-in groups and groups of definitions.
-fn unknown_resource(catalog: &Catalog, target: &Target) -> Status {
-    let is_built_in = catalog.version(&target.group, &target.version).is_some_and(pages::is_built_in);
-    if is_built_in { Status::unknown_path() } else { Status::nowhere() }
-}
-
-/// Whether the path fits the scope of the resource. Without this check, rights in a namespace would apply to
-/// cluster-scoped objects.
-fn is_place(resource: &Resource, target: &Target) -> bool {
-    let is_namespace = resource.group.is_empty() && resource.plural == "namespaces";
-    match resource.namespaced {
-        true => {
-            let is_list = matches!(target.verb, Verb::List | Verb::Watch);
-            !target.namespace.is_empty() || (target.name.is_empty() && is_list)
-        }
-        false => target.namespace.is_empty() || (is_namespace && target.namespace == target.name),
-    }
-}
-
-/// Whether the resource, or its subresource, has the verb.
-fn check_verb(resource: &Resource, target: &Target) -> Result<()> {
-    // The name of a new object comes from the body, but the rights were checked for the name in the path.
-    if target.verb == Verb::Create && target.subresource.is_empty() && !target.name.is_empty() {
-        return Err(Status::method_not_allowed());
-    }
-    let verbs: &[&str] = match target.subresource.as_str() {
-        // While a definition is being deleted, discovery shows fewer verbs. Updates still work: the deletion
-        // waits until controllers have removed their finalizers.
-        "" if resource.definition.is_some() => &crate::definitions::VERBS,
-        "" => &resource.verbs,
-        name => &resource.subresource(name).ok_or_else(Status::unknown_path)?.verbs,
-    };
-    // A proxy also passes on `OPTIONS`, which has no verb.
-    if verbs.contains(&target.verb.as_str()) || target.subresource == "proxy" {
-        Ok(())
-    } else {
-        Err(Status::method_not_allowed())
-    }
-}
-
-/// Built-in resources have no `HEAD`, except where a request is passed on, and no updates of a whole collection.
-fn check_method(resource: &Resource, target: &Target, method: &Method) -> Result<()> {
-    let is_missing = match *method {
-        Method::HEAD => target.subresource != "proxy",
-        Method::PUT | Method::PATCH => target.name.is_empty(),
-        Method::GET | Method::POST | Method::DELETE | Method::OPTIONS => false,
-        _ => true,
-    };
-    if is_missing && resource.definition.is_none() { Err(Status::method_not_allowed()) } else { Ok(()) }
-}
-
 /// The time that a request may take. Clients can specify less than `most`, which is zero for no limit.
 fn time_of(query: &Query, most: Duration) -> Result<Duration> {
     let most = if most.is_zero() { Duration::MAX } else { most };
@@ -475,76 +354,6 @@ async fn read_all(mut body: RequestBody) -> Result<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_namespace_holds_its_own_objects_only() {
-        let catalog = Catalog::built_in();
-        for (method, path, expected) in [
-            (Method::GET, "/api/v1/namespaces/a/pods", true),
-            (Method::GET, "/api/v1/pods", true),
-            (Method::GET, "/api/v1/pods/x", false),
-            (Method::POST, "/api/v1/pods", false),
-            (Method::DELETE, "/api/v1/pods", false),
-            (Method::GET, "/api/v1/namespaces/a/nodes", false),
-            (Method::GET, "/api/v1/nodes/a", true),
-            (Method::GET, "/api/v1/namespaces/a", true),
-            (Method::PUT, "/api/v1/namespaces/a/finalize", true),
-            (Method::GET, "/api/v1/namespaces/a/namespaces", false),
-            (Method::GET, "/api/v1/namespaces/a/namespaces/b", false),
-        ] {
-            let target = Target::read(&method, path, &Query::default());
-            let resource = catalog.resource("", "v1", &target.resource).unwrap();
-            assert_eq!(is_place(resource, &target), expected, "{path}");
-        }
-    }
-
-    #[test]
-    fn finalizers_can_be_removed_while_a_definition_is_deleted() {
-        let definition = serde_json::json!({
-            "metadata": {"name": "tabs.example.com", "deletionTimestamp": "2026-12-21T08:30:00Z"},
-            "spec": {"group": "example.com", "scope": "Cluster", "names": {"plural": "tabs", "kind": "Tab"},
-                "versions": [{"name": "v1", "served": true, "storage": true}]},
-            "status": {"conditions": [{"type": "Established", "status": "True"}]},
-        });
-        let tabs = &crate::definitions::resources(&definition).unwrap()[0];
-        assert!(!tabs.verbs.contains(&"patch"));
-        for method in [Method::PATCH, Method::PUT, Method::DELETE] {
-            let target = Target::read(&method, "/apis/example.com/v1/tabs/a", &Query::default());
-            assert!(check_verb(tabs, &target).is_ok(), "{method}");
-        }
-    }
-
-    #[test]
-    fn objects_are_created_in_their_collection() {
-        let catalog = Catalog::built_in();
-        for (path, expected) in [
-            ("/api/v1/namespaces", true),
-            ("/api/v1/namespaces/a", false),
-            ("/api/v1/namespaces/a/pods", true),
-            ("/api/v1/namespaces/a/pods/x", false),
-            ("/api/v1/namespaces/a/pods/x/binding", true),
-        ] {
-            let target = Target::read(&Method::POST, path, &Query::default());
-            let resource = catalog.resource("", "v1", &target.resource).unwrap();
-            assert_eq!(check_verb(resource, &target).is_ok(), expected, "{path}");
-        }
-    }
-
-    #[test]
-    fn only_a_proxy_takes_options() {
-        let catalog = Catalog::built_in();
-        for (method, path, expected) in [
-            (Method::OPTIONS, "/api/v1/nodes/a/proxy/b", true),
-            (Method::TRACE, "/api/v1/nodes/a/proxy/b", false),
-            (Method::OPTIONS, "/api/v1/nodes/a", false),
-            (Method::OPTIONS, "/api/v1/namespaces/a/secrets/b/proxy", false),
-        ] {
-            let target = Target::read(&method, path, &Query::default());
-            let routed =
-                route(&catalog, &target).and_then(|resource| check_method(&resource, &target, &method));
-            assert_eq!(routed.is_ok(), expected, "{method} {path}");
-        }
-    }
 
     #[test]
     fn clients_may_give_a_request_less_time() {

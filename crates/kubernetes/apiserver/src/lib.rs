@@ -7,7 +7,6 @@ mod aggregated;
 mod backend_tls;
 mod background;
 mod cells;
-mod chance;
 mod cluster;
 mod discovery;
 mod encryption;
@@ -36,8 +35,8 @@ mod view;
 mod workers;
 
 use kube_model::{
-    catalog, clock, codec, conversion, jsonpath, object, openapi, protobuf, query, request, selector, status,
-    tables, types, version, yaml,
+    catalog, clock, codec, conversion, jsonpath, object, openapi, protobuf, query, random, request, selector,
+    status, tables, types, version, yaml,
 };
 use kube_validation::{definitions, kinds};
 

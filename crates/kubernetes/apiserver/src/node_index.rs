@@ -6,7 +6,8 @@ use std::{
 };
 
 use kube_access::authorization::Nodes;
-use kube_storage::Objects;
+use kube_model::codec::Projection;
+use kube_storage::{Objects, raw};
 
 use crate::cluster::{ClusterView, readable_parts};
 
@@ -22,9 +23,16 @@ impl NodeIndex {
         for (group, plural) in Nodes::sources() {
             let Some(resource) = catalog.resource(group, "v1", plural) else { continue };
             let (known, now) = (indexed.entry(plural).or_default(), cluster.objects(resource));
+            if now.is_same(known) {
+                continue;
+            }
+            let parts = Projection::new(resource, Nodes::parts(plural));
             now.changes_since(known, |old, new| {
-                let [old, new] = [old, new]
-                    .map(|object| object.and_then(|object| readable_parts(resource, object, &Nodes::PARTS)));
+                // Most updates of a pod change only its status.
+                if old.zip(new).is_some_and(|(old, new)| parts.is_unchanged(raw(old), raw(new))) {
+                    return;
+                }
+                let [old, new] = [old, new].map(|object| readable_parts(&parts, object?));
                 nodes.update((group, plural), old.as_ref(), new.as_ref());
             });
             *known = now;

@@ -23,14 +23,14 @@ use kube_access::{
 use kube_storage::Options;
 use serve::{Address, Listen, Listener, Routes, Traffic};
 use telemetry::log;
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, task::spawn_blocking};
 
 use crate::{
     backend_tls::BackendTls,
     background,
     catalog::Catalog,
     encryption::Encryption,
-    engine::Engine,
+    engine::{Engine, index_pods},
     handler,
     metrics::Metrics,
     registry::Registry,
@@ -98,7 +98,6 @@ impl From<CertificateError> for StartError {
 
 /// A running server. It stops when it is dropped.
 pub struct ApiServer {
-    address: String,
     engine: Arc<Engine>,
     /// Stopped first, so that requests end before the store is closed.
     network: Option<serve::Server>,
@@ -109,7 +108,7 @@ pub struct ApiServer {
 impl ApiServer {
     /// The URL of the server.
     pub fn url(&self) -> String {
-        format!("https://{}", self.address)
+        format!("https://{}", self.engine.address)
     }
 
     /// Whether one of its threads has ended. The server then has to be restarted.
@@ -180,9 +179,8 @@ pub fn start(
     };
     let kubeconfig = settings.write_kubeconfig.clone();
     let secrets = Secrets { access, backends, encryption };
-    let (engine, stop, background) = begin(settings, endpoints, secrets, address.clone(), is_interrupted)?;
+    let (engine, stop, background) = begin(settings, endpoints, secrets, address, is_interrupted)?;
     let mut server = ApiServer {
-        address,
         engine: Arc::clone(&engine),
         network: None,
         stop: Some(stop),
@@ -359,8 +357,12 @@ fn begin(
             metrics,
             address,
         ));
-        // It decodes all pods, and each request of a kubelet would wait for that.
-        engine.index_nodes();
+        // Both read all pods, and each request of a kubelet would wait for that.
+        if engine.access.authorizers.nodes.is_some() {
+            let own = Arc::clone(&engine);
+            // A panic was already reported by its thread.
+            let _ = tokio::join!(spawn_blocking(move || own.index_nodes()), index_pods(&engine));
+        }
         if opened.send(Ok(Arc::clone(&engine))).is_ok() {
             tokio::select! {
                 // An error means that the server was dropped.

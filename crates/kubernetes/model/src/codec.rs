@@ -3,6 +3,7 @@
 mod envelope;
 mod media;
 mod members;
+mod projection;
 mod request;
 mod stored;
 
@@ -12,8 +13,9 @@ use self::envelope::envelope;
 pub use self::{
     envelope::{ENVELOPE_TAIL, envelope_head},
     media::{JSON, Media, PROTOBUF, YAML},
+    projection::{Projection, glance},
     request::{Body, BodyKind, Validation, problems, read_body, shaped},
-    stored::{Raw, glance, has_same_content, is_sealed, load, message, put_json, put_whole_json, store},
+    stored::{Raw, has_same_content, is_sealed, load, message, put_json, put_whole_json, store},
 };
 use crate::{
     catalog::{Resource, split_api_version},

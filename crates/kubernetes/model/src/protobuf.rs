@@ -2,13 +2,13 @@
 
 mod decode;
 mod encode;
-mod part;
+mod mask;
 mod text;
 mod wire;
 
 pub use decode::{decode, decode_up_to};
 pub use encode::encode;
-pub use part::part;
+pub use mask::Mask;
 pub use text::write_json;
 pub use wire::{Fields, Wire, put_bytes, put_varint};
 pub(crate) use wire::{put_fixed, put_number};

@@ -1,4 +1,6 @@
-//! Random names and identifiers.
+//! Random names, identifiers and numbers.
+
+use std::hash::{BuildHasher, RandomState};
 
 use crate::status::{Result, Status};
 
@@ -27,6 +29,11 @@ pub fn new_uid() -> Result<String> {
     bytes[8] = bytes[8] & 0x3f | 0x80;
     let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
     Ok(format!("{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]))
+}
+
+/// A number that spreads load. It is not secret.
+pub fn jitter() -> u32 {
+    RandomState::new().hash_one(()) as u32
 }
 
 fn random<const N: usize>() -> Result<[u8; N]> {

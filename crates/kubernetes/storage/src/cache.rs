@@ -29,7 +29,7 @@ use crate::{
     error::Error,
     keys::resource_prefix,
     snapshot::{Objects, Snapshot},
-    watchers::{NODE, Scope},
+    watchers::{Scope, selected_node},
 };
 
 /// How long a reader waits for a revision that the cache has not reached.
@@ -107,8 +107,7 @@ impl Cache {
         selector: &Selector,
         objects: Objects,
     ) -> Objects {
-        // The fields of custom resources depend on their version and definition.
-        match selector.required(NODE).filter(|_| resource.definition.is_none()) {
+        match selected_node(resource, selector) {
             Some(node) if resource_prefix(self.source.root, prefix.as_bytes()) == prefix.as_bytes() => {
                 self.shared().by_node.on_node(resource, prefix.as_bytes(), objects, node).await
             }
@@ -186,9 +185,14 @@ impl Cache {
         Watcher::new(Arc::clone(&self.running), prefix, scope, after)
     }
 
-    /// The current content, and all later changes.
-    pub fn follow(&self) -> (Snapshot, Follower) {
-        Follower::new(Arc::clone(&self.running))
+    /// The current content, and all later changes. Those of the resources with these paths, such as `leases`, are left
+    /// out, so that they do not wake the follower's thread.
+    pub fn follow(&self, skipped: &[&str]) -> (Snapshot, Follower) {
+        let root = &self.source.prefix[..self.source.root];
+        Follower::new(
+            Arc::clone(&self.running),
+            skipped.iter().map(|path| format!("{root}{path}/")).collect(),
+        )
     }
 
     /// The statistics of the resource that `prefix` belongs to.

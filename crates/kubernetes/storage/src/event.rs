@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use bytes::Bytes;
 use mainstay_client::{Key, Revision};
 
-use crate::object::Object;
+use crate::{keys::hash, object::Object};
 
 /// Encodings that an event keeps.
 const ENCODINGS_MAX: usize = 8;
@@ -34,8 +34,10 @@ pub struct Event {
     pub previous: Option<Arc<Object>>,
     /// Watchers hold this while they work on a large event, so that only the first one does the work.
     pub turn: tokio::sync::Mutex<()>,
-    /// The nodes of its objects, once a watcher has needed them. `None` if they cannot be told.
-    pub(crate) nodes: OnceLock<Option<Vec<String>>>,
+    /// The hashes of the nodes of its objects, once a watcher has needed them. `None` if they cannot be told.
+    pub(crate) nodes: OnceLock<Option<[u64; 2]>>,
+    /// The hash of the object's name.
+    pub(crate) name: u64,
     /// `None` once the event is too old to keep any.
     encodings: Mutex<Option<Vec<(Encoding, Bytes)>>>,
 }
@@ -50,6 +52,7 @@ impl Event {
         let encodings = Mutex::new(Some(Vec::new()));
         Event {
             revision,
+            name: hash(key.rsplit(|byte| *byte == b'/').next().unwrap_or_default()),
             key,
             object,
             previous,

@@ -1,5 +1,14 @@
 //! The layout of keys: `ROOT/PATH/NAME` or `ROOT/PATH/NAMESPACE/NAME`, as kube-apiserver writes them.
 
+use std::hash::{DefaultHasher, Hasher};
+
+/// Stands for a name where a false match only costs time.
+pub(crate) fn hash(name: impl AsRef<[u8]>) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(name.as_ref());
+    hasher.finish()
+}
+
 /// The part of a key that all objects of its resource share, with the trailing slash. `root` is the length of `ROOT/`.
 ///
 /// A path has two words if the first is an API group or `services`, and otherwise one. So the resource of a key is

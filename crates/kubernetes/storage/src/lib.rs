@@ -34,7 +34,7 @@ pub use mainstay_client::{Entry, LeaseId, Revision, Value};
 pub use object::{Object, Selection};
 pub use snapshot::{Objects, Snapshot};
 pub use store::{At, Followers, Observer, Options, Store};
-pub use watchers::Scope;
+pub use watchers::{NODE, Scope};
 
 /// An entry as the decoders take it.
 pub fn raw(entry: &Entry) -> kube_model::codec::Raw<'_> {

@@ -23,6 +23,11 @@ impl Objects {
         self.last_change
     }
 
+    /// Whether the two are copies of one state.
+    pub fn is_same(&self, other: &Objects) -> bool {
+        self.tree.is_same(&other.tree)
+    }
+
     /// The object with a key.
     pub fn get(&self, key: impl AsRef<[u8]>) -> Option<&Arc<Object>> {
         self.tree.get(key.as_ref())

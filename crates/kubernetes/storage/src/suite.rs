@@ -161,7 +161,7 @@ async fn a_new_cache_reaches_back_to_the_compaction(store: &Store, resource: &Ar
 async fn keys_expire_with_their_lease(store: &Store) {
     let (key, lease) = (store.own_key("leased/a"), store.lease(Duration::from_secs(1)).await.unwrap());
     let write = || Write { lease: Some(lease), ..Write::new((key.clone(), Revision(0)), "1") };
-    let (_, mut follower) = store.cache.follow();
+    let (_, mut follower) = store.cache.follow(&[]);
     // On a machine that stalls, the lease can expire before the first write.
     if !matches!(store.commit(write()).await, Err(Error::LeaseNotFound)) {
         while !follower.next().await.unwrap().iter().any(|event| event.key == *key && event.object.is_none())

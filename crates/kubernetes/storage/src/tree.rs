@@ -44,6 +44,19 @@ impl Tree {
         size(&self.0)
     }
 
+    /// The keys must be sorted and distinct.
+    pub(crate) fn from_sorted(objects: &[Arc<Object>]) -> Tree {
+        let (left, rest) = objects.split_at(objects.len() / 2);
+        Tree(rest.split_first().map(|(object, right)| {
+            let children = [left, right].map(|side| Tree::from_sorted(side).0);
+            Arc::new(Node { object: Arc::clone(object), children, size: objects.len() })
+        }))
+    }
+
+    pub(crate) fn is_same(&self, other: &Tree) -> bool {
+        self.0.as_ref().map(Arc::as_ptr) == other.0.as_ref().map(Arc::as_ptr)
+    }
+
     pub(crate) fn get(&self, key: &[u8]) -> Option<&Arc<Object>> {
         let mut node = self.0.as_deref()?;
         loop {

@@ -12,13 +12,23 @@ use std::{
 
 use kube_model::{catalog::Resource, selector::Selector};
 
-use crate::{event::Event, keys::split, object::Selection};
+use crate::{
+    event::Event,
+    keys::{hash, split},
+    object::{Object, Selection},
+};
 
 /// The field by which kubelets select their objects.
-pub(crate) const NODE: &str = "spec.nodeName";
+pub const NODE: &str = "spec.nodeName";
 /// Larger objects are not decoded for the index, since readers of the cache wait meanwhile. All watchers of nodes are
 /// woken instead.
 const INDEXED_BYTES_MAX: usize = 64 << 10;
+
+/// The only node whose objects a selector matches. The fields of custom resources depend on their version and
+/// definition, so these are not indexed.
+pub(crate) fn selected_node<'s>(resource: &Resource, selector: &'s Selector) -> Option<&'s str> {
+    selector.required(NODE).filter(|_| resource.definition.is_none())
+}
 
 /// What a watcher is indexed by. It also gets events outside of its scope, so it still has to apply its selector.
 #[derive(Clone, Debug)]
@@ -32,9 +42,9 @@ pub struct Scope {
 enum Index {
     All,
     Namespace(Vec<u8>),
-    /// The namespace is empty if it can be any.
-    Name(Vec<u8>, Vec<u8>),
-    Node(String),
+    /// The namespace is empty if it can be any. Names are hashed, so that a search of the history reads little memory.
+    Name(Vec<u8>, u64),
+    Node(u64),
 }
 
 impl Scope {
@@ -42,11 +52,9 @@ impl Scope {
     pub fn new(resource: &Arc<Resource>, namespace: &str, selector: &Selector) -> Scope {
         let selected = selector.required("metadata.namespace").filter(|_| resource.namespaced);
         let namespace = if namespace.is_empty() { selected.unwrap_or_default() } else { namespace };
-        // The fields of custom resources depend on their version and definition.
-        let node = selector.required(NODE).filter(|_| resource.definition.is_none());
-        let index = match (selector.required("metadata.name"), node) {
-            (Some(name), _) => Index::Name(namespace.into(), name.into()),
-            (None, Some(node)) => Index::Node(node.to_owned()),
+        let index = match (selector.required("metadata.name"), selected_node(resource, selector)) {
+            (Some(name), _) => Index::Name(namespace.into(), hash(name)),
+            (None, Some(node)) => Index::Node(hash(node)),
             (None, None) if namespace.is_empty() => Index::All,
             (None, None) => Index::Namespace(namespace.into()),
         };
@@ -120,15 +128,15 @@ impl Watchers {
     }
 
     fn indexes(&self, event: &Event, rest: &[u8]) -> Vec<Index> {
-        let (namespace, name) = split(rest);
-        let mut indexes = vec![Index::All, Index::Name(Vec::new(), name.into())];
+        let (namespace, _) = split(rest);
+        let mut indexes = vec![Index::All, Index::Name(Vec::new(), event.name)];
         if !namespace.is_empty() {
-            indexes.extend([Index::Namespace(namespace.into()), Index::Name(namespace.into(), name.into())]);
+            indexes.extend([Index::Namespace(namespace.into()), Index::Name(namespace.into(), event.name)]);
         }
-        let watched = || self.by_index.range(Index::Node(String::new())..).map(|(index, _)| index);
+        let watched = || self.by_index.range(Index::Node(0)..).map(|(index, _)| index);
         if watched().next().is_some() {
             match self.nodes_of(event) {
-                Some(nodes) => indexes.extend(nodes.iter().cloned().map(Index::Node)),
+                Some(nodes) => indexes.extend(nodes.map(Index::Node)),
                 None => indexes.extend(watched().cloned()),
             }
         }
@@ -136,20 +144,21 @@ impl Watchers {
         indexes
     }
 
-    fn nodes_of<'e>(&self, event: &'e Event) -> Option<&'e [String]> {
-        let (resource, selection) = self.nodes.as_ref().filter(|_| event.bytes() <= INDEXED_BYTES_MAX)?;
-        let objects = event.object.iter().chain(&event.previous);
-        event
-            .nodes
-            .get_or_init(|| objects.map(|object| selection.field(resource, object, NODE)).collect())
-            .as_deref()
+    fn nodes_of(&self, event: &Event) -> Option<[u64; 2]> {
+        let (resource, selection) = self.nodes.as_ref()?;
+        let objects = || event.object.iter().chain(&event.previous);
+        let node = |object: Option<&Arc<Object>>| selection.field(resource, object?, NODE).map(hash);
+        *event.nodes.get_or_init(|| match event.bytes() <= INDEXED_BYTES_MAX {
+            true => Some([node(objects().next())?, node(objects().next_back())?]),
+            false => None,
+        })
     }
 
     /// Tells cheaply whether an event can concern a watcher. After a restart, thousands of them read the same history.
     pub(crate) fn filter(&self, id: u64) -> impl Fn(&Event) -> bool {
         let index = self.slots.get(&id).map(|slot| &slot.index);
         move |event| match index {
-            Some(Index::Name(_, name)) => event.key.ends_with(name),
+            Some(Index::Name(_, name)) => event.name == *name,
             Some(Index::Node(node)) => self.nodes_of(event).is_none_or(|nodes| nodes.contains(node)),
             _ => true,
         }

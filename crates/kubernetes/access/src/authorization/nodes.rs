@@ -20,7 +20,7 @@ use super::{
     Authorizer, Decision, Effort, Held,
     rbac::{Right, Rule},
 };
-use crate::{cluster::BuiltIn, subjects::node_of};
+use crate::{cluster::BuiltIn, references, subjects::node_of};
 
 /// The rights of all nodes: those of the default role `system:node`. A change of the stored role has no effect here.
 static RULES: LazyLock<Vec<Rule>> = LazyLock::new(|| {
@@ -39,9 +39,10 @@ type Verdict = Result<(), String>;
 pub struct Nodes(RwLock<Relations>);
 
 impl Nodes {
-    /// What [`Nodes::update`] reads of an object.
-    pub const PARTS: [&str; 4] =
-        ["metadata", "spec", "status.resourceClaimStatuses", "status.extendedResourceClaimStatus"];
+    /// What [`Nodes::update`] reads of the objects of a resource.
+    pub fn parts(plural: &str) -> &'static [&'static str] {
+        if plural == BuiltIn::PODS.1 { &references::POD_PARTS } else { &["spec"] }
+    }
 
     /// Group and name of the resources whose changes must be reported.
     pub fn sources() -> [(&'static str, &'static str); SOURCES.len()] {

@@ -20,7 +20,7 @@ use super::{
     aggregation, cleaning,
     garbage::{self, Known, has_finalizer},
     owners::Owners,
-    places::{KeyResolver, ObjectRef},
+    places::{BUSY, KeyResolver, ObjectRef},
     protection, quotas,
 };
 use crate::{
@@ -135,11 +135,11 @@ impl Controllers {
         self.queue = Queue::new(BACKOFF);
         self.places.refresh(&self.engine);
         let store = self.engine.store.clone();
-        let mut changes = store.follow(|entry| self.written(&entry.key.to_string(), entry, Priority::Low));
+        let skipped: &[&str] = if self.all { &[] } else { &BUSY };
+        let mut changes =
+            store.follow(skipped, |entry| self.written(&entry.key.to_string(), entry, Priority::Low));
         if self.all {
             self.queue.add(Work::Roles, Priority::Normal, self.now());
-        } else {
-            changes.skip(&self.engine.leases());
         }
         let mut running = Running::default();
         loop {

@@ -7,6 +7,10 @@ use crate::{
     engine::Engine,
 };
 
+/// The paths in the store that get most writes of a large cluster, and that few tasks need to follow. Nodes are `minions`.
+pub(super) const BUSY: [&str; 3] = ["leases", "minions", "pods"];
+pub(super) const HEARTBEATS: [&str; 2] = ["leases", "minions"];
+
 /// Resources by the prefixes of their keys.
 #[derive(Debug, Default)]
 pub(super) struct KeyResolver {

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use kube_storage::{At, Object, Objects, Selection};
+use kube_storage::{At, NODE, Object, Objects, Selection, Store};
 use serde_json::{Value, json};
 
-use super::Call;
+use super::{Call, Engine};
 use crate::{
     catalog::Resource,
     cluster::{ClusterView, converters},
@@ -133,10 +133,9 @@ async fn page(
     } else {
         options.limit.saturating_add(1)
     };
-    let (revision, mut objects) = store.list(&prefix, &start, needed, options.at).await?;
-    if !is_single && is_worth_an_index(&objects, &prefix) && store.is_cached(&prefix) {
-        objects = store.cache.narrow(resource, &prefix, &selector, objects).await;
-    }
+    let (revision, objects) = store.list(&prefix, &start, needed, options.at).await?;
+    let objects =
+        if is_single { objects } else { narrow(store, resource, &prefix, &selector, objects).await };
     let selection = Selection::new(resource, selector);
     let mut rest = objects.range(prefix.as_bytes(), start.as_bytes()).take(needed).peekable();
     let (mut page, mut left) = (Page { revision: revision.0, ..Page::default() }, options.limit);
@@ -165,9 +164,18 @@ pub(super) fn only_name<'s>(call: &Call<'_>, selector: &'s Selector) -> Option<&
     selector.required("metadata.name").filter(|_| !call.resource.namespaced || !call.namespace().is_empty())
 }
 
-/// A list of so many objects is never light, so it has a worker.
-pub(super) fn is_worth_an_index(objects: &Objects, prefix: &str) -> bool {
-    objects.count(prefix.as_bytes(), &[]) > BATCH_OBJECTS
+/// Leaves out the objects of other nodes, if there are enough for an index. Such a request is never light.
+pub(super) async fn narrow(
+    store: &Store,
+    resource: &Resource,
+    prefix: &str,
+    selector: &Selector,
+    objects: Objects,
+) -> Objects {
+    match objects.count(prefix.as_bytes(), &[]) > BATCH_OBJECTS && store.is_cached(prefix) {
+        true => store.cache.narrow(resource, prefix, selector, objects).await,
+        false => objects,
+    }
 }
 
 /// At most `most` objects.
@@ -213,4 +221,13 @@ pub(super) async fn selected<'o>(
         }
     }
     Ok(selected)
+}
+
+/// Builds the index for the lists of kubelets, many of which come in the first seconds after a restart.
+pub(crate) async fn index_pods(engine: &Engine) {
+    if let Some(pods) = engine.registry.catalog().resource("", "v1", "pods") {
+        let (prefix, selector) =
+            (engine.store.prefix_of(&pods.storage, ""), Selector::default().and_field(NODE, ""));
+        narrow(engine.store.of(&prefix), pods, &prefix, &selector, engine.cluster.objects(pods)).await;
+    }
 }

@@ -85,11 +85,6 @@ impl Engine {
         }
     }
 
-    /// The key prefix of leases. Most writes of a large cluster renew one, and few background tasks need to know.
-    pub(crate) fn leases(&self) -> String {
-        self.store.own_key("leases/")
-    }
-
     /// Tells the node authorizer, if there is one, about the pods and volumes of the cache.
     pub(crate) fn index_nodes(&self) {
         self.access.authorizers.nodes.iter().for_each(|nodes| self.nodes.update(&self.cluster, nodes));

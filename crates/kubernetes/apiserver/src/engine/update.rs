@@ -75,7 +75,8 @@ impl Change {
     /// Returns `None` if it has another one, or if that version is not the current one.
     async fn attempt_from_cache(&self, call: &Call<'_>) -> Result<Option<Value>> {
         let (Change::Replace(object), None) = (self, &call.resource.converter) else { return Ok(None) };
-        let (key, sent) = (call.key(&call.target.name), revision_of(object).ok().flatten());
+        let Some(key) = call.checked_key(&call.target.name) else { return Ok(None) };
+        let sent = revision_of(object).ok().flatten();
         let cached =
             call.store().cache.any().get(&key).filter(|entry| Some(entry.mod_revision) == sent).cloned();
         let Some(Ok(old)) = cached.map(|entry| call.load(&entry)) else { return Ok(None) };

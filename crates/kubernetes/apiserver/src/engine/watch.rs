@@ -14,15 +14,15 @@ use tokio::{
 use self::encoder::Encoder;
 use super::{
     Call, Engine,
-    list::{is_worth_an_index, next_batch, only_name, selector},
+    list::{narrow, next_batch, only_name, selector},
 };
 use crate::{
     catalog::Resource,
-    chance,
     cluster::converters,
     list_options::{WatchOptions, selector_bytes},
     media::Form,
-    selector::Selector,
+    query::Query,
+    random,
     status::{Result, Status},
 };
 
@@ -75,17 +75,20 @@ pub(crate) async fn watch(
     let scope = Scope::new(&resource, call.namespace(), &selector);
     let (position, initial, watcher) = match begin(&engine, &prefix, scope, &options).await {
         Ok((position, objects, watcher)) => {
-            let initial = match objects {
-                Some(objects) => Some((narrow(call, &resource, &selector, objects).await?, Vec::new())),
-                None => None,
+            let initial = match (objects, only_name(call, &selector)) {
+                (Some(objects), Some(name)) => Some(objects.only(&format!("{prefix}{name}"))),
+                (Some(objects), None) => {
+                    Some(narrow(call.store(), &resource, &prefix, &selector, objects).await)
+                }
+                (None, _) => None,
             };
-            (position, initial, Ok(watcher))
+            (position, initial.map(|objects| (objects, Vec::new())), Ok(watcher))
         }
         Err(status) => (Revision(0), None, Err(status)),
     };
     let selection = Selection::new(&resource, selector);
     // Watches that have begun together, as after a restart, must not end together.
-    let spread = 1.0 + f64::from(chance::number()) / f64::from(u32::MAX);
+    let spread = 1.0 + f64::from(random::jitter()) / f64::from(u32::MAX);
     let usual_time = engine.settings.serving.watch_time_min.mul_f64(spread);
     Ok(Watching {
         encoder: Arc::new(Encoder { engine, resource, selection, form, has_begun: false.into() }),
@@ -103,25 +106,20 @@ pub(crate) async fn watch(
     })
 }
 
-/// Leaves out existing objects that a watch cannot select, if that is possible without a look at each.
-async fn narrow(
-    call: &Call<'_>,
-    resource: &Arc<Resource>,
-    selector: &Selector,
-    objects: Objects,
-) -> Result<Objects> {
-    let prefix = call.store().prefix_of(&resource.storage, call.namespace());
-    if let Some(name) = only_name(call, selector) {
-        return Ok(objects.only(&format!("{prefix}{name}")));
+/// Waits until the cache has read the changes that a watch has missed, if they are from before its start.
+pub(crate) async fn await_history(engine: &Engine, resource: &Resource, query: &Query) {
+    let prefix = engine.store.prefix_of(&resource.storage, "");
+    let resumes = WatchOptions::read(query).ok().and_then(|options| resumes_at(&options));
+    if let Some(revision) = resumes.filter(|_| engine.store.is_cached(&prefix)) {
+        engine.store.of(&prefix).cache.reach_back(&prefix, Revision(revision)).await;
     }
-    if selector.is_empty() || !is_worth_an_index(&objects, &prefix) || !call.store().is_cached(&prefix) {
-        return Ok(objects);
+}
+
+fn resumes_at(options: &WatchOptions) -> Option<i64> {
+    match options.at {
+        At::NotOlder(revision) if !options.sends_initial => Some(revision),
+        _ => None,
     }
-    let (cache, resource, selector) = (call.store().cache.clone(), Arc::clone(resource), selector.clone());
-    call.engine
-        .workers
-        .run(0, async move || Ok(cache.narrow(&resource, &prefix, &selector, objects).await))
-        .await
 }
 
 /// The revision at which a watch begins, the objects at it if they are sent, and the later changes.
@@ -132,10 +130,7 @@ async fn begin(
     options: &WatchOptions,
 ) -> Result<(Revision, Option<Objects>, Watcher)> {
     let store = engine.store.of(prefix);
-    let resumes = match options.at {
-        At::NotOlder(revision) if !options.sends_initial => Some(revision),
-        _ => None,
-    };
+    let resumes = resumes_at(options);
     let (state, cache) = match store.is_cached(prefix) {
         true => {
             (store.state(if resumes.is_some() { At::Any } else { options.at }).await?, store.cache.clone())

@@ -2,11 +2,11 @@
 //!
 //! A request is light only if everything that it reads is known to be small, and no expression runs for it.
 
-use kube_storage::{Snapshot, Store};
+use kube_storage::{NODE, Snapshot, Store};
 
 use crate::{
     catalog::{Catalog, Resource},
-    list_options::{limit_of, selector_bytes},
+    list_options::{WatchOptions, limit_of, selector_bytes},
     query::Query,
     request::{Target, Verb},
 };
@@ -77,7 +77,11 @@ impl Weighed<'_> {
         }
         match target.verb {
             Verb::Get => true,
-            Verb::Watch => store.is_cached(&prefix),
+            Verb::Watch => {
+                let may_use_index = query.get("fieldSelector").is_some_and(|fields| fields.contains(NODE))
+                    && WatchOptions::read(query).is_ok_and(|options| options.sends_initial);
+                store.is_cached(&prefix) && (!may_use_index || is_small(&state, &prefix))
+            }
             // An earlier state can be larger than the current one.
             Verb::List
                 if query.has("continue") || query.get("resourceVersion").is_some_and(|text| text != "0") =>
@@ -212,6 +216,8 @@ mod tests {
             (Method::GET, "a/pods?resourceVersion=0", "", true),
             (Method::GET, "a/pods?resourceVersion=5&limit=1", "", false),
             (Method::GET, "b/pods", "", false),
+            (Method::GET, "b/pods?watch=1&fieldSelector=spec.nodeName=n", "", false),
+            (Method::GET, "b/pods?watch=1&fieldSelector=spec.nodeName=n&resourceVersion=5", "", true),
             (Method::POST, "b/pods", "{}", true),
             (Method::POST, "b/pods", &" ".repeat(BODY_MAX + 1), false),
             (Method::POST, "b/pods", "{a: &x [1], b: *x}", false),

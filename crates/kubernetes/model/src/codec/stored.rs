@@ -69,12 +69,12 @@ pub fn is_sealed(stored: &[u8]) -> bool {
     stored.starts_with(SEALED)
 }
 
-fn unreadable(resource: &Resource, why: &str) -> Status {
+pub(super) fn unreadable(resource: &Resource, why: &str) -> Status {
     Status::internal(format!("a stored {} cannot be read: {why}", resource.kind))
 }
 
 /// Decrypts stored bytes.
-fn opened<'a>(resource: &Resource, Raw { key, bytes, .. }: Raw<'a>) -> Result<Cow<'a, [u8]>> {
+pub(super) fn opened<'a>(resource: &Resource, Raw { key, bytes, .. }: Raw<'a>) -> Result<Cow<'a, [u8]>> {
     match &resource.storage.cipher {
         Some(cipher) => cipher.open(key, bytes).map(Cow::Owned).map_err(|why| unreadable(resource, &why)),
         None if is_sealed(bytes) => {
@@ -86,7 +86,10 @@ fn opened<'a>(resource: &Resource, Raw { key, bytes, .. }: Raw<'a>) -> Result<Co
 
 /// Returns the protobuf message of a stored object. `None` if the object is stored as JSON or in another version, and has to be
 /// decoded.
-fn current<'a>(resource: &Resource, plain: &'a [u8]) -> std::result::Result<Option<&'a [u8]>, String> {
+pub(super) fn current<'a>(
+    resource: &Resource,
+    plain: &'a [u8],
+) -> std::result::Result<Option<&'a [u8]>, String> {
     if !plain.starts_with(MAGIC) {
         return Ok(None);
     }
@@ -184,33 +187,7 @@ pub fn put_whole_json(resource: &Resource, raw: Raw<'_>, out: &mut Vec<u8>) -> R
 }
 
 /// The fields that all objects have.
-const COMMON: [&str; 3] = ["apiVersion", "kind", "metadata"];
-
-/// Decodes only the given fields of a stored object, or all fields if `names` is empty. `managedFields` are left out.
-///
-/// # Errors
-/// As for [`load`].
-pub fn glance(resource: &Resource, raw: Raw<'_>, names: &[&str]) -> Result<Value> {
-    let (plain, revision) = (opened(resource, raw)?, raw.revision);
-    if let (Schema::BuiltIn(id), Ok(Some(message))) = (&resource.schema, current(resource, &plain)) {
-        let wrong = |why: String| unreadable(resource, &why);
-        let part = protobuf::part(*id, message, names).map_err(wrong)?;
-        let mut object = protobuf::decode(*id, &part).map_err(wrong)?;
-        set(&mut object, "metadata.resourceVersion", revision.to_string());
-        set(&mut object, "kind", resource.kind.as_str());
-        set(&mut object, "apiVersion", resource.api_version());
-        return Ok(object);
-    }
-    // Other built-in kinds may need all their fields for a conversion.
-    let is_json = resource.storage.encoding == Encoding::Json && !names.is_empty();
-    let Some(all) = is_json.then(|| members(&plain)).flatten() else {
-        return decode(resource, &plain, revision);
-    };
-    let mut part = Vec::new();
-    let tops = || names.iter().chain(&COMMON).filter_map(|name| name.split('.').next());
-    members::write(all.into_iter().filter(|member| tops().any(|name| is_named(member, name))), &mut part);
-    decode(resource, &part, revision)
-}
+pub(super) const COMMON: [&str; 3] = ["apiVersion", "kind", "metadata"];
 
 /// Whether two stored forms of a custom resource have the same content, apart from their metadata.
 ///
@@ -235,7 +212,7 @@ pub fn load(resource: &Resource, raw: Raw<'_>) -> Result<Value> {
 }
 
 /// Like [`load`], for bytes that are not encrypted.
-fn decode(resource: &Resource, bytes: &[u8], revision: i64) -> Result<Value> {
+pub(super) fn decode(resource: &Resource, bytes: &[u8], revision: i64) -> Result<Value> {
     let version = resource.api_version();
     let mut object = if bytes.starts_with(MAGIC) {
         open_envelope(bytes, &resource.kind, &version, usize::MAX)

@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 
-use super::{decode, decode_up_to, encode, part, write_json};
+use super::{Mask, decode, decode_up_to, encode, write_json};
 use crate::{
     typed::{self, Unknown},
     types::TYPES,
@@ -161,4 +161,24 @@ fn a_part_has_the_named_paths() {
     assert_eq!(part(id, message, &["spec.nodeName"]).unwrap(), b"\x12\x03\x52\x01b");
     assert_eq!(part(id, message, &["spec.nodeName", "spec", "status.phase"]).unwrap(), message);
     assert_eq!(part(id, message, &["specs.nodeName"]).unwrap(), b"");
+}
+
+fn part(id: crate::types::TypeId, message: &[u8], paths: &[&str]) -> Result<Vec<u8>, String> {
+    Mask::new(id, paths).apply(message)
+}
+
+#[test]
+fn a_mask_reaches_into_lists_inline_fields_and_metadata() {
+    let id = TYPES.named("core.v1.Pod").unwrap();
+    let containers = json!([{"name": "a", "image": "i"}, {"name": "b"}]);
+    let metadata = json!({"name": "p", "uid": "u", "managedFields": [{"manager": "m"}]});
+    let message = encode(id, &json!({"metadata": metadata, "spec": {"ephemeralContainers": containers}}));
+    let kept = |paths: &[&str]| {
+        let text = decode(id, &part(id, &message, paths).unwrap()).unwrap().to_string();
+        "abipum".chars().filter(|value| text.contains(&format!("\"{value}\""))).collect::<String>()
+    };
+    assert_eq!(kept(&[]), "abipu");
+    assert_eq!(kept(&["spec.ephemeralContainers.name"]), "abpu");
+    assert_eq!(kept(&["spec.ephemeralContainers.image", "metadata.uid"]), "iu");
+    assert_eq!(kept(&["metadata", "metadata.uid"]), "pu");
 }

@@ -7,16 +7,11 @@ use std::{
     time::Duration,
 };
 
-use kube_model::{catalog::Resource, selector::Selector};
+use kube_model::{catalog::Resource, codec::Projection, object::text};
 use mainstay_client::Key;
 use tokio::{sync::Mutex, task::yield_now, time::Instant};
 
-use crate::{
-    object::{Object, Selection},
-    snapshot::Objects,
-    tree::Tree,
-    watchers::NODE,
-};
+use crate::{object::Object, raw, snapshot::Objects, tree::Tree, watchers::NODE};
 
 /// The changes that are applied before other work gets its turn.
 const BATCH_MAX: usize = 200;
@@ -64,8 +59,8 @@ impl Indexes {
 
 impl Index {
     async fn move_to(&mut self, resource: &Resource, state: &Objects) {
-        let selection = Selection::new(resource, Selector::default());
-        let node_of = |object: &Object| selection.field(resource, object, NODE);
+        let parts = Projection::new(resource, &["metadata.name", NODE]);
+        let node_of = |object: &Object| parts.read(raw(object)).ok().map(|own| text(&own, NODE).to_owned());
         let mut changes = Vec::new();
         state.changes_since(&self.state, |old, new| changes.push((old, new)));
         for (count, (old, new)) in (1..).zip(changes) {

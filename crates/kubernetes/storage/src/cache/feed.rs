@@ -1,7 +1,6 @@
 //! The task that fills the cache from the store.
 
 use std::{
-    hash::{BuildHasher, RandomState},
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -48,7 +47,7 @@ impl Source {
         let mut failures = 0;
         loop {
             // The random pause spreads the load, because many servers may need a new list at the same time.
-            let part = u32::try_from(RandomState::new().hash_one(failures) % 1024).unwrap_or_default();
+            let part = kube_model::random::jitter() % 1024;
             sleep(RELIST_PAUSE * (1 << failures) * part / 1024).await;
             match self.begin(None).await {
                 Err(Error::Compacted { .. } | Error::Unavailable { .. }) => {

@@ -114,22 +114,15 @@ pub struct Follower {
 }
 
 impl Follower {
-    pub(super) fn new(cache: Arc<Running>) -> (Snapshot, Follower) {
+    pub(super) fn new(cache: Arc<Running>, skipped: Vec<String>) -> (Snapshot, Follower) {
         let mut state = cache.shared.state();
         state.last_id += 1;
         let (id, snapshot) = (state.last_id, state.newest.clone());
         if state.over.is_none() {
-            state.followers.insert(id, Backlog::default());
+            state.followers.insert(id, Backlog { skipped, ..Backlog::default() });
         }
         drop(state);
         (snapshot, Follower { cache, id })
-    }
-
-    /// Leaves out the changes of one resource from now on, so that they do not wake the follower's thread.
-    pub fn skip(&self, prefix: &str) {
-        if let Some(backlog) = self.cache.shared.state().followers.get_mut(&self.id) {
-            backlog.skipped = Some(prefix.into());
-        }
     }
 
     /// Waits for the events of the next revision. There is at least one. May be dropped and called again.

@@ -16,6 +16,7 @@ use crate::{
     keys::resource_prefix,
     object::Object,
     snapshot::{Objects, Resources, Snapshot},
+    tree::Tree,
     watchers::Watchers,
 };
 
@@ -88,8 +89,8 @@ pub(super) struct Backlog {
     pub(super) events: VecDeque<Arc<Event>>,
     pub(super) bytes: usize,
     pub(super) waker: Option<Waker>,
-    /// The key prefix of a resource that the follower does not need.
-    pub(super) skipped: Option<Key>,
+    /// The key prefixes of resources that the follower does not need.
+    pub(super) skipped: Vec<String>,
 }
 
 impl Backlog {
@@ -117,9 +118,16 @@ impl State {
 
     /// Sorts a list by resources. This takes long, so it is done before the state is locked.
     pub(super) fn sort(root: usize, revision: Revision, entries: Vec<Entry>) -> Snapshot {
-        let mut resources = Resources::new_sync();
-        for entry in entries {
-            objects_of(&mut resources, root, &entry.key, revision).tree.insert(Object::new(entry));
+        let (mut resources, all) =
+            (Resources::new_sync(), Vec::from_iter(entries.into_iter().map(Object::new)));
+        for run in
+            all.chunk_by(|one, next| resource_prefix(root, &one.key) == resource_prefix(root, &next.key))
+        {
+            match &mut objects_of(&mut resources, root, &run[0].key, revision).tree {
+                empty if empty.len() == 0 => *empty = Tree::from_sorted(run),
+                // Keys of no resource can lie between those of others.
+                tree => run.iter().for_each(|object| drop(tree.insert(Arc::clone(object)))),
+            }
         }
         Snapshot { revision, root, resources }
     }
@@ -204,7 +212,7 @@ impl State {
         history.push(Arc::clone(event), after, now);
         history.trim(now.saturating_sub(HISTORY_TIME), if has_history { HISTORY_BYTES_MAX } else { 0 });
         self.followers.retain(|_, backlog| {
-            if backlog.skipped.as_deref() == Some(prefix) {
+            if backlog.skipped.iter().any(|skipped| skipped.as_bytes() == prefix) {
                 return true;
             }
             backlog.events.push_back(Arc::clone(event));

@@ -133,7 +133,7 @@ async fn selectors_decode_an_object_once() {
 async fn a_flood_ends_only_slow_readers_of_its_own_resource() {
     let fixture = Fixture::new().await;
     let (mut slow, mut idle, (_, mut follower)) =
-        (fixture.watch("n", ""), fixture.watch("m", ""), fixture.store.cache.follow());
+        (fixture.watch("n", ""), fixture.watch("m", ""), fixture.store.cache.follow(&[]));
     let first = fixture.put_pod("n/a", "").await;
     fixture.flood("events/n/a").await;
     assert_eq!(slow.next().await.unwrap()[0].revision, first);
@@ -197,7 +197,7 @@ async fn old_states_are_forgotten() {
 #[tokio::test]
 async fn a_new_list_ends_all_readers() {
     let fixture = Fixture::new().await;
-    let (mut watcher, (_, mut follower)) = (fixture.watch("", ""), fixture.store.cache.follow());
+    let (mut watcher, (_, mut follower)) = (fixture.watch("", ""), fixture.store.cache.follow(&[]));
     // The feed does not run between these requests, since memory executes them before they are awaited.
     let backend = &fixture.store.cache.source.backend;
     for name in ["a", "b"] {
@@ -279,8 +279,7 @@ async fn the_index_of_nodes_agrees_with_the_selector_in_any_state() {
 #[tokio::test]
 async fn a_follower_can_skip_a_resource() {
     let fixture = Fixture::new().await;
-    let (_, mut follower) = fixture.store.cache.follow();
-    follower.skip(&fixture.store.own_key("leases/"));
+    let (_, mut follower) = fixture.store.cache.follow(&["leases"]);
     fixture.put("leases/n/a", "1").await;
     let revision = fixture.put_pod("n/a", "a").await;
     assert_eq!(follower.next().await.unwrap()[0].revision, revision);

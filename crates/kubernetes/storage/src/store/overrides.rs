@@ -60,20 +60,24 @@ impl Store {
         Ok(matches!(self.observed("update", &key, commit).await?, Outcome::Written(_)))
     }
 
-    /// Passes on the current entries of all stores, and follows their changes.
-    pub fn follow(&self, mut each: impl FnMut(&Entry)) -> Followers {
-        let (states, all): (Vec<_>, _) = self.all().map(|store| store.cache.follow()).unzip();
+    /// Passes on the current entries of all stores, and follows their changes as [`crate::Cache::follow`] does.
+    pub fn follow(&self, skipped: &[&str], mut each: impl FnMut(&Entry)) -> Followers {
+        let (states, all): (Vec<_>, _) = self.all().map(|store| store.cache.follow(skipped)).unzip();
         for (number, state) in states.iter().enumerate() {
-            state.iter().filter(|entry| self.number_of(&entry.key) == number).for_each(&mut each);
+            let is_skipped =
+                |prefix: &[u8]| skipped.contains(&self.path_of(&String::from_utf8_lossy(prefix)));
+            let wanted = state.resources.iter().filter(|(prefix, _)| !is_skipped(prefix));
+            let objects = wanted.flat_map(|(_, objects)| objects.tree.from(&[]));
+            objects.filter(|object| self.number_of(&object.key) == number).for_each(|object| each(object));
         }
         Followers { store: self.clone(), all, turn: 0 }
     }
 
     /// Follows the changes of all stores from now on.
-    pub fn follow_changes(&self) -> Followers {
+    pub fn follow_changes(&self, skipped: &[&str]) -> Followers {
         Followers {
             store: self.clone(),
-            all: self.all().map(|store| store.cache.follow().1).collect(),
+            all: self.all().map(|store| store.cache.follow(skipped).1).collect(),
             turn: 0,
         }
     }
@@ -89,11 +93,6 @@ pub struct Followers {
 }
 
 impl Followers {
-    /// Like [`Follower::skip`].
-    pub fn skip(&self, prefix: &str) {
-        self.all.iter().for_each(|follower| follower.skip(prefix));
-    }
-
     /// Like [`Follower::next`], but the result can be empty: a store can hold keys that are another one's.
     ///
     /// # Errors
@@ -167,7 +166,7 @@ mod tests {
         };
         put("").await;
         let mut seen = Vec::new();
-        let mut changes = both.follow(|entry| seen.push(format!("{}={}", entry.key, entry.value)));
+        let mut changes = both.follow(&[], |entry| seen.push(format!("{}={}", entry.key, entry.value)));
         put("2").await;
         for _ in 0..4 {
             for event in changes.next().await.unwrap() {

@@ -1,0 +1,80 @@
+//! Authenticates and authorizes a request.
+
+use std::sync::Arc;
+
+use http::HeaderMap;
+use kube_access::{
+    audit::Record,
+    authentication::ClientCertificate,
+    authorization::{Decision, Effort},
+    node_of,
+};
+use kube_model::user::User;
+use serve::{Credential, Peer};
+
+use crate::{engine::Engine, request::Target, status::Result};
+
+/// The user whose rights apply to a request, and whether they allow it.
+pub(super) async fn decided_user(
+    engine: &Arc<Engine>,
+    peer: &Peer,
+    headers: &HeaderMap,
+    target: &Target,
+    record: Option<&Record>,
+) -> Result<(User, Decision)> {
+    let certificate = match peer.credential.as_ref().map(Credential::verify) {
+        None => ClientCertificate::Absent,
+        Some(None) => ClientCertificate::Invalid,
+        Some(Some(names)) => ClientCertificate::Valid(names),
+    };
+    let authenticators = &engine.access.authenticators;
+    let proxy = peer.credential.as_ref().and_then(Credential::verify_proxy);
+    let mut user = match proxy.and_then(|proxy| authenticators.named_by(proxy, headers)) {
+        Some(user) => user,
+        None => authenticators.authenticate(&engine.cluster, certificate, headers, &target.path).await?,
+    };
+    record.map(|record| record.authenticated(&user)).transpose()?;
+    let effort = Effort::small();
+    let mut decided = decide(engine, &user, headers, target, &effort);
+    // A kubelet asks for the secrets of a pod as soon as it sees it, which can be before the index has it.
+    let is_refused_node = |(other, decision): &(Option<User>, Decision)| {
+        node_of(other.as_ref().unwrap_or(&user)).is_some() && !matches!(decision, Decision::Allow(_))
+    };
+    let needs_index = decided.as_ref().is_ok_and(is_refused_node);
+    if effort.is_spent() || needs_index {
+        let (own, user, headers, target) =
+            (Arc::clone(engine), user.clone(), headers.clone(), target.clone());
+        let again = async move || {
+            if needs_index {
+                own.index_nodes();
+            }
+            decide(&own, &user, &headers, &target, &Effort::unlimited())
+        };
+        // A slow webhook must not hold one of the few turns of the workers.
+        decided = match engine.access.authorizers.may_block {
+            true => engine.workers.run_beside(again).await,
+            false => engine.workers.run(0, again).await,
+        };
+    }
+    let (other, decision) = decided?;
+    if let Some(other) = other {
+        record.inspect(|record| record.impersonates(&other));
+        user = other;
+    }
+    record.inspect(|record| record.decided(&decision));
+    Ok((user, decision))
+}
+
+/// The user that is impersonated, if any, and the decision about the request.
+fn decide(
+    engine: &Engine,
+    user: &User,
+    headers: &HeaderMap,
+    target: &Target,
+    effort: &Effort,
+) -> Result<(Option<User>, Decision)> {
+    let authorizers = &engine.access.authorizers;
+    let other = authorizers.impersonate(user, target, headers, effort)?;
+    let decision = authorizers.decide_within(other.as_ref().unwrap_or(user), target, effort);
+    Ok((other, decision))
+}

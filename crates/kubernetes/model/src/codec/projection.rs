@@ -1,0 +1,75 @@
+//! Decodes only some fields of stored objects.
+
+use serde_json::Value;
+
+use super::{
+    members::{self, is_named, members},
+    stored::{COMMON, Raw, current, decode, opened, unreadable},
+};
+use crate::{
+    catalog::{Encoding, Resource, Schema},
+    object::set,
+    protobuf::{self, Mask},
+    status::Result,
+    types::TypeId,
+};
+
+/// Decodes the fields of one object that [`Mask::new`] keeps for these paths. The result can have more.
+///
+/// # Errors
+/// `InternalError` when the bytes cannot be decoded.
+pub fn glance(resource: &Resource, raw: Raw<'_>, paths: &[&str]) -> Result<Value> {
+    Projection::new(resource, paths).read(raw)
+}
+
+/// Does the work of [`glance`] for many objects.
+#[derive(Debug)]
+pub struct Projection<'a> {
+    resource: &'a Resource,
+    paths: &'a [&'a str],
+    /// `None` for a custom resource.
+    mask: Option<(TypeId, Mask)>,
+}
+
+impl<'a> Projection<'a> {
+    pub fn new(resource: &'a Resource, paths: &'a [&'a str]) -> Projection<'a> {
+        let mask = match resource.schema {
+            Schema::BuiltIn(id) => Some((id, Mask::new(id, paths))),
+            Schema::Custom(_) => None,
+        };
+        Projection { resource, paths, mask }
+    }
+
+    /// # Errors
+    /// As for [`glance`].
+    pub fn read(&self, raw: Raw<'_>) -> Result<Value> {
+        let Projection { resource, paths, mask } = self;
+        let (plain, revision) = (opened(resource, raw)?, raw.revision);
+        if let (Some((id, mask)), Ok(Some(message))) = (mask, current(resource, &plain)) {
+            let decoded = mask.apply(message).and_then(|part| protobuf::decode(*id, &part));
+            let mut object = decoded.map_err(|why| unreadable(resource, &why))?;
+            set(&mut object, "metadata.resourceVersion", revision.to_string());
+            set(&mut object, "kind", resource.kind.as_str());
+            set(&mut object, "apiVersion", resource.api_version());
+            return Ok(object);
+        }
+        // Other built-in kinds may need all their fields for a conversion.
+        let is_json = resource.storage.encoding == Encoding::Json && !paths.is_empty();
+        let Some(all) = is_json.then(|| members(&plain)).flatten() else {
+            return decode(resource, &plain, revision);
+        };
+        let mut part = Vec::new();
+        let tops = || paths.iter().chain(&COMMON).filter_map(|path| path.split('.').next());
+        members::write(all.into_iter().filter(|member| tops().any(|name| is_named(member, name))), &mut part);
+        decode(resource, &part, revision)
+    }
+
+    /// Whether the bytes of two objects show that they have the same fields. Neither is decoded.
+    pub fn is_unchanged(&self, old: Raw<'_>, new: Raw<'_>) -> bool {
+        let part = |raw| {
+            let plain = opened(self.resource, raw).ok()?;
+            self.mask.as_ref()?.1.apply(current(self.resource, &plain).ok()??).ok()
+        };
+        part(old).is_some_and(|old| Some(old) == part(new))
+    }
+}
