@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -40,6 +41,7 @@ var clusterRows = []row{
 	{name: "restart: memory, MB"},
 	{name: "restart: p99 of writes, ms", most: [2]float64{1000}},
 	{name: "restart: p99 of gets, ms", most: [2]float64{1000}},
+	{name: "restart: p99 of both with the handshake, ms"},
 	{name: "restart: failed calls, %", most: [2]float64{0.1}},
 	{name: "restart: watches that resume"},
 	{name: "restart: lists"},
@@ -50,6 +52,7 @@ var clusterRows = []row{
 func measureCluster(s system, dir string) (figures, error) {
 	// Thousands of informers would report the restart.
 	klog.SetLogger(logr.Discard())
+	fakenodes.ReserveHeap(*nodes)
 	authority, err := fakenodes.NewAuthority()
 	if err != nil {
 		return nil, err
@@ -83,6 +86,9 @@ func measureCluster(s system, dir string) (figures, error) {
 	if err := settle(cluster); err != nil {
 		return nil, err
 	}
+	// Otherwise the next collection could come in the middle of the restart.
+	runtime.GC()
+	cluster.TakePeriod()
 	r.observe(cluster, "steady", took)
 
 	killed := time.Now()
@@ -138,6 +144,7 @@ func (r *running) observe(cluster *fakenodes.Cluster, phase string, took figures
 		"p99 of gets, ms":       fakenodes.P99(seen.Gets),
 		"failed calls, %":       100 * float64(seen.Failures) / float64(seen.Failures+len(seen.Writes)+len(seen.Gets)),
 
+		"p99 of both with the handshake, ms":          fakenodes.P99(seen.Calls),
 		"p99 from a pod's creation until it runs, ms": fakenodes.P99(seen.Starts),
 	}) {
 		took[phase+": "+name] = value

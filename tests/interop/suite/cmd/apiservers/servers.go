@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -150,10 +151,13 @@ func (r *running) wait(url string) error {
 	return fmt.Errorf("%s is not ready: %w\n%s", url, last, said[max(0, len(said)-2000):])
 }
 
+// stop lets the programs exit by themselves if they are quick. Only then does an instrumented build write its profile.
 func (r *running) stop() {
-	for _, process := range r.processes {
-		_ = process.Process.Kill()
+	for _, process := range slices.Backward(r.processes) {
+		_ = process.Process.Signal(syscall.SIGTERM)
+		kill := time.AfterFunc(8*time.Second, func() { _ = process.Process.Kill() })
 		_ = process.Wait()
+		kill.Stop()
 	}
 	os.RemoveAll(r.dir)
 }

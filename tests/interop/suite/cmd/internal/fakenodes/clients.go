@@ -2,6 +2,7 @@
 package fakenodes
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -11,6 +12,7 @@ import (
 	"encoding/pem"
 	"math"
 	"net/http"
+	"net/http/httptrace"
 	"slices"
 	"sync"
 	"time"
@@ -64,8 +66,11 @@ func (c *Cluster) config(user, group, agent string) (*rest.Config, error) {
 
 // Period is what the clients have seen during some time.
 type Period struct {
-	// Writes and Gets are durations until the response, including a handshake. Starts are from a pod's creation until it runs.
-	Writes, Gets, Starts []time.Duration
+	// Writes and Gets last from the moment that a call has its connection until the response. Kubernetes' objective
+	// begins later still, when the server has the request.
+	Writes, Gets []time.Duration
+	// Calls are the same calls with the wait for a connection. Starts last from a pod's creation until it runs.
+	Calls, Starts []time.Duration
 	// Failures counts the writes and gets without a response, or with 429 or an error of the server.
 	Failures int
 	// Lists counts lists, and watches that begin with all objects. Resumed counts the other watches.
@@ -105,7 +110,9 @@ type recorder struct {
 
 func (r recorder) RoundTrip(request *http.Request) (*http.Response, error) {
 	begun := time.Now()
-	response, err := r.next.RoundTrip(request)
+	var connecting time.Duration
+	hooks := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connecting = cmp.Or(connecting, time.Since(begun)) }}
+	response, err := r.next.RoundTrip(request.WithContext(httptrace.WithClientTrace(request.Context(), hooks)))
 	took, query := time.Since(begun), request.URL.Query()
 	r.record.change(func(period *Period) {
 		// All informers have a selector.
@@ -118,9 +125,9 @@ func (r recorder) RoundTrip(request *http.Request) (*http.Response, error) {
 		case err != nil || response.StatusCode >= http.StatusTooManyRequests:
 			period.Failures++
 		case request.Method == http.MethodGet:
-			period.Gets = append(period.Gets, took)
+			period.Gets, period.Calls = append(period.Gets, took-connecting), append(period.Calls, took)
 		default:
-			period.Writes = append(period.Writes, took)
+			period.Writes, period.Calls = append(period.Writes, took-connecting), append(period.Calls, took)
 		}
 	})
 	return response, err

@@ -1,0 +1,24 @@
+package fakenodes
+
+import (
+	"runtime"
+	"runtime/debug"
+	"syscall"
+)
+
+// heapOfNode is enough for a node and two minutes of its garbage.
+const heapOfNode = 1 << 20
+
+// ReserveHeap gives this process its memory in advance, in huge pages, and collects garbage only when that is used up.
+// Thousands of machines are one process here. Its page faults and collections would count as latency of the server.
+func ReserveHeap(nodes int) {
+	heap := make([]byte, max(nodes, 1000)*heapOfNode)
+	// Without huge pages, the nodes are only slower.
+	_ = syscall.Madvise(heap, syscall.MADV_HUGEPAGE)
+	for at := 0; at < len(heap); at += syscall.Getpagesize() {
+		heap[at] = 1
+	}
+	debug.SetGCPercent(-1)
+	debug.SetMemoryLimit(int64(len(heap) + len(heap)/8))
+	runtime.GC()
+}
