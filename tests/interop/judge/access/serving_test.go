@@ -1,6 +1,7 @@
 package access
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"encoding/base64"
@@ -11,7 +12,9 @@ import (
 	"net/http"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"time"
 )
 
 // expect waits until these fields of an object have a value.
@@ -140,5 +143,54 @@ func TestLocalAPIServicesFollowCRDs(t *testing.T) {
 		s.send("teardown", remove(definitions+"/things.a.test"))
 		s.expectCodes(map[string]int{services + "v1.a.test": 404})
 		s.expectCodes(map[string]int{services + "v1.b.test": 200, services + "v1.apps": 200})
+	})
+}
+
+func TestTheLimitOfStreamsIsAnnounced(t *testing.T) {
+	newBench(t).onBoth(t, []string{"--http2-max-streams-per-connection=77"}, func(t *testing.T, s *server) {
+		connection, err := tls.Dial("tcp", strings.TrimPrefix(s.URL, "https://"), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer connection.Close()
+		_ = connection.SetDeadline(time.Now().Add(patience))
+		// The preface, and a frame without settings.
+		fmt.Fprint(connection, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00")
+		settings := make([]byte, 1024)
+		// The setting has the number 3.
+		if n, err := connection.Read(settings); !bytes.Contains(settings[:n], []byte{0, 3, 0, 0, 0, 77}) {
+			t.Errorf("%x, %v", settings[:n], err)
+		}
+	})
+}
+
+func TestAPortIsSharedOnlyIfThatIsPermitted(t *testing.T) {
+	const reusePort = 15
+	config := net.ListenConfig{Control: func(_, _ string, socket syscall.RawConn) error {
+		return socket.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, reusePort, 1) })
+	}}
+	b := newBench(t)
+	for _, isPermitted := range []bool{true, false} {
+		b.onBoth(t, []string{fmt.Sprint("--permit-port-sharing=", isPermitted)}, func(t *testing.T, s *server) {
+			listener, err := config.Listen(t.Context(), "tcp", strings.TrimPrefix(s.URL, "https://"))
+			if err == nil {
+				listener.Close()
+			}
+			if (err == nil) != isPermitted {
+				t.Errorf("with %v: %v", isPermitted, err)
+			}
+		})
+	}
+}
+
+func TestAServerWithoutAReconcilerPublishesNoAddress(t *testing.T) {
+	b := newBench(t)
+	// The addresses are only published.
+	b.onBoth(t, []string{"--advertise-address=192.0.2.1", "--endpoint-reconciler-type=none"}, func(t *testing.T, s *server) {
+		_, err := b.start(t, s.isReal, tokenFile(), nil, "--etcd-prefix="+s.prefix, "--advertise-address=192.0.2.2", "--endpoint-reconciler-type=lease")
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.expect(core("default", "endpoints/kubernetes"), "subsets.addresses.ip", `[[\"192.0.2.2\"]]`)
 	})
 }
