@@ -38,7 +38,7 @@ const PARTS: [(&str, &str); 11] = [
 /// It needs 55 GB and 40 minutes, so it only runs when it is named.
 const SOAK: &str = "soak";
 
-const SUITE: &str = "tests/interop/suite";
+pub(crate) const SUITE: &str = "tests/interop/suite";
 
 /// The programs that make the loads.
 pub(crate) struct Tools {

@@ -1,4 +1,4 @@
-//! `cargo xtask train`: records which code a member runs most. The compiler optimises a release with that profile.
+//! `cargo xtask train`: records which code a member and the API server run most. The compiler optimises a release with that profile.
 //!
 //! The profile is in the repository, so that the same sources give the same binary, and building needs no tools of LLVM.
 
@@ -7,7 +7,7 @@ use std::{env, fs, process::Command};
 use anyhow::{Context, Result};
 
 use crate::{
-    bench::{Tools, done},
+    bench::{SUITE, Tools, done},
     dist::{self, Guidance},
     root, target,
 };
@@ -19,6 +19,8 @@ const LOADS: [(&str, u32); 3] = [
     ("--requests 20000 --members 3 --tls 1 --only put,get", 1),
     ("--members 3 --tls 1 --only everyday-300", 100),
 ];
+/// The same for the API server, with fake nodes.
+const NODES: (&str, u32) = ("-nodes 200 -period 20s", 20);
 
 /// Builds a binary that counts, runs the loads on it, and stores the profile.
 pub(crate) fn run() -> Result<bool> {
@@ -42,6 +44,15 @@ pub(crate) fn run() -> Result<bool> {
         done(bench.env("LLVM_PROFILE_FILE", folder.join("%m.profraw")))?;
         merge.arg(format!("--weighted-input={weight},{}", folder.display()));
     }
+    let (folder, mut nodes) = (counts.join("nodes"), Command::new("go"));
+    done(&mut Command::new(root.join("tests/interop/kubeadm/install")))?;
+    nodes
+        .args(["run", "./cmd/apiservers"])
+        .args(NODES.0.split(' '))
+        .arg(binary)
+        .current_dir(root.join(SUITE));
+    done(nodes.env("LLVM_PROFILE_FILE", folder.join("%m.profraw")))?;
+    merge.arg(format!("--weighted-input={},{}", NODES.1, folder.display()));
     done(&mut merge)?;
     Ok(true)
 }

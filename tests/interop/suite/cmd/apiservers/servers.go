@@ -21,7 +21,7 @@ const (
 	token          = "a-token"
 	schedulerToken = "token-of-scheduler"
 	// patience is the maximum duration of a start.
-	patience = 2 * time.Minute
+	patience = 5 * time.Minute
 	// pause is the shortest interval at which the readiness of a server is polled.
 	pause = 2 * time.Millisecond
 )
