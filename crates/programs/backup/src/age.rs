@@ -1,5 +1,8 @@
 //! Encryption in version 1 of the age format. Files are encrypted to one or more public keys, and each matching private key
 //! can decrypt them. They are compatible with all other programs that use this format.
+//!
+//! `ring` and `x25519-dalek` do the cryptography. The crate `age` would add over 70 others to the build, for translations
+//! and for types of keys that backups do not use. CI runs the format's own test suite instead.
 
 mod header;
 mod keys;
@@ -106,9 +109,11 @@ mod tests {
 
     /// Runs the format's own test suite. Each of its files has lines `NAME: VALUE`, an empty line, and the encrypted file.
     #[test]
-    #[ignore = "needs the files of c2sp.org/CCTV/age in the folder AGE_VECTORS"]
     fn the_formats_own_tests_pass() {
-        let folder = std::env::var("AGE_VECTORS").unwrap();
+        let Some(folder) = std::env::var_os("AGE_VECTORS") else {
+            assert!(std::env::var_os("CI").is_none(), "AGE_VECTORS is needed when CI is set");
+            return eprintln!("skipped: AGE_VECTORS does not name the test files of c2sp.org/CCTV/age");
+        };
         let mut checked = 0;
         for entry in std::fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
