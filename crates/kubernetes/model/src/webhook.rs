@@ -69,7 +69,7 @@ impl Url {
     /// # Errors
     /// When the text is not such a URL.
     pub fn read(text: &str) -> Result<Url, String> {
-        let uri: Uri = text.parse().map_err(|error| format!("{text:?} is no URL: {error}"))?;
+        let uri: Uri = text.parse().map_err(|error| format!("{text:?} is not a URL: {error}"))?;
         let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
         if uri.scheme_str() != Some("https") || host.is_empty() {
             return Err(format!("{text:?} does not begin with https:// and a host"));

@@ -11,7 +11,7 @@ pub struct Listen {
     pub listeners: Vec<Listener>,
     /// Required if a listener for clients is secure.
     pub client_tls: Option<ServerTls>,
-    /// What `client_tls` can have besides, if its certificates are optional.
+    /// Further settings for `client_tls`, if client certificates are optional.
     pub client_extras: tls::Extras,
     /// Required if a listener for other members is secure.
     pub peer_tls: Option<ServerTls>,

@@ -174,7 +174,7 @@ fn last_leaf<'a>(mut node: &'a mut Node, base: &Snapshot) -> Result<&'a mut Node
         if node.is_leaf() {
             return Ok(node);
         }
-        let Body::Branch(edges) = &mut node.body else { unreachable!("it is no leaf") };
+        let Body::Branch(edges) = &mut node.body else { unreachable!("it is not a leaf") };
         node = dirty(&mut edges.last_mut().expect("a branch has children").child, base)?;
     }
     Err(TOO_DEEP)

@@ -43,7 +43,7 @@ pub(crate) fn add_groups(aggregated: &Aggregated, document: &mut Value) {
     });
 }
 
-/// For `/apis` in the aggregated form. Clients report a stale version as an error, so that they do not take its resources for gone.
+/// For `/apis` in the aggregated form. Clients report a stale version as an error, so that they do not assume that its resources are gone.
 pub(crate) fn add_resources(aggregated: &Aggregated, document: &mut Value) {
     each(aggregated, |group, version, remote| {
         let entry = element(

@@ -17,16 +17,16 @@ pub(super) enum Finding {
     Changed,
     /// It was listed, and did not exist a moment later.
     Gone,
-    /// It could not be read, for this reason. The next look tries again.
+    /// It could not be read, for this reason. The next check tries again.
     Failed(String),
     /// It is as it was written. The contents are empty for a full backup.
     Intact(Contents),
-    /// It is not, for this reason.
+    /// It is damaged, for this reason.
     Damaged(String),
 }
 
 impl Finding {
-    /// Whether it holds until the object changes.
+    /// Whether this result stays valid until the object changes.
     pub(super) fn is_final(&self) -> bool {
         matches!(self, Finding::Intact(_) | Finding::Damaged(_))
     }

@@ -44,7 +44,7 @@ fn read_keys(path: &str) -> std::result::Result<(Vec<Recipient>, Vec<Identity>),
     let bytes =
         config::read_file(Path::new(path)).map_err(|error| format!("{path} cannot be read: {error}"))?;
     let text = config::encoding::to_utf8(&bytes);
-    let text = std::str::from_utf8(&text).map_err(|_| format!("{path} is no text"))?;
+    let text = std::str::from_utf8(&text).map_err(|_| format!("{path} is not a text file"))?;
     let (mut recipients, mut identities) = (Vec::new(), Vec::new());
     for (at, line) in text.lines().map(str::trim).enumerate() {
         if line.is_empty() || line.starts_with('#') {

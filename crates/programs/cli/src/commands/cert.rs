@@ -45,7 +45,7 @@ pub(super) fn now() -> i64 {
     i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
 }
 
-/// The end of a certificate that is created now, by `--days`.
+/// When a certificate that is created now expires, according to `--days`.
 fn end(context: &Context) -> Done<i64> {
     let days = context.flags.get(flag::DAYS);
     match days {

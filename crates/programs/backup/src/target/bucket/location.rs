@@ -93,7 +93,7 @@ pub(super) fn encode(text: &str) -> String {
     utf8_percent_encode(text, ENCODED).to_string()
 }
 
-/// The IP address that the host of a URL is; `None` for a name.
+/// The host of a URL as an IP address; `None` for a name.
 pub(super) fn address(host: &str) -> Option<IpAddr> {
     host.trim_matches(['[', ']']).parse().ok()
 }

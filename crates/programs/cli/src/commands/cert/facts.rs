@@ -1,4 +1,4 @@
-//! Reads the subject, the purpose and the end of a certificate.
+//! Reads the subject, the purpose and the expiry of a certificate.
 
 use rcgen::{DistinguishedName, DnType, DnValue, string::PrintableString};
 use tls::der::{Certificate, Names, SUBJECT_KEY_ID, element, names};
