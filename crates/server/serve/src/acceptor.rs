@@ -23,7 +23,7 @@ pub use credential::Credential;
 use origin::OriginError;
 
 /// Timeout of a handshake.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Pause before changed files that could not be loaded are tried again. The reason may have passed although
 /// they did not change again: no file descriptor was left, or the file was read while it was written.
@@ -150,13 +150,14 @@ impl Acceptor {
         self: &Arc<Self>,
         stream: S,
         remote: &str,
+        patience: Duration,
     ) -> (Result<(TlsStream<S>, Identity), HandshakeError>, Option<TlsError>) {
         let (config, reload_error) = self.current();
         let handshake = async {
             let stream = TlsAcceptor::from(config).accept(stream).await?;
             self.identify(stream, remote).await
         };
-        let result = timeout(HANDSHAKE_TIMEOUT, handshake).await.unwrap_or(Err(HandshakeError::Timeout));
+        let result = timeout(patience, handshake).await.unwrap_or(Err(HandshakeError::Timeout));
         (result, reload_error)
     }
 

@@ -10,7 +10,7 @@ use tokio::{
 };
 
 use crate::{
-    acceptor::{Acceptor, Identity},
+    acceptor::{Acceptor, HANDSHAKE_TIMEOUT, Identity},
     app::App,
     calls::Seat,
     close,
@@ -116,9 +116,14 @@ async fn handshake(
     let Some(acceptor) = tls else {
         return Ok((socket, Identity::default()));
     };
+    let begun = Instant::now();
+    // The handshake reports a client that is silent or gone.
+    let _ = timeout(HANDSHAKE_TIMEOUT, socket.begins_tls()).await;
+    let patience = HANDSHAKE_TIMEOUT.saturating_sub(begun.elapsed());
+    thread.handshake_turn().await;
     macro_rules! accept {
         ($stream:expr, $secured:ident) => {{
-            let (result, reload_error) = acceptor.accept($stream, remote).await;
+            let (result, reload_error) = acceptor.accept($stream, remote, patience).await;
             if let Some(error) = reload_error {
                 (thread.common.notify)(Notice::TlsReloadFailed { error: error.to_string() });
             }

@@ -44,6 +44,7 @@ impl<A: App> Local<A> {
             buffer: read_buffer(),
             detached,
             clock: Clock::default(),
+            handshakes: tokio::sync::Semaphore::new(0),
         });
         let app = Rc::new(make_app(&thread));
         let mut tasks = JoinSet::new();

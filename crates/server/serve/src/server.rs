@@ -26,7 +26,7 @@ use crate::{
     listen::{Accepted, Bound, Dispatcher, Listening, Purpose, RawStream, ThreadQueue},
     offenders::Offenders,
     sockets::Sockets,
-    thread::{Clock, Common, Phase, Thread, read_buffer},
+    thread::{Clock, Common, Phase, TURN_HANDSHAKES, Thread, read_buffer},
     wire::Socket,
 };
 
@@ -223,6 +223,7 @@ impl NetworkThread {
             common: Arc::clone(&shared.common),
             buffer: read_buffer(),
             clock: Clock::default(),
+            handshakes: Semaphore::new(TURN_HANDSHAKES),
             detached: detached_sender,
         });
         let app = Rc::new(make_app(&thread));

@@ -10,7 +10,7 @@ use std::{
 };
 
 use tokio::{
-    sync::{mpsc, watch},
+    sync::{Semaphore, mpsc, watch},
     time::Instant,
 };
 
@@ -18,6 +18,7 @@ use crate::{
     budget::Share,
     config::{Keepalive, Limits, Notice},
     offenders::Offenders,
+    pause::Pause,
     rare::Rare,
 };
 
@@ -42,6 +43,9 @@ const TASK_BYTES: usize = 2 << 10;
 /// Maximum number of bytes in one read from a connection.
 const READ_MAX: usize = 64 << 10;
 
+/// Number of TLS handshakes that begin before the other connections get their turn.
+pub(crate) const TURN_HANDSHAKES: usize = 8;
+
 /// State shared by all threads of a server.
 pub(crate) struct Common {
     pub(crate) limits: Limits,
@@ -64,6 +68,8 @@ pub struct Thread {
     /// Sends detached tasks to the thread's main loop.
     pub(crate) detached: mpsc::UnboundedSender<DetachedTask>,
     pub(crate) clock: Clock,
+    /// Has [`TURN_HANDSHAKES`] permits.
+    pub(crate) handshakes: Semaphore,
 }
 
 /// The clock of a thread. While a connection runs its calls, it is read only once, since each call takes
@@ -145,6 +151,13 @@ pub(crate) fn read_buffer() -> RefCell<Vec<u8>> {
 }
 
 impl Thread {
+    /// Waits until a handshake may begin. Thousands of clients can send their first message in the same moment. No
+    /// client is waited for, so a slow one cannot hold up others.
+    pub(crate) async fn handshake_turn(&self) {
+        let _turn = self.handshakes.acquire().await;
+        Pause::take().await;
+    }
+
     /// The limits that the server was started with.
     pub fn limits(&self) -> &Limits {
         &self.common.limits
