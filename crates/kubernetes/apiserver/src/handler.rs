@@ -5,6 +5,7 @@ mod browsers;
 mod pacing;
 mod pages;
 mod passed_on;
+mod relay;
 mod reply;
 mod resources;
 mod route;
@@ -12,6 +13,7 @@ mod websocket;
 mod weight;
 
 use std::{
+    pin::pin,
     rc::Rc,
     sync::{Arc, LazyLock},
     time::{Duration, Instant},
@@ -109,7 +111,7 @@ pub(crate) async fn answer(api: Arc<Api>, peer: Rc<Peer>, request: Request<Reque
     // A browser asks for permission without credentials.
     let mut answer = match origin.is_some() && request.method() == Method::OPTIONS {
         true => Reply::new(204, "text/plain", "").into(),
-        false => recorded(&api, &peer, request).await,
+        false => relay::run(pin!(recorded(&api, &peer, request))).await,
     };
     api.browsers.add_to(answer.response.headers_mut(), origin);
     answer

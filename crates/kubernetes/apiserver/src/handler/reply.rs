@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeSet, VecDeque},
     io,
-    pin::Pin,
+    pin::{Pin, pin},
     task::{Context, Poll, ready},
 };
 
@@ -13,6 +13,7 @@ use hyper::body::{Body, Frame, SizeHint};
 use kube_access::audit::Record;
 use serve::{Answer, Streamed};
 
+use super::relay;
 use crate::{
     engine::Watching,
     media::{self, Media},
@@ -161,7 +162,7 @@ type Watch = Box<(Watching, MeasuredWatch, Option<Record>)>;
 type Step = Pin<Box<dyn Future<Output = Option<(Watch, Bytes)>>>>;
 
 async fn step(mut watch: Watch) -> Option<(Watch, Bytes)> {
-    let mut events = watch.0.next().await?;
+    let mut events = relay::run(pin!(watch.0.next())).await?;
     events.iter().for_each(|event| watch.1.event(event.len()));
     // Usually there is only one event. It is not copied, since all watches share it.
     Some((watch, if events.len() == 1 { events.remove(0) } else { events.concat().into() }))
