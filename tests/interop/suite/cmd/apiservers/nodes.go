@@ -62,6 +62,8 @@ func measureCluster(s system, dir string) (figures, error) {
 		return nil, err
 	}
 	s.access = []string{"--client-ca-file=" + authorityFile, "--authorization-mode=Node,RBAC", "--enable-admission-plugins=NodeRestriction"}
+	// The nodes stand for other machines, so they get the processors first.
+	s.niceness = 5
 	r, err := s.start(dir, false)
 	if err != nil {
 		return nil, err
@@ -88,7 +90,9 @@ func measureCluster(s system, dir string) (figures, error) {
 	}
 	// Otherwise the next collection could come in the middle of the restart.
 	runtime.GC()
-	cluster.TakePeriod()
+	if err := settle(cluster); err != nil {
+		return nil, err
+	}
 	r.observe(cluster, "steady", took)
 
 	killed := time.Now()
@@ -106,7 +110,7 @@ func measureCluster(s system, dir string) (figures, error) {
 
 // startScheduler returns a process that does not count as a part of the system.
 func (r *running) startScheduler() (*running, error) {
-	own := &running{dir: filepath.Join(r.dir, "scheduler")}
+	own := &running{dir: filepath.Join(r.dir, "scheduler"), niceness: r.niceness + 7}
 	config := filepath.Join(own.dir, "kubeconfig")
 	text := fmt.Sprintf(kubeconfig, r.url, schedulerToken)
 	if err := errors.Join(os.Mkdir(own.dir, 0o700), os.WriteFile(config, []byte(text), 0o600)); err != nil {

@@ -32,12 +32,17 @@ type system struct {
 	// access has the flags of authorization and admission.
 	access []string
 	isReal bool
+	// niceness lowers the priority of its processes.
+	niceness int
 }
 
 // running is a system that has been started.
 type running struct {
 	dir, url  string
 	processes []*exec.Cmd
+	// last is the command line of the newest process.
+	last     []string
+	niceness int
 	// ready is the duration of the start.
 	ready time.Duration
 }
@@ -53,7 +58,7 @@ func (s system) start(parent string, quick bool) (*running, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &running{dir: dir, url: "https://127.0.0.1:" + port[0]}
+	r := &running{dir: dir, niceness: s.niceness, url: "https://127.0.0.1:" + port[0]}
 	tokens := filepath.Join(dir, "tokens")
 	if err := os.WriteFile(tokens, []byte(token+",admin,1,system:masters\n"+schedulerToken+",system:kube-scheduler,2\n"), 0o600); err != nil {
 		return nil, err
@@ -102,6 +107,10 @@ func (r *running) run(path string, args ...string) error {
 	}
 	defer log.Close()
 	process := exec.Command(path, args...)
+	if r.niceness > 0 {
+		process = exec.Command("nice", append([]string{"-n", fmt.Sprint(r.niceness), path}, args...)...)
+	}
+	r.last = append([]string{path}, args...)
 	process.Stdout, process.Stderr = log, log
 	// Ends the servers if this program is killed.
 	process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -119,7 +128,7 @@ func (r *running) restart() error {
 	_ = old.Process.Kill()
 	_ = old.Wait()
 	r.processes = r.processes[:last]
-	if err := r.run(old.Path, old.Args[1:]...); err != nil {
+	if err := r.run(r.last[0], r.last[1:]...); err != nil {
 		return err
 	}
 	return r.wait(r.url + "/readyz")
