@@ -78,7 +78,8 @@ fn a_leader_with_a_stalled_disk_transfers_leadership() {
     disks[old].stall(false);
     run(&port, call).unwrap();
     assert_eq!(get(&members[old].port, "after").as_deref(), Some("1"));
-    assert!(members[old].running().handle().summary().disk_stalled().is_none());
+    let summary = members[old].running().handle().summary();
+    wait_for("the end of the stall to be noticed", || summary.disk_stalled().is_none().then_some(()));
     assert_equal_hashes(&members, done.header.unwrap().revision);
     members.iter_mut().for_each(|member| member.stop(&network));
 }
