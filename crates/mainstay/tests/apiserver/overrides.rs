@@ -69,6 +69,21 @@ fn quotas_watches_and_controllers_reach_into_another_store() {
 }
 
 #[test]
+fn each_health_check_of_a_silent_store_has_its_own_timeout() {
+    // With the other timeout, the client of the store would give up first, with another text.
+    for (health, ready, check) in [("1s", "1h", "etcd-override-0"), ("1h", "1s", "etcd-override-readiness-0")]
+    {
+        let (mut other, flag) = other_store();
+        let timeouts =
+            [format!("--etcd-healthcheck-timeout={health}"), format!("--etcd-readycheck-timeout={ready}")];
+        let api = Api::with(&[], &[&flag, &timeouts[0], &timeouts[1]]);
+        other.stop();
+        let answer = api.exchange(true, "GET", &format!("/readyz/{check}"), "", "");
+        assert!(answer.contains("the store takes too long"), "{answer}");
+    }
+}
+
+#[test]
 fn pods_are_not_left_behind_in_the_main_store() {
     let ((_other, flag), api) =
         (other_store(), Api::with(&[], &["--disable-admission-plugins=ServiceAccount"]));

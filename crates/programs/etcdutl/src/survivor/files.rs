@@ -264,7 +264,9 @@ fn judge_pair(
 pub(super) fn open_state(db: &Db) -> Result<State, Failure> {
     let defaults = node::Config::new("", "");
     let settings = Settings {
-        server_version: node::SERVER_VERSION.parse().map_err(|_| Failure::new("the version of this program cannot be parsed"))?,
+        server_version: node::SERVER_VERSION
+            .parse()
+            .map_err(|_| Failure::new("the version of this program cannot be parsed"))?,
         // The cluster has already enforced its own limit.
         learners_max: usize::MAX,
         leases: lease::Config {
