@@ -40,7 +40,7 @@ pub(crate) fn make(settings: &mut Settings) -> Result<()> {
 /// of the listener.
 ///
 /// # Errors
-/// Like [`make`].
+/// Fails if the certificate cannot be created, or its files cannot be written.
 pub fn for_proxy(dir: &Path, address: &str, years: u32) -> Result<(PathBuf, PathBuf), String> {
     let url = Url::parse(&format!("https://{address}")).map_err(|error| error.to_string())?;
     let mut tls = Tls { auto: true, ..Tls::default() };

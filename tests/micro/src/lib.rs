@@ -2,7 +2,7 @@
 //!
 //! `cargo xtask instructions` counts the instructions of each benchmark ([`WORKS`]) and compares them with
 //! the commit that last wrote `instructions.tsv`. `cargo bench -p micro` measures their time. The benchmarks
-//! use no clock, threads or files; the disk is [`memory::Memory`].
+//! use no clock, threads or files; the disk is in memory.
 
 mod changes;
 mod files;

@@ -9,7 +9,7 @@ use crate::{index::Record, row};
 /// `keys_only`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowRef {
-    /// The key; empty if the caller passed [`Keys::Skip`].
+    /// The key; empty if the caller passed `Keys::Skip`.
     pub key: Bytes,
     /// The revision of its row. `rev.main` is the pair's `mod_revision`.
     pub rev: Revision,

@@ -1,7 +1,7 @@
 //! Refuses malformed requests before they reach the member, so that they are never proposed.
 //!
 //! All functions depend only on the request (contract/semantics.md 2.12, 2.13, 3.4, 3.5). The rule that a
-//! transaction may write a key only once is in [`duplicates`].
+//! transaction may write a key only once is in `duplicates`.
 
 use proto::{
     EncodedPut,

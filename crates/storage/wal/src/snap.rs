@@ -80,10 +80,10 @@ pub fn write(disk: &dyn Disk, dir: &Path, snapshot: &Snapshot) -> Result<SnapNam
     write_encoded(disk, dir, name, &encode(snapshot))
 }
 
-/// Like [`write`], for the result of [`encode`].
+/// Like [`write()`], for the result of [`encode`].
 ///
 /// # Errors
-/// Those of [`write`].
+/// Those of [`write()`].
 pub fn write_encoded(
     disk: &dyn Disk,
     dir: &Path,

@@ -17,7 +17,7 @@ pub struct LockResponse {
     /// standard header
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<super::etcdserverpb::ResponseHeader>,
-    /// name/<lease id in lower hex>
+    /// `name/<lease id in lower hex>`
     #[prost(bytes = "bytes", tag = "2")]
     pub key: ::prost::bytes::Bytes,
 }
