@@ -360,8 +360,11 @@ fn begin(
         // Both read all pods, and each request of a kubelet would wait for that.
         if engine.access.authorizers.nodes.is_some() {
             let own = Arc::clone(&engine);
-            // A panic was already reported by its thread.
-            let _ = tokio::join!(spawn_blocking(move || own.index_nodes()), index_pods(&engine));
+            let (indexed, ()) = tokio::join!(spawn_blocking(move || own.index_nodes()), index_pods(&engine));
+            // The start fails, because the server must not serve with half an index. Its thread has reported the panic.
+            if indexed.is_err() {
+                return;
+            }
         }
         if opened.send(Ok(Arc::clone(&engine))).is_ok() {
             tokio::select! {
