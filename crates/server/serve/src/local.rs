@@ -14,7 +14,7 @@ use crate::{
     config::{Config, Traffic},
     connection::{self, Incoming},
     offenders::Offenders,
-    thread::{Clock, Common, Phase, Thread, read_buffer},
+    thread::{Clock, Common, Phase, TURN_HANDSHAKES, Thread, read_buffer},
     wire::Socket,
 };
 
@@ -44,7 +44,7 @@ impl<A: App> Local<A> {
             buffer: read_buffer(),
             detached,
             clock: Clock::default(),
-            handshakes: tokio::sync::Semaphore::new(0),
+            handshakes: tokio::sync::Semaphore::new(TURN_HANDSHAKES),
         });
         let app = Rc::new(make_app(&thread));
         let mut tasks = JoinSet::new();
