@@ -73,3 +73,25 @@ impl<'a> Projection<'a> {
         part(old).is_some_and(|old| Some(old) == part(new))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::{catalog::Catalog, codec::store};
+
+    #[test]
+    fn only_readable_objects_with_equal_fields_are_unchanged() {
+        let catalog = Catalog::built_in();
+        let pods = catalog.resource("", "v1", "pods").unwrap();
+        let pod = |node: &str, phase: &str| {
+            store(pods, "", &json!({"spec": {"nodeName": node}, "status": {"phase": phase}})).unwrap()
+        };
+        let parts = Projection::new(pods, &["spec.nodeName"]);
+        let is_unchanged = |old: &[u8], new: &[u8]| parts.is_unchanged(Raw::bare(old, 1), Raw::bare(new, 2));
+        assert!(is_unchanged(&pod("a", "Pending"), &pod("a", "Running")));
+        assert!(!is_unchanged(&pod("a", "Pending"), &pod("b", "Pending")));
+        assert!(!is_unchanged(b"k8s\0\x7f", b"k8s\0\x7f"));
+    }
+}
