@@ -3,9 +3,8 @@
 use bytes::Bytes;
 use mainstay_client::raw::{self, Kind, Refusal};
 use prost::Message;
-use tonic::{Code, Status};
 
-use crate::{Client, Error};
+use crate::{Client, Code, Error, Status};
 
 impl Client {
     pub(crate) async fn call<Q, A>(&self, path: &'static str, request: Q, kind: Kind) -> Result<A, Error>

@@ -1,6 +1,7 @@
 //! Why calls fail.
 
-use tonic::Code;
+// The released `Error` and `Relay` contain these types, so only they depend on `tonic`.
+pub use tonic::{Code, Status};
 
 /// Why a call failed.
 #[derive(Debug, thiserror::Error)]

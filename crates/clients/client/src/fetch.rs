@@ -11,9 +11,8 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use mainstay_client::raw::{self, Unconnected};
 use tokio::time::timeout;
-use tonic::Status;
 
-use crate::{Endpoint, Error, Settings};
+use crate::{Endpoint, Error, Settings, Status};
 
 /// Maximum size of a page.
 const PAGE_BYTES_MAX: usize = 64 << 20;

@@ -5,9 +5,8 @@ use std::time::Duration;
 use mainstay_client::raw::{Demands, Pause, Renewal, Step};
 use proto::etcdserverpb as pb;
 use tokio::time::{Instant, sleep, timeout_at};
-use tonic::{Code, Status};
 
-use crate::{Client, Error, Replies};
+use crate::{Client, Code, Error, Replies, Status};
 
 const PATH: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 /// Maximum time until the first renewal of a lease.

@@ -28,7 +28,7 @@ mod watches;
 pub use client::Client;
 pub use election::{Election, Observer};
 pub use endpoint::{Endpoint, endpoint_entries};
-pub use error::Error;
+pub use error::{Code, Error, Status};
 pub use fetch::{connect, fetch, post};
 pub use interrupt::Interrupt;
 pub use keepalive::KeepAlive;

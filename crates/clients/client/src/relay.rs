@@ -22,6 +22,15 @@ pub struct Relay {
 }
 
 impl Relay {
+    /// A call with the caller's headers as its metadata.
+    pub fn new(path: &'static str, headers: HeaderMap, repeatable: bool) -> Relay {
+        Relay {
+            path: PathAndQuery::from_static(path),
+            metadata: MetadataMap::from_headers(headers),
+            repeatable,
+        }
+    }
+
     fn passed<'a>(&'a self, headers: &'a HeaderMap) -> Passed<'a> {
         Passed { path: self.path.as_str(), headers, repeatable: self.repeatable }
     }

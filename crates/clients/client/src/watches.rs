@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use mainstay_client::raw::{Demands, NO_WATCH, Reply, Together};
 use proto::etcdserverpb::{self as pb, watch_request::RequestUnion};
-use tonic::Code;
 
-use crate::{Client, Error, Replies, watch::PATH};
+use crate::{Client, Code, Error, Replies, Status, watch::PATH};
 
 /// Pause before the next attempt if a server ends streams immediately.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -144,6 +143,6 @@ fn summary(reply: &pb::WatchResponse) -> Reply {
 
 /// Whether a later attempt may succeed.
 fn may_pass(error: &Error) -> bool {
-    let code = error.status().map(tonic::Status::code);
+    let code = error.status().map(Status::code);
     matches!(error, Error::TimeUp(_)) || matches!(code, Some(Code::Unavailable | Code::Internal))
 }

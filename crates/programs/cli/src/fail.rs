@@ -1,7 +1,6 @@
 //! Errors of commands, with a remedy.
 
-use client::Error;
-use tonic::Code;
+use client::{Code, Error};
 
 /// Exit code for general errors.
 pub(crate) const FAILED: u8 = 1;

@@ -2,8 +2,7 @@
 
 use std::fmt::Display;
 
-use client::Error;
-use tonic::Code;
+use client::{Code, Error};
 
 use crate::output::tell;
 
@@ -111,17 +110,16 @@ fn code_name(code: Code) -> String {
 
 #[cfg(test)]
 mod tests {
+    use client::Status;
+
     use super::*;
 
     #[test]
     fn errors_are_worded_as_by_go() {
-        let refused = |status: tonic::Status| text(&Error::from(status));
-        assert_eq!(
-            refused(tonic::Status::not_found("etcdserver: key not found")),
-            "etcdserver: key not found"
-        );
-        assert_eq!(refused(tonic::Status::cancelled("x")), "rpc error: code = Canceled desc = x");
-        assert_eq!(refused(tonic::Status::data_loss("x")), "rpc error: code = DataLoss desc = x");
+        let refused = |status: Status| text(&Error::from(status));
+        assert_eq!(refused(Status::not_found("etcdserver: key not found")), "etcdserver: key not found");
+        assert_eq!(refused(Status::cancelled("x")), "rpc error: code = Canceled desc = x");
+        assert_eq!(refused(Status::data_loss("x")), "rpc error: code = DataLoss desc = x");
         let failed = Failed::from(Error::TimeUp(Some("connection refused".into())));
         assert_eq!(failed.text.as_deref(), Some("context deadline exceeded"));
         assert_eq!(failed.reason.as_deref(), Some("connection refused"));

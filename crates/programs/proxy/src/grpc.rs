@@ -35,7 +35,7 @@ use bytes::Bytes;
 use cmdline::Flags;
 use prost::Message;
 use proto::etcdserverpb::{LeaseTimeToLiveResponse, RangeRequest};
-use serve::{Answer, App, Code, Config, End, Notice, Peer, RequestBody, Routes, Sockets, Status, Thread};
+use serve::{Answer, App, Code, Config, Notice, Peer, RequestBody, Routes, Sockets, Status, Thread};
 use telemetry::{
     log,
     log::{Format, Level, Output},
@@ -94,7 +94,7 @@ impl Proxy {
     }
 
     /// Translates the reply to a `LeaseTimeToLive`: removes the namespace from its keys.
-    fn attached(&self, reply: Bytes) -> Result<Bytes, tonic::Status> {
+    fn attached(&self, reply: Bytes) -> Result<Bytes, Status> {
         if self.store.namespace.is_empty() {
             return Ok(reply);
         }
@@ -102,12 +102,6 @@ impl Proxy {
         self.store.namespace.attached(&mut lease.keys);
         Ok(lease.encode_to_vec().into())
     }
-}
-
-/// Converts an error of a member for the client.
-fn end_of(status: tonic::Status) -> End {
-    let code = Code::ALL.get(status.code() as usize).copied().unwrap_or(Code::Unknown);
-    Status::new(code, status.message().to_owned()).into()
 }
 
 /// Runs the proxy until a signal ends it.
@@ -233,18 +227,18 @@ async fn recover_ordering(proxy: &Proxy) {
     while let Err(status) = proxy.store.read(&caller, &request).await {
         if wants_user(&status) {
             let message = "ordering starts with the first reply, because only users may read";
-            log!(Warn, message, "error" => status.message().to_owned());
+            log!(Warn, message, "error" => status.message.to_string());
             return;
         }
-        log!(Warn, "ordering recovery failed, retrying in 1s", "error" => status.message().to_owned());
+        log!(Warn, "ordering recovery failed, retrying in 1s", "error" => status.message.to_string());
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }
 
 /// Whether a member refuses a call because it has no user, or this user has no permission.
-fn wants_user(status: &tonic::Status) -> bool {
-    let codes = [tonic::Code::Unauthenticated, tonic::Code::PermissionDenied];
-    codes.contains(&status.code()) || status.message() == "etcdserver: user name is empty"
+fn wants_user(status: &Status) -> bool {
+    let codes = [Code::Unauthenticated, Code::PermissionDenied];
+    codes.contains(&status.code) || status.message == "etcdserver: user name is empty"
 }
 
 fn routes(proxy: &Arc<Proxy>, flags: &Flags) -> Routes {

@@ -15,7 +15,7 @@ use telemetry::log;
 use tokio::time::Instant;
 
 use super::{
-    Proxy, end_of, keepalive,
+    Proxy, keepalive,
     methods::{Kind, METHODS, find},
     store::revision,
     upstream::Caller,
@@ -196,7 +196,7 @@ async fn unary(
         Ok(reply) if path == TIME_TO_LIVE => proxy.attached(reply),
         reply => reply,
     };
-    let reply = reply.map_err(end_of)?;
+    let reply = reply?;
     if let Some(remote) = &remote {
         log(path, remote, "response", &reply);
     }
@@ -208,8 +208,8 @@ async fn replies(proxy: &Proxy, caller: &Caller, path: &'static str, mut call: C
     if path == RANGE_STREAM {
         return proxy.range_stream(caller, &mut call, message).await;
     }
-    let mut replies = proxy.store.upstream.replies(caller, path, message).await.map_err(end_of)?;
-    while let Some(reply) = replies.next().await.map_err(end_of)? {
+    let mut replies = proxy.store.upstream.replies(caller, path, message).await?;
+    while let Some(reply) = replies.next().await? {
         call.replies.send(reply).await?;
     }
     Ok(())

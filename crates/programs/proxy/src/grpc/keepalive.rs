@@ -8,10 +8,9 @@ use std::{
 };
 
 use bytes::Bytes;
-use client::RelayedReplies;
 use prost::Message;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
-use serve::{Call, End};
+use serve::{Call, Code, End, Status};
 use tokio::{
     sync::{
         mpsc::{UnboundedReceiver, UnboundedSender, channel, unbounded_channel},
@@ -20,11 +19,10 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout},
 };
 use tokio_stream::wrappers::UnboundedReceiverStream;
-use tonic::{Code, Status};
 
 use super::{
-    Proxy, end_of,
-    upstream::{Caller, relay},
+    Proxy,
+    upstream::{Caller, Replies},
     watch::Identity,
 };
 
@@ -83,7 +81,7 @@ pub(crate) async fn serve(proxy: &Arc<Proxy>, caller: &Caller, call: Call) -> Re
     let read = async move {
         while let Some(message) = requests.next().await? {
             let request: LeaseKeepAliveRequest =
-                proto::decode(message).map_err(|why| End::from(serve::Status::stream_not_protobuf(why)))?;
+                proto::decode(message).map_err(|why| End::from(Status::stream_not_protobuf(why)))?;
             if sender.send(proxy.keepalives.ask(proxy, &identity, request.id)).await.is_err() {
                 break;
             }
@@ -92,9 +90,9 @@ pub(crate) async fn serve(proxy: &Arc<Proxy>, caller: &Caller, call: Call) -> Re
     };
     let write = async {
         while let Some(answer) = answers.recv().await {
-            let lost = || Status::unavailable("the renewal was given up");
+            let lost = || Status::new(Code::Unavailable, "the renewal was given up");
             let answer: Answer = answer.await.unwrap_or_else(|_| Err(lost()));
-            replies.send(answer.map_err(end_of)?).await?;
+            replies.send(answer?).await?;
         }
         Ok(())
     };
@@ -182,7 +180,7 @@ async fn run(proxy: Arc<Proxy>, identity: Identity, mut asks: UnboundedReceiver<
         match ended {
             // Another stream may work. It goes to the next member.
             None => sleep(PAUSE).await,
-            Some(status) if status.code() == Code::Unavailable => sleep(PAUSE).await,
+            Some(status) if status.code == Code::Unavailable => sleep(PAUSE).await,
             // A refusal ends the whole stream, and does not contain the lease. If only one lease is pending,
             // it is the one that was refused.
             Some(status) if pending.len() == 1 => refuse(std::mem::take(&mut pending), &status),
@@ -219,8 +217,7 @@ async fn open(
     proxy: &Proxy,
     caller: &Caller,
     leases: Vec<i64>,
-) -> Result<(UnboundedSender<Bytes>, RelayedReplies), Status> {
-    let relay = relay(caller, KEEP_ALIVE, true);
+) -> Result<(UnboundedSender<Bytes>, Replies), Status> {
     let latest = Mutex::new(None);
     let requests = || {
         let (sender, receiver) = unbounded_channel();
@@ -231,9 +228,9 @@ async fn open(
         *latest.lock().unwrap_or_else(PoisonError::into_inner) = Some(sender);
         UnboundedReceiverStream::new(receiver)
     };
-    let replies = proxy.store.upstream.client(caller.thread).relay_stream(&relay, requests).await?;
+    let replies = proxy.store.upstream.stream(caller, KEEP_ALIVE, requests).await?;
     let requests = latest.into_inner().unwrap_or_else(PoisonError::into_inner);
-    Ok((requests.ok_or_else(|| Status::internal("a stream without requests"))?, replies))
+    Ok((requests.ok_or_else(|| Status::new(Code::Internal, "a stream without requests"))?, replies))
 }
 
 fn request(id: i64) -> Bytes {
@@ -246,7 +243,7 @@ async fn renew(
     renewals: &mut Renewals,
     asks: &mut UnboundedReceiver<Ask>,
     requests: &UnboundedSender<Bytes>,
-    mut replies: RelayedReplies,
+    mut replies: Replies,
 ) -> Option<Status> {
     let mut due = Instant::now() + SILENCE_MAX;
     loop {
@@ -286,10 +283,10 @@ async fn renew(
 async fn renew_alone(proxy: Arc<Proxy>, caller: Caller, lease: i64, waiting: Vec<oneshot::Sender<Answer>>) {
     let renewed = async {
         let (_requests, mut replies) = open(&proxy, &caller, vec![lease]).await?;
-        let ended = || Status::unavailable("the member has ended the stream");
+        let ended = || Status::new(Code::Unavailable, "the member has ended the stream");
         replies.next().await?.ok_or_else(ended)
     };
-    let silent = |_| Err(Status::unavailable("the member does not answer"));
+    let silent = |_| Err(Status::new(Code::Unavailable, "the member does not answer"));
     let renewed = timeout(SILENCE_MAX, renewed).await.unwrap_or_else(silent);
     answer(waiting, &renewed);
 }

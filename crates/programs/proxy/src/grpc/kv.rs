@@ -7,13 +7,12 @@ use proto::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RangeStreamResponse, RequestOp,
     TxnRequest, request_op::Request,
 };
-use serve::{Call, End};
+use serve::{Call, Code, End, Status};
 use telemetry::metrics;
 use tokio::time::Instant;
-use tonic::{Code, Status};
 
 use super::{
-    Proxy, end_of,
+    Proxy,
     store::{DELETE, PUT, RANGE, TXN, decode, decode_reply, revision},
     upstream::Caller,
     writes::is_certain,
@@ -155,17 +154,17 @@ impl Proxy {
         let namespace = &self.store.namespace;
         let mut message = message;
         if !namespace.is_empty() {
-            let mut request: RangeRequest = decode(message).map_err(end_of)?;
+            let mut request: RangeRequest = decode(message)?;
             if request.key.is_empty() {
-                return Err(end_of(Status::invalid_argument("etcdserver: key is not provided")));
+                return Err(Status::new(Code::InvalidArgument, "etcdserver: key is not provided").into());
             }
             namespace.range(&mut request);
             message = request.encode_to_vec().into();
         }
-        let mut replies = self.store.upstream.replies(caller, RANGE_STREAM, message).await.map_err(end_of)?;
-        while let Some(mut reply) = replies.next().await.map_err(end_of)? {
+        let mut replies = self.store.upstream.replies(caller, RANGE_STREAM, message).await?;
+        while let Some(mut reply) = replies.next().await? {
             if !namespace.is_empty() {
-                let mut chunk: RangeStreamResponse = decode_reply(reply).map_err(end_of)?;
+                let mut chunk: RangeStreamResponse = decode_reply(reply)?;
                 chunk.range_response.iter_mut().for_each(|range| namespace.ranged(range));
                 reply = chunk.encode_to_vec().into();
             }

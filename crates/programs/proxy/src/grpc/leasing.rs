@@ -18,8 +18,8 @@ use bytes::Bytes;
 use client::prefix_end;
 use prost::Message;
 use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, TxnRequest, request_op::Request};
+use serve::Status;
 use tokio::time::Instant;
-use tonic::Status;
 
 use self::{
     requests::{created_before, get, held_by, op, pairs},

@@ -9,12 +9,14 @@ use http::{
     header::{ALLOW, CONTENT_TYPE},
 };
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
-use serve::{Answer, RequestBody, Routes, Traffic};
+use serve::{Answer, Code, RequestBody, Routes, Status, Traffic};
 use telemetry::{log, metrics, profile};
 use tokio::time::timeout;
-use tonic::{Code, Status};
 
-use super::{Proxy, upstream::Caller};
+use super::{
+    Proxy,
+    upstream::{Caller, status_of},
+};
 
 /// Timeout for reading a key.
 const READ_PATIENCE: Duration = Duration::from_secs(1);
@@ -127,8 +129,8 @@ async fn health(request: &Request<RequestBody>, check: impl Future<Output = Resu
 fn judge(read: Result<Result<(), Status>, tokio::time::error::Elapsed>) -> Result<(), String> {
     match read {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(status)) if status.code() == Code::PermissionDenied => Ok(()),
-        Ok(Err(status)) => Err(format!("GET ERROR:{}", status.message())),
+        Ok(Err(status)) if status.code == Code::PermissionDenied => Ok(()),
+        Ok(Err(status)) => Err(format!("GET ERROR:{}", status.message)),
         Err(_) => Err("GET ERROR:context deadline exceeded".to_owned()),
     }
 }
@@ -148,7 +150,10 @@ async fn ask_itself(itself: Option<&Settings>) -> Result<(), String> {
         let request = RangeRequest { key: KEY.into(), ..RangeRequest::default() };
         match client.range(request).await {
             Ok(_) => Ok(()),
-            Err(error) => Err(error.status().cloned().unwrap_or_else(|| Status::unknown(error.to_string()))),
+            Err(error) => Err(error
+                .status()
+                .cloned()
+                .map_or_else(|| Status::new(Code::Unknown, error.to_string()), status_of)),
         }
     };
     judge(timeout(READ_PATIENCE, read).await)?;

@@ -12,7 +12,7 @@ use proto::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest,
     TxnResponse, request_op::Request,
 };
-use tonic::{Code, Status};
+use serve::{Code, Status};
 
 use super::{
     kv::writes_of,
@@ -137,7 +137,8 @@ impl Store {
                 return Ok(reply);
             }
         }
-        Err(Status::unknown(
+        Err(Status::new(
+            Code::Unknown,
             "etcdclient: no cluster members have a revision higher than the previously received revision",
         ))
     }
@@ -161,12 +162,13 @@ pub(crate) fn revision(reply: &Bytes) -> i64 {
 /// The status that etcd returns for a malformed message.
 pub(crate) fn decode<Q: Message + Name + Default>(message: Bytes) -> Result<Q, Status> {
     proto::decode(message)
-        .map_err(|why| Status::internal(format!("grpc: error unmarshalling request: {why}")))
+        .map_err(|why| Status::new(Code::Internal, format!("grpc: error unmarshalling request: {why}")))
 }
 
 /// Decodes a member's message.
 pub(crate) fn decode_reply<A: Message + Name + Default>(message: Bytes) -> Result<A, Status> {
-    proto::decode(message).map_err(|why| Status::internal(format!("a member's reply cannot be read: {why}")))
+    proto::decode(message)
+        .map_err(|why| Status::new(Code::Internal, format!("a member's reply cannot be read: {why}")))
 }
 
 /// Refuses a request without a key. With a namespace, etcd could not detect this, because the prefix is
@@ -210,9 +212,6 @@ mod tests {
         let within = |inner| txn(vec![RequestOp { request: Some(Request::RequestTxn(inner)) }]);
         assert!(require_all(&within(txn(vec![put("k")]))).is_ok());
         let error = require_all(&within(txn(vec![put("k"), put("")]))).expect_err("a key is missing");
-        assert_eq!(
-            (error.code(), error.message()),
-            (Code::InvalidArgument, "etcdserver: key is not provided")
-        );
+        assert_eq!((error.code, &*error.message), (Code::InvalidArgument, "etcdserver: key is not provided"));
     }
 }

@@ -7,11 +7,12 @@ use std::{
 
 use bytes::Bytes;
 use client::{Client, Relay, RelayedReplies, Settings};
-use http::{HeaderMap, header::AUTHORIZATION, uri::PathAndQuery};
+use http::{HeaderMap, HeaderValue, header::AUTHORIZATION};
 use proto::etcdserverpb::MemberListRequest;
+use serve::{Code, Status};
 use telemetry::log;
 use tokio::time::sleep;
-use tonic::{Status, metadata::MetadataMap};
+use tokio_stream::Stream;
 
 use super::watch::Identity;
 use crate::failure::Failure;
@@ -33,7 +34,7 @@ pub(crate) struct Upstream {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Caller {
     pub(crate) thread: usize,
-    pub(crate) metadata: MetadataMap,
+    pub(crate) metadata: HeaderMap,
 }
 
 impl Caller {
@@ -44,12 +45,12 @@ impl Caller {
                 passed.insert(name, value.clone());
             }
         }
-        Caller { thread, metadata: MetadataMap::from_headers(passed) }
+        Caller { thread, metadata: passed }
     }
 
     /// The caller's token. The permissions depend on it.
     pub(crate) fn token(&self) -> Option<&str> {
-        let token = self.metadata.get("token").or_else(|| self.metadata.get(AUTHORIZATION.as_str()));
+        let token = self.metadata.get("token").or_else(|| self.metadata.get(AUTHORIZATION));
         token.and_then(|token| token.to_str().ok())
     }
 
@@ -61,12 +62,12 @@ impl Caller {
 
     /// The caller for background calls of an identity.
     pub(crate) fn of_identity(identity: &Identity, thread: usize) -> Caller {
-        let mut metadata = MetadataMap::new();
+        let mut metadata = HeaderMap::new();
         if let Some(token) = identity.token.as_deref().and_then(|token| token.parse().ok()) {
             metadata.insert("token", token);
         }
         if identity.needs_leader {
-            metadata.insert("hasleader", tonic::metadata::MetadataValue::from_static("true"));
+            metadata.insert("hasleader", HeaderValue::from_static("true"));
         }
         Caller { thread, metadata }
     }
@@ -108,8 +109,8 @@ impl Upstream {
         repeatable: bool,
         message: Bytes,
     ) -> Result<Bytes, Status> {
-        let relay = relay(caller, path, repeatable);
-        self.client(caller.thread).relay(&relay, message).await
+        let relay = Relay::new(path, caller.metadata.clone(), repeatable);
+        self.client(caller.thread).relay(&relay, message).await.map_err(status_of)
     }
 
     /// Sends a call with one request and many replies.
@@ -121,8 +122,23 @@ impl Upstream {
         caller: &Caller,
         path: &'static str,
         message: Bytes,
-    ) -> Result<RelayedReplies, Status> {
-        self.client(caller.thread).relay_replies(&relay(caller, path, true), message).await
+    ) -> Result<Replies, Status> {
+        let relay = Relay::new(path, caller.metadata.clone(), true);
+        self.client(caller.thread).relay_replies(&relay, message).await.map(Replies).map_err(status_of)
+    }
+
+    /// Opens a bidirectional stream. `requests` creates the requests for each endpoint that is tried.
+    ///
+    /// # Errors
+    /// As [`Upstream::unary`].
+    pub(crate) async fn stream<S: Stream<Item = Bytes> + Send + 'static>(
+        &self,
+        caller: &Caller,
+        path: &'static str,
+        requests: impl Fn() -> S + Send + Sync,
+    ) -> Result<Replies, Status> {
+        let relay = Relay::new(path, caller.metadata.clone(), true);
+        self.client(caller.thread).relay_stream(&relay, requests).await.map(Replies).map_err(status_of)
     }
 
     /// Keeps a connection to each reachable endpoint. Runs on the thread that uses the connections.
@@ -172,7 +188,18 @@ async fn open_all(settings: &Settings, threads: usize) -> Result<Vec<Client>, cl
     Ok(clients)
 }
 
-/// Builds the call that forwards a client's call.
-pub(crate) fn relay(caller: &Caller, path: &'static str, repeatable: bool) -> Relay {
-    Relay { path: PathAndQuery::from_static(path), metadata: caller.metadata.clone(), repeatable }
+/// The replies of a member.
+pub(crate) struct Replies(RelayedReplies);
+
+impl Replies {
+    /// The next reply; `None` after the last. May be dropped and called again.
+    pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, Status> {
+        self.0.next().await.map_err(status_of)
+    }
+}
+
+/// Converts an error of a member to the type that the proxy serves.
+pub(crate) fn status_of(status: client::Status) -> Status {
+    let code = Code::ALL.get(status.code() as usize).copied().unwrap_or(Code::Unknown);
+    Status::new(code, status.message().to_owned())
 }

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use proto::etcdserverpb::WatchRequest;
-use serve::{Call, End, Status};
+use serve::{Call, Code, End, Status};
 use telemetry::{log, metrics};
 use tokio::{
     sync::{Notify, mpsc::unbounded_channel},
@@ -12,8 +12,8 @@ use tokio::{
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
 use super::{
-    Proxy, end_of,
-    upstream::{Caller, relay},
+    Proxy,
+    upstream::Caller,
     watch::{ClientId, Next, SessionId},
 };
 
@@ -73,14 +73,14 @@ pub(crate) async fn serve(proxy: &Arc<Proxy>, caller: &Caller, call: Call) -> Re
                     taken.notify_one();
                 }
                 Next::Later => wake.notified().await,
-                Next::Ended(code, message) => return Err(end_of(tonic::Status::new(code, message))),
+                Next::Ended(code, message) => return Err(Status::new(code, message).into()),
             }
         }
     };
     tokio::select! {
         ended = read => ended,
         ended = write => ended,
-        () = thread.draining() => Err(end_of(tonic::Status::unavailable("etcdserver: server stopped"))),
+        () = thread.draining() => Err(Status::new(Code::Unavailable, "etcdserver: server stopped").into()),
     }
 }
 
@@ -99,13 +99,12 @@ async fn feed(proxy: &Proxy, session: SessionId) {
     loop {
         let Some(identity) = proxy.hub().identity(session) else { return };
         let caller = Caller::of_identity(&identity, proxy.store.upstream.background());
-        let relay = relay(&caller, WATCH, true);
         let requests = || {
             // A session without clients has no requests.
             let receiver = proxy.hub().connect(session).unwrap_or_else(|| unbounded_channel().1);
             UnboundedReceiverStream::new(receiver)
         };
-        let opened = proxy.store.upstream.client(caller.thread).relay_stream(&relay, requests).await;
+        let opened = proxy.store.upstream.stream(&caller, WATCH, requests).await;
         let ended = match opened {
             Err(status) => Some(status),
             Ok(mut replies) => loop {
@@ -114,9 +113,10 @@ async fn feed(proxy: &Proxy, session: SessionId) {
                         let mut hub = proxy.hub();
                         let shared = hub.replies_shared();
                         if let Err(error) = hub.receive(session, reply) {
-                            break Some(tonic::Status::internal(format!(
-                                "a member's reply cannot be read: {error}"
-                            )));
+                            break Some(Status::new(
+                                Code::Internal,
+                                format!("a member's reply cannot be read: {error}"),
+                            ));
                         }
                         metrics().grpc_proxy_events_coalescing_total.add(hub.replies_shared() - shared);
                         count(&hub);
@@ -126,10 +126,10 @@ async fn feed(proxy: &Proxy, session: SessionId) {
                 }
             },
         };
-        let refusal = ended.as_ref().filter(|status| identity.needs_leader && status.message() == NO_LEADER);
-        proxy.hub().disconnected(session, refusal.map(|status| (status.code(), status.message())));
+        let refusal = ended.as_ref().filter(|status| identity.needs_leader && status.message == NO_LEADER);
+        proxy.hub().disconnected(session, refusal.map(|status| (status.code, &*status.message)));
         if let Some(status) = ended {
-            log!(Debug, "a watch stream to a member has ended", "error" => status.message().to_owned());
+            log!(Debug, "a watch stream to a member has ended", "error" => status.message.to_string());
         }
         sleep(PAUSE).await;
     }

@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, time::Duration};
 
 use bytes::Bytes;
-use tonic::{Code, Status};
+use serve::{Code, Status};
 
 /// Time within which a write without a reply may still happen.
 pub(crate) const DOUBT: Duration = Duration::from_secs(10);
@@ -49,10 +49,10 @@ impl Writes {
 
 /// Whether the result of a write is known. If not, the write may still happen.
 pub(crate) fn is_certain<T>(reply: &Result<T, Status>) -> bool {
-    let uncertain = [Code::Unavailable, Code::DeadlineExceeded, Code::Cancelled, Code::Unknown];
+    let uncertain = [Code::Unavailable, Code::DeadlineExceeded, Code::Canceled, Code::Unknown];
     match reply {
         Ok(_) => true,
-        Err(status) => !uncertain.contains(&status.code()),
+        Err(status) => !uncertain.contains(&status.code),
     }
 }
 

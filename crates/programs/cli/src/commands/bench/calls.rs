@@ -112,5 +112,5 @@ impl Caller {
 /// Explains a failure as that of any other command. `None` means that the time was up.
 fn checked<T>(answer: Option<Result<T, load_client::Error>>) -> Done<T> {
     let answer = answer.ok_or(Error::TimeUp(None))?;
-    Ok(answer.map_err(|error| Error::from(tonic::Status::new(error.code.into(), error.text)))?)
+    Ok(answer.map_err(|error| Error::from(client::Status::new(error.code.into(), error.text)))?)
 }

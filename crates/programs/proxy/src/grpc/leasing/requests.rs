@@ -11,7 +11,7 @@ use proto::{
     },
     mvccpb::KeyValue,
 };
-use tonic::Status;
+use serve::{Code, Status};
 
 /// A key or a range, in the form that requests use.
 pub(super) type Range = (Bytes, Bytes);
@@ -100,7 +100,7 @@ pub(super) fn unwrap(reply: TxnResponse) -> Result<Bytes, Status> {
             txn.header = header;
             txn.encode_to_vec()
         }
-        _ => return Err(Status::internal("a member's reply is for another request")),
+        _ => return Err(Status::new(Code::Internal, "a member's reply is for another request")),
     }
     .into())
 }

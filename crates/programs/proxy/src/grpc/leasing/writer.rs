@@ -11,9 +11,9 @@ use proto::{
     },
     mvccpb::{KeyValue, event::EventType},
 };
+use serve::{Code, Status};
 use tokio::time::Instant;
 use tokio_stream::{StreamExt, once, pending};
-use tonic::Status;
 
 use super::{
     Leasing, REVOKE,
@@ -21,7 +21,7 @@ use super::{
 };
 use crate::grpc::{
     store::{DELETE, PUT, Store, decode, decode_reply},
-    upstream::{Caller, relay},
+    upstream::Caller,
     watching::WATCH,
     writes::{is_certain, overlap},
 };
@@ -94,7 +94,7 @@ impl Leasing {
         if written.is_empty() {
             // The transaction only reads.
             let Request::RequestTxn(txn) = &request else {
-                return Err(Status::internal("a write of nothing"));
+                return Err(Status::new(Code::Internal, "a write of nothing"));
             };
             return Ok(store.commit(caller, txn).await?.encode_to_vec().into());
         }
@@ -194,12 +194,14 @@ impl Leasing {
         // The request stream stays open, because its end could end the watch.
         let requests = || once(create.clone()).chain(pending());
         // Only the caller may have the permission to read the key.
-        let relay = relay(caller, WATCH, true);
-        let mut replies = store.upstream.client(caller.thread).relay_stream(&relay, requests).await?;
+        let mut replies = store.upstream.stream(caller, WATCH, requests).await?;
         while let Some(reply) = replies.next().await? {
             let reply: WatchResponse = decode_reply(reply)?;
             if reply.canceled {
-                return Err(Status::unknown(client::Error::WatchCanceled(reply.cancel_reason).to_string()));
+                return Err(Status::new(
+                    Code::Unknown,
+                    client::Error::WatchCanceled(reply.cancel_reason).to_string(),
+                ));
             }
             if reply.events.iter().any(|event| event.r#type == i32::from(EventType::Delete)) {
                 break;

@@ -10,8 +10,8 @@ use prost::Message;
 use proto::etcdserverpb::{
     ResponseHeader, WatchCreateRequest, WatchResponse, watch_create_request::FilterType,
 };
+use serve::Code;
 use tokio::sync::Notify;
-use tonic::Code;
 
 use super::{SessionId, SourceId, reply::View};
 

@@ -13,11 +13,11 @@ use proto::etcdserverpb::{
     ResponseHeader, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
     watch_request::RequestUnion,
 };
+use serve::Code;
 use tokio::sync::{
     Notify,
     mpsc::{UnboundedReceiver, unbounded_channel},
 };
-use tonic::Code;
 
 use self::sources::{Session, Source};
 use super::{

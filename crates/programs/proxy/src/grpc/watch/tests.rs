@@ -13,8 +13,8 @@ use proto::{
     },
     mvccpb::{Event, KeyValue, event::EventType},
 };
+use serve::Code;
 use tokio::sync::mpsc::UnboundedReceiver;
-use tonic::Code;
 
 use super::{ClientId, Hub, Identity, Next, SessionId};
 use crate::grpc::namespace::Namespace;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::DecodeError;
 use proto::etcdserverpb::{ResponseHeader, WatchResponse};
-use tonic::Code;
+use serve::Code;
 
 use super::{
     super::{
