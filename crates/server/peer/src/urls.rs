@@ -26,8 +26,9 @@ pub(crate) enum Address {
 impl Url {
     /// Parses a URL without a path; `None` when it is not a valid peer URL.
     pub(crate) fn parse(text: &str) -> Option<Url> {
-        let (scheme, rest) = text.split_once("://")?;
-        let (secure, is_file) = match scheme {
+        let url = golang::url::Url::parse_address(text).ok()?;
+        let rest = text.strip_prefix(&url.scheme)?.strip_prefix("://")?;
+        let (secure, is_file) = match url.scheme.as_str() {
             "http" => (false, false),
             "https" => (true, false),
             "unix" => (false, true),
@@ -35,15 +36,14 @@ impl Url {
             _ => return None,
         };
         let place = if is_file {
-            Some(Address::Unix(rest.to_owned()))
+            Address::Unix(rest.to_owned())
         } else {
-            let (host, port) = rest.trim_end_matches('/').rsplit_once(':')?;
-            let host = host.trim_start_matches('[').trim_end_matches(']');
-            // It is copied into a header.
-            let is_plain = !host.is_empty() && host.bytes().all(|b| b.is_ascii_graphic() && b != b'/');
-            let port = port.parse().ok()?;
-            is_plain.then(|| Address::Tcp { host: host.to_owned(), port })
-        }?;
+            let port = url.port()?;
+            let host = url.host.strip_suffix(port)?.strip_suffix(':')?.trim_matches(['[', ']']);
+            // All of it is copied into a header.
+            let is_plain = !host.is_empty() && host.is_ascii() && rest.trim_end_matches('/') == url.host;
+            is_plain.then_some(Address::Tcp { host: host.to_owned(), port: port.parse().ok()? })?
+        };
         Some(Url { secure, place, text: text.trim_end_matches('/').to_owned() })
     }
 
