@@ -6,6 +6,7 @@ use p521::ecdsa::{
     Signature, SigningKey as Secret, VerifyingKey,
     signature::{Signer as _, hazmat::PrehashVerifier},
 };
+use pkcs8::{ObjectIdentifier, PrivateKeyInfo};
 use rustls::{
     Error, SignatureAlgorithm, SignatureScheme,
     sign::{Signer, SigningKey, public_key_to_spki},
@@ -14,14 +15,14 @@ use rustls_pki_types::{
     AlgorithmIdentifier, InvalidSignature, PrivateKeyDer, SignatureVerificationAlgorithm,
     SubjectPublicKeyInfoDer, alg_id,
 };
+use sec1::EcPrivateKey;
 use sha2::{Digest, Sha256, Sha384, Sha512};
 
 use crate::der;
 
 /// Length of a number on the curve, in bytes.
 const FIELD_BYTES: usize = 66;
-/// 1.3.132.0.35
-const SECP521R1: &[u8] = &[0x2b, 0x81, 0x04, 0x00, 0x23];
+const SECP521R1: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.0.35");
 
 /// Signatures of authorities in certificates, with each hash.
 pub(crate) static SIGNATURES: [&dyn SignatureVerificationAlgorithm; 3] =
@@ -68,33 +69,17 @@ fn padded(number: &[u8]) -> Option<[u8; FIELD_BYTES]> {
 
 /// The private key in a file, if it belongs to this curve.
 pub(crate) fn signing_key(key: &PrivateKeyDer<'_>) -> Option<Arc<dyn SigningKey>> {
-    let secret = match key {
-        PrivateKeyDer::Sec1(key) => secret_of_sec1(key.secret_sec1_der(), false),
-        PrivateKeyDer::Pkcs8(key) => secret_of_pkcs8(key.secret_pkcs8_der()),
-        _ => None,
+    let (outer_curve, sec1) = match key {
+        PrivateKeyDer::Sec1(key) => (None, key.secret_sec1_der()),
+        PrivateKeyDer::Pkcs8(key) => {
+            let info: PrivateKeyInfo<'_> = der::decode(key.secret_pkcs8_der())?;
+            (Some(info.algorithm.parameters_oid().ok()?), info.private_key)
+        }
+        _ => return None,
     };
-    Some(Arc::new(Key { secret: Arc::new(secret?) }))
-}
-
-/// SEC 1, appendix C.4: version, number, curve, public key. The curve may be specified outside.
-fn secret_of_sec1(der: &[u8], curve_is_known: bool) -> Option<Secret> {
-    let (_, content, _) = der::element(der)?;
-    let (_, number, mut rest) = der::element(der::element(content)?.2)?;
-    let mut is_ours = curve_is_known;
-    while !rest.is_empty() {
-        let (_, tagged, after) = der::element(rest)?;
-        is_ours |= der::element(tagged).is_some_and(|(_, curve, _)| curve == SECP521R1);
-        rest = after;
-    }
-    Secret::from_slice(&padded(is_ours.then_some(number)?)?).ok()
-}
-
-/// RFC 5208: version, algorithm with its curve, and a key in the format above.
-fn secret_of_pkcs8(der: &[u8]) -> Option<Secret> {
-    let (_, content, _) = der::element(der)?;
-    let (_, algorithm, rest) = der::element(der::element(content)?.2)?;
-    let (_, curve, _) = der::element(der::element(algorithm)?.2)?;
-    secret_of_sec1(der::element((curve == SECP521R1).then_some(rest)?)?.1, true)
+    let key: EcPrivateKey<'_> = der::decode(sec1)?;
+    outer_curve.or_else(|| key.parameters?.named_curve()).filter(|curve| *curve == SECP521R1)?;
+    Some(Arc::new(Key { secret: Arc::new(Secret::from_slice(&padded(key.private_key)?).ok()?) }))
 }
 
 #[derive(Clone)]

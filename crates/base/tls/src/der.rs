@@ -1,9 +1,17 @@
-//! A minimal DER parser for the contents of certificates and keys.
+//! A minimal DER parser for the contents of certificates. Keys are parsed by libraries.
+//!
+//! `x509-cert` cannot replace it: its decoder refuses dates before 1970, which Go accepts in a trusted
+//! certificate. [`element`] is also a released function that accepts any tag, and that decoder does not.
 
 mod certificate;
 
 use std::net::IpAddr;
 
+use pkcs1::{RsaPrivateKey, RsaPublicKey, UintRef};
+use pkcs8::{
+    AlgorithmIdentifierRef, ObjectIdentifier, PrivateKeyInfo,
+    der::{Decode, SliceReader, asn1::BitStringRef},
+};
 use rustls_pki_types::PrivateKeyDer;
 use sha2::{Digest, Sha256};
 
@@ -15,7 +23,6 @@ pub(crate) const SEQUENCE: u8 = 0x30;
 const SET: u8 = 0x31;
 pub(crate) const BOOLEAN: u8 = 0x01;
 pub(crate) const INTEGER: u8 = 0x02;
-const BIT_STRING: u8 = 0x03;
 pub(crate) const OID: u8 = 0x06;
 const OCTET_STRING: u8 = 0x04;
 const VERSION: u8 = 0xa0;
@@ -52,8 +59,7 @@ pub(crate) const POLICIES: &[u8] = &[0x55, 0x1d, 32];
 pub(crate) const POLICY_MAPPINGS: &[u8] = &[0x55, 0x1d, 33];
 pub(crate) const POLICY_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 36];
 pub(crate) const INHIBIT_ANY_POLICY: &[u8] = &[0x55, 0x1d, 54];
-/// 1.2.840.113549.1.1.1
-const RSA_ENCRYPTION: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, 0x01];
+const RSA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1");
 
 /// The alternative names of a certificate.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -123,37 +129,25 @@ pub fn extension<'a>(certificate: &'a [u8], wanted: &[u8]) -> Option<Option<&'a 
 
 /// The length of an RSA key in a certificate, in bits.
 pub(crate) fn rsa_bits(certificate: &Certificate<'_>) -> Option<usize> {
-    let (_, algorithm, rest) = element(certificate.public_key)?;
-    let (BIT_STRING, [0, key @ ..], _) = element(rest)? else {
-        return None;
-    };
-    let is_rsa = element(algorithm)?.1 == RSA_ENCRYPTION;
-    let (_, numbers, _) = element(is_rsa.then_some(key)?)?;
-    bits(element(numbers)?.1)
+    decode::<AlgorithmIdentifierRef<'_>>(certificate.public_key).filter(|algorithm| algorithm.oid == RSA)?;
+    let key: BitStringRef<'_> = decode(element(certificate.public_key)?.2)?;
+    bits(decode::<RsaPublicKey<'_>>(key.as_bytes()?)?.modulus)
 }
 
 /// The length of a private RSA key, in bits.
 pub(crate) fn rsa_bits_of_key(key: &PrivateKeyDer<'_>) -> Option<usize> {
-    let pkcs1 = match key {
-        PrivateKeyDer::Pkcs1(key) => key.secret_pkcs1_der(),
-        PrivateKeyDer::Pkcs8(key) => {
-            let (_, content, _) = element(key.secret_pkcs8_der())?;
-            // Version, algorithm, key.
-            let (_, algorithm, rest) = element(element(content)?.2)?;
-            let is_rsa = element(algorithm)?.1 == RSA_ENCRYPTION;
-            element(is_rsa.then_some(rest)?)?.1
-        }
-        _ => return None,
-    };
-    let (_, numbers, _) = element(pkcs1)?;
-    // The modulus follows the version.
-    bits(element(element(numbers)?.2)?.1)
+    let info = decode::<PrivateKeyInfo<'_>>(key.secret_der());
+    let pkcs1 = info.map_or(key.secret_der(), |info| info.private_key);
+    bits(decode::<RsaPrivateKey<'_>>(pkcs1)?.modulus)
 }
 
-/// The number of bits of a positive integer.
-fn bits(integer: &[u8]) -> Option<usize> {
-    let first = integer.iter().position(|byte| *byte != 0)?;
-    Some((integer.len() - first) * 8 - integer[first].leading_zeros() as usize)
+fn bits(number: UintRef<'_>) -> Option<usize> {
+    Some(number.as_bytes().len() * 8 - number.as_bytes().first()?.leading_zeros() as usize)
+}
+
+/// Decodes the first element, and ignores what follows it.
+pub(crate) fn decode<'a, T: Decode<'a>>(bytes: &'a [u8]) -> Option<T> {
+    T::decode(&mut SliceReader::new(bytes).ok()?).ok()
 }
 
 /// The value of an integer, at most `usize::MAX`; `None` if it is negative.

@@ -2,12 +2,10 @@
 
 use rcgen::{DistinguishedName, DnType, DnValue, string::PrintableString};
 use tls::der::{Certificate, Names, SUBJECT_KEY_ID, element, names};
-
-/// Tags of DER.
-const SEQUENCE: u8 = 0x30;
-const SET: u8 = 0x31;
-const UTF8: u8 = 0x0c;
-const PRINTABLE: u8 = 0x13;
+use x509_cert::{
+    der::{Any, Tag, Tagged},
+    name::Name,
+};
 
 /// The object identifiers of the supported attributes in a subject.
 static KINDS: [(&[u8], DnType); 6] = [
@@ -73,21 +71,17 @@ pub(super) fn key_id(certificate: &[u8]) -> Option<&[u8]> {
 
 /// The subject of a certificate, for writing it again with the same bytes. `None` if it has parts that are not supported.
 pub(super) fn subject(certificate: &[u8]) -> Option<DistinguishedName> {
-    let mut rest = subject_bytes(certificate)?;
+    let name: Name = Any::new(Tag::Sequence, subject_bytes(certificate)?).ok()?.decode_as().ok()?;
     let mut subject = DistinguishedName::new();
-    while !rest.is_empty() {
-        let (SET, set, after) = element(rest)? else { return None };
-        rest = after;
-        let (SEQUENCE, attribute, []) = element(set)? else { return None };
-        let (_, kind, value) = element(attribute)?;
-        let (tag, text, _) = element(value)?;
-        let text = std::str::from_utf8(text).ok()?;
-        let value = match tag {
-            UTF8 => DnValue::Utf8String(text.to_owned()),
-            PRINTABLE => DnValue::PrintableString(PrintableString::try_from(text).ok()?),
+    for set in name.iter_rdn() {
+        let attribute = set.iter().next().filter(|_| set.len() == 1)?;
+        let text = std::str::from_utf8(attribute.value.value()).ok()?;
+        let value = match attribute.value.tag() {
+            Tag::Utf8String => DnValue::Utf8String(text.to_owned()),
+            Tag::PrintableString => DnValue::PrintableString(PrintableString::try_from(text).ok()?),
             _ => return None,
         };
-        let (_, kind) = KINDS.iter().find(|(known, _)| *known == kind)?;
+        let (_, kind) = KINDS.iter().find(|(known, _)| *known == attribute.oid.as_bytes())?;
         if subject.get(kind).is_some() {
             return None;
         }
