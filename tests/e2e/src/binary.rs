@@ -29,7 +29,7 @@ pub fn is_etcd() -> bool {
 }
 
 fn build() -> PathBuf {
-    // target/PROFILE/deps/contract-HASH
+    // target/PROFILE/deps/main-HASH
     let test = env::current_exe().expect("a test has a path");
     let profile_dir = test.ancestors().nth(2).expect("target/PROFILE/deps/TEST");
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));

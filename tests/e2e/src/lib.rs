@@ -8,7 +8,7 @@
 //!   nor a reason in the list of gaps.
 //! - `tests/layers.rs` checks the dependencies between crates.
 //!
-//! `MAINSTAY_BIN=tests/interop/bin/etcd-3.7 cargo test -p e2e --test contract` verifies the tests: real etcd
+//! `MAINSTAY_BIN=tests/interop/bin/etcd-3.7 cargo test -p e2e --test main contract::` verifies the tests: real etcd
 //! passes all except those about intended differences, about features that etcd does not have (such as
 //! `mainstay version`), and about refused starts where etcd panics or changes the directory instead.
 //!

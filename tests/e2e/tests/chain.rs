@@ -7,27 +7,18 @@
 //! end all state must agree.
 //!
 //! ```sh
-//! cargo test -p e2e --test chain  # 15 seconds of faults
+//! cargo test -p e2e --test main chain::  # 15 seconds of faults
 //! # Long run. CHAIN_SEED repeats a plan.
-//! CHAIN_MINUTES=30 cargo test -p e2e --test chain -- --nocapture
+//! CHAIN_MINUTES=30 cargo test -p e2e --test main chain:: -- --nocapture
 //! ```
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
-#[path = "chain/audit.rs"]
 mod audit;
-#[path = "chain/controllers.rs"]
 mod controllers;
-#[path = "chain/delays.rs"]
 mod delays;
-#[path = "chain/faults.rs"]
 mod faults;
-#[path = "chain/members.rs"]
 mod members;
-#[path = "chain/network.rs"]
 mod network;
-#[path = "chain/readers.rs"]
 mod readers;
-#[path = "chain/writers.rs"]
 mod writers;
 
 use std::{
@@ -39,7 +30,7 @@ use std::{
 use mainstay_client::{Client, Settings};
 use tokio::{sync::watch, task::JoinHandle, time::sleep};
 
-use crate::{audit::Audit, delays::Delays, members::Members, network::Network, writers::Writers};
+use crate::chain::{audit::Audit, delays::Delays, members::Members, network::Network, writers::Writers};
 
 /// Number of controllers. They have the client numbers 1 to 3, so that each can be disconnected; all other
 /// clients have 0.

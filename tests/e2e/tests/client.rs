@@ -1,16 +1,7 @@
 //! Tests of the client crate with a server: broken connections, expired tokens, and locks.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
-#[allow(dead_code, reason = "the TLS tests use more of it")]
-#[path = "tls/authority.rs"]
-mod authority;
-#[path = "client/endpoints.rs"]
 mod endpoints;
-#[path = "client/leaders.rs"]
 mod leaders;
-#[path = "client/relay.rs"]
-mod relay;
-#[path = "client/renewal.rs"]
 mod renewal;
 
 use std::time::Duration;
@@ -18,8 +9,9 @@ use std::time::Duration;
 use client::{Client, Election, Error, Mutex, Observer, Session, Settings, Watches, prefix_end};
 use e2e::{PATIENCE, server::Server};
 use proto::etcdserverpb as pb;
-use relay::Relay;
 use tokio::{net::TcpSocket, time::timeout};
+
+use crate::relay::Relay;
 
 fn settings(endpoints: &[&str]) -> Settings {
     let endpoints = endpoints.iter().map(|endpoint| (*endpoint).to_owned()).collect();
@@ -94,7 +86,7 @@ fn the_next_endpoint_replaces_a_dead_one() {
 
         let impatient = Settings { wait: false, ..alone };
         let error = Client::open(&impatient).await.unwrap().range(key("a")).await.unwrap_err();
-        assert_eq!(error.status().unwrap().code(), tonic::Code::Unavailable, "{error:?}");
+        assert_eq!(error.status().unwrap().code(), client::Code::Unavailable, "{error:?}");
     });
 }
 
@@ -125,7 +117,7 @@ fn reads_are_repeated_and_writes_are_not() {
         // The server executes the request, but its reply is lost with the connection.
         relay.lose_next_answer();
         let error = client.put(put("a", "2")).await.unwrap_err();
-        assert_eq!(error.status().unwrap().code(), tonic::Code::Unavailable, "{error:?}");
+        assert_eq!(error.status().unwrap().code(), client::Code::Unavailable, "{error:?}");
         let kv = direct.range(key("a")).await.unwrap().kvs.remove(0);
         assert_eq!((kv.version, &kv.value[..]), (2, &b"2"[..]));
 
@@ -366,7 +358,7 @@ fn message_sizes_are_limited_in_both_directions() {
             (client.range(key("a")).await.unwrap_err(), "grpc: received message larger than max ("),
         ] {
             let status = error.status().unwrap();
-            assert_eq!(status.code(), tonic::Code::ResourceExhausted);
+            assert_eq!(status.code(), client::Code::ResourceExhausted);
             assert!(
                 status.message().starts_with(text) && status.message().ends_with(" vs. 100)"),
                 "{status:?}"

@@ -3,10 +3,6 @@
 //! A member runs on a simulated disk that loses its power, or in which a bit is flipped. The remaining data
 //! is written to a real directory, and the binary is started on it. The normal run tries a few seeds, and
 //! `MAINSTAY_CRASHES=300` tries that many.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
-
-#[path = "../../../crates/server/node/tests/support/mod.rs"]
-mod support;
 
 use std::{
     env,
@@ -17,9 +13,10 @@ use std::{
 };
 
 use e2e::server::{Exit, Server};
-use support::life;
 use tempfile::TempDir;
 use vfs::{CrashPlan, Fault, SimDisk};
+
+use crate::support::life;
 
 /// Number of steps of the member on the simulated disk.
 const STEPS: usize = 120;

@@ -1,36 +1,19 @@
 //! Tests of the published crates with servers: Mainstay, and etcd 3.5, 3.6 and 3.7 (`library/etcd.rs`).
 //!
 //! ```sh
-//! LIBRARY_MEMBERS=3 cargo test -p e2e --test library        # long run: the same with a follower in a cluster of three
+//! LIBRARY_MEMBERS=3 cargo test -p e2e --test main library::  # long run: the same with a follower in a cluster of three
 //! ```
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
-#[allow(dead_code, reason = "the TLS tests use more of it")]
-#[path = "tls/authority.rs"]
-mod authority;
-#[path = "library/cache.rs"]
 mod cache;
-#[path = "library/calls.rs"]
 mod calls;
-#[path = "library/controllers.rs"]
 mod controllers;
-#[path = "library/etcd.rs"]
 mod etcd;
-#[path = "library/lists.rs"]
 mod lists;
-#[path = "library/proxies.rs"]
 mod proxies;
-#[path = "library/recipes.rs"]
 mod recipes;
-#[path = "client/relay.rs"]
-mod relay;
-#[path = "library/services.rs"]
 mod services;
-#[path = "library/sessions.rs"]
 mod sessions;
-#[path = "library/tls.rs"]
 mod tls;
-#[path = "library/watches.rs"]
 mod watches;
 
 use e2e::PATIENCE;

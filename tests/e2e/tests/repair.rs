@@ -1,6 +1,5 @@
 //! One of three members has damaged files, and the others send it the lost data. These tests use processes
 //! with their own transport; `crates/server/node/tests/repair.rs` simulates the network.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
 use std::{
     fs::{self, OpenOptions},

@@ -1,6 +1,5 @@
 //! One of three members has lost its log. It uses the other members to replace itself, and returns with
 //! another id.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
 use std::fs;
 

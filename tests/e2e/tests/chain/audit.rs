@@ -16,7 +16,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use crate::{
+use crate::chain::{
     Random,
     controllers::Running,
     readers::{apply, check_pairs},

@@ -6,7 +6,7 @@ use mainstay_client::{Client, Error, Key};
 use mainstay_controller::{Controller, Failure, Informer, Next, Reconcile, Work};
 use tokio::{sync::watch, task::JoinHandle};
 
-use crate::{delays::Delays, network::Network};
+use crate::chain::{delays::Delays, network::Network};
 
 /// The value of a result, and the name of the controller that wrote it.
 pub(crate) type Done = (u64, String);

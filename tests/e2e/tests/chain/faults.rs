@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{CONTROLLERS, Random, members::Members, network::MEMBERS};
+use crate::chain::{CONTROLLERS, Random, members::Members, network::MEMBERS};
 
 /// Longer than the lifetime of a session: a leader that is disconnected for this time is replaced.
 const LONG: (u64, u64) = (2500, 4000);

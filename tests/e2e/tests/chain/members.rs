@@ -9,7 +9,7 @@ use e2e::{
 use proto::etcdserverpb::StatusRequest;
 use tempfile::TempDir;
 
-use crate::network::{MEMBERS, Network};
+use crate::chain::network::{MEMBERS, Network};
 
 /// The revision bump of a restored cluster. The cluster writes fewer revisions than this between a snapshot
 /// and its restoration.

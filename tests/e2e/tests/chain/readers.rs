@@ -16,7 +16,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::Random;
+use crate::chain::Random;
 
 const READERS: u64 = 5;
 /// The limits of the cache's history. They are so small that slow readers fall behind it.

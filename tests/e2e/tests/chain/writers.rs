@@ -15,7 +15,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use crate::{Random, delays::Delays};
+use crate::chain::{Random, delays::Delays};
 
 /// A small number, so that writers often write the same key.
 const KEYS: u64 = 50;

@@ -12,7 +12,7 @@ use tokio::{
     sync::Notify,
 };
 
-use crate::{key, put, run, settings, with_server, with_users};
+use crate::client::{key, put, run, settings, with_server, with_users};
 
 #[test]
 fn a_silent_endpoint_delays_no_request() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use client::{Client, Settings};
 use e2e::cluster::Cluster;
 
-use crate::{put, run, settings};
+use crate::client::{put, run, settings};
 
 /// The other members forward writes to the dead leader until they notice its death. Such a write is not
 /// answered, and its result is unknown.

@@ -8,9 +8,8 @@ use proto::etcdserverpb as pb;
 
 use crate::{
     authority::{Identity, leaf, root},
-    end_tokens, key, put,
+    client::{end_tokens, key, put, run, settings, with_server, with_users},
     relay::Relay,
-    run, settings, with_server, with_users,
 };
 
 #[test]

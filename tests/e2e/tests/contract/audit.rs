@@ -7,7 +7,7 @@ use proto::etcdserverpb as pb;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::{
+use crate::contract::{
     common::*,
     grpc::login::{authenticate, login, people},
 };

@@ -13,7 +13,7 @@ use proto::etcdserverpb::{
     RangeRequest, TxnRequest, WatchCreateRequest,
 };
 
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     malformed_messages => "grpc" [];

@@ -7,13 +7,12 @@ use e2e::{
     table,
 };
 
-use crate::{
+use crate::contract::{
     gaps::{GAPS, KNOWN_GAPS},
     grpc,
 };
 
-const BEGIN: &str =
-    "<!-- coverage: written by UPDATE_DOCS=1 cargo test -p e2e --test contract coverage -->\n";
+const BEGIN: &str = "<!-- coverage: written by UPDATE_DOCS=1 cargo test -p e2e --test main coverage -->\n";
 const END: &str = "<!-- end of coverage -->\n";
 
 /// All tests that cover rows.
@@ -31,21 +30,21 @@ fn cases() -> Vec<&'static Case> {
         grpc::members::CASES,
         grpc::others::CASES,
         grpc::revoked::CASES,
-        crate::errors::CASES,
-        crate::cluster::errors::CASES,
-        crate::cluster::metrics::CASES,
-        crate::cluster::peers::CASES,
-        crate::http::CASES,
-        crate::gateway::CASES,
-        crate::metrics::CASES,
-        crate::flags::CASES,
-        crate::startup::CASES,
-        crate::discovery::CASES,
-        crate::bad_input::CASES,
-        crate::process::CASES,
-        crate::proxy::failures::CASES,
-        crate::proxy::gateway::CASES,
-        crate::proxy::grpc::CASES,
+        crate::contract::errors::CASES,
+        crate::contract::cluster::errors::CASES,
+        crate::contract::cluster::metrics::CASES,
+        crate::contract::cluster::peers::CASES,
+        crate::contract::http::CASES,
+        crate::contract::gateway::CASES,
+        crate::contract::metrics::CASES,
+        crate::contract::flags::CASES,
+        crate::contract::startup::CASES,
+        crate::contract::discovery::CASES,
+        crate::contract::bad_input::CASES,
+        crate::contract::process::CASES,
+        crate::contract::proxy::failures::CASES,
+        crate::contract::proxy::gateway::CASES,
+        crate::contract::proxy::grpc::CASES,
     ];
     lists.into_iter().flatten().collect()
 }
@@ -54,8 +53,8 @@ fn cases() -> Vec<&'static Case> {
 fn covered(table: &str) -> BTreeMap<String, Vec<&'static str>> {
     let mut covered = BTreeMap::<String, Vec<&'static str>>::new();
     let listed = match table {
-        "metrics" => crate::metrics::listed_cases(),
-        "flags" => crate::flags::listed_cases(),
+        "metrics" => crate::contract::metrics::listed_cases(),
+        "flags" => crate::contract::flags::listed_cases(),
         _ => Vec::new(),
     };
     for (row, test) in listed {
@@ -164,7 +163,7 @@ fn section() -> String {
     }
     text += "\n\n";
     for gap in KNOWN_GAPS {
-        text += &format!("- `{}`: {}.\n", gap.test.trim_start_matches("contract::"), gap.what);
+        text += &format!("- `{}`: {}.\n", gap.test.trim_start_matches("main::contract::"), gap.what);
     }
     text
 }

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use types::Write;
 use vfs::RealDisk;
 
-use crate::common::*;
+use crate::contract::common::*;
 
 /// Types of WAL records (contract/semantics.md 14.9).
 pub(crate) mod kind {

@@ -15,7 +15,7 @@ use proto::{
     },
 };
 
-use crate::{
+use crate::contract::{
     common::*,
     gaps::KNOWN_GAPS,
     grpc::auth::{self, grant_permission, grant_role, revoke_permission, revoke_role, role_add, user_add},

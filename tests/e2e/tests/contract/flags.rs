@@ -12,7 +12,7 @@ use e2e::{
 };
 use proto::etcdserverpb as pb;
 
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     version_and_help => "flags" ["etcd --version", "etcd --help, h"];

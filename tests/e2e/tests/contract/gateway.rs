@@ -13,7 +13,7 @@ use e2e::{
 };
 use serde_json::{Value, json};
 
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     calls => "http" ["POST /v3/... (client-http)"];

@@ -8,7 +8,7 @@ use e2e::{
 };
 use proto::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction};
 
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     health => "http" ["GET /health (client-http, metrics)"];

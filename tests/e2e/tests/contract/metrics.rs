@@ -9,7 +9,7 @@ use e2e::{
 };
 use proto::etcdserverpb as pb;
 
-use crate::{
+use crate::contract::{
     common::*,
     gaps::{GAPS, KNOWN_GAPS},
     grpc::auth::user_add,
@@ -39,7 +39,7 @@ pub(crate) fn listed_cases() -> Vec<(String, &'static str)> {
 /// Rows for metrics of a single member, except those with their own tests.
 fn rows() -> Vec<table::Row> {
     let gaps = GAPS.iter().filter(|gap| gap.table == "metrics").flat_map(|gap| gap.rows);
-    let own = CASES.iter().chain(crate::cluster::metrics::CASES).flat_map(|case| case.rows);
+    let own = CASES.iter().chain(crate::contract::cluster::metrics::CASES).flat_map(|case| case.rows);
     let elsewhere: Vec<&str> = gaps.chain(own).copied().collect();
     table::rows("metrics").into_iter().filter(|row| !elsewhere.contains(&row.key.as_str())).collect()
 }

@@ -9,7 +9,7 @@ use e2e::{
 };
 use serde_json::Value;
 
-use crate::common::*;
+use crate::contract::common::*;
 
 /// Waits for the log line with this message.
 fn line(server: &Server, message: &str) -> Value {

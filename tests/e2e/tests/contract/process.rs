@@ -11,7 +11,7 @@ use e2e::{
 };
 use proto::etcdserverpb as pb;
 
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     signals_stop_the_server => "http" [];

@@ -22,7 +22,7 @@ use proto::{
 use types::{Write, bucket};
 use vfs::{Disk, LockKind, OpenMode, RealDisk};
 
-use crate::{
+use crate::contract::{
     common::*,
     damage::{self, edit_db, edit_wal, kind, segment},
     gaps::KNOWN_GAPS,

@@ -3,7 +3,10 @@
 use mainstay_cache::{Cache, Options};
 use mainstay_client::{Error, Event};
 
-use crate::{connect, relay::Relay, with_server};
+use crate::{
+    library::{connect, with_server},
+    relay::Relay,
+};
 
 #[test]
 fn readers_see_each_state() {

@@ -8,11 +8,12 @@ use sha2::{Digest, Sha256};
 use tokio::net::TcpSocket;
 
 use crate::{
-    connect,
+    library::{
+        connect, run,
+        sessions::{enable_users, end_tokens},
+        with_server,
+    },
     relay::Relay,
-    run,
-    sessions::{enable_users, end_tokens},
-    with_server,
 };
 
 #[test]

@@ -12,7 +12,10 @@ use mainstay_client::{Client, Error, Key};
 use mainstay_controller::{Backoff, Controller, Failure, Informer, Next, Reconcile, Work};
 use tokio::sync::{Notify, Semaphore, oneshot};
 
-use crate::{connect, relay::Relay, with_server};
+use crate::{
+    library::{connect, with_server},
+    relay::Relay,
+};
 
 async fn numbers(client: &Client, prefix: &str) -> Informer<u32> {
     Informer::open(client, prefix, |entry| entry.value.to_string().parse::<u32>()).await.unwrap()

@@ -5,27 +5,32 @@ use std::{env, path::PathBuf, process::Command};
 /// Tests with clusters are slow, so they run with one version only.
 const NO_CLUSTERS: [&str; 2] = ["--skip", "a_leader"];
 
-/// Runs all tests of this binary again, with another server.
+/// The path of one of etcd's programs; `None` if it is missing outside of CI.
+pub(super) fn upstream(name: &str) -> Option<PathBuf> {
+    let path = env::var_os("MAINSTAY_ETCD").map(|folder| PathBuf::from(folder).join(name));
+    path.filter(|path| path.exists()).or_else(|| {
+        assert!(env::var_os("CI").is_none(), "{name} is missing in MAINSTAY_ETCD");
+        println!("skipped: {name} is missing in MAINSTAY_ETCD");
+        None
+    })
+}
+
+/// Runs all tests of the libraries again, with another server.
 fn again_with(name: &str, skip: &[&str]) {
     if env::var_os("MAINSTAY_BIN").is_some_and(|path| path.to_string_lossy().contains("/etcd-")) {
         return;
     }
-    let binary = env::var_os("MAINSTAY_ETCD").map(|folder| PathBuf::from(folder).join(name));
-    let Some(binary) = binary.filter(|path| path.exists()) else {
-        assert!(env::var_os("CI").is_none(), "{name} is missing in MAINSTAY_ETCD");
-        println!("skipped: {name} is missing in MAINSTAY_ETCD");
-        return;
-    };
+    let Some(binary) = upstream(name) else { return };
     let ran = Command::new(env::current_exe().unwrap())
         // More threads than processors, because the tests mostly wait for servers.
-        .args(["--skip", "etcd::", "--test-threads", "8"])
-        .args(if crate::has_clusters() { &[] } else { skip })
+        .args(["library::", "--skip", "etcd::", "--test-threads", "8"])
+        .args(if crate::library::has_clusters() { &[] } else { skip })
         .env("MAINSTAY_BIN", binary)
         .output()
         .unwrap();
     let text = String::from_utf8_lossy(&ran.stdout);
     assert!(ran.status.success(), "with {name}:\n{text}\n{}", String::from_utf8_lossy(&ran.stderr));
-    assert!(text.contains("test calls::") && !text.contains(" 0 passed"), "{text}");
+    assert!(text.contains("test library::calls::") && !text.contains(" 0 passed"), "{text}");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use mainstay_client::{Error, Keys};
 
-use crate::{connect, with_server};
+use crate::library::{connect, with_server};
 
 #[test]
 fn pages_are_of_one_revision() {

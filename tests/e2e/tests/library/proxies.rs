@@ -1,9 +1,8 @@
 //! The cache behind a gRPC proxy. Mainstay's proxy forwards the progress of a watch, and etcd's does not.
 
 use std::{
-    env, fs,
     net::TcpListener,
-    path::{Path, PathBuf},
+    path::Path,
     process::{Child, Command, Stdio},
     time::Duration,
 };
@@ -11,7 +10,7 @@ use std::{
 use mainstay_cache::Options;
 use mainstay_client::Error;
 
-use crate::{connect, with_server};
+use crate::library::{connect, etcd::upstream, with_server};
 
 /// A running proxy. Dropping it kills the process.
 struct Proxy {
@@ -67,11 +66,7 @@ fn the_latest_state_comes_through_our_proxy() {
 
 #[test]
 fn a_proxy_without_progress_is_reported() {
-    let Some(folder) = env::var_os("MAINSTAY_ETCD").map(PathBuf::from) else { return };
-    let binary = folder.join("etcd-3.7");
-    if fs::metadata(&binary).is_err() {
-        return;
-    }
+    let Some(binary) = upstream("etcd-3.7") else { return };
     with_server(&[], async |address| {
         let proxy = Proxy::start(&binary, &address).await;
         let (client, other) = (connect(&proxy.address).await, connect(&address).await);

@@ -10,7 +10,10 @@ use std::{
 use mainstay_client::{Client, Error, Keys, Op, Session, raw::Standing};
 use tokio::time::timeout;
 
-use crate::{connect, relay::Relay, with_server};
+use crate::{
+    library::{connect, with_server},
+    relay::Relay,
+};
 
 const TTL: Duration = Duration::from_secs(60);
 
@@ -273,13 +276,7 @@ impl Drop for Go {
 
 impl Go {
     fn start(address: &str, arguments: &[&str]) -> Option<Go> {
-        let etcdctl = std::env::var_os("MAINSTAY_ETCD")
-            .map(|folder| std::path::PathBuf::from(folder).join("etcdctl-3.7"));
-        let Some(etcdctl) = etcdctl.filter(|path| path.exists()) else {
-            assert!(std::env::var_os("CI").is_none(), "etcdctl-3.7 is missing in MAINSTAY_ETCD");
-            println!("skipped: etcdctl-3.7 is missing in MAINSTAY_ETCD");
-            return None;
-        };
+        let etcdctl = super::etcd::upstream("etcdctl-3.7")?;
         let mut command = Command::new(etcdctl);
         command.args(["--endpoints", address]).args(arguments).stdout(Stdio::piped());
         Some(Go(command.spawn().unwrap()))

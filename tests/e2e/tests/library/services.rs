@@ -6,7 +6,7 @@ use mainstay_cache::{Cache, Configuration, Snapshot};
 use mainstay_registry::{Endpoint, Endpoints, Service};
 use proto::etcdserverpb as pb;
 
-use crate::{connect, sessions::beside, with_server};
+use crate::library::{connect, sessions::beside, with_server};
 
 fn limit(keys: &Snapshot) -> Result<u32, String> {
     let Some(entry) = keys.get("app/limit") else { return Ok(100) };

@@ -7,7 +7,10 @@ use mainstay_client::{Error, Keys, Session, Settings};
 use proto::etcdserverpb as pb;
 use tokio::time::timeout;
 
-use crate::{connect, relay::Relay, with_server};
+use crate::{
+    library::{connect, with_server},
+    relay::Relay,
+};
 
 /// Queries a server without the crate under test, on a separate thread that may block.
 pub(crate) fn beside<T: Send>(address: &str, ask: impl FnOnce(&Client) -> T + Send) -> T {

@@ -9,9 +9,8 @@ use rcgen::{BasicConstraints, IsCa};
 
 use crate::{
     authority::{Identity, leaf, root, self_signed},
+    library::{run, sessions::enable_users},
     relay::Relay,
-    run,
-    sessions::enable_users,
 };
 
 struct Files(tempfile::TempDir);

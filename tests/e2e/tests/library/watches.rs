@@ -5,7 +5,10 @@ use std::time::Duration;
 use mainstay_client::{Error, Event, Keys, Op, Revision};
 use tokio::time::timeout;
 
-use crate::{connect, relay::Relay, with_server};
+use crate::{
+    library::{connect, with_server},
+    relay::Relay,
+};
 
 #[test]
 fn watches_survive_broken_connections() {

@@ -9,8 +9,10 @@ use rustls_pki_types::CertificateDer;
 
 use crate::{
     authority::{self, Identity, intermediate, leaf, root, self_signed, with_serial},
-    probe::{client, client_of},
-    server::{REVOKED, Secure},
+    tls::{
+        probe::{client, client_of},
+        server::{REVOKED, Secure},
+    },
 };
 
 /// A case: its name, the certificate that the client sends, and the expected reason in the log.
@@ -128,7 +130,7 @@ fn invalid_certificates_are_refused() {
             listeners.iter().map(|listener| (listener, &secure.good)).chain([(&listeners[0], &root)])
         {
             let good = client_of(Some(identity), &[version], &[]);
-            crate::probe::try_connect(listener, &good)
+            crate::tls::probe::try_connect(listener, &good)
                 .unwrap_or_else(|error| panic!("{}: {error}", listener.name));
         }
     }

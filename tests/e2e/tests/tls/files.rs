@@ -4,8 +4,10 @@ use e2e::server::poll;
 
 use crate::{
     authority::{Authority, leaf, revocations, root, with_serial},
-    probe::{client, try_connect},
-    server::{Files, REVOKED, Secure},
+    tls::{
+        probe::{client, try_connect},
+        server::{Files, REVOKED, Secure},
+    },
 };
 
 /// A case: its name, a change of the files, and a part of the error.
@@ -113,7 +115,8 @@ fn invalid_files_at_runtime_change_nothing() {
         // Restores valid files.
         files.write_pair(&leaf(trusted, |_| {}));
         files.write("ca.pem", &trusted.pem());
-        files.write("crl.pem", &revocations(trusted, &[REVOKED, crate::server::REVOKED_AUTHORITY], 2199));
+        files
+            .write("crl.pem", &revocations(trusted, &[REVOKED, crate::tls::server::REVOKED_AUTHORITY], 2199));
         listeners.iter().for_each(|listener| secure.assert_serves(listener));
     }
 }

@@ -2,7 +2,7 @@
 
 use rustls::version::{TLS12, TLS13};
 
-use crate::{
+use crate::tls::{
     probe::{TestClient, client_of, connect},
     server::Secure,
 };

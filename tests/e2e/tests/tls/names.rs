@@ -2,8 +2,10 @@
 
 use crate::{
     authority::{for_names, leaf, self_signed},
-    probe::{client, try_connect},
-    server::Secure,
+    tls::{
+        probe::{client, try_connect},
+        server::Secure,
+    },
 };
 
 /// A listener that only accepts clients with the name `good.example` refuses certificates for other names.

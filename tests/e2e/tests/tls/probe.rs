@@ -21,7 +21,7 @@ use rustls::{
 };
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
-use crate::{authority::Identity, server::SecureListener};
+use crate::{authority::Identity, tls::server::SecureListener};
 
 /// The protocol of a listener.
 #[derive(Clone, Copy, Debug)]

@@ -17,8 +17,10 @@ use rustls::{
 
 use crate::{
     authority::{Identity, leaf, revocations, root, with_serial},
-    probe::{TestClient, client, config, try_connect},
-    server::{Secure, SecureListener},
+    tls::{
+        probe::{TestClient, client, config, try_connect},
+        server::{Secure, SecureListener},
+    },
 };
 
 /// Clients that repeatedly connect to a listener, each time with a handshake and a request.

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use crate::{
     authority::{Authority, Identity, intermediate, leaf, revocations, root, with_serial},
-    probe::{self, Protocol},
+    tls::probe::{self, Protocol},
 };
 
 /// The serial number of the leaf that [`Secure::new`] revokes.

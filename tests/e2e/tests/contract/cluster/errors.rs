@@ -11,7 +11,7 @@ use proto::{
     health::{HealthCheckRequest, HealthCheckResponse, health_check_response::ServingStatus},
 };
 
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 /// Maximum number of clusters to try until a change is lost together with the leader.
 const ATTEMPTS: usize = 5;

@@ -7,7 +7,7 @@ use proto::{
     raftpb::{self, MessageType},
 };
 
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     members_count_what_they_send => "metrics" [

@@ -18,7 +18,7 @@ use proto::{
     raftpb::{self, MessageType},
 };
 
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     streams_carry_messages_of_the_leader => "http" [

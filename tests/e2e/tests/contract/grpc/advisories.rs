@@ -8,7 +8,7 @@ use super::{
     auth::server,
     login::{login, people, permit, refused_watch},
 };
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     nested_transactions => "grpc" [];

@@ -6,7 +6,7 @@ use proto::{
     etcdserverpb::{self as pb, AuthStatusRequest},
 };
 
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     users_are_added_listed_and_deleted => "grpc" [

@@ -13,7 +13,7 @@ use proto::{
 };
 
 use super::lock::{is_out_of_time, keys_once, unknown};
-use crate::{common::*, gaps::KNOWN_GAPS, grpc::auth};
+use crate::contract::{common::*, gaps::KNOWN_GAPS, grpc::auth};
 
 e2e::cases! { KNOWN_GAPS;
     leaders_are_elected_in_order => "grpc" [

@@ -8,7 +8,7 @@ use proto::etcdserverpb::{
     response_op::Response,
 };
 
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     put_makes_one_revision => "grpc" ["etcdserverpb.KV/Put"];

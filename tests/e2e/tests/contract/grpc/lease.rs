@@ -6,7 +6,7 @@ use proto::etcdserverpb::{
     LeaseRevokeRequest, LeaseTimeToLiveRequest,
 };
 
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     grant_picks_ids_and_raises_short_ttls => "grpc" ["etcdserverpb.Lease/LeaseGrant"];

@@ -10,7 +10,7 @@ use proto::{
     v3lockpb::{LockRequest, LockResponse, UnlockRequest},
 };
 
-use crate::{common::*, gaps::KNOWN_GAPS, grpc::auth};
+use crate::contract::{common::*, gaps::KNOWN_GAPS, grpc::auth};
 
 e2e::cases! { KNOWN_GAPS;
     locks_are_granted_in_order => "grpc" ["v3lockpb.Lock/Lock", "v3lockpb.Lock/Unlock"];

@@ -10,7 +10,7 @@ use proto::{authpb::permission::Type, etcdserverpb as pb};
 use tempfile::TempDir;
 
 use super::auth::{enable, grant_permission, grant_role, role_add, server, user_add};
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     logging_in => "grpc" ["etcdserverpb.Auth/Authenticate"];

@@ -8,7 +8,7 @@ use proto::etcdserverpb::{
 };
 use sha2::{Digest, Sha256};
 
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     alarms_are_raised_listed_and_cleared => "grpc" ["etcdserverpb.Maintenance/Alarm"];

@@ -7,7 +7,7 @@ use proto::etcdserverpb::{
     MemberUpdateRequest,
 };
 
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     learners_are_added_and_removed => "grpc" [

@@ -8,7 +8,7 @@ use proto::{
     },
 };
 
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     member_list_of_one => "grpc" ["etcdserverpb.Cluster/MemberList"];

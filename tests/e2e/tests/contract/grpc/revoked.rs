@@ -7,7 +7,7 @@ use super::{
     auth::{grant_permission, revoke_permission, revoke_role, server},
     login::{login, people},
 };
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     open_watches_continue => "grpc" [];

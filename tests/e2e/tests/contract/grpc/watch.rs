@@ -3,7 +3,7 @@
 use e2e::server::Server;
 use proto::etcdserverpb::{self as pb, WatchCreateRequest, watch_create_request::FilterType};
 
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     events_in_order => "grpc" ["etcdserverpb.Watch/Watch"];

@@ -9,7 +9,7 @@ use proto::{
 };
 
 use super::grpc::{before, start};
-use crate::{
+use crate::contract::{
     common::*,
     gaps::KNOWN_GAPS,
     grpc::{auth, login::login},

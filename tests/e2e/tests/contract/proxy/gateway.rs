@@ -6,7 +6,7 @@ use e2e::server::Server;
 use socket2::{Domain, Socket, Type};
 
 use super::{Proxy, ends};
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     connections_are_forwarded => "flags" ["etcd gateway start --listen-addr", "etcd gateway start --endpoints"];

@@ -16,7 +16,7 @@ use rcgen::{
 };
 
 use super::{Proxy, ends};
-use crate::{common::*, gaps::KNOWN_GAPS};
+use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
     calls_are_forwarded => "flags" ["etcd grpc-proxy start --listen-addr", "etcd grpc-proxy start --endpoints"];

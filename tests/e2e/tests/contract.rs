@@ -1,7 +1,5 @@
 //! Tests a running server against each row of the contract.
 
-#![allow(clippy::unwrap_used, reason = "a failed test panics")]
-
 mod audit;
 mod bad_input;
 mod cluster;

@@ -1,9 +1,6 @@
 //! Invalid TLS connections to every secure listener of a running server. They must be refused with a reason
 //! in the log, while a valid client is still served.
 
-#![allow(clippy::unwrap_used, reason = "a failed test panics")]
-
-mod authority;
 mod certificates;
 mod files;
 mod hello;

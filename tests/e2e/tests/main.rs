@@ -1,0 +1,16 @@
+//! The end-to-end tests. They are one program, because each takes seconds to link.
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
+
+mod authority;
+mod chain;
+mod client;
+mod contract;
+mod crash;
+mod layers;
+mod library;
+mod relay;
+mod repair;
+mod replace;
+#[path = "../../../crates/server/node/tests/support/mod.rs"]
+mod support;
+mod tls;
