@@ -4,7 +4,7 @@
 use std::{cell::Cell, net::ToSocketAddrs, path::PathBuf, time::Duration};
 
 use anyhow::{Result, anyhow};
-use client::{Client, with_usual_port};
+use client::{Client, Reason, with_usual_port};
 use config::Settings;
 use peer::{Listing, Presence};
 use proto::etcdserverpb as pb;
@@ -19,8 +19,6 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const SURVEY_PATIENCE: Duration = Duration::from_secs(2);
 /// Timeout for checking whether a member already runs elsewhere.
 const LOOK_PATIENCE: Duration = Duration::from_secs(1);
-/// The error for a learner that cannot be promoted yet.
-const NOT_READY: &str = "etcdserver: can only promote a learner member which is in sync with leader";
 
 /// The reason why a request has failed.
 pub(crate) enum Trouble {
@@ -31,16 +29,13 @@ pub(crate) enum Trouble {
 
 impl From<client::Error> for Trouble {
     fn from(error: client::Error) -> Trouble {
-        let wanted = [
-            "etcdserver: user name is empty",
-            "etcdserver: user name not found",
-            "etcdserver: permission denied",
-        ];
-        match wanted.iter().any(|text| error.is(text)) {
-            true => Trouble::Forever(anyhow!(
-                "authentication is enabled ({error}): start all members with --certs-dir, or give this one --client-cert-file and --client-key-file with a certificate whose common name is a user with the role root; else an operator has to add the member"
-            )),
-            false => Trouble::Now(error.to_string()),
+        match error.reason() {
+            Some(Reason::NoUser | Reason::UserNotFound | Reason::PermissionDenied) => {
+                Trouble::Forever(anyhow!(
+                    "authentication is enabled ({error}): start all members with --certs-dir, or give this one --client-cert-file and --client-key-file with a certificate whose common name is a user with the role root; else an operator has to add the member"
+                ))
+            }
+            _ => Trouble::Now(error.to_string()),
         }
     }
 }
@@ -246,7 +241,7 @@ impl Others {
         for client in self.leader(&client, &members).into_iter().chain([client]) {
             match self.wait(client.member_promote(pb::MemberPromoteRequest { id: id.0 })) {
                 Ok(_) => return Ok(true),
-                Err(error) if error.is(NOT_READY) => return Ok(false),
+                Err(error) if error.reason() == Some(Reason::LearnerNotReady) => return Ok(false),
                 Err(error) => last = last.or(Some(error)),
             }
         }

@@ -31,6 +31,8 @@ pub struct Failure {
     pub error: String,
     /// Describes how to correct it.
     pub advice: String,
+    /// Whether the advice is the usage of the command.
+    pub has_usage: bool,
 }
 
 impl Failure {
@@ -55,7 +57,7 @@ impl<R: Copy + 'static> Program<R> {
                     return Outcome::Failed(no_command(&path, &word));
                 }
                 let advice = format!("Run '{} --help' for usage.\n", help::path_name(&path));
-                return Outcome::Failed(Failure { error, advice });
+                return Outcome::Failed(Failure { error, advice, has_usage: false });
             }
         };
         let command = path[path.len() - 1];
@@ -69,10 +71,10 @@ impl<R: Copy + 'static> Program<R> {
         }
         let usage = |problem: Problem| {
             Outcome::Failed(match self.root.plain {
-                true => Failure { error: problem.plain(), advice: help::hint(&path) },
+                true => Failure { error: problem.plain(), advice: help::hint(&path), has_usage: false },
                 false => {
                     let advice = format!("{}\n", help::usage(self, &path));
-                    Failure { error: problem.to_string(), advice }
+                    Failure { error: problem.to_string(), advice, has_usage: true }
                 }
             })
         };
@@ -184,7 +186,11 @@ fn no_command<R>(path: &Path<R>, word: &str) -> Failure {
         [] => format!("one of {}", names.join(", ")),
         near => near.iter().map(|near| format!("{name} {near}")).collect::<Vec<_>>().join(", or "),
     });
-    Failure { error: format!("{name} has no command {}", quote(word)), advice: format!("Try:   {advice}\n") }
+    Failure {
+        error: format!("{name} has no command {}", quote(word)),
+        advice: format!("Try:   {advice}\n"),
+        has_usage: false,
+    }
 }
 
 /// The flags of a command, including the persistent flags of its parents.

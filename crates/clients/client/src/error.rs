@@ -3,6 +3,8 @@
 // The released `Error` and `Relay` contain these types, so only they depend on `tonic`.
 pub use tonic::{Code, Status};
 
+use crate::Reason;
+
 /// Why a call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -41,6 +43,20 @@ impl Error {
             Error::Refused(status) => Some(status),
             _ => None,
         }
+    }
+
+    /// Why a server has refused the call or canceled the watch, if callers act on that reason.
+    pub fn reason(&self) -> Option<Reason> {
+        match self {
+            Error::WatchCanceled(message) => Reason::of(message),
+            other => Reason::of(other.status()?.message()),
+        }
+    }
+
+    /// Whether no member has answered, as happens without a quorum.
+    pub fn is_unanswered(&self) -> bool {
+        matches!(self, Error::TimeUp(_))
+            || matches!(self.status().map(Status::code), Some(Code::Unavailable | Code::DeadlineExceeded))
     }
 
     /// Whether a server refused with exactly this message.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use mainstay_client::raw::{Demands, NO_WATCH, Reply, Together};
 use proto::etcdserverpb::{self as pb, watch_request::RequestUnion};
 
-use crate::{Client, Code, Error, Replies, Status, watch::PATH};
+use crate::{Client, Code, Error, Reason, Replies, Status, watch::PATH};
 
 /// Pause before the next attempt if a server ends streams immediately.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -93,7 +93,7 @@ impl Watches {
                     return Ok(WatchReply { watches, reply });
                 }
                 Ok(None) => {}
-                Err(error) if may_pass(&error) && !error.is("etcdserver: no leader") => {}
+                Err(error) if may_pass(&error) && error.reason() != Some(Reason::NoLeader) => {}
                 Err(error) => return Err(error),
             }
             self.talk = None;

@@ -11,7 +11,7 @@ mod writer;
 
 use std::{path::Path, pin::Pin, sync::Arc, time::Duration};
 
-use client::{Client, Mutex, Session};
+use client::{Client, Mutex, Reason, Session};
 use tokio::sync::oneshot;
 
 use self::monitor::Monitor;
@@ -20,7 +20,7 @@ use crate::{
     decide::{catalogue::Full, names::Lineage, retention::Retention, schedule::Schedule},
     error::{Error, Result, file},
     full,
-    source::{Source, is_full, is_unanswered},
+    source::Source,
     target::Target,
 };
 
@@ -201,10 +201,10 @@ async fn attempt(
         source = connect => source?,
     };
     match hold(settings, &source, monitor, report, stop.as_mut()).await {
-        Err(Error::Cluster(error)) if is_full(&error) => {
+        Err(Error::Cluster(error)) if error.reason() == Some(Reason::NoSpace) => {
             unlocked::write(settings, &source, monitor, report, stop).await
         }
-        Err(Error::Cluster(error)) if is_unanswered(&error) => tokio::select! {
+        Err(Error::Cluster(error)) if error.is_unanswered() => tokio::select! {
             () = stop.as_mut() => Ok(Held::Stopped),
             // If that fails, too, the first error says more.
             _ = unlocked::catch_up(settings, &source, report) => Err(error.into()),
@@ -259,7 +259,7 @@ async fn hold(
 pub async fn now(settings: Settings, report: Report) -> Result<Full> {
     let mut source = Source::new(Client::open(&settings.client).await?);
     match source.ask().await {
-        Err(Error::Cluster(error)) if is_unanswered(&error) => {
+        Err(Error::Cluster(error)) if error.is_unanswered() => {
             source = source.without_quorum();
             source.ask().await.map_err(|_| error)?;
             let what = "the cluster has no quorum: this is the data of one member, and others may have newer changes";

@@ -6,7 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use client::{Client, Replies};
+use client::{Client, Reason, Replies};
 use proto::etcdserverpb as pb;
 use ring::digest;
 use snapshots::LocalFile;
@@ -17,18 +17,6 @@ use crate::{
     decide::{feed, users::UsersVersion},
     error::{Error, Result, file},
 };
-
-/// Error messages of servers for revisions that were already compacted, or do not exist yet.
-const COMPACTED: &str = "required revision has been compacted";
-const FUTURE: &str = "required revision is a future revision";
-
-/// Error messages of servers that reject writes because of an alarm.
-const NO_SPACE: &str = "etcdserver: mvcc: database space exceeded";
-const CORRUPT: &str = "etcdserver: corrupt cluster";
-
-/// Status codes of gRPC.
-const DEADLINE_EXCEEDED: i32 = 4;
-pub(crate) const UNAVAILABLE: i32 = 14;
 
 /// Timeout for requests that make a member read all its keys.
 const HASH_PATIENCE: Duration = Duration::from_secs(600);
@@ -43,19 +31,6 @@ pub(crate) struct Source {
 
 /// The version of users, and the index of the log before it was read.
 pub(crate) type UsersSeen = (UsersVersion, Option<u64>);
-
-/// Whether the cluster has refused a write because its database is full.
-pub(crate) fn is_full(error: &client::Error) -> bool {
-    error.is(NO_SPACE)
-}
-
-/// Whether a request has failed as it does without a quorum.
-pub(crate) fn is_unanswered(error: &client::Error) -> bool {
-    matches!(error, client::Error::TimeUp(_))
-        || error
-            .status()
-            .is_some_and(|status| [DEADLINE_EXCEEDED, UNAVAILABLE].contains(&(status.code() as i32)))
-}
 
 /// The newest revision of a cluster at a time.
 #[derive(Clone, Copy, Debug)]
@@ -130,7 +105,7 @@ impl Source {
         let (key, value) = (key.to_owned().into_bytes().into(), value.to_owned().into_bytes().into());
         match self.client.put(pb::PutRequest { key, value, ..Default::default() }).await {
             Ok(_) => Ok(true),
-            Err(error) if error.is(NO_SPACE) || error.is(CORRUPT) => Ok(false),
+            Err(error) if matches!(error.reason(), Some(Reason::NoSpace | Reason::Corrupt)) => Ok(false),
             Err(error) => Err(error.into()),
         }
     }
@@ -143,10 +118,10 @@ impl Source {
                 let pb::HashKvResponse { hash, compact_revision: compacted, .. } = reply;
                 Ok(Some(HashRecord { time: now(), revision, compacted, hash }))
             }
-            Err(error) => match error.status().map(|status| status.message()) {
-                Some(text) if text.ends_with(COMPACTED) || text.ends_with(FUTURE) => Ok(None),
-                _ => Err(error.into()),
-            },
+            Err(error) if matches!(error.reason(), Some(Reason::Compacted | Reason::FutureRevision)) => {
+                Ok(None)
+            }
+            Err(error) => Err(error.into()),
         }
     }
 

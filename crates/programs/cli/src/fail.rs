@@ -1,6 +1,6 @@
 //! Errors of commands, with a remedy.
 
-use client::{Code, Error};
+use client::{Code, Error, Reason};
 
 /// Exit code for general errors.
 pub(crate) const FAILED: u8 = 1;
@@ -26,11 +26,13 @@ pub(crate) struct Failed {
     next: String,
     /// Whether no member has answered in time, perhaps because the cluster has lost its quorum.
     pub(crate) unanswered: bool,
+    /// Why a member has refused the request.
+    pub(crate) reason: Option<Reason>,
 }
 
 impl Failed {
     pub(crate) fn new(what: impl Into<String>) -> Failed {
-        Failed { code: FAILED, what: what.into(), next: String::new(), unanswered: false }
+        Failed { code: FAILED, what: what.into(), next: String::new(), unanswered: false, reason: None }
     }
 
     pub(crate) fn misused(what: impl Into<String>) -> Failed {
@@ -51,11 +53,6 @@ impl Failed {
     #[must_use]
     pub(crate) fn about(self, what: String) -> Failed {
         Failed { what, ..self }
-    }
-
-    /// Whether the request was too large for the server or for its gRPC library.
-    pub(crate) fn is_too_large(&self) -> bool {
-        self.what.contains("request is too large") || self.what.contains("received message larger than max")
     }
 
     /// The text for standard error.
@@ -81,11 +78,7 @@ impl From<Error> for Failed {
             other => other.to_string(),
         };
         let next = advice(&text);
-        let unanswered = matches!(error, Error::TimeUp(_))
-            || error
-                .status()
-                .is_some_and(|status| matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded));
-        Failed { unanswered, ..Failed::new(text).next(next) }
+        Failed { unanswered: error.is_unanswered(), reason: error.reason(), ..Failed::new(text).next(next) }
     }
 }
 

@@ -32,6 +32,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use client::Reason;
 use cmdline::Flags;
 use prost::Message;
 use proto::etcdserverpb::{LeaseTimeToLiveResponse, RangeRequest};
@@ -238,7 +239,7 @@ async fn recover_ordering(proxy: &Proxy) {
 /// Whether a member refuses a call because it has no user, or this user has no permission.
 fn wants_user(status: &Status) -> bool {
     let codes = [Code::Unauthenticated, Code::PermissionDenied];
-    codes.contains(&status.code) || status.message == "etcdserver: user name is empty"
+    codes.contains(&status.code) || Reason::of(&status.message) == Some(Reason::NoUser)
 }
 
 fn routes(proxy: &Arc<Proxy>, flags: &Flags) -> Routes {

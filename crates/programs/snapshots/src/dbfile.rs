@@ -84,7 +84,8 @@ pub fn side_dir(db: &Path) -> Option<PathBuf> {
 pub fn open(file: &LocalFile, purpose: For, patience: Patience) -> Result<Db, Failure> {
     open_raw(file, purpose, patience).map_err(|error| {
         let text = text_of(&error);
-        let is_none = matches!(&error, BoltError::Invalid { .. }) || text == "unexpected EOF";
+        let is_none = matches!(&error, BoltError::Invalid { .. })
+            || matches!(&error, BoltError::Io { source, .. } if source.kind() == io::ErrorKind::UnexpectedEof);
         Failure::new(if is_none { kind::explain(&text, &file.path) } else { text })
     })
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::Watch;
+use client::{Code, Reason, Watch};
 use tokio::task::{JoinError, JoinSet};
 
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
         follow::Whole,
     },
     error::Error,
-    source::{Source, UNAVAILABLE},
+    source::Source,
 };
 
 /// The pause before a broken watch is opened again.
@@ -93,11 +93,13 @@ impl Watched {
             Ok(Some(reply)) => return Ok(self.feed.hear(reply)?),
             // If the revision was compacted, servers send no reason, only the compacted revision.
             Err(client::Error::WatchCanceled(reason))
-                if reason.is_empty() || reason.contains("compacted") =>
+                if reason.is_empty() || Reason::of(&reason) == Some(Reason::Compacted) =>
             {
                 self.feed.compacted()?;
             }
-            Err(client::Error::WatchCanceled(reason)) if reason.contains("permission denied") => {
+            Err(client::Error::WatchCanceled(reason))
+                if Reason::of(&reason) == Some(Reason::PermissionDenied) =>
+            {
                 let reason = format!("{reason}: a backup needs a user with the role root");
                 return Err(Ended::Refused(client::Error::WatchCanceled(reason).into()));
             }
@@ -120,7 +122,7 @@ impl Watched {
         match opened.map_err(failed)? {
             Ok(watch) => self.watch = Some(watch),
             Err(client::Error::TimeUp(_)) => {}
-            Err(error) if error.status().is_some_and(|status| status.code() as i32 == UNAVAILABLE) => {
+            Err(error) if error.status().is_some_and(|status| status.code() == Code::Unavailable) => {
                 tokio::time::sleep(PAUSE).await;
             }
             Err(error) => return Err(Ended::Refused(error.into())),

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use client::Client;
+use client::{Client, Reason};
 use proto::{
     etcdserverpb::{self as pb, compare, request_op::Request, response_op::Response},
     mvccpb::KeyValue,
@@ -107,11 +107,10 @@ fn size(batch: &[Write]) -> usize {
 
 fn refusal(error: &Error) -> Option<Refusal> {
     let Error::Cluster(error) = error else { return None };
-    match error.status()?.message() {
-        "etcdserver: too many operations in txn request" => Some(Refusal::TooMany),
-        "etcdserver: request is too large" => Some(Refusal::TooLarge),
-        "etcdserver: requested lease not found" => Some(Refusal::LeaseLost),
-        text if text.contains("received message larger than max") => Some(Refusal::TooLarge),
+    match error.reason()? {
+        Reason::TooManyOperations => Some(Refusal::TooMany),
+        Reason::TooLarge => Some(Refusal::TooLarge),
+        Reason::LeaseNotFound => Some(Refusal::LeaseLost),
         _ => None,
     }
 }

@@ -10,6 +10,7 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
+use client::Reason;
 use cmdline::words;
 use config::certs_dir::{AUTHORITY, LOCAL_HOSTS};
 use proto::etcdserverpb as pb;
@@ -31,8 +32,6 @@ use crate::{
 pub(super) const DAY: i64 = 86_400;
 /// A thousand years.
 const DAYS_MAX: i64 = 365_250;
-/// The error of a cluster for a user that exists.
-const USER_EXISTS: &str = "etcdserver: user name already exists";
 
 fn folder(context: &Context) -> Folder {
     let is_shared = !context.flags.changed(flag::DIR) && !context.flags.get(flag::CERTS_DIR).is_empty();
@@ -245,7 +244,7 @@ async fn add_user(context: &Context, name: &str, roles: &[&String]) -> Done {
     let options = Some(proto::authpb::UserAddOptions { no_password: true });
     let add = pb::AuthUserAddRequest { name: name.to_owned(), options, ..Default::default() };
     match client.user_add(add).await {
-        Err(error) if !error.is(USER_EXISTS) => return Err(error.into()),
+        Err(error) if error.reason() != Some(Reason::UserExists) => return Err(error.into()),
         _ => {}
     }
     for role in roles {

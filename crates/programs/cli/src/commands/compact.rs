@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::Client;
+use client::{Client, Reason};
 use proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 use serde_json::json;
 
@@ -53,7 +53,7 @@ pub(crate) async fn run(context: Context) -> Done {
     let client = context.connect_patiently().await?;
     match client.compact(pb::CompactionRequest { revision, physical: true }).await {
         Ok(_) => {}
-        Err(error) if error.is("etcdserver: mvcc: required revision has been compacted") => {}
+        Err(error) if error.reason() == Some(Reason::Compacted) => {}
         Err(error) => return Err(error.into()),
     }
     let mut freed = 0;

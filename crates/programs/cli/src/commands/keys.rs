@@ -108,7 +108,7 @@ pub(crate) async fn put(context: Context) -> Done {
             .map_err(Failed::from),
         Some(wanted) => put_if(&client, &key, put, wanted).await,
     };
-    let revision = written.map_err(|failed| match failed.is_too_large() {
+    let revision = written.map_err(|failed| match failed.reason == Some(client::Reason::TooLarge) {
         true => failed.about(format!(
             "{} for {} are more than the members accept",
             size(bytes as i64),

@@ -5,7 +5,7 @@ mod events;
 use std::time::Duration;
 
 use backup::{Summary, Verdict};
-use client::{Client, Settings};
+use client::{Client, Reason, Settings};
 use proto::etcdserverpb as pb;
 use serde_json::json;
 use tokio::task::JoinSet;
@@ -396,7 +396,9 @@ pub(crate) async fn health(context: Context) -> Done {
                 Client::open(&only).await?.range(request).await
             };
             let problem = match read.await {
-                Err(error) if !error.is("etcdserver: permission denied") => Some(Failed::from(error).what),
+                Err(error) if error.reason() != Some(Reason::PermissionDenied) => {
+                    Some(Failed::from(error).what)
+                }
                 _ => alarms(&only).await,
             };
             (place, only.endpoints.concat(), problem, begun.elapsed())

@@ -1,5 +1,6 @@
 //! `auth`: enables and disables authentication.
 
+use client::Reason;
 use proto::etcdserverpb as pb;
 
 use crate::{context::Context, fail::Done, output::say};
@@ -10,7 +11,7 @@ pub(crate) async fn enable(mut context: Context) -> Done {
     loop {
         match client.auth_enable(pb::AuthEnableRequest {}).await {
             Ok(_) => return say("Authentication Enabled\n"),
-            Err(error) if error.is("etcdserver: root user does not have root role") => {
+            Err(error) if error.reason() == Some(Reason::RootWithoutRole) => {
                 client.role_add(pb::AuthRoleAddRequest { name: "root".to_owned() }).await?;
                 let (user, role) = ("root".to_owned(), "root".to_owned());
                 client.user_grant_role(pb::AuthUserGrantRoleRequest { user, role }).await?;

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use client::Settings;
+use client::{Reason, Settings};
 use proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 use tokio::task::JoinSet;
 
@@ -51,7 +51,7 @@ async fn health_of(endpoint: String, settings: Settings) -> Result<Health, Faile
     let took = took(start);
     let error = match asked {
         // A refusal because of missing permissions is also an answer, so the endpoint is healthy.
-        Err(error) if !error.is("etcdserver: permission denied") => {
+        Err(error) if error.reason() != Some(Reason::PermissionDenied) => {
             tell_reason(reason(&error));
             text(&error)
         }

@@ -110,7 +110,7 @@ async fn parse_operation(line: &str) -> Result<pb::RequestOp, Failed> {
     let call = match OPERATIONS.parse(&words) {
         Outcome::Run(call) => call,
         Outcome::Failed(failure) => {
-            if failure.advice.starts_with("Usage:") {
+            if failure.has_usage {
                 tell(&failure.advice);
             }
             return Err(invalid(format!("invalid txn request: {line}")));

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use client::Reason;
 use proto::etcdserverpb::WatchRequest;
 use serve::{Call, Code, End, Status};
 use telemetry::{log, metrics};
@@ -18,7 +19,6 @@ use super::{
 };
 
 pub(crate) const WATCH: &str = "/etcdserverpb.Watch/Watch";
-const NO_LEADER: &str = "etcdserver: no leader";
 /// Pause before a new stream to a member is opened.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -126,7 +126,9 @@ async fn feed(proxy: &Proxy, session: SessionId) {
                 }
             },
         };
-        let refusal = ended.as_ref().filter(|status| identity.needs_leader && status.message == NO_LEADER);
+        let refusal = ended
+            .as_ref()
+            .filter(|status| identity.needs_leader && Reason::of(&status.message) == Some(Reason::NoLeader));
         proxy.hub().disconnected(session, refusal.map(|status| (status.code, &*status.message)));
         if let Some(status) = ended {
             log!(Debug, "a watch stream to a member has ended", "error" => status.message.to_string());

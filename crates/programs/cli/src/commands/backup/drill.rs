@@ -12,7 +12,7 @@ use std::{
 };
 
 use backup::{Archive, Drill, Restore, Restored, Target, Until};
-use client::{Client, Settings};
+use client::{Client, Reason, Settings};
 use proto::etcdserverpb as pb;
 use serde_json::json;
 use snapshots::NewMember;
@@ -228,7 +228,7 @@ async fn ask(scratch: &mut Scratch, address: &str, restored: &Restored) -> Done<
         };
         // If authentication is enabled, the member refuses this request. The refusal also shows that it
         // works.
-        if error.status().is_some_and(|status| status.message().contains("user name is empty")) {
+        if error.reason() == Some(Reason::NoUser) {
             return Ok(restored.keys);
         }
         let ended = scratch.member.as_mut().is_some_and(|member| !matches!(member.try_wait(), Ok(None)));

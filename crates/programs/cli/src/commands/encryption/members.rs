@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use backup::Time;
-use client::{Endpoint, Settings, fetch};
+use client::{Endpoint, Reason, Settings, fetch};
 use keysource::{KeyReport, Problem, Report};
 use tokio::task::JoinSet;
 
@@ -70,13 +70,13 @@ pub(super) async fn ask(settings: &Settings, mut members: Vec<Member>, patience:
 
 async fn report(settings: &Settings, place: &str) -> Result<Report, String> {
     let endpoint = Endpoint::parse(place, settings.secure).map_err(|error| error.to_string())?;
-    match fetch(&endpoint, settings, Report::PATH).await.map_err(|error| Failed::from(error).what) {
+    match fetch(&endpoint, settings, Report::PATH).await.map_err(Failed::from) {
         Ok(text) => {
             serde_json::from_str(&text).map_err(|error| format!("its answer is not a report: {error}"))
         }
         // etcd and earlier releases have neither the page nor encryption.
-        Err(what) if what.starts_with("HTTP/") && what.contains(" 404") => Ok(Report::default()),
-        Err(what) => {
+        Err(failed) if failed.reason == Some(Reason::PageNotFound) => Ok(Report::default()),
+        Err(Failed { what, .. }) => {
             Err(format!("{what}; --http-endpoints names the addresses of --listen-client-http-urls"))
         }
     }
