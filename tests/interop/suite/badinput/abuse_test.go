@@ -328,7 +328,7 @@ func raiseLimit(t *testing.T, count int) {
 		t.Fatal(err)
 	}
 	if int(limit.Max) < count+200 {
-		t.Skipf("skipped: only %d files may be open", limit.Max)
+		harness.Missing(t, fmt.Sprintf("only %d files may be open", limit.Max))
 	}
 	limit.Cur = limit.Max
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {

@@ -2,8 +2,7 @@
 // over the JSON gateway, and etcd3 from npm over gRPC.
 //
 // The programs are in ../../foreign, with pinned versions of their packages, which foreign/install
-// installs. If an interpreter or a package is missing, the tests are skipped, even if CI is set,
-// because the package indexes are not always available.
+// installs. If an interpreter or a package is missing, the tests are skipped, or fail if CI is set.
 package foreign
 
 import (
@@ -35,14 +34,14 @@ func TestNode(t *testing.T) {
 func run(t *testing.T, interpreter, language, dir, script, variable string) {
 	program, err := exec.LookPath(interpreter)
 	if err != nil {
-		t.Skipf("skipped: no %s", language)
+		harness.Missing(t, "no "+language)
 	}
 	packages, err := filepath.Abs(filepath.Join("../../foreign/packages", dir))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(packages); err != nil {
-		t.Skipf("skipped: no packages for %s, tests/interop/foreign/install gets them", language)
+		harness.Missing(t, "no packages for "+language+", tests/interop/foreign/install gets them")
 	}
 	if dir == "node" {
 		packages = filepath.Join(packages, "node_modules")

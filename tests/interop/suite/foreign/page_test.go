@@ -46,10 +46,10 @@ func TestPage(t *testing.T) {
 	} {
 		t.Run(language.name, func(t *testing.T) {
 			if _, err := exec.LookPath(language.command[0]); err != nil {
-				t.Skipf("skipped: no %s", language.command[0])
+				harness.Missing(t, "no "+language.command[0])
 			}
 			if _, err := os.Stat(language.needs); language.needs != "" && err != nil {
-				t.Skipf("skipped: no packages, tests/interop/foreign/install gets them")
+				harness.Missing(t, "no packages, tests/interop/foreign/install gets them")
 			}
 			s := harness.Start(t, harness.MustTarget(t), harness.Options{})
 			_, port, err := net.SplitHostPort(s.Addr)
