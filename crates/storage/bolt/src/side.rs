@@ -45,7 +45,7 @@ pub(crate) struct CommitId {
 struct Header {
     /// The last durable commit before `writing` began.
     previous: CommitId,
-    /// The commit whose pages may be written in part.
+    /// The commit whose pages may be partly written.
     writing: CommitId,
     plain: bool,
 }
@@ -74,7 +74,7 @@ pub(crate) struct SideFile {
     blocks: Vec<BlockState>,
 }
 
-/// What the side file contains about a database file.
+/// What the side file says about a database file.
 pub(crate) enum Found {
     /// It belongs to the current state, and the table is complete. `plain` has the meaning of [`FLAG_PLAIN`].
     Ours { plain: bool },
@@ -114,10 +114,10 @@ impl SideFile {
         Ok(Some(file))
     }
 
-    /// Reads what the side file contains about the state `meta` with its `stamp`, and fills `table`.
+    /// Reads what the side file records about the state `meta` with its `stamp`, and fills `table`.
     ///
     /// # Errors
-    /// `Damaged` when the side file proves that `db` has had a newer state, so that pages of `meta` may be
+    /// `Damaged` when the side file proves that `db` has had a newer state, so that pages of `meta` may have been
     /// overwritten. `Io` when it cannot be read.
     pub(crate) fn load(
         file: Arc<dyn File>,
@@ -260,7 +260,7 @@ impl SideFile {
         Stamp { store_id: self.store_id, nonce }
     }
 
-    /// A number that is only equal for equal content after an equal history.
+    /// A number that two commits share only if they have the same content and the same history.
     pub(crate) fn nonce(&self, next: &Meta, sums: impl Iterator<Item = (PageId, u32)>) -> u64 {
         nonce_after(self.current.nonce, self.store_id, next, sums)
     }

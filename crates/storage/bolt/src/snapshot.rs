@@ -31,7 +31,7 @@ pub struct Snapshot {
 struct Pinned {
     store: Arc<Store>,
     meta: Meta,
-    /// All buckets, if they fit on one page, as in every file of etcd. Loaded at the first use.
+    /// All buckets, if they fit on one page, as in every file of etcd. Loaded on first use.
     buckets: OnceLock<Vec<(Bytes, BucketRoot)>>,
     branches: Branches,
 }
@@ -45,7 +45,7 @@ impl Drop for Pinned {
 /// A leaf, and the span of its keys if that is known.
 type Leaf = (Arc<Page>, Option<Span>);
 
-/// The beginning of a bucket's tree.
+/// The root of a bucket's tree.
 #[derive(Clone, Debug)]
 pub(crate) enum BucketRoot {
     Page(PageId),
@@ -74,7 +74,7 @@ impl Snapshot {
         self.pinned.meta.txid
     }
 
-    /// Number of existing snapshots of the database, for all states. Clones of one count once.
+    /// Number of existing snapshots of the database, for all states. A snapshot and its clones count as one.
     pub fn readers(&self) -> u64 {
         self.pinned.store.reader_count()
     }
@@ -95,7 +95,7 @@ impl Snapshot {
     }
 
     /// Passes the value of `key` to `read`, and returns its result; `None` when the bucket or the key is
-    /// absent. Costs less than [`Snapshot::get`], because no reference to the page is counted.
+    /// absent. Costs less than [`Snapshot::get`], because it does not touch the page's reference count.
     ///
     /// # Errors
     /// Like [`Snapshot::get`].
@@ -118,7 +118,7 @@ impl Snapshot {
         self.find(bucket, key, |id| Ok(cache.find(id)), |page, value| page.slice_ref(value))
     }
 
-    /// Like [`Snapshot::get_at_hand`], but also uses pages in the system's cache. So the result may differ between two
+    /// Like [`Snapshot::get_at_hand`], but also uses pages in the OS page cache. So the result may differ between two
     /// members in the same state.
     ///
     /// # Errors
@@ -238,7 +238,7 @@ impl Snapshot {
         Err(BoltError::corrupt(page.id(), "tree is too deep"))
     }
 
-    /// The beginning of the top-level bucket `name`.
+    /// The root of the top-level bucket `name`.
     pub(crate) fn bucket(&self, name: &[u8]) -> Result<Option<BucketRoot>, BoltError> {
         if let Some(all) = self.pinned.buckets.get() {
             return Ok(all.iter().find(|(n, _)| n == name).map(|(_, root)| root.clone()));
@@ -249,7 +249,7 @@ impl Snapshot {
                 .filter(|index| top.is_bucket(*index))
                 .map(|index| Ok((top.key_bytes(index), bucket_root(top.id(), &top.value_bytes(index))?)))
                 .collect::<Result<Vec<_>, BoltError>>()?;
-            // Most reads are of large buckets, which are then found at once.
+            // Most reads are of large buckets, so put those first.
             all.sort_by_key(|(_, root)| matches!(root, BucketRoot::Inline(_)));
             let found = all.iter().find(|(n, _)| n == name).map(|(_, root)| root.clone());
             // Another thread may have set it first, to the same value.

@@ -26,7 +26,7 @@ pub(crate) struct Space {
     waiting_pages: u64,
     /// All free pages (including `batch` and `spared`) and all waiting pages.
     unused: Unused,
-    /// Which commit has allocated a run. Only stored while there are old snapshots: a page that was both
+    /// The commit that allocated each run. Only stored while there are old snapshots: a page that was both
     /// allocated and freed after a snapshot was created need not wait for that snapshot.
     allocated: BTreeMap<PageId, Txid>,
     track_allocations: bool,
@@ -97,7 +97,7 @@ impl Space {
         self.spared = Some(run);
     }
 
-    /// Returns the unused rest of the batch, and the excluded run.
+    /// Puts the unused rest of the batch and the excluded run back into the free set.
     pub(crate) fn finish_batch(&mut self) {
         if let Some(run) = self.spared.take() {
             self.free.insert(run);

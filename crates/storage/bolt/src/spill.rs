@@ -130,7 +130,7 @@ fn bucket_header(root: PageId, sequence: u64) -> Vec<u8> {
     value
 }
 
-/// Appends a node in the form of a page, without the zeros at its end. Its children must be unchanged.
+/// Appends a node encoded as a page, without trailing zeros. Its children must be unchanged.
 fn encode(node: &Node, run: Run, page: &mut Vec<u8>) {
     let start = page.len();
     let count = u16::try_from(node.count()).expect("a node is split long before it has 65,536 entries");

@@ -87,7 +87,7 @@ impl Store {
     }
 
     /// Like [`Store::page`], for a page that the writer is about to replace. It is not added to the cache,
-    /// where it would take the place of one that is read.
+    /// where it would evict a page that readers use.
     pub(crate) fn page_to_replace(&self, id: PageId, high_water: PageId) -> Result<Arc<Page>, BoltError> {
         match self.cache.find(id) {
             Some(page) => Ok(page),
@@ -180,7 +180,7 @@ impl Store {
         if let Some(sums) = &self.sums {
             for (position, (page, id)) in bytes.chunks_exact(self.page_size).zip(run.start..).enumerate() {
                 let verdict = match versions.get(position) {
-                    // The page is authentic, so its version can be recorded without a look at its content.
+                    // The page is authentic, so its version can be recorded without inspecting its content.
                     Some(version) => sums.verify_or_learn(id, *version),
                     None => sums.verify(id, page),
                 };
@@ -200,8 +200,8 @@ impl Store {
         }
     }
 
-    /// Reads only the header of page `id`, without verification. Used in the search for movable pages. It is
-    /// all zeros for an encrypted page that is not authentic, as a free one may be.
+    /// Reads only the header of page `id`, without verification. Used in the search for movable pages. It is all zeros
+    /// for an encrypted page that fails authentication, as a free page may.
     pub(crate) fn peek_header(&self, id: PageId) -> Result<PageHeader, BoltError> {
         let mut head = [0; PAGE_HEADER_LEN];
         match self.file.read_exact_at(&mut head, id * self.page_size as u64) {
@@ -229,7 +229,7 @@ impl Store {
         }
     }
 
-    /// The number of snapshots. Clones of one count once.
+    /// The number of snapshots. A snapshot and its clones count as one.
     pub(crate) fn reader_count(&self) -> u64 {
         self.readers().values().map(|readers| readers.count).sum()
     }

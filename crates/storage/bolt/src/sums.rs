@@ -52,14 +52,14 @@ impl SumTable {
         }
     }
 
-    /// Records the checksum of a page for which it was unknown.
+    /// Records a page's checksum if it was unknown.
     pub(crate) fn learn(&self, id: PageId, page: &[u8]) {
         if self.load(id) == UNKNOWN {
             self.set(id, sum_of(page));
         }
     }
 
-    /// Compares the version of an encrypted page with the table, and records it if that has none.
+    /// Compares the version of an encrypted page with the table, and records it if the table has none.
     pub(crate) fn verify_or_learn(&self, id: PageId, version: u32) -> Verdict {
         match self.load(id) {
             UNKNOWN => {

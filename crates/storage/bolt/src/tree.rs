@@ -16,7 +16,7 @@ const TOO_DEEP: BoltError = BoltError::Invalid { what: "tree is too deep" };
 #[derive(Debug)]
 pub(crate) struct Tree {
     pub(crate) root: Child,
-    /// bbolt's counter for each bucket (`NextSequence`), which is only preserved.
+    /// bbolt's counter for each bucket (`NextSequence`), which we preserve but do not use.
     pub(crate) sequence: u64,
     /// The greatest key; empty when it is not known. A greater key is appended without a search.
     greatest: Vec<u8>,
@@ -156,7 +156,7 @@ impl Tree {
     }
 }
 
-/// Converts `child` to a node that can be changed.
+/// Converts `child` to a mutable node.
 pub(crate) fn dirty<'a>(child: &'a mut Child, base: &Snapshot) -> Result<&'a mut Node, BoltError> {
     if let Child::Clean(id) = child {
         let node = Node::from_page(&*base.page_to_replace(*id)?, base.store().page_size);
@@ -168,7 +168,7 @@ pub(crate) fn dirty<'a>(child: &'a mut Child, base: &Snapshot) -> Result<&'a mut
     }
 }
 
-/// The last leaf below `node`, which it makes changeable.
+/// The last leaf below `node`, made mutable.
 fn last_leaf<'a>(mut node: &'a mut Node, base: &Snapshot) -> Result<&'a mut Node, BoltError> {
     for _ in 0..=TREE_DEPTH_MAX {
         if node.is_leaf() {

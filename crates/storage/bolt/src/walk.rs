@@ -59,7 +59,7 @@ impl Usage {
     }
 
     /// Finds the overflow pages of all leaves below `end`, which is at most the high-water mark. After that,
-    /// `is_used` is correct for all pages below `end`. If the page after a leaf is in use otherwise, the leaf
+    /// `is_used` is correct for all pages below `end`. If the page after a leaf is used by something else, the leaf
     /// has no overflow pages, so hardly any leaf is read in a compact file. The pages are read in ascending
     /// order.
     ///
@@ -216,7 +216,7 @@ impl Walk<'_> {
 }
 
 /// The position of a freelist written by bbolt. Its content is not needed, because the walk finds the same
-/// pages. An unreadable one counts as one page.
+/// pages. An unreadable freelist counts as one page.
 pub(crate) fn freelist_run(store: &Store, meta: &Meta) -> Result<Option<Run>, BoltError> {
     if meta.freelist == NO_FREELIST {
         return Ok(None);

@@ -74,7 +74,7 @@ fn append_rows(db: &mut Db) -> u64 {
 #[ignore = "a measurement, for release builds"]
 fn appending() {
     let dir = tempfile::tempdir().unwrap();
-    // The first run is slower, because its memory must be provided by the system.
+    // The first run is slower, because it has to get its memory from the OS.
     append_rows(&mut open(dir.path(), 64 << 20));
     let dir = tempfile::tempdir().unwrap();
     let put = append_rows(&mut open(dir.path(), 64 << 20));

@@ -26,7 +26,7 @@ struct Outcome {
     error: Option<BoltError>,
 }
 
-/// A small random number generator, so that all runs are equal.
+/// A small random number generator, so that runs are reproducible.
 struct Random(u64);
 
 impl Random {
@@ -282,7 +282,7 @@ impl File for KilledFile {
     }
 }
 
-/// The process is killed between any two calls. The next one sees what is left in the system's memory, but
+/// The process is killed between any two calls. The next process sees what is left in the page cache, but
 /// must make it durable before it continues from there. Then the power fails.
 #[test]
 fn killed_and_then_power_cut() {
@@ -326,8 +326,8 @@ fn killed_and_then_power_cut() {
 /// Position of the txid in a meta page, in bytes.
 const META_TXID: u64 = 64;
 
-/// A commit may overwrite pages to which only the older meta page refers. So if the newer one is lost after the process was
-/// killed, that must be damage or a whole state, never a mixture.
+/// A commit may overwrite pages to which only the older meta page refers. So if the newer meta page is lost after a
+/// kill, the result must be reported damage or a consistent state, never a mix of two states.
 #[test]
 fn killed_and_then_the_newest_meta_page_is_lost() {
     let options = options(1024, 1 << 20, true);
@@ -402,8 +402,7 @@ fn a_poisoned_database_refuses_changes() {
     assert_eq!(db.snapshot().get("key", b"b").unwrap(), None);
 }
 
-/// Lost and misdirected writes, and changed bits on the way to the disk: either found, or without effect on
-/// reads.
+/// Lost and misdirected writes, and bit flips on the way to the disk, are either detected or do not affect reads.
 #[test]
 fn disks_that_ignore_syncs_are_detected() {
     let options = options(1024, 0, true);

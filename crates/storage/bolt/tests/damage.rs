@@ -1,4 +1,4 @@
-//! Changed bits, zeroed sectors, and restored or foreign files must never lead to wrong data.
+//! Bit flips, zeroed sectors, and restored or foreign files must never lead to wrong data.
 
 use std::{path::Path, sync::Arc};
 
@@ -106,7 +106,7 @@ fn branches_that_refer_to_wrong_pages_are_gaps() {
     let child = |index: usize| bytes[child_at(index)..][..8].to_vec();
     let own = (branch as u64).to_le_bytes().to_vec();
     let file = disk.open(Path::new(DB_PATH), OpenMode::ReadWrite).unwrap();
-    // A loop, and two leaves in the place of each other.
+    // A cycle, and two swapped leaves.
     for (index, page) in [(1, own.clone()), (2, own), (4, child(5)), (5, child(4))] {
         file.write_all_at(&page, child_at(index) as u64).unwrap();
     }

@@ -1,4 +1,4 @@
-//! Compares the results for files written by bbolt with those of its own commands `stats`, `pages` and
+//! Compares our results for files written by bbolt with the output of bbolt's commands `stats`, `pages` and
 //! `inspect`.
 
 use std::{path::Path, sync::Arc};
@@ -83,7 +83,7 @@ fn damaged_single_pages_do_not_panic() {
     assert!(item.is_bucket && item.key == b"key");
     assert!(leaf.leaf_item(u16::MAX).is_err());
     assert!(pages.page(u64::MAX).unwrap().is_none() && pages.bytes(1 << 40).unwrap().is_none());
-    // Any bytes in a page lead to an error or a page, but never to a panic.
+    // Arbitrary bytes in a page yield an error or a page, but never to a panic.
     let file = disk.open(Path::new(DB_PATH), OpenMode::ReadWrite).unwrap();
     for at in 0..64 {
         file.write_all_at(&[0xff], 2 * 4096 + at).unwrap();

@@ -135,7 +135,7 @@ fn many_rows_come_and_go() {
     assert!(run.db().snapshot().get("key", b"absent").unwrap().is_none());
 }
 
-/// Searches compare the common beginning of all keys first, up to a maximum length.
+/// Searches compare the common prefix of all keys first, up to a maximum length.
 #[test]
 fn keys_may_have_a_long_common_beginning() {
     for shared in [0, 8, 15, 16, 17, 40] {

@@ -1,4 +1,4 @@
-//! The only calls of `ring`'s cipher and key derivation.
+//! The only calls into `ring`'s cipher and key derivation.
 
 use std::{ops::RangeFrom, sync::Arc};
 
@@ -30,10 +30,10 @@ pub(crate) fn fingerprint(key: &KeyBytes) -> [u8; 8] {
     *derive(key, &[], &[b"mainstay key id"]).first_chunk().expect("a key has 32 bytes")
 }
 
-/// A key of AES-256-GCM.
+/// An AES-256-GCM key.
 pub(crate) struct Cipher {
     key: LessSafeKey,
-    /// Is told of every nonce, with the fingerprint of the key.
+    /// Notified of every nonce, along with the key's fingerprint.
     observer: Option<(Arc<dyn Randomness>, [u8; 8])>,
 }
 

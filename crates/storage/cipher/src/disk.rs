@@ -31,7 +31,7 @@ pub fn scratch(disk: Arc<dyn Disk>) -> Result<Arc<dyn Disk>, KeyError> {
     Ok(with_keys(disk, keys.map_err(|source| KeyError::Io { path: PathBuf::from("scratch key"), source })?))
 }
 
-/// Opens a database or a scratch file for its clear content. It is encrypted if `disk` carries keys.
+/// Opens a database or a scratch file for access to its plaintext. It is encrypted if `disk` carries keys.
 ///
 /// # Errors
 /// Those of [`Disk::open`] and [`EncryptedFile::new`].

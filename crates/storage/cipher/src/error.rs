@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Why the keys of a directory or file are not at hand.
+/// Why the keys of a directory or file are not available.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
     /// The key source has not answered. Another attempt may succeed.
@@ -42,13 +42,13 @@ pub enum KeyError {
         /// The file or directory.
         path: PathBuf,
     },
-    /// The key ring is missing or unreadable, or does not fit the data.
+    /// The key ring is missing or unreadable, or does not match the data.
     #[error(
         "{}: {what}. Nothing was changed; put back the file member/keyring that belongs to the data, or move the directory away and replace the member",
         path.display()
     )]
     Ring {
-        /// The key ring, or the file that it does not fit.
+        /// The key ring, or the file that it does not match.
         path: PathBuf,
         /// The problem.
         what: String,

@@ -1,8 +1,8 @@
 //! A file that is encrypted in blocks of 4 KiB, each with its own nonce and tag.
 //!
-//! A write changes only the bytes of the blocks that it covers. A power loss can make those unreadable, but no
-//! others, which is all that a copy-on-write database needs. A write to a part of a block rewrites the whole
-//! block; only files that are useless until they are complete are written like that.
+//! A write changes only the bytes of the blocks that it covers. A power loss can make those blocks unreadable, but no
+//! others, which is all that a copy-on-write database needs. A write to a part of a block rewrites the whole block;
+//! only files that are useless until they are complete are written like that.
 
 mod bytes;
 mod layout;
@@ -28,7 +28,7 @@ use crate::{
     random::draw,
 };
 
-/// The most blocks in one call of the disk that needs a buffer of its own.
+/// Maximum number of blocks in a disk call that needs its own buffer.
 const PIECE_BLOCKS: usize = 60;
 
 /// Whether the raw `file` has the header of an encrypted file.
@@ -39,7 +39,7 @@ pub fn is_encrypted_file(file: &dyn File) -> io::Result<bool> {
     Ok(read_headers(file)?.iter().any(Option::is_some))
 }
 
-/// The clear content of an encrypted file. It may have many readers, but one writer at a time.
+/// The plaintext of an encrypted file. It may have many readers, but one writer at a time.
 ///
 /// Errors about damage contain an [`Unauthentic`], and those about keys a [`KeyError`].
 pub struct EncryptedFile {
@@ -47,9 +47,9 @@ pub struct EncryptedFile {
     path: PathBuf,
     keys: Arc<Keys>,
     id: [u8; 16],
-    /// By the number of their data key.
+    /// Keyed by data key number.
     ciphers: RwLock<Vec<(u32, Arc<Cipher>)>>,
-    /// Counts up from a random number of 96 bits; `None` in a file that is only read.
+    /// Counts up from a random 96-bit number; `None` in a read-only file.
     next_nonce: Option<Mutex<u128>>,
 }
 
@@ -68,7 +68,7 @@ impl Nonces {
 }
 
 impl EncryptedFile {
-    /// Opens the raw file at `path`. If it is `writable`, an empty one gets a header, which is synced.
+    /// Opens the raw file at `path`. If it is `writable`, an empty file gets a header, which is synced.
     ///
     /// # Errors
     /// [`Unauthentic::Header`]; [`KeyError::Ring`] when it belongs to other keys; those of the disk.
@@ -90,7 +90,7 @@ impl EncryptedFile {
         }
         let mut next_nonce = None;
         if writable {
-            // Before the first block too: an earlier process may have written a header and failed to sync it.
+            // Also when there is no block yet: an earlier process may have written a header and failed to sync it.
             if found != [Some(header); 2] || raw.len()? <= SLOT_BYTES {
                 for offset in HEADER_OFFSETS {
                     write_over(&*raw, &header.encode(), offset)?;
@@ -108,7 +108,7 @@ impl EncryptedFile {
         &self.keys
     }
 
-    /// Reads `count` whole blocks. `each` gets the version of every one: 32 bits that differ between two
+    /// Reads `count` whole blocks. `each` gets the version of every block: 32 bits that differ between two
     /// writes of a block, and reveal nothing about its content.
     ///
     /// # Errors
@@ -201,7 +201,7 @@ impl EncryptedFile {
         self.raw.set_len(raw_len(count))
     }
 
-    /// Writes the stored bytes of `count` blocks again. Unlike a new encryption, a power loss cannot tear this.
+    /// Writes the stored bytes of `count` blocks again. Unlike re-encrypting them, this cannot be torn by a power loss.
     ///
     /// # Errors
     /// Like [`EncryptedFile::read_blocks`]; then nothing is written.
@@ -302,7 +302,7 @@ fn is_missing(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::UnexpectedEof || vfs::is_unreadable(error)
 }
 
-/// Writes `bytes`, also if they begin or end in a sector that the disk cannot read. It can only replace such a
+/// Writes `bytes`, even if they begin or end in an unreadable sector. The disk can only replace such a
 /// sector as a whole, so the rest, which is lost already, becomes zeros. Otherwise a bad sector under a free
 /// block would stop every commit.
 fn write_over(file: &dyn File, bytes: &[u8], offset: u64) -> io::Result<()> {

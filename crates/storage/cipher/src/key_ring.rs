@@ -23,7 +23,7 @@ pub(crate) struct KeyRing {
     pub(crate) id: [u8; 8],
     /// Grows with each change, and decides between the two copies.
     pub(crate) generation: u64,
-    /// In ascending order of their numbers; never empty. The last one encrypts.
+    /// In ascending order of their numbers; never empty. The last key is used for encryption.
     pub(crate) keys: Vec<StoredKey>,
 }
 
@@ -32,7 +32,7 @@ pub(crate) struct StoredKey {
     pub(crate) number: u32,
     /// In seconds since 1970.
     pub(crate) created: u64,
-    /// Derived from the data key. It exposes a key source that answers with another key.
+    /// Derived from the data key. It detects a key source that returns the wrong key.
     pub(crate) check: [u8; 16],
     pub(crate) wrapped: WrappedKey,
 }
@@ -62,7 +62,7 @@ pub fn copy_ring(disk: &dyn Disk, from: &Path, to: &Path) -> Result<(), KeyError
     }
 }
 
-/// Durably removes both copies of the key ring. No file may need it any more.
+/// Durably removes both copies of the key ring. Call this only when no file needs the ring any more.
 ///
 /// # Errors
 /// `Io`.

@@ -27,7 +27,7 @@ const DATABASE_PERCENT: u32 = 99;
 /// Where keys come from.
 #[derive(Clone, Debug)]
 pub struct KeySource {
-    /// Has the key-encryption key.
+    /// Holds the key-encryption key.
     pub wrapper: Arc<dyn KeyWrapper>,
     /// Provides data keys and nonces.
     pub random: Arc<dyn Randomness>,
@@ -45,7 +45,7 @@ impl KeySource {
 pub struct Status {
     /// The key-encryption key that wraps the current data key.
     pub key_id: String,
-    /// The number of the current data key. The first one has 1.
+    /// The number of the current data key. Numbering starts at 1.
     pub data_key: u32,
     /// When it was created, in seconds since 1970.
     pub since: u64,
@@ -58,7 +58,7 @@ pub struct Status {
 /// The progress of a rotation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rotation {
-    /// From 0 to 99. It begins at 0 after a restart, and then quickly passes what is done.
+    /// From 0 to 99. It begins at 0 after a restart, and then quickly skips the part that is already done.
     pub percent: u8,
     /// Segments of the log that still have records of an old key.
     pub old_segments: u64,
@@ -77,7 +77,7 @@ pub struct Keys {
     /// `None` for keys that are never stored.
     home: Option<Home>,
     random: Arc<dyn Randomness>,
-    /// Never locked during a call of the disk or the key source.
+    /// Never held during a call to the disk or the key source.
     held: RwLock<Held>,
     /// Locked while the ring is written.
     writing: Mutex<()>,
@@ -155,8 +155,8 @@ impl Keys {
         ring.write(&*self.home()?.disk, member_dir)
     }
 
-    /// Makes memory and both copies on disk equal. A start calls this while it has locked the directory: a new
-    /// ring is saved, a lost copy is replaced, and changes of the process that ran before are adopted.
+    /// Makes memory and both copies on disk equal. Called at startup with the directory locked: a new
+    /// ring is saved, a lost copy is replaced, and changes made by the previous process are adopted.
     /// `disk` may have more room than the one with which the keys were loaded.
     ///
     /// # Errors
@@ -198,8 +198,7 @@ impl Keys {
         })
     }
 
-    /// Wraps all data keys with the source's current key, without a new data key. Like [`Keys::rotate`]
-    /// otherwise.
+    /// Wraps all data keys with the source's current key, without a new data key. Otherwise like [`Keys::rotate`].
     ///
     /// # Errors
     /// Like [`Keys::rotate`].
@@ -209,7 +208,7 @@ impl Keys {
         self.change(None, |ring| replace_wrapped(ring, rewrapped))
     }
 
-    /// Removes the keys before `number` from the ring. No durable file may need them.
+    /// Removes the keys before `number` from the ring. Call this only when no durable file needs them.
     ///
     /// # Errors
     /// `Io`.
@@ -226,7 +225,7 @@ impl Keys {
         status_of(&held.ring, held.progress)
     }
 
-    /// The number of the data key that encrypts.
+    /// The number of the data key used for encryption.
     pub fn current(&self) -> u32 {
         self.held().ring.newest().number
     }
@@ -259,7 +258,7 @@ impl Keys {
         &*self.random
     }
 
-    /// The key for one purpose, derived from the data key `number`; `None` when that one is unknown.
+    /// The key for one purpose, derived from the data key `number`; `None` when that data key is unknown.
     pub(crate) fn cipher(&self, number: u32, label: &[u8], context: &[u8]) -> Option<Cipher> {
         let held = self.held();
         let key = derive(held.unwrapped.get(&number)?, &held.ring.id, &[label, context]);
@@ -335,7 +334,7 @@ impl Held {
     }
 }
 
-/// Wraps `key`, and verifies that the source can undo that. Otherwise the data would be lost at the next start.
+/// Wraps `key`, and verifies that the source can unwrap it. Otherwise the data would be lost at the next start.
 fn wrap(wrapper: &dyn KeyWrapper, key: &KeyBytes) -> Result<WrappedKey, KeyError> {
     let wrapped = wrapper.wrap(key).map_err(|error| refused("of its source", error))?;
     let returned = wrapper.unwrap(&wrapped).map_err(|error| refused(&wrapped.key_id, error))?;

@@ -17,7 +17,7 @@ pub trait Randomness: Debug + Send + Sync {
         false
     }
 
-    /// Is called for each encryption whose result may be stored, so that a test can find repeated nonces.
+    /// Called for each encryption whose result may be stored, so that a test can find repeated nonces.
     fn nonce_used(&self, _used: NonceUse) {}
 }
 

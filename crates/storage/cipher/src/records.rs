@@ -1,8 +1,8 @@
 //! The keys of log records.
 //!
 //! The nonce of a record is its position, so that a repair can produce the same bytes again. A position is
-//! used again after a crash and in a copy of the directory, but never with the same key: a log derives a new
-//! one from a random salt whenever it is opened, and for each segment.
+//! used again after a crash and in a copy of the directory, but never with the same key: a log derives a new key from a
+//! random salt whenever it is opened, and for each segment.
 
 use std::{io, path::Path};
 
@@ -31,7 +31,7 @@ pub struct RecordKey {
 }
 
 impl Keys {
-    /// The name of a key of this ring.
+    /// The name of a record key derived from this ring.
     pub fn record_key_name(&self, data_key: u32, salt: [u8; 12]) -> RecordKeyName {
         RecordKeyName { ring: self.ring_id(), data_key, salt }
     }

@@ -52,7 +52,7 @@ fn an_encrypted_file_behaves_like_a_clear_one() {
     let mut next = |below: u64| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         let number = (state >> 33) % below;
-        // Half of the numbers are at the borders of blocks.
+        // Half of the numbers are at block boundaries.
         (if state >> 63 == 0 { number } else { number - number % 4096 }) as usize
     };
     for step in 0..400 {
@@ -105,7 +105,7 @@ fn changed_moved_and_foreign_blocks_are_refused() {
 fn an_unreadable_sector_can_be_overwritten_and_costs_only_the_blocks_in_it() {
     let (disk, keys) = saved();
     store(&disk, &keys, "/f", &[7; 6 * BLOCK_BYTES]);
-    // The first header, and the border between the blocks 3 and 4.
+    // The first header, and the boundary between blocks 3 and 4.
     [0, 32_768].iter().for_each(|at| disk.break_sector(Path::new("/f"), *at).unwrap());
     let file = open(&*with_keys(Arc::new(disk.clone()), keys), Path::new("/f"), OpenMode::ReadWrite).unwrap();
     file.write_all_at(&[8; BLOCK_BYTES], 3 * 4096).unwrap();
@@ -127,7 +127,7 @@ fn other_and_older_rings_are_not_taken_for_damage() {
     assert_eq!(content(&disk, &older, "/f").unwrap(), b"secret");
 }
 
-/// Wraps with one key, and unwraps as it is told.
+/// Wraps with one key, and returns a preset result when it unwraps.
 #[derive(Debug)]
 struct Faulty(Mutex<Option<Result<KeyBytes, WrapError>>>);
 

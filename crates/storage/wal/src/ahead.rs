@@ -1,8 +1,8 @@
 //! Prepares the part of a segment that the next batches will use.
 //!
 //! A sync is about a third cheaper when the batch overwrites blocks that were written before. Otherwise, it
-//! must also write one or two blocks about the length and the extents of the file. So the log writes zeros
-//! ahead of small batches. For large ones, the zeros would be more than what they save. Space is allocated in
+//! must also write one or two metadata blocks for the file's length and extents. So the log writes zeros
+//! ahead of small batches. For large batches, the zeros would cost more than they save. Space is allocated in
 //! any case, because the file then has few extents.
 
 use vfs::{File, ZEROS};

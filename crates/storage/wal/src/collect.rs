@@ -1,4 +1,4 @@
-//! Derives the state from which raft starts from the records (contract/semantics.md 14.14 and 14.16).
+//! Derives raft's initial state from the records (contract/semantics.md 14.14 and 14.16).
 
 use std::{collections::VecDeque, path::Path};
 
@@ -55,8 +55,8 @@ pub struct TornTail {
     pub bytes: u64,
     /// Why the frame is invalid.
     pub what: String,
-    /// Whether a copy of the segment was saved as `SEGMENT.broken`. It is not if there already was one, or if
-    /// the disk is full.
+    /// Whether a copy of the segment was saved as `SEGMENT.broken`. False if a copy already existed, or if the disk is
+    /// full.
     pub copied: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Begins a segment: the first one of a new log, or the next one.
+//! Begins a segment: the first of a new log, or the next of an existing log.
 
 use std::{collections::BTreeMap, io, path::Path, sync::Arc};
 
@@ -19,9 +19,9 @@ use crate::{
 };
 
 impl Wal {
-    /// Creates a log with checksum 0, the metadata and snapshot record 0. All of it is durable, and appears
-    /// at once (contract/semantics.md 14.20). `dir` may exist if it contains no log. Its parent directory
-    /// must exist and be durable.
+    /// Creates a log with checksum 0, the metadata and snapshot record 0. All of it is durable, and appears atomically
+    /// (contract/semantics.md 14.20). `dir` may exist if it contains no log. Its parent directory must exist and be
+    /// durable.
     ///
     /// # Errors
     /// `Exists` when there already is a log; `Io`.
@@ -32,7 +32,7 @@ impl Wal {
         options: WalOptions,
     ) -> Result<Wal, WalError> {
         let name = SegmentName { sequence: 0, index: 0 };
-        // The last rename makes everything appear at once: either the segment, in an existing directory,
+        // The last rename makes everything appear atomically: either the segment, in an existing directory,
         // which may be a mount point, or the whole directory.
         let is_there = make_vacant(&*disk, dir)?;
         let whole = dir.with_file_name(with_suffix(dir, ".tmp"));
@@ -119,7 +119,7 @@ impl Wal {
     }
 
     /// Opens the side file of the last segment, whose first record has the checksum `head_crc`. With
-    /// `afresh`, side files of an earlier log are removed before.
+    /// `afresh`, side files of an earlier log are removed first.
     pub(crate) fn open_side(&mut self, head_crc: u32, afresh: bool) {
         let Some(dir) = self.options.side_dir.clone() else { return };
         let name = self.last_segment().name;

@@ -1,6 +1,6 @@
 //! The records of an encrypted log (docs/format/encryption.md).
 //!
-//! Frames, checksums and side files are those of a clear log, and cover the encrypted bytes. Entries, hard
+//! Frames, checksums and side files are the same as in an unencrypted log, and cover the encrypted bytes. Entries, hard
 //! states and snapshot records end with a tag, and the payload of entries is encrypted. Their key is named by
 //! the last key record of the segment. Indexes and terms stay readable, so that the end of a log can be judged
 //! when the key record is lost, and so that a start need not decrypt entries that it does not need.
@@ -23,7 +23,7 @@ use crate::{
     window::Window,
 };
 
-/// No protobuf message begins like this, so a changed type cannot make a key record of another one, or the
+/// No protobuf message begins like this, so a corrupted type cannot turn another record into a key record, or the
 /// reverse.
 const KEY_MAGIC: &[u8; 8] = b"\0mstkey2";
 
@@ -49,7 +49,7 @@ impl Wal {
     }
 
     /// In an encrypted log, draws a key for the segment `sequence`, and appends its record to the buffer.
-    /// Returns the position there.
+    /// Returns the record's position in the buffer.
     pub(crate) fn encode_new_key(
         &mut self,
         sequence: u64,
@@ -129,7 +129,7 @@ pub(crate) fn decode_unverified(head: &Head, data: &[u8], is_encrypted: bool) ->
     Record::decode(head.kind, head.crc, &data[..data.len().checked_sub(tag)?])
 }
 
-/// Whether `segment` begins with a key that has left the key ring. It was removed before that.
+/// Whether `segment` begins with a key that has left the key ring. Such a segment was removed before its key was.
 pub(crate) fn has_retired_key(disk: &dyn Disk, segment: &Segment) -> bool {
     let Some(keys) = cipher::keys_of(disk) else { return false };
     let Ok(mut window) = Window::new(segment.file.clone()) else { return false };
@@ -168,7 +168,7 @@ impl<'a> SegmentKeys<'a> {
     /// Must be called with each valid record, before it is used.
     ///
     /// # Errors
-    /// `Keys` when the record needs other keys than the disk carries, or none.
+    /// `Keys` when the record needs keys other than the disk's, or is unencrypted although the disk has keys.
     #[inline]
     pub(crate) fn follow(&mut self, record: &Record) -> Result<(), WalError> {
         let Segment { name, path, .. } = self.segment;

@@ -1,6 +1,6 @@
 //! Errors, grouped by how the caller must react.
 //!
-//! Where etcd also refuses, our text contains etcd's, because scripts and runbooks look for it
+//! Where etcd also fails, our message includes etcd's text, because scripts and runbooks look for it
 //! (contract/errors.tsv).
 
 use std::{
@@ -65,7 +65,7 @@ pub enum WalError {
         /// The reason: etcd's text, and an explanation.
         reason: String,
     },
-    /// The log is encrypted with other keys than the disk carries, or only one of the two is. This is not
+    /// The log is encrypted with keys other than the disk's, or only one of log and disk has keys. This is not
     /// damage.
     #[error(transparent)]
     Keys(#[from] cipher::KeyError),

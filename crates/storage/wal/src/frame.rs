@@ -146,7 +146,7 @@ pub(crate) struct Encoder {
     pub(crate) buffer: Vec<u8>,
     /// CRC32C of the data of all records so far, one after the other.
     pub(crate) crc: u32,
-    /// The key of [`Encoder::content`]; `None` in a clear log, and before the first key record.
+    /// The key of [`Encoder::content`]; `None` in an unencrypted log, and before the first key record.
     pub(crate) key: Option<RecordKey>,
     /// Reused for the encrypted part of a record.
     pub(crate) encrypted: Vec<u8>,

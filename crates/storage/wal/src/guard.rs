@@ -1,6 +1,6 @@
 //! Keeps etcd and earlier releases away from an encrypted log.
 //!
-//! Earlier releases would take its records for damage, and `--replace-lost-member` would then set the
+//! Earlier releases would mistake its records for damage, and `--replace-lost-member` would then set the
 //! directory aside and start with an empty one. A directory with the name of a segment stops them with an I/O
 //! error instead.
 

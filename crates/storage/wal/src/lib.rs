@@ -14,7 +14,7 @@
 //! - **damaged**: synced records are unreadable or missing. They may have been acknowledged, so nothing is
 //!   removed. Opening the log fails, with a description of what is lost.
 //!
-//! etcd takes a zero length word for the end of the log, and so treats much damage like a torn write.
+//! etcd reads a length word of zero as the end of the log, and so treats many kinds of damage as a torn write.
 //! Mainstay also searches for later records after the invalid frame, checks whether the frame looks like an
 //! interrupted write, and has a side file that lists every synced record with a checksum of its whole frame
 //! (`tail`, `side`).
@@ -29,7 +29,7 @@
 //! If the disk carries keys, the payload of entries is encrypted, and all content is authenticated
 //! (`encryption`, `rotate`, `guard`; docs/format/encryption.md).
 //!
-//! Outside of this crate: threads (the [`SegmentPreparer`] runs on one of the caller's), clocks, retries of
+//! Outside of this crate: threads (the [`SegmentPreparer`] runs on a thread of the caller), clocks, retries of
 //! failed syncs, and fetching entries from other members.
 
 mod ahead;

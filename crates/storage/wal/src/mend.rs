@@ -48,7 +48,8 @@ pub struct Spare<'a> {
 /// the log.
 ///
 /// # Errors
-/// `Locked`, `Io`, `Keys`; `Damaged` when a record cannot be restored from `spare`. Earlier ones were restored.
+/// `Locked`, `Io`, `Keys`; `Damaged` when a record cannot be restored from `spare`. The records before it have been
+/// restored.
 pub fn mend(disk: &dyn Disk, dir: &Path, side_dir: &Path, spare: Spare<'_>) -> Result<usize, WalError> {
     let segments = open_segments(disk, dir, OpenMode::ReadWrite)?;
     let entries: Entries<'_> = spare.entries.iter().map(|e| ((e.index, e.term), e)).collect();

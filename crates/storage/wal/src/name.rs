@@ -12,7 +12,7 @@ use crate::{
 /// Suffix of segments.
 const WAL: &str = ".wal";
 /// The names under which etcd, and this crate, prepare the next segment. Such files must only contain zeros,
-/// because etcd uses a leftover one without truncating it (contract/semantics.md 14.22).
+/// because etcd reuses a leftover file without truncating it (contract/semantics.md 14.22).
 pub(crate) const PREPARED: [&str; 2] = ["0.tmp", "1.tmp"];
 /// The name of a segment whose first records are being written. etcd ignores this name.
 pub(crate) const CUT: &str = "cut.tmp";
@@ -21,7 +21,7 @@ pub(crate) const CUT: &str = "cut.tmp";
 /// Ordered by sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SegmentName {
-    /// The position among all segments; the first one ever has 0.
+    /// The position among all segments; the log's very first segment is 0.
     pub sequence: u64,
     /// The last index before this segment, plus one.
     pub index: u64,

@@ -41,8 +41,8 @@ pub(crate) fn next(
 }
 
 /// Like [`next`], for a frame that `row` may describe. If it does, the checksum of the frame proves that it
-/// is the one that was written, and the data is not checked separately. So `row` must only be given if a row
-/// confirmed the frame before, too. Normal entries up to index `known` come without their payload.
+/// is the one that was written, and the data is not checked separately. So pass `row` only if the previous frame was
+/// also confirmed by a row. Normal entries up to index `known` come without their payload.
 pub(crate) fn next_after(
     window: &mut Window,
     offset: u64,

@@ -179,7 +179,7 @@ pub(crate) fn open_segments(disk: &dyn Disk, dir: &Path, mode: OpenMode) -> Resu
         });
         match opened.collect() {
             Err(error) if is_gone(&error) => {
-                // A running member has removed the segment. Each attempt sees fewer old names, so this ends.
+                // A running member has removed the segment. Each attempt sees fewer old names, so the loop terminates.
                 let there = list_segments(disk, dir)?;
                 if there.first() <= names.first() {
                     return Err(error);
@@ -219,8 +219,8 @@ fn part_leftovers(
 type Snapshots = Vec<(u64, u64)>;
 
 /// Reads and verifies `segments`. Also returns the index of each valid snapshot record, and the sequence
-/// number of its segment. Entries up to index `known` are probably not needed: their payload is only kept in
-/// a second attempt, if some of them are.
+/// number of its segment. Entries up to index `known` are probably not needed: their payload is only kept in a second
+/// pass, if some turn out to be needed.
 fn recover(
     disk: &dyn Disk,
     dir: &Path,
@@ -309,7 +309,7 @@ fn repair(disk: &dyn Disk, last: &Segment, walked: &Walked) -> Result<Option<Tor
 }
 
 /// Writes existing records again. A power loss at this point is harmless, because the bytes are the same. If
-/// the disk now returns other data than during the walk, nothing is written, so that the damage does not
+/// the disk now returns different data than during the walk, nothing is written, so that the damage does not
 /// become permanent.
 fn rewrite(file: &dyn File, records: &[Row]) -> io::Result<()> {
     let (mut piece, mut at) = (Vec::new(), records.first().map_or(0, |row| row.offset));

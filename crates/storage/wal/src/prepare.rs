@@ -1,7 +1,7 @@
 //! Creates segments in advance.
 //!
-//! The file and its space are ready when the log needs them, so that only the first records must be written
-//! then. The part of it that is used next is prepared further by the log itself (`ahead`).
+//! The file and its space are ready when the log needs them, so that only the first records remain to be written. The
+//! log itself further prepares the part that it will use next (`ahead`).
 
 use std::{
     path::{Path, PathBuf},

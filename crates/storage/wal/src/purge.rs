@@ -16,7 +16,7 @@ use crate::{
 const FREED_AT_ONCE: u64 = 4 << 20;
 
 /// A segment that no longer belongs to the log but still exists on disk. Removing a large file takes time, so
-/// [`Retired::remove`] should run on another thread than the appends. Segments must be removed in the order
+/// [`Retired::remove`] should run on a different thread from the appends. Segments must be removed in the order
 /// in which they were retired.
 pub struct Retired {
     disk: Arc<dyn Disk>,
@@ -79,7 +79,7 @@ impl Wal {
     /// Retires the oldest segment, if there are more than `keep` (0 keeps all) and it is not needed.
     /// Otherwise returns `None`.
     ///
-    /// A segment can only go if all its entries are below `below` and below the newest valid snapshot record,
+    /// A segment can only be removed if all its entries are below `below` and below the newest valid snapshot record,
     /// because raft, and etcd, must be able to start from there. `below` is the lower of that record's index
     /// and the consistent index of the database's *older* meta page, so that a database that loses its newer
     /// meta page can catch up. A segment that another process has locked is kept, with all later ones.

@@ -80,7 +80,7 @@ pub enum Record {
     Metadata(Metadata, Bytes),
     /// An entry. It replaces an earlier one with the same index, and all after that.
     Entry(Entry),
-    /// A hard state. The last one is valid.
+    /// A hard state. The last one written applies.
     HardState(HardState),
     /// The running checksum.
     Crc(u32),
@@ -141,7 +141,7 @@ pub(crate) fn decode_entry(data: &[u8], known: u64) -> Option<Entry> {
     (payload && entry.index > 0).then_some(entry)
 }
 
-/// Decodes a normal entry with a payload in the form in which members write it, as almost all are. `None` for
+/// Decodes the common case: a normal entry with a payload, encoded the way members write it. `None` for
 /// everything else.
 fn decode_plain_entry(data: &[u8], known: u64) -> Option<Entry> {
     // Up to etcd 3.6, the type was always written.

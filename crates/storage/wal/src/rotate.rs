@@ -1,4 +1,4 @@
-//! Frees a log of old data keys. Records are not encrypted again: their segments end, and are removed as soon
+//! Removes old data keys from a log. Records are not re-encrypted: their segments are closed, and removed as soon
 //! as a snapshot allows it.
 
 use crate::{cut::cut, error::WalError, purge::Retired, wal::Wal};
@@ -6,7 +6,7 @@ use crate::{cut::cut, error::WalError, purge::Retired, wal::Wal};
 /// The segments that have records of old data keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OldSegments {
-    /// Their number; not 0.
+    /// How many there are; never 0.
     pub count: u64,
     /// They can be removed when there is a snapshot record with at least this index.
     pub snapshot_index: u64,

@@ -26,8 +26,8 @@ use crate::{
 
 /// The first bytes of a block. The last one is the version of the format.
 const MAGIC: [u8; 8] = *b"mstwal\0\x01";
-/// Size of a block's header, and of a row. After an invalid block, the next one is searched at multiples of
-/// this.
+/// Size of a block's header, and of a row. After an invalid block, the reader looks for the next block at multiples of
+/// this size.
 const UNIT: usize = 32;
 /// Suffix of side files.
 const SUFFIX: &str = ".rows";
@@ -80,7 +80,7 @@ impl Row {
     }
 }
 
-/// Binds a side file to its log, so that one of another log is ignored. It is a checksum over the segment's
+/// Binds a side file to its log, so that another log's side file is ignored. It is a checksum over the segment's
 /// name, the member's metadata record, and the checksum in the segment's first record.
 pub(crate) fn binding(name: SegmentName, metadata: &[u8], head_crc: u32) -> u32 {
     let mut crc = crc32c::crc32c(name.file_name().as_bytes());
@@ -321,7 +321,7 @@ mod tests {
 
     #[test]
     fn a_torn_tail_is_skipped_and_appended_to() {
-        // The last bytes of the last row are zeros, which a file that grows again has too.
+        // The last bytes of the last row are zeros, just like the padding of a file that is extended again.
         for cut in 0..89 {
             let disk = disk_with(&[&[1, 2], &[3, 4]], 9);
             let path = path(Path::new("/s"), NAME);

@@ -1,9 +1,9 @@
 //! `.snap` files contain the log position of a snapshot, and the membership at that point
 //! (docs/format/snapshot.md).
 //!
-//! etcd 3.7 writes one with each snapshot record, and only reads them for a downgrade, but 3.6 starts from
-//! one (contract/semantics.md 14.24). So this crate writes them in step with the log, and never leaves an
-//! outdated one as the newest.
+//! etcd 3.7 writes one with each snapshot record, and only reads them for a downgrade, but 3.6 starts from such a file
+//! (contract/semantics.md 14.24). So this crate writes them in step with the log, and never leaves an outdated one as
+//! the newest.
 
 use std::{
     io,
@@ -71,7 +71,7 @@ impl SnapName {
     }
 }
 
-/// Writes and syncs the `.snap` file of a snapshot. It appears at once, while etcd writes it in place.
+/// Writes and syncs the `.snap` file of a snapshot. It appears atomically, whereas etcd writes it in place.
 ///
 /// # Errors
 /// `Io`. An incomplete file is removed when the directory is opened next.

@@ -281,7 +281,7 @@ impl Walk<'_> {
         }
     }
 
-    /// Judges the end of the last segment.
+    /// Classifies the end of the last segment.
     fn tail(
         &mut self,
         segment: &Segment,
@@ -344,8 +344,8 @@ struct RowCursor {
 }
 
 impl RowCursor {
-    /// The row of the next frame, if the frame before has one too. If it has none, the next running checksum is
-    /// the only proof that it is not stale.
+    /// The row of the next frame, if the previous frame has a row too. Otherwise, the next running checksum is the only
+    /// proof that the previous frame is not stale.
     fn expected(&self) -> Option<&Row> {
         let (before, row) = (self.rows.rows.get(self.next.checked_sub(1)?)?, self.rows.rows.get(self.next)?);
         (before.offset + u64::from(before.length) == row.offset).then_some(row)

@@ -146,7 +146,7 @@ pub(crate) fn write_over(file: &dyn File, bytes: &[u8], offset: u64) -> io::Resu
     file.write_all_at(&whole, from)
 }
 
-/// Compares a slice with itself shifted by one, which is as fast as memory.
+/// Compares a slice with itself shifted by one, which runs at memory speed.
 fn all_zero(bytes: &[u8]) -> bool {
     match bytes {
         [] => true,

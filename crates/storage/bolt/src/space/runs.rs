@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::format::{PageId, Run};
 
-/// One class for each bit length of the length of a run.
+/// One size class per power of two of the run length.
 const CLASSES: usize = 64;
-/// How many runs are examined in the class that contains both too short and long enough runs.
+/// How many runs are examined in the size class where only some runs are long enough.
 const CLASS_SCAN_MAX: usize = 64;
 
 /// Disjoint runs, which are never adjacent.

@@ -2,10 +2,10 @@
 
 use crate::format::{PageId, Run};
 
-/// Pages in a word.
+/// Pages per bitmap word.
 const WORD: u64 = 64;
 
-/// A set of pages with one bit for each, because every second page may be a run of its own, and a search for
+/// A set of pages as a bitmap, because every second page may be a run of its own, and a search for
 /// used pages must skip all of them. It is not used for allocation; `FreeRuns` is.
 #[derive(Debug, Default)]
 pub(crate) struct Unused {

@@ -95,7 +95,7 @@ pub fn assert_clean(snapshot: &Snapshot) {
     assert_eq!(bolt::check(snapshot), []);
 }
 
-/// All methods of reading must return the content of the model.
+/// Every read method must return the content of the model.
 pub fn assert_same(snapshot: &Snapshot, model: &Model) {
     let found = contents(snapshot);
     assert!(found == *model, "differs: {}", first_difference(&found, model));
@@ -180,7 +180,7 @@ pub enum Step {
         key: u16,
         key_len: usize,
     },
-    /// Deletes a part (in 256ths) of the rows of a bucket, every `stride`-th.
+    /// Deletes every `stride`-th row in a part (in 256ths) of a bucket.
     Thin {
         bucket: usize,
         part: u8,
@@ -232,7 +232,7 @@ pub fn appended_key(n: u64) -> Vec<u8> {
     key
 }
 
-/// Applies a step that changes rows; `false` for the others.
+/// Applies a step that changes rows; returns `false` for any other step.
 pub fn change(db: &mut Db, model: &mut Model, appended: &mut u64, step: &Step) -> bool {
     match *step {
         Step::Put { bucket, key, key_len, len } => {

@@ -1,4 +1,4 @@
-//! The same faults in an encrypted file, and its move to a new key.
+//! The same faults in an encrypted file, and during its re-encryption with a new key.
 
 use cipher::{EncryptedFile, KeyError};
 
@@ -35,7 +35,7 @@ fn sample(options: &Options) -> (SimDisk, Model) {
     (disk, model)
 }
 
-/// Steps until the file is done or waits.
+/// Runs re-encryption steps until it finishes or has to wait.
 fn reencrypt(db: &mut Db) -> Result<bolt::Reencryption, BoltError> {
     for _ in 0..200 {
         let result = db.reencrypt_step(6)?;
@@ -72,7 +72,7 @@ fn no_changed_or_lost_sector_gives_a_wrong_answer() {
             0 => copy.zero_sector(path, sector).unwrap(),
             _ => copy.flip_bit(path, sector * 4096 + sector * 37 % 4096).unwrap(),
         }
-        // Without checksums, only the tags can show it.
+        // Without checksums, only the authentication tags can detect the damage.
         match try_open(&copy, &options(4096, 0, false)).and_then(|db| try_contents(&db.snapshot())) {
             // An invalid newest meta page looks like an interrupted write.
             Ok(found) => assert!(found == model || (16..48).contains(&sector), "sector {sector}"),
@@ -185,7 +185,7 @@ fn a_rotation_ends_while_each_commit_makes_the_file_longer() {
     assert_same(&db.snapshot(), &model);
 }
 
-/// The blocks of one page can have different keys then.
+/// In this case, the blocks of one page can have different keys.
 #[test]
 fn a_file_that_was_received_during_a_rotation_gets_one_key() {
     let (clear, model) = sample(&opts());

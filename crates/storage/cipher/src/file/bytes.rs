@@ -11,14 +11,14 @@ use super::{
 };
 
 const BLOCK: u64 = BLOCK_BYTES as u64;
-/// The most blocks that one read returns.
+/// Maximum number of blocks that one read returns.
 const READ_BLOCKS_MAX: u64 = 256;
 
 /// A write to the raw file.
 type RawWrite = fn(&dyn File, &[u8], u64) -> io::Result<()>;
 
 impl EncryptedFile {
-    /// The content of `block` in a file of `len` clear bytes; empty beyond the end.
+    /// The content of `block` in a file of `len` plaintext bytes; empty beyond the end.
     fn read_block(&self, block: u64, len: u64) -> io::Result<Vec<u8>> {
         let clear = len.saturating_sub(block * BLOCK).min(BLOCK) as usize;
         if clear == 0 {

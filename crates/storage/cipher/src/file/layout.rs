@@ -5,7 +5,7 @@ use crate::{
     key_ring::FORMAT,
 };
 
-/// Clear bytes in a block. Only the last block of a file can be shorter.
+/// Plaintext bytes in a block. Only the last block of a file can be shorter.
 pub const BLOCK_BYTES: usize = 4096;
 pub(super) const TRAILER_BYTES: usize = 8 + NONCE_BYTES + TAG_BYTES;
 pub(super) const STRIDE: usize = BLOCK_BYTES + TRAILER_BYTES;
@@ -26,7 +26,7 @@ pub(super) fn offset_of(block: u64) -> u64 {
     packed.saturating_add(SLOT_BYTES * (1 + block.min(FIRST_PACKED)))
 }
 
-/// The number of clear bytes in a file of `raw` bytes.
+/// The number of plaintext bytes in a file of `raw` bytes.
 pub(super) fn clear_len(raw: u64) -> u64 {
     let block = match raw.checked_sub(offset_of(FIRST_PACKED)) {
         Some(packed) => FIRST_PACKED + packed / STRIDE as u64,
@@ -71,7 +71,7 @@ pub(super) struct Trailer {
 
 impl Trailer {
     pub(super) fn append_to(self, out: &mut Vec<u8>) {
-        // With its complement, a damaged number is not mistaken for a key that the ring lacks.
+        // The complement is stored too, so that a damaged number is not mistaken for a key that the ring lacks.
         out.extend_from_slice([self.data_key, !self.data_key].map(u32::to_le_bytes).as_flattened());
         out.extend_from_slice(&self.nonce);
         out.extend_from_slice(&self.tag);

@@ -1,4 +1,4 @@
-//! Power loss at every call of the disk: synced data must exist afterwards, and the log must open.
+//! Power loss at every disk call: synced data must exist afterwards, and the log must open.
 
 use crate::common::*;
 use types::raft::{Entry, HardState};
@@ -189,7 +189,7 @@ fn torn_ends_and_failed_calls_of_an_encrypted_log_without_a_side_file() {
     every_read_fault_while_opening_is_an_error_or_harmless();
 }
 
-/// Lets each call of the run fail. The member stops, starts again with what the operating system still shows,
+/// Fails each call of the run in turn. The member stops, starts again with what the operating system still shows,
 /// and continues. Everything that it then acknowledges must survive a power loss.
 fn fail_everywhere(side: bool) {
     let options = options(3000, side);

@@ -334,7 +334,7 @@ fn opening_a_log_adds_missing_rows_to_the_side_file() {
     assert_eq!(first_lost_index, 9);
 }
 
-/// An older version of a batch, which a disk returns because it lost the last write, is valid by itself. If its
+/// A disk that lost the last write returns an older version of the batch, which is valid in itself. If its
 /// rows are lost too, only the running checksum of the next record contradicts it.
 #[test]
 fn a_stale_batch_without_rows_is_detected() {

@@ -1,4 +1,4 @@
-//! What only an encrypted log does. `crash` and `mend` run their tests with encryption too.
+//! Behaviour specific to an encrypted log. `crash` and `mend` run their tests with encryption too.
 
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ fn payloads_are_only_readable_in_a_clear_log() {
     assert!(!is_readable(log()));
 }
 
-/// Sets the running checksums of all frames right, as someone who changes a log on purpose would.
+/// Recomputes the running checksums of all frames, as an attacker who tampers with a log would.
 fn forge(bytes: &mut [u8], frames: &[Located]) -> Option<()> {
     let mut chain = 0;
     for frame in &frames[1..] {
@@ -140,7 +140,7 @@ fn old_keys_leave_with_their_segments() {
     keys.retire_before(2).unwrap();
     wal.close().unwrap();
 
-    // If the sync of the directory was not honoured, the segment returns after a power loss.
+    // If the sync of the directory was not honoured, the segment reappears after a power loss.
     disk.open(&first, vfs::OpenMode::Create).unwrap().write_all_at(&content, 0).unwrap();
     let (mut wal, found) = open(&disk, &options).unwrap();
     assert_eq!((found.entries, wal.segments().len()), (entries(7..=7, 1, 100), 1));

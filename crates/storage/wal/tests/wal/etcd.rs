@@ -1,9 +1,8 @@
 //! Logs that etcd wrote, with its own WAL package: `fixtures/etcd-3.7.1` and `fixtures/etcd-3.6.14`.
 //!
 //! Both were written by a Go program with `SegmentSizeBytes = 3000`: `wal.Create` with the metadata of these
-//! tests, then for each index from 1 to 20 one `Save` of an entry (term 2, `index * 30` bytes, none for each
-//! fifth, a conf change at 7) with the hard state (2, 3, index - 1). The one of 3.6.14 then saves a snapshot
-//! record at 12.
+//! tests, then for each index from 1 to 20 one `Save` of an entry (term 2, `index * 30` bytes, every fifth one empty, a
+//! conf change at 7) with the hard state (2, 3, index - 1). The 3.6.14 program then saves a snapshot record at 12.
 
 use std::path::{Path, PathBuf};
 

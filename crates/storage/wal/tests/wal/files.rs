@@ -342,7 +342,7 @@ fn purge_removes_the_oldest_segments_and_keeps_a_start() {
 
 #[test]
 fn metadata_is_repeated_unchanged() {
-    // This metadata has the ids in another order than ours. The bytes are preserved, not just their meaning.
+    // This metadata has the ids in a different order from ours. The bytes are preserved, not just their meaning.
     let disk = disk();
     let options = options(1000, false);
     drop(create(&disk, &options));
@@ -555,7 +555,7 @@ fn leftovers_of_a_purge_are_ignored() {
         let all = segments(&disk);
         assert!(all.len() > 8, "{all:?}");
         let wanted = open(&disk, &options).unwrap().1;
-        // A segment that no start needs.
+        // A segment that is not needed at startup.
         disk.remove_file(&all[2]).unwrap();
         assert_eq!(
             wal::read(&disk, &wal_dir(), options.side_dir.as_deref()).unwrap().entries,
@@ -571,7 +571,7 @@ fn leftovers_of_a_purge_are_ignored() {
         let (first, last) = (&segments(&disk)[0], segments(&disk).pop().unwrap());
         assert!(!all[..3].contains(first), "{first:?}");
         drop(wal);
-        // A segment that a start needs.
+        // A segment that is needed at startup.
         disk.remove_file(&last.with_file_name(all[all.len() - 2].file_name().unwrap())).unwrap();
         assert!(matches!(open(&disk, &options), Err(WalError::Damaged { .. })));
     }

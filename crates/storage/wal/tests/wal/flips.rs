@@ -1,4 +1,4 @@
-//! Changes one bit in each byte of a log of 1 MiB that has a side file. All changes must be noticed.
+//! Flips one bit in each byte of a log of 1 MiB that has a side file. All changes must be noticed.
 //!
 //! The normal run takes a sample; `MAINSTAY_EXHAUSTIVE=1` covers every byte, which takes minutes in a release
 //! build.
@@ -70,8 +70,8 @@ fn no_bit_of_a_mebibyte_can_flip_unnoticed() {
     assert_eq!(found.entries, all);
 }
 
-/// Regression test: a start reads records that may not be durable, and writes them again. This made a bit
-/// error permanent that had only occurred in that read.
+/// Regression test: startup reads records that may not be durable, and writes them again. This used to make a transient
+/// bit error in that read permanent.
 #[test]
 fn a_transient_read_error_is_never_stored() {
     let disk = disk();
@@ -83,7 +83,7 @@ fn a_transient_read_error_is_never_stored() {
     let batch = entries(21..=30, 1, 300);
     wal.append(&batch, state(1, 20)).unwrap();
     all.extend(batch);
-    // The process ends before the sync.
+    // The process dies before the sync.
     let disk = disk.kill();
     drop(wal);
     let once = disk.crash(CrashPlan::KeepUnsynced);
