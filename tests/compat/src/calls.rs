@@ -105,7 +105,7 @@ impl Tools {
     /// Runs a line of a script.
     ///
     /// # Panics
-    /// Panics if the line is invalid, or if the program does not end.
+    /// Panics if the line is invalid, or if the program does not exit.
     pub fn run(&self, line: &str) -> Call {
         let (mark, rest) = line.split_at(2);
         let (words, input) = rest.split_once(" <<< ").unwrap_or((rest, ""));
@@ -133,7 +133,7 @@ impl Tools {
         let create = || File::create(&path).expect("a file for the output");
         let mut child =
             command.stdin(Stdio::piped()).stdout(create()).stderr(Stdio::null()).spawn().expect("it starts");
-        // Fails if the program has already ended without reading its input.
+        // Fails if the program has already exited without reading its input.
         let _ = child.stdin.take().expect("it is piped").write_all(input.as_bytes());
         let code = wait(&mut child).unwrap_or_else(|| panic!("{command:?} goes on"));
         let mut bytes = Vec::new();
@@ -145,7 +145,7 @@ impl Tools {
 fn wait(child: &mut Child) -> Option<Option<i32>> {
     let ended = poll(|| child.try_wait().expect("a child can be waited for"));
     if ended.is_none() {
-        // Fails if the process has just ended.
+        // Fails if the process has just exited.
         let _ = child.kill();
         let _ = child.wait();
     }

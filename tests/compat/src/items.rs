@@ -70,7 +70,7 @@ fn is_public(visibility: &Visibility, attributes: &[Attribute]) -> bool {
     matches!(visibility, Visibility::Public(_)) && !is_hidden
 }
 
-/// The facts about the item that is defined at a path, with those of its `impl` blocks in all modules.
+/// The lines for the item defined at a path, including its `impl` blocks in all modules.
 fn describe(modules: &Modules, defined: &Path) -> Vec<String> {
     let (name, module) = defined.split_last().expect("items have names");
     let named = modules.0[module].iter().filter(|item| name_of(item).as_ref() == Some(name));
@@ -92,7 +92,7 @@ fn describe(modules: &Modules, defined: &Path) -> Vec<String> {
     facts
 }
 
-/// Whether a name in a module is that of an item which other crates cannot use.
+/// Whether a name in a module refers to an item that other crates cannot use.
 fn is_private(modules: &Modules, module: &[String], name: &str) -> bool {
     let Some(defined) = modules.resolve(module, &[name.to_owned()]) else { return false };
     let Some((name, module)) = defined.split_last() else { return false };

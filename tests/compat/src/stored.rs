@@ -59,7 +59,7 @@ impl Stored {
         Stored { archive: crate::root().join("data").join(release).join(format!("{name}.tar.gz")) }
     }
 
-    /// The description of the content from the time when it was stored.
+    /// The description of the content, recorded when it was stored.
     ///
     /// # Panics
     /// Panics if there is no description.
@@ -108,7 +108,7 @@ fn name(kind: Kind) -> &'static str {
     KINDS.into_iter().find(|(other, _)| *other == kind).expect("each kind has a name").1
 }
 
-/// The data with this name of all releases, except those that did not have the feature.
+/// The data with this name from every release, except releases that did not have the feature.
 fn named(name: &str, except: &[&str]) -> Vec<(String, Stored)> {
     let releases = fs::read_dir(crate::root().join("data")).expect("releases stored something");
     let mut all: Vec<_> = releases
@@ -131,7 +131,7 @@ pub fn store(release: &str, kind: Kind) {
 struct Process(Child);
 
 impl Process {
-    /// Sends SIGTERM, and waits until the process has ended without an error.
+    /// Sends SIGTERM, and waits until the process has exited without an error.
     fn stop(mut self) {
         assert!(Command::new("kill").arg(self.0.id().to_string()).status().expect("kill runs").success());
         let status = poll(|| self.0.try_wait().expect("a child can be waited for"));
@@ -141,7 +141,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Both calls fail if the process has already ended.
+        // Both calls fail if the process has already exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }

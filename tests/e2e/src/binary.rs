@@ -9,9 +9,9 @@ use std::{
 
 /// The path of the `mainstay` binary.
 ///
-/// `MAINSTAY_BIN` can name another binary. Otherwise it is in Cargo's target directory, above that of the
-/// running test. Cargo builds binaries only for tests of their own package, so it is built here, once per
-/// test process. That is quick if it is current, and a test never runs an outdated binary.
+/// `MAINSTAY_BIN` can name another binary. Otherwise it is in Cargo's target directory, above the running test's
+/// directory. Cargo builds binaries only for tests of their own package, so it is built here, once per test process.
+/// That is quick if it is up to date, and a test never runs an outdated binary.
 ///
 /// # Panics
 /// Panics if the build fails.

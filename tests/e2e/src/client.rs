@@ -77,7 +77,7 @@ impl Client {
                 .handshake(socket)
                 .await
                 .unwrap_or_else(|e| panic!("{address} speaks no HTTP/2: {e}"));
-            // Ends with the connection. Calls then fail.
+            // The task exits when the connection closes. Calls then fail.
             tokio::spawn(async move { connection.await.ok() });
             sender
         }));
@@ -143,7 +143,7 @@ impl Client {
     /// Opens a call.
     ///
     /// # Panics
-    /// Panics if the connection has ended.
+    /// Panics if the connection is closed.
     pub fn open<Q, P>(&self, method: &str) -> Stream<Q, P> {
         let (response, send) = self.start(self.grpc_request(method), false);
         Stream {
@@ -280,13 +280,13 @@ impl<Q, P: Message + Default> Stream<Q, P> {
         self.body = Some(response.into_body());
     }
 
-    /// The next message, or `None` after a successful end.
+    /// The next message, or `None` once the call has completed successfully.
     ///
     /// # Errors
     /// Returns the status of a failed call. A failure of the transport has code 14, as in Go's client.
     ///
     /// # Panics
-    /// Panics if no message arrives in time, or if it has another type.
+    /// Panics if no message arrives in time, or if it has the wrong type.
     #[allow(clippy::should_implement_trait, reason = "the end and the failure of a call are two things")]
     pub fn next(&mut self) -> Result<Option<P>, Status> {
         let runtime = Rc::clone(&self.runtime);

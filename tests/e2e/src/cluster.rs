@@ -120,7 +120,7 @@ impl Cluster {
         assert_eq!(self.members[n].wait_ready(), None, "the member ended: {}", self.members[n].log());
     }
 
-    /// Restarts the stopped member at a position. Returns how it ended.
+    /// Restarts the stopped member at a position. Returns how it exited.
     ///
     /// # Panics
     /// Panics if it starts successfully.
@@ -161,7 +161,7 @@ impl Cluster {
         found.expect("no leader is known to all members")
     }
 
-    /// The position of the leader, and those of the other members. All members must run.
+    /// The position of the leader, and those of the other members. All members must be running.
     pub fn leader(&self) -> (usize, Vec<usize>) {
         let all: Vec<usize> = (0..self.members.len()).collect();
         let leader = self.leader_among(&all);

@@ -10,7 +10,7 @@
 //!
 //! `MAINSTAY_BIN=tests/interop/bin/etcd-3.7 cargo test -p e2e --test main contract::` verifies the tests: real etcd
 //! passes all except those about intended differences, about features that etcd does not have (such as
-//! `mainstay version`), and about refused starts where etcd panics or changes the directory instead.
+//! `mainstay version`), and about startup failures where etcd panics or changes the directory instead.
 //!
 //! Tests do not sleep, and they use no fixed ports. Servers listen on ports that the system chooses, and
 //! tests poll with a time limit until a state is visible.

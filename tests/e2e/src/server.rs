@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 use crate::{PATIENCE, binary, client::Client, exposition::Page, http1};
 
-/// Interval of polling.
+/// Polling interval.
 const POLL: Duration = Duration::from_millis(2);
 /// Number of lines of the log that are printed after a failure.
 const LOG_LINES: usize = 40;
@@ -24,7 +24,7 @@ pub const PEER_URL: &str = "http://127.0.0.1:2380";
 /// The name of every server.
 pub const NAME: &str = "e2e";
 
-/// The result of a program that has ended.
+/// The result of a program that has exited.
 #[derive(Debug)]
 pub struct Exit {
     /// Exit code; `None` after a signal.
@@ -64,7 +64,7 @@ pub fn command() -> Command {
     command
 }
 
-/// Runs a server with `flags` until it ends by itself.
+/// Runs a server with `flags` until it exits on its own.
 ///
 /// # Panics
 /// Panics if it takes too long.
@@ -72,7 +72,7 @@ pub fn run(flags: &[&str], environment: &[(&str, &str)]) -> Exit {
     run_command(command().args(flags).envs(environment.iter().copied()))
 }
 
-/// Runs a command in an empty directory until it ends by itself.
+/// Runs a command in an empty directory until it exits on its own.
 ///
 /// # Panics
 /// Panics if it takes too long.
@@ -154,7 +154,7 @@ impl Server {
     /// Starts a server with the data directory `data`.
     ///
     /// # Errors
-    /// Returns how the process ended.
+    /// Returns how the process exited.
     pub fn start_on(data: &Path, flags: &[&str]) -> Result<Server, Exit> {
         Server::spawn(TempDir::new().expect("a directory"), data.to_owned(), flags, &[])
     }
@@ -168,7 +168,7 @@ impl Server {
     /// counts as ready when its log says so.
     ///
     /// # Errors
-    /// Returns how the process ended.
+    /// Returns how the process exited.
     pub fn start_unasked(flags: &[&str]) -> Result<Server, Exit> {
         let dir = TempDir::new().expect("a directory");
         let data = dir.path().join("data");
@@ -178,7 +178,7 @@ impl Server {
     /// Like [`Server::start_on`], for a server with an alarm, which is never healthy.
     ///
     /// # Errors
-    /// Returns how the process ended.
+    /// Returns how the process exited.
     pub fn start_alarmed(data: &Path, flags: &[&str]) -> Result<Server, Exit> {
         Server::launch(TempDir::new().expect("a directory"), data.to_owned(), flags, &[]).said()
     }
@@ -200,7 +200,7 @@ impl Server {
         Server::spawn(dir, data, flags, environment).unwrap_or_else(|exit| panic!("does not start: {exit:?}"))
     }
 
-    /// Starts one of two members of a cluster. The other one never runs, so this one never becomes ready.
+    /// Starts one of two members of a cluster. The other member never runs, so this member never becomes ready.
     ///
     /// # Panics
     /// Panics if it does not start to wait for the other.
@@ -260,7 +260,7 @@ impl Server {
         Server { child, log, listeners: Listeners::default(), data, _dir: dir }
     }
 
-    /// Waits until the server is healthy. Returns the exit code if it ends instead.
+    /// Waits until the server is healthy. Returns the exit code if it exits instead.
     pub fn wait_ready(&mut self) -> Option<Option<i32>> {
         let ended = self.wait_logged_ready();
         if ended.is_none() {
@@ -274,7 +274,7 @@ impl Server {
         assert!(healthy.is_some(), "not healthy in time");
     }
 
-    /// Waits until the server logs that it is ready. Returns the exit code if it ends instead.
+    /// Waits until the server logs that it is ready. Returns the exit code if it exits instead.
     fn wait_logged_ready(&mut self) -> Option<Option<i32>> {
         let ended = poll(|| {
             if let Some(status) = self.child.try_wait().expect("a child can be waited for") {
@@ -369,7 +369,7 @@ impl Server {
         assert!(sent.is_ok_and(|status| status.success()), "kill -{name}");
     }
 
-    /// Waits until the process has ended.
+    /// Waits until the process has exited.
     ///
     /// # Panics
     /// Panics if it takes too long.
@@ -379,12 +379,12 @@ impl Server {
 
     /// Kills the process.
     pub fn kill(&mut self) {
-        // Both calls fail if the process has already ended.
+        // Both calls fail if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 
-    /// Sends SIGTERM, and waits until the process has ended.
+    /// Sends SIGTERM, and waits until the process has exited.
     pub fn stop(mut self) -> ExitStatus {
         self.signal("TERM");
         self.wait()

@@ -1,7 +1,7 @@
 //! Tests the whole chain on a cluster of three members: writers, store, caches, informers, and controllers
 //! with an elected leader.
 //!
-//! A random plan of faults, which follows from a seed, kills and pauses members, disconnects members and
+//! A random plan of faults, derived from a seed, kills and pauses members, disconnects members and
 //! clients, compacts history that a disconnected cache needs, and restores the cluster from a snapshot.
 //! Readers must see all changes in order and never half a revision. A former leader must not write. At the
 //! end all state must agree.
@@ -124,7 +124,7 @@ async fn run(mut random: Random, time: Duration) {
     drop(members);
 }
 
-/// Waits for tasks, and passes on their panics.
+/// Waits for tasks, and propagates their panics.
 async fn all(tasks: Vec<JoinHandle<()>>) {
     for task in tasks {
         tokio::time::timeout(2 * e2e::PATIENCE, task).await.expect("a task does not end").unwrap();

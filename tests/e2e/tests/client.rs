@@ -62,7 +62,7 @@ async fn end_tokens(root: &Client, address: &str) {
     open(address).await.auth_enable(pb::AuthEnableRequest {}).await.unwrap();
 }
 
-/// An address that refuses connections while the socket exists: it keeps the port from others.
+/// An address that refuses connections while the socket exists: the socket reserves the port.
 fn refusing_address() -> (TcpSocket, String) {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();

@@ -1,6 +1,6 @@
 //! Power loss and damaged files, tested with the built binary on a real file system.
 //!
-//! A member runs on a simulated disk that loses its power, or in which a bit is flipped. The remaining data
+//! A member runs on a simulated disk that loses power, or in which a bit is flipped. The remaining data
 //! is written to a real directory, and the binary is started on it. The normal run tries a few seeds, and
 //! `MAINSTAY_CRASHES=300` tries that many.
 
@@ -34,7 +34,7 @@ fn seeds() -> std::ops::Range<u64> {
     0..env::var("MAINSTAY_CRASHES").map_or(4, |count| count.parse().expect("MAINSTAY_CRASHES is a number"))
 }
 
-/// A pseudorandom number below `bound`: number `nth` of a seed.
+/// A pseudorandom number below `bound`: the `nth` number in the seed's sequence.
 fn pick(seed: u64, nth: u64, bound: u64) -> u64 {
     let mut x = (seed + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ nth.wrapping_mul(0xd1b5_4a32_d192_ed03);
     x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -266,7 +266,7 @@ fn modules_in_cycles(src: &Path) -> Vec<String> {
         uses.values().flatten().filter(|other| uses.contains_key(*other)).count() > 10,
         "the scan has failed"
     );
-    // Modules that use no remaining one are taken away, until none is left or all that are left use each other.
+    // Remove modules that depend on no remaining module, until none is left or none can be removed.
     while let Some(free) = uses.iter().find(|(_, used)| used.iter().all(|other| !uses.contains_key(other))) {
         uses.remove(&free.0.clone());
     }

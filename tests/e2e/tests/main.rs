@@ -1,4 +1,4 @@
-//! The end-to-end tests. They are one program, because each takes seconds to link.
+//! The end-to-end tests. They share one binary, because each test binary takes seconds to link.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
 mod authority;

@@ -1,5 +1,4 @@
-//! One of three members has lost its log. It uses the other members to replace itself, and returns with
-//! another id.
+//! One of three members has lost its log. It uses the other members to replace itself, and rejoins with a new id.
 
 use std::fs;
 

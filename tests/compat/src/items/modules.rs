@@ -37,7 +37,7 @@ impl Modules {
         Modules(modules)
     }
 
-    /// Where the item is defined that `path` names in `module`; `None` if it belongs to another crate.
+    /// Where `path`, as written in `module`, is defined; `None` if it belongs to another crate.
     pub(super) fn resolve(&self, module: &[String], path: &[String]) -> Option<Path> {
         let mut at = module.to_vec();
         for name in path {
@@ -57,7 +57,7 @@ impl Modules {
             return Some([module, &[name.to_owned()]].concat());
         }
         let mut imports = items.iter().flat_map(imports);
-        // In `use name::name`, the first one is another crate.
+        // In `use name::name`, the first `name` is another crate.
         let (_, path) = imports.find(|(imported, path)| imported == name && path[0] != name)?;
         self.resolve(module, &path)
     }

@@ -130,7 +130,7 @@ pub fn store(release: &str, packing: Packing) {
 pub struct Writer(Process);
 
 impl Writer {
-    /// Lets it store the last changes and end.
+    /// Stops the writer after it has stored the last changes.
     pub fn stop(self) {
         self.0.stop();
     }
@@ -172,7 +172,7 @@ impl Backup {
         Writer(Process(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts")))
     }
 
-    /// Waits until the backup has the current state of the cluster, and returns that.
+    /// Waits until the backup has the current state of the cluster, and returns that state.
     ///
     /// # Panics
     /// Panics if that takes too long.
@@ -190,7 +190,7 @@ impl Backup {
         serde_json::from_str(&listed.stdout).unwrap_or_default()
     }
 
-    /// A command whose last word is followed by the folder of the backup.
+    /// A command with the backup's directory as its last argument.
     pub fn command(&self, words: &[&str]) -> Command {
         let mut command = Command::new(binary::mainstay());
         command.env_clear().stdin(Stdio::null()).args(words).arg(self.target());

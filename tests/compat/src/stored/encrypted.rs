@@ -1,4 +1,4 @@
-//! A data directory of format 2, the encrypted one. It is kept in `formats/`, and never made again.
+//! A data directory in format 2, the encrypted format. It is kept in `formats/`, and never regenerated.
 
 use std::{fs, path::Path};
 
@@ -45,7 +45,7 @@ fn hex_digit(value: u8) -> Option<char> {
 /// Starts the current binary with the data and the key in `dir`.
 ///
 /// # Errors
-/// How it ended, if it did not become healthy.
+/// How the process exited, if it did not become healthy.
 pub fn open(dir: &Path, flags: &[&str]) -> Result<Server, Exit> {
     let key = format!("--encryption-key-file={}", dir.join("test-key").display());
     Server::start_on(&dir.join("data"), &[&[key.as_str()], flags].concat())

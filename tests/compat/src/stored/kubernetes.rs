@@ -1,4 +1,4 @@
-//! The stores of the API server of releases.
+//! The API server stores that releases have written.
 
 use std::{
     fs,
@@ -51,7 +51,7 @@ pub fn with_invalid_objects() -> Stored {
     Stored::new(LENIENT_RELEASE, "apiserver-invalid")
 }
 
-/// Like [`store`], for any objects with the paths of their lists.
+/// Like [`store`], for arbitrary objects, each with its collection path.
 ///
 /// # Panics
 /// Panics if an object is refused.
@@ -84,7 +84,7 @@ pub fn store_objects(stored: &Stored, objects: Vec<(&str, Value)>) {
     stored.pack(dir.path(), &facts);
 }
 
-/// Objects in each encoding of the store, with the paths of their lists.
+/// Objects in each encoding of the store, with their collection paths.
 fn objects() -> Vec<(&'static str, Value)> {
     let named =
         |name: &str| json!({"name": name, "labels": {"app": "shop"}, "annotations": {"note": "grüße"}});

@@ -25,7 +25,7 @@ fn stored_objects_are_read_whole() {
     }
 }
 
-/// Each with the path of its list. Those with a finalizer need one more update before they are gone.
+/// Each object with its collection path. Objects with a finalizer need one more update before they are gone.
 fn invalid_objects() -> Vec<(&'static str, Value)> {
     let metadata = json!({"name": "old", "finalizers": ["example.com/hold"]});
     let affinity = json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 0, "preference": {}}]}});
@@ -54,13 +54,13 @@ fn invalid_objects() -> Vec<(&'static str, Value)> {
 fn stored_invalid_objects_can_be_read_changed_and_deleted() {
     let stored = kubernetes::with_invalid_objects();
     if compat::recording().is_some_and(|release| release == kubernetes::LENIENT_RELEASE) {
-        // That release takes them for valid, so it cannot pass the rest.
+        // That release accepts them as valid, so it cannot pass the rest of the test.
         return kubernetes::store_objects(&stored, invalid_objects());
     }
     let (dir, expected) = (stored.unpack(), stored.expected());
     let api = Api::start(dir.path());
     assert_eq!(expected.lines().count(), invalid_objects().len());
-    // The custom resource goes before its definition.
+    // In reverse order, so that the custom resource comes before its definition.
     for ((list, sent), line) in invalid_objects().into_iter().rev().zip(expected.lines().rev()) {
         let (path, was) = line.split_once(' ').unwrap();
         let mut object = api.get(path);

@@ -15,7 +15,7 @@ use proto::etcdserverpb::PutRequest;
 
 /// The gRPC code for unknown methods.
 const UNIMPLEMENTED: &str = "12";
-/// Pages that are not requested, because they measure the process for a while.
+/// Pages that are not requested, because they profile the process for a while.
 const UNASKED: [&str; 2] = ["/debug/pprof/profile", "/debug/pprof/trace"];
 
 #[test]

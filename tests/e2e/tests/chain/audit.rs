@@ -1,4 +1,4 @@
-//! Reads all writes directly from the store, and checks that each was made by the leader of that time.
+//! Reads all writes directly from the store, and checks that each was made by the leader at that time.
 
 use std::{
     collections::BTreeMap,
@@ -26,7 +26,7 @@ const ELECTION: &str = "chain/election/";
 const DONE: &[u8] = b"chain/done/";
 
 pub(crate) struct Audit {
-    /// All revisions up to this one are read.
+    /// All revisions up to this one have been read.
     position: Arc<AtomicI64>,
     over: Arc<AtomicBool>,
     task: JoinHandle<()>,
@@ -156,7 +156,7 @@ async fn latest<T: Send + Sync + 'static>(informer: &Informer<T>) -> View<T> {
     }
 }
 
-/// Waits until the results correspond exactly to the wishes, and until each controller sees that.
+/// Waits until the results exactly match the desired values (wishes), and until each controller sees that.
 pub(crate) async fn converges(client: &Client, controllers: &[Running]) {
     let begun = Instant::now();
     loop {

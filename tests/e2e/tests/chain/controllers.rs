@@ -1,4 +1,5 @@
-//! The controllers. For each wish they write one key with the result, and one of them is the elected leader.
+//! The controllers. For each wish (a desired value) they write one key with the result, and one of them is the elected
+//! leader.
 
 use std::{sync::Arc, time::Duration};
 

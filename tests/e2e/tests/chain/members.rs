@@ -12,14 +12,14 @@ use tempfile::TempDir;
 use crate::chain::network::{MEMBERS, Network};
 
 /// The revision bump of a restored cluster. The cluster writes fewer revisions than this between a snapshot
-/// and its restoration.
+/// and the restore.
 const BUMP: &str = "1000000";
 
 pub(crate) struct Members {
     pub(crate) network: Arc<Network>,
     servers: Vec<Server>,
     dir: TempDir,
-    /// Number of restorations. Each uses new data directories.
+    /// Number of restores. Each uses new data directories.
     life: usize,
 }
 

@@ -36,7 +36,7 @@ pub(crate) struct State {
     /// The current address of each member; `None` while it is stopped.
     pub(crate) peers: [Option<SocketAddr>; MEMBERS],
     pub(crate) clients: [Option<SocketAddr>; MEMBERS],
-    /// The client number of the last leader among the controllers.
+    /// The client number of the most recently elected controller.
     pub(crate) leader: usize,
     /// Members by the ids in their headers.
     pub(crate) ids: BTreeMap<String, usize>,

@@ -22,7 +22,7 @@ const READERS: u64 = 5;
 /// The limits of the cache's history. They are so small that slow readers fall behind it.
 const HISTORY: (Duration, usize) = (Duration::from_secs(5), 100 << 10);
 
-/// Every wish consists of two keys. If only one is visible, half a revision was read.
+/// Every wish (a desired value) consists of two keys. If only one is visible, half a revision was read.
 pub(crate) fn check_pairs(state: &BTreeMap<Key, Value>, at: Revision) {
     let of = |kind: &str| {
         let kind = format!("chain/{kind}/");

@@ -1,4 +1,4 @@
-//! The writers. Each wish consists of two keys with the same value, written in one transaction.
+//! The writers. Each wish (a desired value) consists of two keys with the same value, written in one transaction.
 
 use std::{
     sync::{

@@ -52,7 +52,7 @@ fn the_next_endpoint_replaces_a_learner() {
     });
 }
 
-/// Users with a certificate have no token to renew. When users change, their request is repeated.
+/// Users with a certificate have no token to renew. When users change, their request is retried.
 #[test]
 fn a_request_with_outdated_permissions_is_repeated() {
     with_server(&[], async |_| {

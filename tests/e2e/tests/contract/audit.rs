@@ -37,7 +37,7 @@ fn calls_are_logged_with_user_and_result() {
     ann.ok(range("key"));
     assert_eq!(ann.fails(put("key", "hidden")).code, 7);
     assert_eq!(client.fails(range("key")).code, 3);
-    // The file is moved and opened again, as logrotate does it.
+    // The file is moved and reopened, as with logrotate.
     fs::rename(&path, &moved).unwrap();
     let reopened = poll(|| {
         ann.ok(range("key"));

@@ -224,15 +224,15 @@ fn unknown_fields_are_ignored() {
     assert_eq!(get(&client, "bad/field").as_deref(), Some("v"));
 }
 
-/// A known field number with another wire type is an unknown field, as always in protobuf.
+/// A known field number with the wrong wire type is an unknown field, as always in protobuf.
 fn wrong_wire_types_are_unknown_fields() {
     let server = Server::shared();
     let client = server.client();
     // The key is a number, so there is no key.
     let status = client.unary::<PutResponse>("etcdserverpb.KV/Put", b"\x08\x01".to_vec()).unwrap_err();
     assert_eq!(status, promised("ErrGRPCEmptyKey"));
-    // The same in a put of a transaction, where a group replaces the key, and in a stream, where a text
-    // replaces the id.
+    // The same in a put of a transaction, where a group replaces the key, and in a stream, where a string replaces the
+    // id.
     let put = b"\x0b\x08\x01\x0c\x0a\x06bad/wt\x12\x01v\x1a\x01x";
     let op = [&[0x12, put.len() as u8][..], put].concat();
     let txn = [&[0x12, op.len() as u8][..], &op].concat();
@@ -289,7 +289,7 @@ fn malformed_http() {
     assert_alive(&server);
 }
 
-/// The watchers of a client end with its connection.
+/// A client's watchers are removed when its connection closes.
 fn canceled_calls_leave_nothing() {
     let server = Server::start(&[]);
     for _ in 0..20 {

@@ -76,8 +76,8 @@ pub(crate) fn segment(data: &Path) -> PathBuf {
     data.join("member/wal/0000000000000000-0000000000000000.wal")
 }
 
-/// Deletes the files that only Mainstay has, so that the directory looks like one of etcd. Otherwise outdated
-/// checksums would be reported first.
+/// Deletes the files that only Mainstay has, so that the directory looks like an etcd data directory. Otherwise
+/// outdated checksums would be reported first.
 pub(crate) fn forget_sums(data: &Path) {
     let _ = fs::remove_dir_all(data.join("member/mainstay"));
 }
@@ -112,7 +112,7 @@ pub(crate) fn read_wal(path: &Path) -> Vec<(i64, Bytes)> {
     records
 }
 
-/// Writes a segment with correct checksums that continue from `crc`. Returns the last one.
+/// Writes a segment with correct checksums that continue from `crc`. Returns the last checksum.
 pub(crate) fn write_wal(path: &Path, mut crc: u32, records: &[(i64, Bytes)]) -> u32 {
     let mut bytes = Vec::new();
     for (kind, data) in records {

@@ -1,5 +1,5 @@
 //! Causes each error of contract/errors.tsv that a single member can return, and compares code and text.
-//! `startup` tests the errors of the start.
+//! `startup` tests startup errors.
 
 use std::time::Duration;
 
@@ -525,8 +525,8 @@ fn watches() {
     }
 }
 
-/// A call that is open when the server stops. etcd refuses new calls with this status, and closes the
-/// connection of open ones. Clients treat both the same.
+/// A call that is open when the server stops. etcd refuses new calls with this status, and closes the connections of
+/// open calls. Clients treat both the same.
 fn stopping() {
     let mut server = Server::start(&[]);
     let client = server.client();

@@ -2,7 +2,7 @@
 //! refused.
 //!
 //! A server that accepts its flags fails here immediately, because its data directory is below `/dev/null`.
-//! Its error shows how far it came.
+//! Its error shows how far it got.
 
 use e2e::{
     binary,
@@ -207,7 +207,7 @@ fn start_nowhere(flags: &[&str], environment: &[(&str, &str)]) -> Exit {
     run(&flags, environment)
 }
 
-/// Checks that the flags were accepted, so that only the missing directory ends the server.
+/// Checks that the flags were accepted, so that only the missing directory makes the server exit.
 fn assert_accepted(exit: &Exit, what: &str) {
     assert_eq!(exit.code, Some(1), "{what}: {exit:?}");
     if has_log_elsewhere(exit) {
@@ -216,8 +216,7 @@ fn assert_accepted(exit: &Exit, what: &str) {
     assert!(log_of(exit).contains("/dev/null/e2e"), "{what} is not accepted: {}", log_of(exit));
 }
 
-/// The configuration was accepted and the log went to another file, so standard error contains no reason for
-/// the end.
+/// The configuration was accepted and the log went to another file, so standard error contains no reason for the exit.
 fn has_log_elsewhere(exit: &Exit) -> bool {
     !exit.stderr.contains("fatal") && !exit.stderr.contains("failed to verify flags")
 }
@@ -438,7 +437,7 @@ fn gates() {
         let (name, default) = (row.cell("flag"), row.cell("default") == "true");
         let flipped = !default;
         let needs = if name == "LeaseCheckpointPersist" { ",LeaseCheckpoint=true" } else { "" };
-        // Enabling a whole stage enables this gate too, which needs another one.
+        // Enabling a whole stage enables this gate too, which requires another gate.
         let needs = if name == "AllAlpha" { ",LeaseCheckpointPersist=false" } else { needs };
         for value in [default, flipped] {
             let flag = format!("--feature-gates={name}={value}{needs}");
@@ -557,7 +556,7 @@ fn directories() {
     assert!(segments.iter().any(|name| name == "0000000000000000-0000000000000000.wal"), "{segments:?}");
     let server = Server::start_on(&data, &[&wal_flag]).unwrap();
     assert_eq!(get(&server.client(), "k").as_deref(), Some("v"));
-    // Without a directory, it is NAME.etcd in the current one.
+    // The default data directory is NAME.etcd in the current directory.
     let here = tempfile::TempDir::new().unwrap();
     let exit = run_command(
         command()

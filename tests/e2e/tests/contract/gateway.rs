@@ -226,7 +226,7 @@ fn other_hosts() {
     assert_eq!(ask(&[("Origin", "http://b:80")]).header("access-control-allow-origin"), "");
 }
 
-/// A WebSocket, opened like a browser does it.
+/// A WebSocket, opened the way a browser opens it.
 struct Socket(TcpStream);
 
 impl Socket {

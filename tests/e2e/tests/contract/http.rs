@@ -218,7 +218,7 @@ fn unknown_paths() {
     }
 }
 
-/// Profiles exist only with the flag. Those that only Go's runtime can provide are missing, with an
+/// Profiles exist only with the flag. Profiles that only Go's runtime can provide are missing, with an
 /// explanation (deviations.tsv).
 fn profiles() {
     let asked_for = Server::start(&["--enable-pprof=true", "--discovery-password=sesame"]);

@@ -104,7 +104,7 @@ fn names_types_labels_and_buckets() {
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
     let known: BTreeSet<String> = table::rows("metrics").into_iter().map(|row| row.key).collect();
-    // Mainstay's own metrics have its name (contract/deviations.tsv).
+    // Mainstay's own metrics are prefixed with its name (contract/deviations.tsv).
     let elsewhere = |name: &&String| name.starts_with("go_") || name.starts_with("mainstay_");
     let unknown: Vec<_> =
         page.families.keys().filter(|name| !known.contains(*name) && !elsewhere(name)).collect();
@@ -358,7 +358,7 @@ fn failed_calls_count_as_sent() {
     assert_eq!(server.metrics().value("grpc_server_msg_sent_total", &put), 2.0);
 }
 
-/// There is one series per alarm. A cleared one stays at 0, while upstream increments it each time the alarm
+/// There is one series per alarm. A cleared alarm stays at 0, while upstream increments it each time the alarm
 /// is raised.
 fn alarms_are_shown() {
     let server = Server::start(&[]);

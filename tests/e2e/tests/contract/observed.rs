@@ -1,4 +1,4 @@
-//! What operators can observe: the log, slow requests, traces, profiles, and the reason for a failed start.
+//! What operators can observe: the log, slow requests, traces, profiles, and the reason for a failed startup.
 
 use std::{fs, net::TcpListener, sync::mpsc::channel, time::Duration};
 

@@ -1,4 +1,4 @@
-//! The process: its start, its output and its end (contract/semantics.md 11.8).
+//! The process: startup, output and shutdown (contract/semantics.md 11.8).
 
 use std::{
     os::unix::{net::UnixDatagram, process::ExitStatusExt},
@@ -32,7 +32,7 @@ fn signals_stop_the_server() {
         let mut server = Server::start_on(dir.path(), &[]).unwrap();
         let client = server.client();
         put_ok(&client, "k", "v");
-        // An open stream does not delay the end.
+        // An open stream does not delay shutdown.
         let mut stream = watch(&client);
         create_ok(&mut stream, create("k"));
         server.signal(name);
@@ -43,7 +43,7 @@ fn signals_stop_the_server() {
     }
 }
 
-/// A member without a quorum never finishes its start.
+/// A member without a quorum never finishes starting.
 fn a_signal_stops_a_member_that_is_not_ready() {
     let mut server = Server::start_lonely(&[]);
     server.signal("TERM");
@@ -139,8 +139,8 @@ fn the_peer_port_describes_the_member() {
     assert!(!matches!(refused, Ok(Ok(_))), "a client is served on the peer port");
 }
 
-/// Liveness probes use this listener. If they failed during the start, they would kill the first member that
-/// returns, and the cluster would never have a quorum.
+/// Liveness probes use this listener. If they failed during startup, they would kill the first member that comes back,
+/// and the cluster would never have a quorum.
 fn a_member_without_a_quorum_answers_on_its_metrics_listener() {
     let server = Server::start_lonely(&["--listen-metrics-urls=http://127.0.0.1:0"]);
     let address = poll(|| {

@@ -1,4 +1,4 @@
-//! Starts that must be refused with the text of contract/errors.tsv, without any change on the disk.
+//! Cases where startup must fail with the text of contract/errors.tsv, without any change on the disk.
 
 use std::{
     collections::BTreeMap,
@@ -75,7 +75,7 @@ pub(crate) fn assert_says(exit: &Exit, row: &str, parts: &[&str]) {
         assert!(text.contains(part), "{part} is not part of {text}");
         assert!(told.contains(part), "missing in the output: {part}\n{}", exit.stderr);
     }
-    // A panic of Go has code 2. Mainstay's errors have code 1.
+    // A Go panic exits with code 2. Mainstay's errors exit with code 1.
     assert!(matches!(exit.code, Some(1 | 2)), "{exit:?}");
 }
 
@@ -113,7 +113,7 @@ fn log_rotation() {
     );
 }
 
-/// Flags with valid listeners, so that the start reaches the check under test.
+/// Flags with valid listeners, so that startup reaches the check under test.
 const LISTEN: [&str; 3] = [
     "--listen-client-urls=http://127.0.0.1:0",
     "--listen-peer-urls=http://127.0.0.1:0",
@@ -193,8 +193,8 @@ fn db_snapshot_missing() {
     }
 }
 
-/// The database is older than the snapshot that the log starts from, and so is the file in the place of that
-/// snapshot.
+/// The database is older than the snapshot that the log starts from, and so is the file stored under that snapshot's
+/// name.
 fn db_behind_snapshot() {
     let data = damage::used();
     let old = fs::read(damage::db(data.path())).unwrap();
@@ -343,7 +343,7 @@ fn unknown_member() {
     assert_says(&refused(data.path(), &[]), "unknown member", &[&message("unknown member")]);
 }
 
-/// Every refused start must end with a failure code and leave etcd's files unchanged.
+/// Every failed startup must exit with a failure code and leave etcd's files unchanged.
 fn nothing_is_changed_by_a_refusal() {
     let before = damage::used();
     type Damage = (&'static str, fn(&Path));
@@ -390,7 +390,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// During the replacement of a container, the old one may run for a second longer.
+/// When a container is replaced, the old container may run for a second longer.
 fn a_second_server_waits_for_the_first() {
     let dir = tempfile::TempDir::new().unwrap();
     let first = Server::start_on(dir.path(), &[]).unwrap();
@@ -409,7 +409,7 @@ fn a_second_server_waits_for_the_first() {
     assert_eq!(get(&second.client(), "k").as_deref(), Some("v"));
 }
 
-/// The start is refused if the log belongs to one cluster and the database to another.
+/// Startup fails if the log belongs to one cluster and the database to another.
 fn another_cluster_is_refused() {
     let (one, other) = (damage::used(), damage::used_with(&["--initial-cluster-token=another"]));
     for data in [&one, &other] {

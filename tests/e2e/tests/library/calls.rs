@@ -86,7 +86,7 @@ fn a_write_is_repeated_only_if_its_result_can_be_determined() {
         let entry = direct.get("a").await.unwrap().unwrap();
         assert_eq!((entry.version, entry.value), (2, "2".into()));
 
-        // The condition of this write fails. The client repeats the lost request and learns that.
+        // The condition of this write fails. The client retries the lost request and learns that it failed.
         relay.lose_next_answer();
         let refused = client.update_if("a", first, "3").await;
         assert!(matches!(refused, Err(Error::Conflict { .. })), "{refused:?}");
@@ -97,7 +97,7 @@ fn a_write_is_repeated_only_if_its_result_can_be_determined() {
         assert!(matches!(written, Err(Error::OutcomeUnknown { .. })), "{written:?}");
         assert_eq!(direct.get("a").await.unwrap().unwrap().version, 3);
 
-        // Another client deletes the new key. Repeating the lost request would create the key again.
+        // Another client deletes the new key. Retrying the lost request would create the key again.
         let mut watch = direct.watch("b").await.unwrap();
         relay.lose_next_answer();
         let deleted = async {
@@ -110,8 +110,8 @@ fn a_write_is_repeated_only_if_its_result_can_be_determined() {
 
         relay.lose_next_answer();
         assert_eq!(client.get("a").await.unwrap().unwrap().version, 3);
-        // After a lost connection, a write first asks for the leader. Without this one, the transaction could
-        // lose that answer instead of its own.
+        // After a lost connection, a write first asks for the leader. Without this put, the relay could drop that
+        // answer instead of the transaction's.
         client.put("c", "1").await.unwrap();
         relay.lose_next_answer();
         assert_eq!(client.txn().then(Op::get("a")).commit().await.unwrap().entries().count(), 1);
@@ -166,7 +166,7 @@ fn a_leader_that_falls_silent_is_replaced() {
     a_leader_is_replaced("STOP");
 }
 
-/// The client has no call under way that could notice the freeze, and its write must not be lost to it.
+/// The client has no call in flight that could detect the freeze, and must not lose its write to the frozen member.
 #[test]
 fn a_member_that_froze_while_the_client_was_idle_gets_no_write() {
     let cluster = Cluster::start(3, &[]);
@@ -175,7 +175,7 @@ fn a_member_that_froze_while_the_client_was_idle_gets_no_write() {
     run(async {
         let client = connect(&endpoints).await.timeout(Duration::from_secs(60));
         cluster.members[others[0]].signal("STOP");
-        // The idle time after which a member is checked first.
+        // The idle time after which the client checks a member before using it.
         tokio::time::sleep(Duration::from_secs(3)).await;
         client.put("a", "1").await.unwrap();
         assert_eq!(client.get("a").await.unwrap().unwrap().version, 1);
@@ -224,7 +224,7 @@ fn a_leader_is_replaced(signal: &str) {
 #[test]
 fn unreachable_servers_are_reported_with_the_reason() {
     run(async {
-        // The socket keeps its port from others and refuses connections, because it does not listen.
+        // The socket reserves its port and refuses connections, because it does not listen.
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let gone = socket.local_addr().unwrap().to_string();

@@ -122,7 +122,7 @@ fn failed_calls_are_repeated_and_invalid_values_hide_no_others() {
             running: AtomicUsize::new(0),
         };
         let (stop, stopped) = oneshot::channel::<()>();
-        // The repair below does not notify this controller. It notices it by retrying.
+        // The repair below does not notify this controller. The controller finds out by retrying.
         let backoff = Backoff { first: Duration::from_millis(1), longest: Duration::from_millis(20) };
         let controller = Controller::new(&keys).workers(1).backoff(backoff);
         let controller = controller.run(count, async { drop(stopped.await) });

@@ -22,7 +22,7 @@ fn again_with(name: &str, skip: &[&str]) {
     }
     let Some(binary) = upstream(name) else { return };
     let ran = Command::new(env::current_exe().unwrap())
-        // More threads than processors, because the tests mostly wait for servers.
+        // More threads than CPUs, because the tests mostly wait for servers.
         .args(["library::", "--skip", "etcd::", "--test-threads", "8"])
         .args(if crate::library::has_clusters() { &[] } else { skip })
         .env("MAINSTAY_BIN", binary)

@@ -34,7 +34,7 @@ impl Proxy {
             command.args(["grpc-proxy", "start", "--endpoints", server, "--listen-addr", &address]);
             let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
             let mut proxy = Proxy { child: child.unwrap(), address };
-            // The port was free shortly before. If another program has taken it, the proxy ends.
+            // The port was free shortly before. If another program has taken it, the proxy exits.
             while proxy.child.try_wait().unwrap().is_none() {
                 if tokio::net::TcpStream::connect(&proxy.address).await.is_ok() {
                     return proxy;
@@ -72,7 +72,7 @@ fn a_proxy_without_progress_is_reported() {
         let (client, other) = (connect(&proxy.address).await, connect(&address).await);
         let cache = Options::new().wait_max(Duration::from_millis(500)).open(&client, "app/").await.unwrap();
         other.put("other", "1").await.unwrap();
-        // Only the first read waits to find that out.
+        // Only the first read has to wait to learn that the proxy forwards no progress.
         for _ in 0..2 {
             let latest = cache.latest().await;
             assert!(

@@ -1,4 +1,4 @@
-//! Locks, elections, barriers and queues, also together with those of Go (`etcdctl lock` and `etcdctl
+//! Locks, elections, barriers and queues, also together with Go's recipes (`etcdctl lock` and `etcdctl
 //! elect`).
 
 use std::{
@@ -171,7 +171,7 @@ fn leaders_are_elected_in_order() {
     });
 }
 
-/// A repeated request could replace a later value.
+/// A retried request could overwrite a later value.
 #[test]
 fn a_lost_proclamation_is_not_repeated() {
     with_server(&[], async |address| {
@@ -246,7 +246,7 @@ fn barriers_block_and_queues_return_each_item_once() {
     });
 }
 
-/// Each consumer lists several items at once. Those that the other one has removed are skipped.
+/// Each consumer lists several items at once. Items that the other consumer has removed are skipped.
 #[test]
 fn consumers_share_a_queue_in_order() {
     with_server(&[], async |address| {
@@ -268,7 +268,7 @@ struct Go(Child);
 
 impl Drop for Go {
     fn drop(&mut self) {
-        // Both calls fail if the process has already ended.
+        // Both calls fail if the process has already exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -287,7 +287,7 @@ impl Go {
         let mut out = self.0.stdout.take().unwrap();
         let read = tokio::task::spawn_blocking(move || {
             let mut line = String::new();
-            // Without a larger buffer, because its content would be lost after each line.
+            // A one-byte buffer, because buffered data would be lost after each line.
             BufReader::with_capacity(1, &mut out).read_line(&mut line).unwrap();
             (line.trim().to_owned(), out)
         });

@@ -1,4 +1,4 @@
-//! TLS with usual certificates, and with files that are replaced.
+//! TLS with ordinary certificates, and with files that are replaced.
 
 use std::fs;
 

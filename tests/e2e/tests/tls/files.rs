@@ -1,4 +1,4 @@
-//! Invalid, incomplete or wrong files, at the start and while the server runs.
+//! Invalid, incomplete or wrong files, at startup and while the server runs.
 
 use e2e::server::poll;
 
@@ -134,8 +134,7 @@ fn an_outdated_list_still_revokes() {
     }
 }
 
-/// A list revokes only certificates of its own authority. Those of other authorities may have the same
-/// numbers.
+/// A list revokes only certificates of its own authority. Other authorities may use the same serial numbers.
 #[test]
 fn a_list_revokes_only_certificates_of_its_authority() {
     let strangers = revocations(&root("stranger"), &[REVOKED], 2199);

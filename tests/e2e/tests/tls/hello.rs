@@ -1,4 +1,4 @@
-//! Handshakes that must fail: old versions, weak cipher suites, and data that is no handshake.
+//! Handshakes that must fail: old versions, weak cipher suites, and data that is not a handshake.
 
 use rustls::version::{TLS12, TLS13};
 

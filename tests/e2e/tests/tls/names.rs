@@ -61,7 +61,7 @@ fn certificates_for_other_hosts_are_refused() {
     }
 }
 
-/// A wildcard replaces one whole label, the first one.
+/// A wildcard matches exactly one label, the leftmost.
 #[test]
 fn wildcards_replace_one_label() {
     let hosts = "deep.a.wild.example,b.wild.example,wild.example,127.0.0.1,xn--nxasmq6b.wild.example";

@@ -83,7 +83,7 @@ fn credentials_are_replaced_under_load() {
         load.go_on();
         files.write_pair(&leaf(&secure.root, |_| {}));
         load.go_on();
-        // A new authority is added, and that of the previous round is removed.
+        // A new authority is added, and the previous round's authority is removed.
         let next = root(&format!("root {round}"));
         files.write("ca.pem", &(secure.root.pem() + &next.pem()));
         load.go_on();
@@ -115,7 +115,7 @@ fn credentials_are_replaced_under_load() {
     assert_eq!(load.end(), [""; 0], "failed requests");
 }
 
-/// A session from an earlier connection does not replace the check of the certificate.
+/// A session from an earlier connection does not bypass certificate verification.
 #[test]
 fn a_session_does_not_outlive_its_certificate() {
     let secure = Secure::new(&[]);

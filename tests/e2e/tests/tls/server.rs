@@ -83,7 +83,7 @@ impl Secure {
         Secure::try_new(more, |_, _| {}).unwrap_or_else(|exit| panic!("does not start: {exit:?}"))
     }
 
-    /// Like [`Secure::new`], but changes the files before the start.
+    /// Like [`Secure::new`], but changes the files before startup.
     pub(crate) fn try_new(more: &[&str], change: impl FnOnce(&Files, &Authority)) -> Result<Secure, Exit> {
         let dir = TempDir::new().unwrap();
         let root = root("root");

@@ -13,7 +13,7 @@ use proto::{
 
 use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
-/// Maximum number of clusters to try until a change is lost together with the leader.
+/// Maximum number of clusters to try until a membership change is lost along with the leader.
 const ATTEMPTS: usize = 5;
 
 e2e::cases! { KNOWN_GAPS;
@@ -106,8 +106,8 @@ fn the_first_start_is_not_repeated() {
 }
 
 /// The leader stops answering without closing its connections. etcd refuses a read when there is a new
-/// leader, and a write that was sent to the old one is lost. This server turns to the new leader with both
-/// (contract/deviations.tsv), but not with a change of membership, whose result is then unknown.
+/// leader, and a write that was sent to the old one is lost. This server retries both with the new leader
+/// (contract/deviations.tsv), but not a membership change, whose result is then unknown.
 fn a_lost_leader() {
     // On a slow machine the change may reach the next leader and succeed.
     let lost = (0..ATTEMPTS).any(|_| {
@@ -130,7 +130,7 @@ fn a_lost_leader() {
         cluster.members[leader].signal("CONT");
         if !binary::is_etcd() {
             assert!(write.is_ok(), "{write:?}");
-            // The old leader finds the first attempt when it continues.
+            // The old leader receives the first attempt when it resumes.
             put_ok(&cluster.members[leader].client(), "other", "v");
             assert_eq!(Client::connect(reader).ok(range("k")).kvs[0].version, 1);
         }
@@ -160,7 +160,7 @@ fn a_lost_quorum() {
         assert_eq!(client.fails(range("k")), promised("ErrGRPCTimeout"));
         return assert_eq!(client.fails(put("k", "v")), promised("context.DeadlineExceeded"));
     }
-    // It still led when it got the first write, unless the machine is very slow.
+    // It was still the leader when it got the first write, unless the machine is very slow.
     assert!(
         [promised("ErrGRPCTimeoutDueToConnectionLost"), promised("ErrGRPCNoLeader")].contains(&first),
         "{first:?}"
@@ -178,7 +178,7 @@ fn a_lost_quorum() {
     put_ok(&client, "k", "v");
 }
 
-/// etcd has no limit of its own here: it waits as long as the caller does.
+/// etcd has no timeout of its own here: it waits as long as the caller does.
 fn a_transfer_to_a_stopped_member() {
     if binary::is_etcd() {
         return;

@@ -100,8 +100,8 @@ fn members_count_what_fails() {
 
 const OFTEN: [&str; 2] = ["--snapshot-count=20", "--snapshot-catchup-entries=5"];
 
-/// Writes more entries than the log keeps in memory, so that a member that was down needs a snapshot. The
-/// snapshot for a client makes the member write everything to its file, after which it discards old entries.
+/// Writes more entries than the log keeps in memory, so that a member that was down needs a snapshot. Taking a client
+/// snapshot makes the member write everything to its file, after which it discards old entries.
 fn outrun(cluster: &Cluster, n: usize) {
     let client = cluster.members[n].client();
     for key in 0..300 {

@@ -162,7 +162,7 @@ impl Body {
         u64::from_be_bytes(self.take(8).try_into().unwrap())
     }
 
-    /// Reads a message with its length before it.
+    /// Reads a length-prefixed message.
     fn message(&mut self) -> raftpb::Message {
         let length = self.number();
         raftpb::Message::decode(&self.take(length as usize)[..]).unwrap()
@@ -193,7 +193,7 @@ fn streams_carry_messages_of_the_leader() {
         });
         let message = found.expect("the leader sends a message");
         assert_eq!((message.to(), message.from()), (ghost.ghost, ghost.own));
-        // Appends use the other stream until theirs is open.
+        // Appends use the other stream until their own stream is open.
         let appends = message.r#type() == MessageType::MsgApp;
         assert!(appends || kind == "message", "{message:?}");
     }
@@ -343,7 +343,7 @@ fn unknown_leases_are_refused() {
     assert_eq!(ghost.refused("POST", "/leases/internal", &[], &time_to_live(77)), missing);
 }
 
-/// contract/semantics.md 15.11: a version that is no valid target for a downgrade is not "enabled".
+/// contract/semantics.md 15.11: a version that is not a valid downgrade target is not "enabled".
 fn downgrade_requests_are_answered() {
     let server = Server::start(&[]);
     let client = server.client();
@@ -386,7 +386,7 @@ fn callers_without_permission_are_refused() {
     }
     assert_eq!(stream("/raft/stream/message/cafe", &[]), (404, text("rafthttp unknown sender")));
     let astray = raftpb::Message { to: Some(0xcafe), ..ghost.message() }.encode_to_vec();
-    // The reason is only logged. As a response, it would make a member of etcd stop. etcd itself closes the
+    // The reason is only logged. As a response, it would make an etcd member stop. etcd itself closes the
     // connection in the middle of the response.
     if !binary::is_etcd() {
         assert_eq!(raft(&[], &astray), (500, "error processing raft message".into()));

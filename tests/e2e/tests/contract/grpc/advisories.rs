@@ -1,5 +1,4 @@
-//! One test for each published advisory about etcd's authorization. Each tries a former way around the
-//! checks.
+//! One test for each published advisory about etcd's authorization. Each tries a bypass that used to work.
 
 use e2e::client::{Client, Status};
 use proto::{authpb::permission::Type, etcdserverpb as pb};

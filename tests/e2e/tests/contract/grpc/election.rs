@@ -115,7 +115,7 @@ fn a_second_campaign_proclaims() {
     assert_eq!(client.ok(range("k")).header.unwrap().revision, 2, "nothing was written");
     assert_eq!(win(&client, "e", lease, "two"), first);
     assert_eq!(told(&client.ok(leader("e"))), format!("e/{lease:x}=two@3"));
-    // Without a lease, the candidate gets its own one of 60 s.
+    // Without a lease, the candidate gets its own 60 s lease.
     let free = win(&client, "free", 0, "");
     assert_eq!(free.key, format!("free/{:x}", free.lease));
     assert_eq!(client.ok(LeaseTimeToLiveRequest { id: free.lease, keys: false }).granted_ttl, 60);

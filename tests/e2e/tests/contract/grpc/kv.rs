@@ -365,7 +365,7 @@ fn compaction_deletes_history() {
     assert_eq!(again, promised("ErrGRPCCompacted"));
 }
 
-/// 1.11, and a killed server loses no acknowledged write.
+/// Section 1.11. Also, a killed server loses no acknowledged write.
 fn revisions_survive_a_restart() {
     let dir = tempfile::TempDir::new().unwrap();
     let server = Server::start_on(dir.path(), &[]).unwrap();
@@ -386,7 +386,7 @@ fn revisions_survive_a_restart() {
     assert!(new.raft_term > old.raft_term);
     assert_eq!(client.fails(RangeRequest { revision: 2, ..range("k") }), promised("ErrGRPCCompacted"));
     assert_eq!(revision(&put_ok(&client, "k", "4").header), 5);
-    // After SIGTERM, the process writes everything and then ends by that signal (11.8).
+    // After SIGTERM, the process writes everything and then terminates with that signal (11.8).
     use std::os::unix::process::ExitStatusExt;
     assert_eq!(server.stop().signal(), Some(15));
 }

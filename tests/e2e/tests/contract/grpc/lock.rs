@@ -37,7 +37,7 @@ pub(crate) fn unlock(key: &str) -> UnlockRequest {
     UnlockRequest { key: text(key) }
 }
 
-/// Whether a call has ended at its deadline. etcd resets the stream (9.13).
+/// Whether a call has exceeded its deadline. etcd resets the stream (9.13).
 pub(crate) fn is_out_of_time(status: &Status) -> bool {
     *status == promised("context.DeadlineExceeded")
         || (is_etcd() && status.message.starts_with("transport: "))
@@ -94,7 +94,7 @@ fn locks_are_granted_in_order() {
     assert_eq!(&odd.key[..], b"\xff\0/7");
 }
 
-/// contract/semantics.md 12.1: its lease is not renewed.
+/// contract/semantics.md 12.1: the automatically granted lease is not renewed.
 fn a_lock_without_a_lease_gets_one() {
     let server = Server::shared();
     let client = server.client();

@@ -211,8 +211,8 @@ fn tokens_are_signed() {
     assert!(refused("--auth-token=jwt,priv-key=/dev/null").contains("auth: invalid auth options"));
 }
 
-/// contract/semantics.md 7.4: a token ends when it is unused for too long, when its user changes the password
-/// or is deleted, and when auth is disabled. All tokens end with a restart.
+/// contract/semantics.md 7.4: a token becomes invalid when it is unused for too long, when its user changes the
+/// password or is deleted, and when auth is disabled. A restart invalidates all tokens.
 fn tokens_end() {
     let dir = TempDir::new().unwrap();
     let flags = ["--bcrypt-cost=4", "--auth-token-ttl=2"];

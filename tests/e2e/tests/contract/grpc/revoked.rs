@@ -92,8 +92,8 @@ fn open_watches_end_if_enabled() {
     }
 }
 
-/// Writes values of 4 KB each, which together are more than a range reads at a time. The first ones fill the
-/// buffers of the sockets, so the server must wait before it reads the others.
+/// Writes values of 4 KB each, which together are more than a range reads at a time. The first values fill the socket
+/// buffers, so the server must wait before it reads the others.
 fn put_rows(root: &Client) {
     const ROWS: usize = 6_000;
     let value = "v".repeat(4_000);
@@ -106,9 +106,9 @@ fn rows() -> pb::RangeRequest {
     pb::RangeRequest { range_end: text("m"), ..range("k") }
 }
 
-/// etcd reads all rows before it answers, and refuses the request if permissions have changed meanwhile. Once
-/// it sends, it sends everything. Mainstay reads rows as fast as the client does, and aborts when the
-/// permission is revoked, so the end of the message is missing.
+/// etcd reads all rows before it answers, and refuses the request if permissions have changed meanwhile. Once it starts
+/// sending, it sends everything. Mainstay reads rows as fast as the client does, and aborts when the permission is
+/// revoked, so the end of the message is missing.
 fn a_large_range_ends() {
     let server = server();
     let client = server.client();

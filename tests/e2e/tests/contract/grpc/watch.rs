@@ -161,7 +161,7 @@ fn progress_on_request() {
     let server = Server::start(&[]);
     let client = server.client();
     let mut stream = watch(&client);
-    // Without watchers there is no reply: the first one belongs to the create request.
+    // Without watchers there is no reply: the first reply belongs to the create request.
     stream.send(&progress_request());
     create_ok(&mut stream, create("k"));
     put_ok(&client, "other", "");
@@ -169,7 +169,7 @@ fn progress_on_request() {
     let progress = stream.message();
     assert_eq!((progress.watch_id, revision(&progress.header), progress.events.len()), (-1, 2, 0));
     assert!(!progress.created && !progress.canceled);
-    // A watcher that starts in the future delays it.
+    // A watcher that starts in the future delays the progress reply.
     create_ok(&mut stream, WatchCreateRequest { start_revision: 100, ..create("k") });
     stream.send(&progress_request());
     stream.send(&cancel_request(1));

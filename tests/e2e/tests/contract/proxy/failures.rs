@@ -74,7 +74,7 @@ fn a_lock_call_that_is_given_up_clears_the_cache() {
 fn ordering_works_with_users() {
     let server = auth::server();
     auth::enable(&server.client());
-    // Its own first read is refused.
+    // The proxy's own first read is refused.
     let proxy = before(&server, &["--experimental-serializable-ordering"]);
     put_ok(&login(&proxy.client(), "root"), "k", "v");
 }

@@ -290,7 +290,7 @@ fn owned_keys_are_read_from_memory() {
     server.signal("STOP");
     assert_eq!(get(&client, "k").as_deref(), Some("1"), "etcd is not asked");
     server.signal("CONT");
-    // Another proxy wants to write the key, so this one releases it and must read it again.
+    // Another proxy wants to write the key, so this proxy releases it and must read it again.
     let other = before(&server, &["--experimental-leasing-prefix=own/"]);
     put_ok(&other.client(), "k", "2");
     assert_eq!(get(&client, "k").as_deref(), Some("2"));
@@ -319,7 +319,7 @@ fn deleted_ranges_invalidate_owned_keys() {
     owns(&second, "a2");
     second.ok(pb::DeleteRangeRequest { range_end: text("b"), ..delete("a") });
     assert_eq!(get(&first, "a1"), None, "the other proxy had it in memory");
-    // The keys of a proxy are released when it ends.
+    // The keys of a proxy are released when it exits.
     owns(&second, "c");
     assert_eq!(two.stop(), Some(15));
     assert_eq!(get(&server.client(), "own/c"), None);

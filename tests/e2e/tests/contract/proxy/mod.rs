@@ -33,7 +33,7 @@ fn command(kind: &str, flags: &[&str]) -> Command {
     command
 }
 
-/// Runs a proxy until it ends by itself.
+/// Runs a proxy until it exits on its own.
 fn ends(kind: &str, flags: &[&str]) -> Exit {
     run_command(&mut command(kind, flags))
 }
@@ -75,7 +75,7 @@ impl Proxy {
         poll(|| self.log().contains(text).then_some(())).is_some()
     }
 
-    /// Sends SIGTERM. Returns the signal by which the process ended.
+    /// Sends SIGTERM. Returns the signal that terminated the process.
     pub(crate) fn stop(&mut self) -> Option<i32> {
         use std::os::unix::process::ExitStatusExt;
         let sent = Command::new("kill").arg("-TERM").arg(self.child.id().to_string()).status();
@@ -86,7 +86,7 @@ impl Proxy {
 
 impl Drop for Proxy {
     fn drop(&mut self) {
-        // Both calls fail if the process has already ended.
+        // Both calls fail if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
         if std::thread::panicking() {
