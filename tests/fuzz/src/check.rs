@@ -1,4 +1,4 @@
-//! Runs a target, and checks its memory and processor time.
+//! Runs a target, and checks its memory and CPU time.
 
 use std::{fmt, panic::AssertUnwindSafe, time::Duration};
 
@@ -6,7 +6,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::{Target, meter};
 
-/// Maximum processor time of a decoder. It is higher in debug builds, which are slower by about this factor.
+/// Maximum CPU time of a decoder. It is higher in debug builds, which are slower by about this factor.
 pub const CPU_MAX: Duration = Duration::from_millis(if cfg!(debug_assertions) { 50 * 4 } else { 50 });
 
 /// A defect of a target that an input has revealed.
@@ -16,7 +16,7 @@ pub enum Finding {
     Panic(String),
     /// Bytes in use, and bytes allowed.
     Memory(usize, usize),
-    /// Processor time used.
+    /// CPU time used.
     Slow(Duration),
 }
 
@@ -32,7 +32,7 @@ impl fmt::Display for Finding {
     }
 }
 
-/// Processor time of this thread since its start.
+/// CPU time of this thread since it started.
 fn computed() -> Duration {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     Duration::new(time.tv_sec.unsigned_abs(), u32::try_from(time.tv_nsec).unwrap_or(0))
@@ -75,7 +75,7 @@ pub fn run(target: &Target, input: &[u8]) -> Result<(), Finding> {
     })
 }
 
-/// The entry point for libFuzzer: runs the target of `FUZZ_TARGET`. Ends the process on a finding.
+/// The entry point for libFuzzer: runs the target of `FUZZ_TARGET`. Terminates the process on a finding.
 ///
 /// # Panics
 /// Panics on a finding, and if `FUZZ_TARGET` names no target.

@@ -1,9 +1,9 @@
-//! Commands of `cargo xtask fuzz` to the program, in `FUZZ_COMMAND`: `list` prints one line per target, and
+//! Commands that `cargo xtask fuzz` passes to the program in `FUZZ_COMMAND`: `list` prints one line per target, and
 //! `seeds` writes the seeds of `FUZZ_TARGET` to the directory `FUZZ_DIR`.
 
 use std::{env, fs, io, path::Path, process};
 
-/// Runs the command and ends the process. Returns if there is no command, so that fuzzing begins.
+/// Runs the command and exits. Returns if there is no command, so that fuzzing begins.
 pub fn run_command() {
     let done = match env::var("FUZZ_COMMAND").as_deref() {
         Ok("list") => list(),

@@ -30,13 +30,13 @@ impl<'a> Input<'a> {
         taken
     }
 
-    /// Reads bytes with a length of one byte before them.
+    /// Reads bytes with a one-byte length prefix.
     pub(crate) fn short(&mut self) -> &'a [u8] {
         let len = usize::from(self.byte());
         self.take(len)
     }
 
-    /// Reads bytes with a length of two bytes before them.
+    /// Reads bytes with a two-byte length prefix.
     pub(crate) fn long(&mut self) -> &'a [u8] {
         let len = usize::from(self.byte()) | usize::from(self.byte()) << 8;
         self.take(len)
@@ -71,7 +71,7 @@ impl<'a> Input<'a> {
     }
 }
 
-/// Prepends a length of two bytes.
+/// Prepends a two-byte length.
 pub(crate) fn long(bytes: &[u8]) -> Vec<u8> {
     let len = u16::try_from(bytes.len()).expect("seeds are short");
     [&len.to_le_bytes()[..], bytes].concat()

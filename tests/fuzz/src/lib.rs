@@ -1,7 +1,7 @@
 //! Fuzz targets: one function for each decoder of data from the network or the disk ([`TARGETS`]).
 //!
 //! A target must not panic, must not use more memory than its [`Target::memory`] allows, and must finish
-//! within [`check::CPU_MAX`]. `cargo test` runs each target with its seeds and some thousand mutations of
+//! within [`check::CPU_MAX`]. `cargo test` runs each target with its seeds and a few thousand mutations of
 //! them (`tests/smoke.rs`). `cargo xtask fuzz` runs each under libFuzzer, which is guided by code coverage.
 //! RELIABILITY.md has the figures.
 //!
@@ -26,7 +26,7 @@ pub struct Target {
     pub what: &'static str,
     /// Decodes the input, and uses the result as the product does, as far as that needs no I/O.
     pub run: fn(&[u8]),
-    /// Initial inputs: valid ones, and those of earlier findings.
+    /// Initial inputs: valid examples, and the inputs of earlier findings.
     pub seeds: fn() -> Vec<Vec<u8>>,
     /// Maximum number of bytes that the target may allocate at a time for this input.
     pub memory: fn(&[u8]) -> usize,

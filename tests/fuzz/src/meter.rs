@@ -24,7 +24,7 @@ thread_local! {
 }
 
 fn count(bytes: isize) {
-    // This fails only while the thread ends, when its memory is no longer measured.
+    // This fails only while the thread exits, when its memory is no longer measured.
     let _ = LIVE.try_with(|live| {
         live.set(live.get() + bytes);
         if bytes > 0 && !ASIDE.get() {
@@ -68,7 +68,7 @@ pub fn start() {
     PEAK.set(LIVE.get());
 }
 
-/// Maximum number of bytes in use since [`start`], without those that were in use before.
+/// Maximum number of bytes in use since [`start`], excluding bytes that were already in use.
 #[must_use]
 pub fn peak() -> usize {
     usize::try_from(PEAK.get() - START.get()).unwrap_or(0)

@@ -12,7 +12,7 @@ use fuzz::{
     mutate::{Random, mutated},
 };
 
-/// Number of mutations for each target, unless `FUZZ_RUNS` has another. `FUZZ_TARGET` chooses the targets whose names
+/// Number of mutations for each target, unless `FUZZ_RUNS` overrides it. `FUZZ_TARGET` chooses the targets whose names
 /// begin with it.
 const RUNS: u64 = 1500;
 /// Deeply nested messages need a large stack.

@@ -1,4 +1,4 @@
-//! `micro` lists the benchmarks: name, repetitions, the counted function if not all count, description.
+//! `micro` lists the benchmarks: name, repetitions, the counted function (if only one is counted), description.
 //! `micro NAME COUNT` runs one.
 
 use std::{env, process::ExitCode};

@@ -2,7 +2,7 @@
 //! the log and the backend, applying, and answering.
 //!
 //! The member is the real one, run in steps. Only [`core_turn`] is counted, so that the work of its other
-//! threads, and of the network threads that this file plays, does not matter.
+//! threads, and of the network threads that this file simulates, does not matter.
 
 use std::{
     future::Future,
@@ -34,7 +34,7 @@ pub(crate) const COUNTED: &str = "*core_turn*";
 #[inline(never)]
 fn core_turn(member: &mut Stepped) -> bool {
     member.turn();
-    // Also prevents that this function becomes a mere jump, which the counter would not see.
+    // Also keeps this function from becoming a tail call, which the counter would not see.
     member.has_inputs()
 }
 
@@ -47,7 +47,7 @@ struct Member {
 }
 
 impl Member {
-    /// A cluster of one, which leads.
+    /// A single-member cluster whose member is the leader.
     fn start() -> Member {
         let clock = ManualClock::default();
         let config = Config { reserve_bytes: 0, ..Config::new("a", "/data") };
@@ -81,7 +81,7 @@ impl Member {
         worked
     }
 
-    /// Makes `count` requests, some at a time.
+    /// Makes `count` requests, in batches.
     fn serve(&mut self, count: u64, mut ask: impl FnMut(Port) -> Answer<'static>) {
         let mut context = Context::from_waker(Waker::noop());
         let mut left = count;

@@ -4,7 +4,7 @@ use backup::fuzzing;
 
 use crate::Target;
 
-/// Size of the name and version of a delta, and of the length, checksum and kind before each record.
+/// Sizes of a delta's header (name and version) and of each record's header (length, checksum and kind).
 const HEAD: usize = 8;
 const RECORD_HEAD: usize = 9;
 

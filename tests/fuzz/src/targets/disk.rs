@@ -153,7 +153,7 @@ pub(crate) const SNAP: Target = Target {
     len_max: 8 << 10,
 };
 
-/// The file, its message, and growing lists of member ids, with eight bytes per id.
+/// Covers the file, its message, and growing lists of member ids, with eight bytes per id.
 fn snap_memory(input: &[u8]) -> usize {
     36 * input.len() + (64 << 10)
 }
@@ -328,7 +328,7 @@ fn walk(snapshot: &bolt::Snapshot) {
     let Ok(buckets) = snapshot.buckets() else { return };
     for name in buckets {
         let Ok(mut cursor) = snapshot.cursor(&name) else { continue };
-        // A valid file has a little more than 64 rows. If the walk does not end, the time limit reports it.
+        // A valid file has a little more than 64 rows. If the walk does not terminate, the time limit reports it.
         while let Ok(Some((key, _))) = cursor.next() {
             let _ = snapshot.get(&name, &key);
         }

@@ -19,7 +19,7 @@ pub(crate) const KEY_RING: Target = Target {
     len_max: 4 << 10,
 };
 
-/// The file, and for eight bytes an annotation in a map.
+/// Covers the file, plus one annotation in a map for every eight bytes.
 fn memory(input: &[u8]) -> usize {
     24 * input.len() + (64 << 10)
 }

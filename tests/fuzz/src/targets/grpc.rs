@@ -63,7 +63,7 @@ fn run(input: &[u8]) {
     };
     let bytes = meter::unmeasured(|| Bytes::copy_from_slice(input.0));
     MACHINE.with(|machine| {
-        // The state is created at the first use.
+        // The state is created on first use.
         meter::unmeasured(|| drop(machine.borrow()));
         decode_and_judge(&mut machine.borrow_mut(), method, &subject, &bytes);
     });
@@ -77,7 +77,7 @@ fn decode_and_judge(machine: &mut Machine, method: Method, subject: &Subject, by
             if check(&request) && judge(machine, subject, &request) { Some(request) } else { None }
         }};
     }
-    /// Requests whose permissions are checked on the entry that they become.
+    /// Requests whose permissions are checked on the log entry made from them.
     macro_rules! entry {
         ($request:ty) => {{
             let Some(request) = read::<$request>(bytes) else { return };

@@ -14,10 +14,10 @@ pub(crate) const JSON: Target = Target {
     len_max: 16 << 10,
 };
 
-/// The body exists twice while it is split, and its message once. A vector that grows exists one and a half
-/// times, at up to twice its length. A short array of empty objects, `[{},{}]`, makes a message of six bytes
-/// from three, because lengths are written with five bytes. Each level of nesting also remembers which fields
-/// it has seen.
+/// The body exists twice while it is split, and its message once. A growing vector briefly takes 1.5 times its new
+/// capacity, which is up to twice its length. A short array of empty objects, `[{},{}]`, makes a message of six bytes
+/// from three, because lengths are written with five bytes. Each level of nesting also remembers which fields it has
+/// seen.
 fn json_memory(input: &[u8]) -> usize {
     24 * input.len() + (64 << 10)
 }
@@ -71,7 +71,7 @@ pub(crate) const HEAD: Target = Target {
     len_max: 8 << 10,
 };
 
-/// `http` uses 120 bytes for a header of four. The listener has limited all headers to 16 KiB before.
+/// `http` uses 120 bytes for a four-byte header. The listener has already limited all headers to 16 KiB.
 fn head_memory(input: &[u8]) -> usize {
     100 * input.len() + (64 << 10)
 }
@@ -104,7 +104,7 @@ pub(crate) const GUNZIP: Target = Target {
     len_max: 4 << 10,
 };
 
-/// Compressed zeros expand to this limit, however few bytes they are. The product reserves the limit in its
+/// Compressed zeros expand to this limit, however small the input is. The product reserves the limit in its
 /// memory budget.
 const GUNZIPPED_MAX: usize = 64 << 10;
 const GZIPPED: &[u8] = &[

@@ -74,7 +74,7 @@ pub(crate) const PROTOBUF: Target = Target {
     len_max: 4 << 10,
 };
 
-/// What the server accepts, it must be able to read again.
+/// The server must be able to read back whatever it accepts.
 fn body(media: Media, input: &[u8]) {
     let Ok(body) = read_body(media, input, "Pod", "v1") else { return };
     let Some(resource) = resource_of(&body.object) else { return };

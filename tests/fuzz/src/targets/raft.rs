@@ -25,7 +25,7 @@ pub(crate) const STEP: Target = Target {
 };
 
 /// Two bytes can mean 29 ticks. Each tick sends a message to every member, and messages are kept until the
-/// driver takes them. The product does that after each turn, but this target perhaps never.
+/// driver takes them. The product does that after each turn, but this target may never do it.
 fn memory(input: &[u8]) -> usize {
     (16 << 10) * input.len() + (512 << 10)
 }
@@ -137,7 +137,7 @@ impl Node {
         let raw = &mut self.raw;
         match input.choice(20) {
             0..=3 => drop(raw.step(message(input))),
-            // In the format of the wire.
+            // In wire format.
             4 => {
                 if let Some(message) = fuzzing::message(input.long()) {
                     drop(raw.step(message));

@@ -148,7 +148,7 @@ pub(crate) const CERTIFICATE: Target = Target {
     len_max: 4 << 10,
 };
 
-/// A name of two bytes becomes a string. TLS has limited the certificate's length before.
+/// A name of two bytes becomes a string. TLS has already limited the certificate's length.
 fn certificate_memory(input: &[u8]) -> usize {
     50 * input.len() + (64 << 10)
 }
@@ -162,8 +162,7 @@ pub(crate) const TLS_FILE: Target = Target {
     len_max: 16 << 10,
 };
 
-/// These files come from the operator. `rustls` allocates memory for each certificate and each revoked
-/// number.
+/// These files come from the operator. `rustls` allocates memory for each certificate and each revoked serial number.
 fn tls_file_memory(input: &[u8]) -> usize {
     64 * input.len() + (256 << 10)
 }

@@ -34,7 +34,7 @@ pub struct Everything {
 }
 
 impl Everything {
-    /// Waits until each site is reconciled, and nothing is left of the deleted ones.
+    /// Waits until each site is reconciled, and nothing is left of the deleted sites.
     pub async fn settles(&self, expected: &Expected, deleted: &BTreeSet<String>) -> Outcome {
         let end = Instant::now() + PATIENCE;
         while let Some(difference) = self.difference(expected, deleted).await? {

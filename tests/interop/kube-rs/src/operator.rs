@@ -32,8 +32,8 @@ const FINALIZER: &str = "hosting.example/name";
 /// The label of all children. Its value is the name of the site.
 pub const LABEL: &str = "hosting.example/site";
 const AGAIN: Duration = Duration::from_millis(200);
-/// Delay of each reconciliation. When kube-rs lists all sites again, it forgets new ones that it reconciles before the list is
-/// complete.
+/// Delay of each reconciliation. When kube-rs lists all sites again, it forgets new sites that it reconciles before the
+/// list is complete.
 const DEBOUNCE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, thiserror::Error)]
@@ -52,7 +52,7 @@ struct Operator {
     recorder: Recorder,
 }
 
-/// The pause after an error of a watch. With the default of kube-rs, the errors of several watches add up to a minute.
+/// The backoff after a watch error. With the kube-rs default, the delays of several watches add up to a minute.
 struct Steady;
 
 impl Iterator for Steady {

@@ -28,14 +28,14 @@ impl Registry {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Allocates a name. The owner can repeat this.
+    /// Allocates a name. Idempotent for the same owner.
     pub fn take(&self, name: &str, uid: &str) -> Result<(), Taken> {
         let mut names = self.names();
         let owner = names.owners.entry(name.to_owned()).or_insert_with(|| uid.to_owned());
         if owner == uid { Ok(()) } else { Err(Taken { name: name.to_owned(), owner: owner.clone() }) }
     }
 
-    /// Releases the name of an owner. The owner can repeat this.
+    /// Releases the name of an owner. Idempotent.
     pub fn release(&self, uid: &str) {
         let mut names = self.names();
         names.owners.retain(|_, owner| owner != uid);

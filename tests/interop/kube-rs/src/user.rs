@@ -1,5 +1,5 @@
-//! The user: creates, changes, scales and deletes several sites at the same time. Requests are repeated while a server is
-//! down.
+//! The user: creates, changes, scales and deletes several sites at the same time. Requests are retried while a server
+//! is down.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -43,7 +43,7 @@ pub struct User {
     deleted: Mutex<BTreeSet<String>>,
 }
 
-/// Repeats a request while the server is down.
+/// Retries a request while the server is down.
 pub async fn insist<T, F: Future<Output = kube::Result<T>>>(mut ask: impl FnMut() -> F) -> Outcome<T> {
     let asked = timeout(PATIENCE, async {
         loop {

@@ -13,12 +13,12 @@ use serde_json::{Value, json};
 use crate::input::Input;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../interop/judge/examples");
-/// Changes to one object. Each can double a part of it.
+/// Maximum number of changes to one object. Each can double the size of a part of it.
 const CHANGES_MAX: usize = 4;
 
 pub(super) static CATALOG: LazyLock<Catalog> = LazyLock::new(Catalog::built_in);
 
-/// The valid objects that the server is compared with kube-apiserver on.
+/// The valid objects used to compare the server with kube-apiserver.
 pub(super) static EXAMPLES: LazyLock<Vec<(&'static Resource, Value)>> = LazyLock::new(|| {
     let groups = fs::read_dir(FOLDER).unwrap().map(|group| group.unwrap().path());
     let mut files: Vec<_> =
@@ -48,7 +48,7 @@ pub(super) fn example(input: &mut Input<'_>) -> &'static (&'static Resource, Val
     &EXAMPLES[usize::from(u16::from_le_bytes([input.byte(), input.byte()])) % EXAMPLES.len()]
 }
 
-/// For every n-th example, an input that chooses it and goes on with arbitrary bytes.
+/// For every n-th example, an input that chooses it and continues with arbitrary bytes.
 pub(super) fn seeds(step: usize) -> Vec<Vec<u8>> {
     let seed = |index: usize| {
         let mut random = crate::mutate::Random::new(index as u64);
@@ -96,7 +96,7 @@ pub(super) fn pointer(mut value: &Value, input: &mut Input<'_>) -> String {
         let choice = usize::from(input.byte());
         let next = match value {
             _ if choice % 8 == 0 && !path.is_empty() => None,
-            // Most objects have their content behind `apiVersion`, `kind` and `metadata`.
+            // Most objects have their content after `apiVersion`, `kind` and `metadata`.
             Value::Object(map) if path.is_empty() && choice % 4 != 0 && map.contains_key("spec") => {
                 Some(("spec".to_owned(), &map["spec"]))
             }
@@ -116,7 +116,7 @@ pub(super) fn pointer(mut value: &Value, input: &mut Input<'_>) -> String {
     }
 }
 
-/// A text at which some rule has its limits, or one from the input.
+/// A string that is an edge case for some rule, or a string from the input.
 pub(super) fn text(input: &mut Input<'_>) -> String {
     const TEXTS: [&str; 20] = [
         "",
@@ -150,7 +150,7 @@ pub(super) fn text(input: &mut Input<'_>) -> String {
     }
 }
 
-/// A value that has the properties of a schema, as far as the input says.
+/// A value that has the properties of a schema, to the extent that the input chooses.
 pub(super) fn of_schema(schema: &Value, input: &mut Input<'_>) -> Value {
     match schema["type"].as_str() {
         Some("object") => {

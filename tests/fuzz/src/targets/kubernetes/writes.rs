@@ -149,7 +149,7 @@ fn custom(bytes: &[u8]) {
     else {
         return;
     };
-    // Another server may have stored a definition that this one would refuse.
+    // Another server may have stored a definition that this server would reject.
     definition["status"] = json!({"conditions": [{"type": "Established", "status": "True"}]});
     let resources = definitions::resources(&definition).unwrap_or_default();
     let Some(resource) = resources.first() else { return };
