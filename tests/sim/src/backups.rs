@@ -1,7 +1,7 @@
 //! A process that keeps a backup of the cluster, using the product's own code for all decisions. Its watch
-//! breaks, its target fails, members that are behind send it their databases, and the process is killed and
-//! replaced by another one, and stored objects are damaged. Every revision that the backup offers must be restored exactly as
-//! in the model, and the process must repair the damage.
+//! breaks, its target fails, members that are behind send it their databases, the process is killed and restarted, and
+//! stored objects are damaged. Every revision that the backup offers must be restored exactly as in the model, and the
+//! process must repair the damage.
 
 mod answer;
 mod bucket;
@@ -26,7 +26,7 @@ use crate::{
 
 /// The client id of the keeper's calls.
 pub(crate) const BACKUP: usize = usize::MAX - 2;
-/// Interval at which the backup process handles what has arrived.
+/// Interval at which the backup process handles its pending input.
 const STEP: u64 = 200 * MILLIS;
 /// Interval at which a state is restored and checked.
 const RESTORE: u64 = 15 * SECOND;
@@ -46,7 +46,7 @@ pub(crate) struct Backups {
     /// Whether the next keeper must take a full backup, because objects were lost.
     repairs: bool,
     restored: u64,
-    /// Whether objects are damaged in this run, and whether one was.
+    /// Whether objects are damaged in this run, and whether any has been damaged yet.
     is_harmful: bool,
     is_harmed: bool,
     /// The newest revision at the times of the checks.
@@ -136,7 +136,7 @@ impl World {
         (!running.is_empty()).then(|| *backups.chance.pick(&running))
     }
 
-    /// A call of the keeper will never be answered, because the member has ended.
+    /// A call of the keeper will never be answered, because the member has exited.
     pub(crate) fn backup_lost(&mut self) {
         let Some(backups) = &mut self.backups else { return };
         backups.starting = false;
@@ -169,7 +169,7 @@ impl World {
     /// Whether the newest revision can be restored. It must, once all faults have ended.
     pub(crate) fn is_backed_up(&self) -> bool {
         let Some(backups) = &self.backups else { return true };
-        // Reading everything takes long, so the listing is asked first.
+        // Reading everything is slow, so check the listing first.
         let listed = backup::Archive::read(&backups.target)
             .ok()
             .and_then(|archive| archive.catalogue.lineages.last().and_then(|history| history.newest()));

@@ -24,7 +24,7 @@ use crate::{
     world::{Event, World},
 };
 
-/// Client numbers from here on belong to caches, and those of clients with locks are higher.
+/// Client numbers from here on belong to caches. Lock clients have higher numbers still.
 pub(crate) const CACHES: usize = usize::MAX - 200;
 /// The history is short, so that old states are often dropped.
 const AGE_MAX: Duration = Duration::from_secs(20);
@@ -180,7 +180,7 @@ impl World {
         }
     }
 
-    /// Whether an unanswered call was a cache's list, so that nothing else follows.
+    /// Whether an unanswered call was a cache's list, in which case it needs no further handling.
     pub(crate) fn cache_lost_list(&mut self, open: &OpenCall) -> bool {
         let is_lists = (CACHES..crate::lockers::LOCKERS).contains(&open.client) && is_list(&open.ask);
         if is_lists && let Some(cached) = &mut self.watchers[open.client - CACHES].cache {
@@ -226,7 +226,7 @@ impl World {
         self.check_state(watcher, &state)
     }
 
-    /// A state must equal that of the store at the same revision.
+    /// A cached state must equal the store's state at the same revision.
     fn check_state(&self, watcher: usize, state: &Snapshot) -> Checked {
         let (key, range_end) = self.range_of(watcher);
         let (model, at) = (&self.history.model, state.revision());

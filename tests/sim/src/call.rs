@@ -151,7 +151,7 @@ impl Answer {
         header.as_ref().map_or(0, |header| header.revision)
     }
 
-    /// The same without headers, because these contain the member that answered.
+    /// The answer without its headers, because they identify the member that answered.
     pub(crate) fn stripped(mut self) -> Answer {
         match &mut self {
             Answer::Put(answer) => answer.header = None,

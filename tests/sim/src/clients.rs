@@ -12,9 +12,9 @@ use crate::{
     world::{Event, World},
 };
 
-/// The number of the simulator itself, as a client.
+/// The simulator's own client number.
 const PROBE: usize = usize::MAX;
-/// The number of the operator, as a client.
+/// The operator's client number.
 pub(crate) const OPERATOR: usize = usize::MAX - 1;
 /// Period in seconds, and its busy part, for clients whose activity varies.
 const BURST: u64 = 12;
@@ -115,7 +115,7 @@ impl World {
     /// A client's current mean pause between two calls.
     fn think(&self) -> u64 {
         if self.has_loop() {
-            // Much must be written and read before the member ends.
+            // Clients must get many reads and writes done before the member exits.
             return self.options.think.min(HURRY);
         }
         let calm = self.now / SECOND % BURST_EVERY >= BURST;
@@ -172,8 +172,8 @@ impl World {
         if let Ok(Answer::KeepAlive(renewed)) = &outcome
             && renewed.header.as_ref().is_some_and(|header| header.raft_term < self.raft.newest_term_led())
         {
-            // A former leader that does not know its successor yet may not know newer leases. This is the
-            // same in etcd.
+            // A former leader that does not know its successor yet may not know newer leases. etcd behaves the same
+            // way.
             called.had_lease = false;
         }
         if let Err(node::Error::Storage(_)) = &outcome
@@ -193,7 +193,7 @@ impl World {
                 if client < LOCKERS {
                     self.load.granted(grant.id);
                 }
-                // The answer may arrive after the end of the lease.
+                // The answer may arrive after the lease is gone.
                 if self.history.model.leases.contains_key(&grant.id) {
                     self.leases.promised(grant.id, grant.ttl, called.at);
                 }
@@ -248,7 +248,7 @@ impl World {
         any
     }
 
-    /// The member has ended: the outcome of its calls is unknown, and all its streams are closed.
+    /// The member has exited: the outcome of its calls is unknown, and all its streams are closed.
     pub(crate) fn abandon(&mut self, life: Life) {
         for open in &life.calls {
             self.count("call lost");

@@ -1,10 +1,9 @@
-//! Faulty disks: wrong bits, sectors and writes, and lost disks.
+//! Faulty disks: flipped bits, bad sectors, bad writes, and lost disks.
 //!
-//! A member on such a disk is *hurt*. It may refuse to start, stop, or refuse an answer, but must never give
-//! a wrong one, which the checkers verify as always. There are never more hurt members than the cluster can
-//! tolerate. If the product cannot repair the member, the simulated operator acts: either the disk works
-//! again (as after replacing a cable), and the member must return with all its data, or the member is removed
-//! and another one is added.
+//! A member on such a disk is *hurt*. It may refuse to start, stop, or refuse an answer, but must never give a wrong
+//! answer, which the checkers verify as always. There are never more hurt members than the cluster can tolerate. If the
+//! product cannot repair the member, the simulated operator acts: either the disk works again (as after replacing a
+//! cable), and the member must return with all its data, or the member is removed and another one is added.
 
 use std::path::{Path, PathBuf};
 
@@ -44,7 +43,7 @@ const SECTOR: u64 = 512;
 const WRITES_MAX: u64 = 200;
 
 impl Damage {
-    /// Whether the disk can work correctly again, which is impossible if the place was overwritten.
+    /// Restores the original bytes. Returns `false` if that is impossible, for example because they were overwritten.
     fn undo(&self, disk: &SimDisk) -> bool {
         let found = disk.peek(&self.path, self.offset, self.read.len());
         found.is_ok_and(|found| found == self.read)
@@ -93,7 +92,7 @@ impl World {
                     debug_assert!(poked.is_ok(), "the file was there a moment ago");
                 });
                 machine.hurt = (!damages.is_empty()).then_some(Hurt::Bytes);
-                // A running member may overwrite the place, so that the fault cannot be undone.
+                // A running member may overwrite the damaged bytes, so that the fault cannot be undone.
                 machine.damages = if machine.life.is_none() { damages } else { Vec::new() };
             }
         }
@@ -207,7 +206,7 @@ impl World {
         }
     }
 
-    /// When a member ends, it is known whether the planned fault has happened.
+    /// Once a member has exited, we know whether the planned fault has happened.
     pub(crate) fn look_at_writes(&mut self, place: usize) {
         let machine = &mut self.machines[place];
         let waits = |fault: &Fault| matches!(fault, Fault::LostWrite | Fault::MisdirectedWrite { .. });

@@ -116,7 +116,7 @@ impl World {
         }
     }
 
-    /// Connections were cut or restored, or members have started or ended: updates which members can reach
+    /// Connections were cut or restored, or members have started or exited: updates which members can reach
     /// each other.
     pub(crate) fn reach_changed(&mut self) {
         for (one, other) in pairs(self.machines.len()) {

@@ -11,7 +11,7 @@ use crate::{check::violation, machine::Machine, world::World};
 /// Size of the pieces that are copied, in bytes.
 const PIECE: usize = 1 << 20;
 
-/// The reachable members of one that starts.
+/// The members that a starting member can reach.
 pub(crate) struct Givers {
     others: Vec<(Config, Arc<dyn Disk>)>,
     /// The disk to which databases are written.
@@ -100,7 +100,7 @@ impl World {
         count
     }
 
-    /// Counts the data that a start has received from others. The member is healthy again.
+    /// Counts the data that a member received from others at startup. The member is healthy again.
     pub(crate) fn repaired(&mut self, place: usize) {
         let machine = &mut self.machines[place];
         let repairs = machine.life.as_ref().map(|life| life.stepped.repairs()).unwrap_or_default();

@@ -1,5 +1,5 @@
-//! The end of a run with a healthy cluster: one more trouble, after which clients may wait only as long as
-//! docs/failover.md promises. Its figures are for a fast network and disk, so those of the seed are added.
+//! The end of a run with a healthy cluster: one more fault, after which clients may wait only as long as
+//! docs/failover.md promises. Its figures are for a fast network and disk, so the seed's delays are added.
 
 use proto::etcdserverpb as pb;
 
@@ -11,7 +11,7 @@ use crate::{
     world::World,
 };
 
-/// Seeds whose messages take longer have no drill, because turns to campaign overlap there.
+/// Seeds whose messages take longer have no drill, because the members' turns to campaign would overlap.
 const DELAY_MAX: u64 = 5 * MILLIS;
 /// How long a slow disk takes.
 const SLOW_SYNC: u64 = 200 * MILLIS;
@@ -19,7 +19,7 @@ const SLOW_SYNC: u64 = 200 * MILLIS;
 /// The id of a lease that no client has.
 const LEASE: i64 = 0x00d4_1110_0000;
 
-/// A trouble of one member.
+/// A fault that hits one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Trouble {
     LeaderKilled,
@@ -51,7 +51,7 @@ impl World {
         };
         let (tick, timeout) = (options.tick.as_nanos() as u64, options.election_timeout());
         let hop = options.delay + options.disk_delay;
-        // Earlier pauses make members patient.
+        // After earlier pauses, members tolerate a longer silence.
         let was_calm = options.faults.is_empty() && options.loss == 0 && options.reordering == 0;
         let silence_max = if was_calm { timeout + tick * 3 / 2 } else { 2 * timeout - tick };
         let drift = options.drift;
@@ -65,7 +65,7 @@ impl World {
         self.count("drill");
         match trouble {
             LeaderKilled | LeaderPaused => {
-                // The first writes are anywhere on their way when the leader is lost.
+                // The first writes may be at any stage when the leader is lost.
                 let lost_at = self.now + self.chance.below(3 * hop);
                 let silence = if trouble == LeaderKilled { 0 } else { silence_max };
                 let bar = slowest_clock(silence + election);
@@ -100,7 +100,7 @@ impl World {
                 )?;
                 self.isolate(leader, 10 * timeout);
                 others.iter().for_each(|place| self.report_refusal(*place, leader, self.now));
-                // The checker of leases knows what the old leader has promised.
+                // The lease checker knows what the old leader has promised.
                 for _ in 0..2 * timeout / tick {
                     self.probe(leader, Ask::KeepAlive(pb::LeaseKeepAliveRequest { id: LEASE }));
                     self.run_until(self.now + tick)?;
@@ -139,7 +139,7 @@ impl World {
         Ok(())
     }
 
-    /// The calls at these members must end within `bar`, and be `served` or refused.
+    /// The calls at these members must complete within `bar`, and be `served` or refused.
     fn expect_answers(&mut self, trouble: Trouble, places: &[usize], bar: u64, served: bool) -> Checked {
         let begun = self.now;
         while places.iter().any(|place| self.is_probed(*place)) {

@@ -1,6 +1,6 @@
 //! Encryption at rest: keys that are wrong or come late, rotations, and conversions of stopped members.
 //!
-//! Checks that no nonce is used twice, that no key or value of the load is ever written in clear to an
+//! Checks that no nonce is used twice, that no key or value of the load is ever written in plaintext to an
 //! encrypted member's disk, and that in the end every rotation has finished and has left no old key in use.
 
 use std::{
@@ -25,7 +25,7 @@ use crate::{
 const MARKERS: [&[u8]; 2] = [b"key-000", b"........"];
 /// Mean time between two rotations in a cluster.
 const ROTATION_GAP: u64 = 15 * SECOND;
-/// A conversion is interrupted at one of its first so many disk operations.
+/// A conversion is interrupted within this many disk operations.
 const CONVERSION_IOS_MAX: u64 = 90;
 
 /// Which members are encrypted.
@@ -87,7 +87,7 @@ impl Randomness for Secrets {
 #[derive(Debug)]
 pub(crate) struct KeyService {
     secrets: Arc<Secrets>,
-    /// The numbers of its key-encryption keys; the last one wraps. Empty while it does not answer.
+    /// The numbers of its key-encryption keys; the last key is used for wrapping. Empty while it does not answer.
     keys: Mutex<Vec<u64>>,
 }
 
@@ -152,7 +152,7 @@ impl World {
     }
 
     /// A rotation that failed while it wrote the ring may have stored its key, and then continues only after
-    /// a restart. So the operator repeats it, as the manual says.
+    /// a restart. So the operator retries it, as the manual says.
     pub(crate) fn repeat_failed_rotations(&mut self) {
         for place in 0..self.machines.len() {
             if self.machines[place].life.as_ref().is_some_and(|life| life.rotation_failed) {
@@ -293,7 +293,7 @@ impl World {
         }
     }
 
-    /// Whether no member that stays is in a rotation.
+    /// Whether all remaining members have finished their rotations.
     pub(crate) fn has_rotated(&self) -> bool {
         !self.machines.iter().any(|machine| !machine.leaving && !machine.broken && machine.is_rotating())
     }

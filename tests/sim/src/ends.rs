@@ -1,4 +1,4 @@
-//! Starts members and ends them: by power loss, kill, orderly stop or failure.
+//! Starts members and terminates them: by power loss, kill, graceful shutdown or failure.
 
 use node::stepping::Part;
 use vfs::CrashPlan;
@@ -11,7 +11,7 @@ use crate::{
     world::{Event, World},
 };
 
-/// Maximum number of turns in which workers find their stop job.
+/// Maximum number of turns for workers to reach their stop job.
 const LAST_TURNS_MAX: usize = 10_000;
 /// Part of the error text for a full disk.
 const NO_SPACE: &str = "No space left on device";
@@ -81,7 +81,7 @@ impl World {
         self.ended(place, life);
     }
 
-    /// The process ends, but its writes remain for the next one.
+    /// The process is killed, but its writes remain visible to the next process.
     pub(crate) fn kill(&mut self, place: usize) {
         self.count_fired(place);
         let machine = &mut self.machines[place];
@@ -120,7 +120,7 @@ impl World {
         self.heap.plan(self.now + down, Event::Start { place });
     }
 
-    /// Whether the member has ended by itself, on request or because of a failure.
+    /// Whether the member has exited on its own, on request or because of a failure.
     pub(crate) fn check_ended(&mut self, place: usize) {
         let machine = &mut self.machines[place];
         let may_give_up = machine.may_give_up();

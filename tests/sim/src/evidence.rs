@@ -1,4 +1,4 @@
-//! Tells members that another one refuses connections: because its process has ended, or falsely.
+//! Tells members that a peer refuses connections, either because its process has exited or as false evidence.
 
 use node::PeerInput;
 
@@ -8,7 +8,7 @@ use crate::{
 };
 
 impl World {
-    /// The process of a member has ended on a machine that still runs. Those who can reach it notice, after its
+    /// A member's process has exited on a machine that is still up. Members that can reach it notice this after its
     /// last messages have arrived.
     pub(crate) fn close_connections(&mut self, place: usize) {
         for other in 0..self.machines.len() {
@@ -33,7 +33,7 @@ impl World {
         }
     }
 
-    /// Proposals reach the leader only after all others have given it up.
+    /// Proposals reach the leader only after all others have given up on it.
     pub(crate) fn delay_proposals(&mut self) {
         let lasts = self.chance.around(2 * SECOND);
         self.network.hold_proposals(self.now + lasts);

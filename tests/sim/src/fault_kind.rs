@@ -11,7 +11,7 @@ pub enum FaultKind {
     Blackout,
     /// A member is killed, but its machine keeps running.
     Kill,
-    /// A member is stopped in an orderly way.
+    /// A member is shut down gracefully.
     Stop,
     /// A machine is paused for a while.
     Pause,
@@ -39,7 +39,7 @@ pub enum FaultKind {
     DamagedDatabase,
     /// For a while, each new leader is lost soon after its election.
     Hunt,
-    /// For a while, the process of one member ends soon after each start, and messages to it may be late.
+    /// For a while, one member's process dies soon after each start, and messages to it may be late.
     CrashLoop,
     /// One stored bit changes.
     BitRot,
@@ -49,7 +49,7 @@ pub enum FaultKind {
     SwappedSectors,
     /// A write reports success, but stores nothing.
     LostWrite,
-    /// A write goes to a position some sectors too far.
+    /// A write goes to a position a few sectors too far.
     MisdirectedWrite,
     /// The disk of a machine is replaced.
     LostDisk,
@@ -61,7 +61,7 @@ pub enum FaultKind {
     ClockJump,
     /// A clock changes its speed.
     Drift,
-    /// Members are told that another one refuses connections, although it runs.
+    /// Members are told that a peer refuses connections, although it is running.
     FalseEvidence,
     /// Forwarded proposals are delayed, and the leader changes meanwhile.
     LateProposals,
@@ -126,7 +126,7 @@ impl FaultKind {
         }
     }
 
-    /// Whether it ends members immediately.
+    /// Whether it terminates members immediately.
     pub(crate) fn ends_members(self) -> bool {
         matches!(
             self,
@@ -138,7 +138,7 @@ impl FaultKind {
         )
     }
 
-    /// Whether it has happened as soon as it was chosen. Others are counted when they actually occur: the
+    /// Whether it takes effect as soon as it is chosen. Other faults are counted when they actually occur: the
     /// disk may not be used any more, no database may be sent, or too few members may be healthy.
     pub(crate) fn happens_at_once(self) -> bool {
         !matches!(

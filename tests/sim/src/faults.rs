@@ -10,7 +10,7 @@ use crate::{
 
 /// A planned power loss happens within this many I/Os.
 const CRASH_IOS_MAX: u64 = 300;
-/// A planned read error happens within this many reads, which is about the number during a start.
+/// A planned read error happens within this many reads, which is about the number of reads at startup.
 const START_READS: u64 = 60;
 /// How often an unstable partition changes.
 const FLAPS: u64 = 8;
@@ -26,7 +26,7 @@ impl World {
         self.strike_with(kind);
     }
 
-    /// Ends a member, if the seed has such faults. Everything that it has just done must be there after its
+    /// Terminates a member, if the seed has such faults. Everything that it has just done must be there after its
     /// restart.
     pub(crate) fn accident(&mut self) {
         let mut kinds = self.options.faults.clone();
@@ -245,7 +245,7 @@ impl World {
         }
     }
 
-    /// Ends a disturbance of the network, unless another one has begun since.
+    /// Ends a network fault, unless another one has begun since.
     pub(crate) fn mend(&mut self, number: u64) {
         if number == self.disturbances {
             self.network.mend();

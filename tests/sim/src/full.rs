@@ -1,5 +1,5 @@
 //! Full disks: another process fills the disk of a machine for a while. The member continues with its
-//! reserve. It must accept again what it has refused, once there is space.
+//! reserve. Once there is space again, it must accept the requests that it was refusing.
 
 use crate::{
     options::{MILLIS, SECOND},

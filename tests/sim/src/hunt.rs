@@ -1,5 +1,5 @@
-//! Removes each new leader before its log has been replicated, and returns it soon afterwards. Terms then
-//! change quickly, and the logs of the members have different ends.
+//! Removes each new leader before its log has been replicated, and brings it back soon afterwards. Terms then change
+//! quickly, and the tails of the members' logs diverge.
 //!
 //! In half of the cases, leaders are lost after about the time that a few messages take. In the others, two
 //! consecutive leaders are disconnected with their first entry, so that they compete later. The third leader

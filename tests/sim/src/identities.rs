@@ -13,7 +13,7 @@ const USERS: [&str; 4] = ["root", "ann", "bob", "eve"];
 const ROLES: [&str; 3] = ["red", "green", "blue"];
 
 impl Load {
-    /// Chooses the caller of the next call. `users` is the current state. Most have logged in recently, some
+    /// Chooses the caller of the next call. `users` is the current state. Most callers have logged in recently, some
     /// at an older revision.
     pub(crate) fn who(&mut self, users: &Users) -> Who {
         if !self.users || self.random.one_in(20) {
@@ -101,8 +101,7 @@ impl Load {
         })
     }
 
-    /// One of a few ranges, so that permissions overlap, touch, and are revoked. Each key begins at most one
-    /// of them.
+    /// One of a few ranges, so that permissions overlap, touch, and are revoked. No two of them start at the same key.
     fn granted_range(&mut self) -> (Bytes, Bytes) {
         let ranges: [(&'static [u8], &'static [u8]); 6] = [
             (b"key-000000", b""),

@@ -91,7 +91,7 @@ pub(crate) struct Load {
     pub(crate) logins: BTreeMap<&'static str, u64>,
     /// Requested changes of users, roles and permissions.
     pub(crate) changes_of_users: u32,
-    /// Number of keys to be created before all other calls, and of those requested so far.
+    /// Number of keys to create before all other calls, and how many of them have been requested so far.
     fill: u64,
     filled: u64,
     /// Number of calls so far, which makes all values different.
@@ -218,7 +218,7 @@ impl Load {
         Some(Ask::Compact(pb::CompactionRequest { revision, physical }))
     }
 
-    /// Alarms are cleared more often than raised, because an active one prevents most operations.
+    /// Alarms are cleared more often than raised, because an active alarm blocks most operations.
     fn alarm(&mut self, on: Option<(i32, u64)>, members: &[u64]) -> pb::AlarmRequest {
         if let Some((alarm, member_id)) = on
             && !self.random.one_in(4)

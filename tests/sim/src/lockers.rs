@@ -16,10 +16,10 @@ use crate::{
     world::{Event, World},
 };
 
-/// Client numbers from here on belong to clients with locks.
+/// Client numbers from here on belong to lock clients.
 pub(crate) const LOCKERS: usize = usize::MAX - 100;
 
-/// The state of such a client.
+/// The state of a lock client.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Locker {
     lock: u64,
@@ -52,7 +52,7 @@ impl World {
         }
     }
 
-    /// Such a client makes its next call.
+    /// A lock client makes its next call.
     pub(crate) fn locker(&mut self, client: usize) {
         let again = Event::Client { client };
         let Some(place) = self.serving() else { return self.heap.plan(self.now + SECOND, again) };

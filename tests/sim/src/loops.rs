@@ -1,4 +1,4 @@
-//! Crash loops: the process of one member ends soon after each start, and a supervisor restarts it. Messages
+//! Crash loops: one member's process dies soon after each start, and a supervisor restarts it. Messages
 //! to it may be delayed until after a restart.
 
 use crate::{
@@ -13,7 +13,7 @@ pub(crate) struct CrashLoop {
     until: u64,
 }
 
-/// How many messages of a million to such a member are delayed.
+/// Share of the messages to a crash-looping member that are delayed, in parts per million.
 const LATE: u64 = 150_000;
 
 impl World {
@@ -38,7 +38,7 @@ impl World {
         self.kill(place);
     }
 
-    /// Schedules the end of a process that has just started in a loop.
+    /// Schedules the next crash of a crash-looping process that has just started.
     pub(crate) fn loop_on(&mut self, place: usize) {
         if self.is_looping(place)
             && let Some(life) = &self.machines[place].life
@@ -47,7 +47,7 @@ impl World {
             let soon = self.chance.between(20 * MILLIS, 2 * self.options.election_timeout());
             self.heap.plan(self.now + soon, Event::Looped { place, life });
             if self.chance.one_in(2) {
-                // Its connections return one after the other: it knows the leader, but not yet the entries
+                // Its connections come back one after the other: it knows the leader, but not yet the entries
                 // that it missed.
                 self.network.hold_appends(place, self.now + soon);
             }

@@ -39,10 +39,10 @@ pub(crate) struct Machine {
     pub(crate) config: Config,
     /// See [`Options::small_steps`].
     pub(crate) small_steps: bool,
-    /// The configured flags, while `config` is changed because the member replaces a lost one.
+    /// The configured flags, while `config` is changed because the member replaces a lost member.
     pub(crate) flags: Option<Config>,
     pub(crate) disk: SimDisk,
-    /// The disk as the last start has opened it, with the keys of an encrypted member.
+    /// The disk as opened at the last start, with the keys of an encrypted member.
     pub(crate) opened: Arc<dyn Disk>,
     /// `None` while the member is not encrypted.
     pub(crate) key_service: Option<Arc<KeyService>>,
@@ -80,7 +80,7 @@ pub(crate) struct Machine {
     pub(crate) hurt: Option<Hurt>,
     /// Whether it was ever hurt. One repair may not have found all of the damage.
     pub(crate) was_hurt: bool,
-    /// The damaged place, as long as it was not overwritten.
+    /// The damaged bytes, as long as they have not been overwritten.
     pub(crate) damages: Vec<Damage>,
     /// Whether it cannot start again, so that the operator replaces it.
     pub(crate) broken: bool,
@@ -99,7 +99,7 @@ pub(crate) struct Life {
     pub(crate) number: u64,
     pub(crate) stepped: Stepped,
     pub(crate) port: Port,
-    /// Exchanges letters with the core; `None` once the core has ended.
+    /// Exchanges requests and replies with the core; `None` once the core has exited.
     drive: Option<Pin<Box<dyn Future<Output = ()>>>>,
     woken: Arc<Flag>,
     pub(crate) calls: Vec<OpenCall>,

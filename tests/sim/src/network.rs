@@ -1,5 +1,4 @@
-//! The network between members: collects their messages, and determines which are lost and how long others
-//! take.
+//! The network between members: collects their messages, and determines which are lost and how long the rest take.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -183,8 +182,8 @@ impl Network {
     }
 
     /// The arrival of each copy of a message that is sent now; none when it is lost. Proposals are never
-    /// duplicated: a TCP transport drops messages whose delivery is uncertain, and raft relies on that, also
-    /// in etcd.
+    /// duplicated: a TCP transport drops messages whose delivery is uncertain, and raft relies on that, as it does in
+    /// etcd.
     pub(crate) fn arrivals(
         &mut self,
         now: u64,

@@ -1,4 +1,4 @@
-//! The properties that follow from a seed: size and settings of the cluster, load, faults. Each seed disables
+//! The properties derived from a seed: size and settings of the cluster, load, faults. Each seed disables
 //! random features (swarm testing), so that rare events are frequent in some runs.
 
 use std::time::Duration;
@@ -19,7 +19,7 @@ pub struct Options {
     pub election_ticks: u32,
     /// Whether a member asks before a campaign whether it could succeed.
     pub pre_vote: bool,
-    /// Whether about half of the members do not announce fast failover, like those of etcd.
+    /// Whether about half of the members do not announce fast failover, like etcd members.
     pub mixed: bool,
     /// Applied entries between raft snapshots.
     pub snapshot_count: u64,
@@ -33,7 +33,7 @@ pub struct Options {
     pub clients: usize,
     /// A client's mean pause between two calls, in nanoseconds.
     pub think: u64,
-    /// The same between the busy periods, in nanoseconds; 0 when the activity does not vary.
+    /// The mean pause outside of busy periods, in nanoseconds; 0 when the activity does not vary.
     pub lull: u64,
     /// Number of different keys.
     pub keys: u64,
@@ -53,13 +53,13 @@ pub struct Options {
     pub ops: Vec<(OpKind, u64)>,
     /// Longest normal delay of a message, in nanoseconds.
     pub delay: u64,
-    /// Lost messages of a million, without other faults.
+    /// Lost messages per million, in the absence of other faults.
     pub loss: u64,
-    /// Duplicated messages of a million.
+    /// Duplicated messages per million.
     pub duplication: u64,
-    /// Messages of a million that are delayed much longer, so that later ones overtake them.
+    /// Messages per million that are delayed much longer, so that later messages overtake them.
     pub reordering: u64,
-    /// Whether other messages keep their order, like those of one connection.
+    /// Whether other messages keep their order, as on a single connection.
     pub ordered: bool,
     /// Longest normal duration of a disk operation, in nanoseconds.
     pub disk_delay: u64,
@@ -69,8 +69,8 @@ pub struct Options {
     pub fault_gap: u64,
     /// The kinds of faults that occur.
     pub faults: Vec<FaultKind>,
-    /// Whether compactions follow directly after deletions, and faults and watches of compacted revisions
-    /// directly after compactions.
+    /// Whether a deletion is directly followed by a compaction, and a compaction by faults and by watches of compacted
+    /// revisions.
     pub close: bool,
     /// Size of the members' reserve for a full disk, in bytes; 0 when disks never become full.
     pub reserve_bytes: u64,
@@ -78,8 +78,8 @@ pub struct Options {
     pub append_bytes_max: u64,
     /// Whether lost members replace themselves; otherwise an operator adds others.
     pub replaces: bool,
-    /// Whether members handle requests in very small steps, each with other limits after each start. Nearly all
-    /// transactions, lists and deletions then take the paths of large ones.
+    /// Whether members handle requests in very small steps, with different limits for each member and each start.
+    /// Nearly all transactions, lists and deletions then take the code paths for large requests.
     pub small_steps: bool,
     /// Enables an incorrect method to find a cache's latest state: asking a single member. Never set by a
     /// seed; a test checks that it is detected.

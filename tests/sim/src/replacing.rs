@@ -1,5 +1,5 @@
 //! Members that replace themselves after losing their log, as with `--replace-lost-member`: the same machine
-//! returns with another id. The product decides on each step (`node::replace`).
+//! rejoins with a new id. The product decides on each step (`node::replace`).
 
 use std::io;
 
@@ -29,7 +29,7 @@ impl World {
             disk.fail_at(disk.io_count() + io, Fault::Crash);
         }
         self.take_step(lost, place, cluster, members).unwrap_or_else(|_| {
-            // The process ends, and the next one continues from its notes.
+            // The process dies, and the next process resumes from the recorded progress.
             self.count("replacement interrupted");
             match self.machines[lost].disk.power_lost() {
                 true => self.power_lost(lost),
@@ -84,7 +84,7 @@ impl World {
         self.heap.plan(self.now + SECOND, Event::Start { place });
     }
 
-    /// Whether a re-added member ended after its id was recorded but before its log existed.
+    /// Whether a re-added member exited after its id was recorded but before its log existed.
     pub(crate) fn had_not_begun(&self, place: usize) -> bool {
         let machine = &self.machines[place];
         let noted = Note::of(&machine.config, &machine.disk).ids().is_ok_and(|ids| ids.contains(&machine.id));

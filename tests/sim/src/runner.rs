@@ -38,7 +38,7 @@ pub struct Failure {
     pub after: Duration,
     /// The description of the failure.
     pub what: String,
-    /// The options that follow from the seed.
+    /// The options derived from the seed.
     pub options: String,
 }
 
@@ -57,7 +57,7 @@ pub fn run(seed: u64, duration: Duration) -> Result<Report, Box<Failure>> {
     run_with(seed, Options::of(seed), duration, false)
 }
 
-/// The same with the caller's options. `verbose` prints each event.
+/// Like `run`, with the caller's options. `verbose` prints each event.
 ///
 /// # Errors
 /// Like [`run`].

@@ -130,7 +130,7 @@ impl World {
                     return violation(format!("{place} does not answer {ask:?}; {}", self.describe()));
                 }
                 if !self.is_probed(place) {
-                    // The member has ended or not started yet, so the call is repeated.
+                    // The member has exited or not started yet, so the call is retried.
                     break;
                 }
             }

@@ -54,7 +54,7 @@ impl World {
         }
     }
 
-    /// A watcher opens a stream, or a slow one reads from its own.
+    /// A watcher opens a stream, or a slow watcher reads from its open stream.
     pub(crate) fn watcher(&mut self, watcher: usize) {
         if let Some(place) = self.watchers[watcher].at {
             if self.watchers[watcher].slow {

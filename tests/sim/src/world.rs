@@ -31,13 +31,13 @@ pub(crate) enum Event {
     Message { from: usize, to: usize, message: Message },
     /// A database arrives, with its message.
     Snapshot { from: usize, to: usize, message: Message, file: Vec<u8>, sum: u64 },
-    /// A member learns that another one is unreachable.
+    /// A member learns that a peer is unreachable.
     Told { place: usize, input: PeerInput },
     /// A member starts.
     Start { place: usize },
     /// A client makes its next call.
     Client { client: usize },
-    /// A watcher without a stream opens one, or a slow one reads its frames.
+    /// A watcher without a stream opens one, or a slow watcher reads its frames.
     Watcher { watcher: usize },
     /// The process that keeps the backup reads what has arrived.
     Backup,
@@ -51,15 +51,15 @@ pub(crate) enum Event {
     Accident,
     /// A member checks its disk space.
     Tend { place: usize, life: u64 },
-    /// Another process begins or stops to fill a disk.
+    /// Another process starts or stops filling a disk.
     Hog { place: usize },
     /// A marked leader is lost.
     Hunted { place: usize, life: u64 },
-    /// The process of a member in a crash loop ends.
+    /// The process of a member in a crash loop dies.
     Looped { place: usize, life: u64 },
     /// An unstable partition changes.
     Flap { number: u64 },
-    /// A disturbance of the network ends.
+    /// A network fault ends.
     Mend { number: u64 },
 }
 
@@ -78,7 +78,7 @@ pub(crate) struct World {
     disk_time: Random,
     /// Random numbers for readers of caches.
     pub(crate) cache_chance: Random,
-    /// Random numbers for what happens to keys.
+    /// Random numbers for events that affect encryption keys.
     pub(crate) key_chance: Random,
     pub(crate) secrets: Arc<Secrets>,
     pub(crate) load: Load,
@@ -92,7 +92,7 @@ pub(crate) struct World {
     pub(crate) backups: Option<Backups>,
     pub(crate) trace: Trace,
     pub(crate) counters: BTreeMap<&'static str, u64>,
-    /// Number of disturbances of the network so far.
+    /// Number of network faults so far.
     pub(crate) disturbances: u64,
     /// Calls that clients make next.
     pub(crate) next_calls: BTreeMap<usize, crate::call::Ask>,

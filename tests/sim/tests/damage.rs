@@ -1,7 +1,7 @@
-//! Wrong bits, and zeroed or swapped sectors, in log, database and side files, of stopped and running
-//! members, in clusters of 1, 3 and 5 members. All checkers are active: there must be no wrong answer, and no
-//! acknowledged data may be lost. In clusters, damage is repaired automatically if the side file still lists
-//! the lost records. `MAINSTAY_EXHAUSTIVE=1` runs a hundred times as many cases.
+//! Flips bits and zeroes or swaps sectors in the log, database and side files. Covers stopped and running members, in
+//! clusters of 1, 3 and 5. All checkers are active: there must be no wrong answer, and no acknowledged data may be
+//! lost. In clusters, damage is repaired automatically if the side file still lists the lost records.
+//! `MAINSTAY_EXHAUSTIVE=1` runs a hundred times as many cases.
 
 use std::{collections::BTreeMap, env, ops::RangeInclusive, time::Duration};
 
@@ -69,7 +69,7 @@ fn no_damage_gives_a_wrong_answer_and_clusters_heal() {
     for (members, sum) in &sums {
         assert!(sum.hurt >= 3 * seeds, "{members} members were hurt {} times", sum.hurt);
         if *members > 1 {
-            // Much damage hits bytes that are never read again, so a single seed may need no repair.
+            // Damage often hits bytes that are never read again, so a single seed may need no repair.
             let repairs = |seed| KINDS.iter().any(|kind| row(*members, *kind, seed..=seed).repaired > 0);
             let is_repaired = sum.repaired > 0 || (seeds + 1..seeds + 5).any(repairs);
             assert!(is_repaired, "{members} members: nothing was repaired: {sum:?}");

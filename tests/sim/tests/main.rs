@@ -1,4 +1,4 @@
-//! Runs of fixed seeds. They are one program, because each takes seconds to link.
+//! Runs of fixed seeds. They share one binary, because each test binary takes seconds to link.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
 mod damage;

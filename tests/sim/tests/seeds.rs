@@ -87,7 +87,7 @@ fn backups_restore_what_there_was() {
     assert!(restored >= 3, "only {restored} states were restored");
 }
 
-/// Encrypted and clear members in one cluster: the checkers find markers only on the clear disks.
+/// Encrypted and unencrypted members in one cluster: the checkers find markers only on the unencrypted disks.
 #[test]
 fn members_rotate_keys_and_are_converted() {
     let wanted =

@@ -1,4 +1,4 @@
-//! Checks the answer to "can I restore?" against what a restore achieves, and that against the model.
+//! Checks the answer to "can I restore?" against an actual restore, and the restored state against the model.
 
 use backup::{Archive, Coverage, Depth, Verdict, simulated};
 use bytes::Bytes;
@@ -10,8 +10,8 @@ use crate::{
     world::World,
 };
 
-/// A backup that counts as current has every revision that is older than this: the lag that is allowed, and the time that an
-/// answer of the cluster can take.
+/// A backup that counts as current has every revision older than this: the allowed lag plus the time the cluster can
+/// take to answer.
 const LAG_MAX: u64 = 50 * SECOND;
 
 impl World {
@@ -62,7 +62,7 @@ impl World {
         let has = |range: &backup::Range| {
             Some(range.lineage) == lineage && (range.first..=range.last).contains(&revision)
         };
-        // A note of damage counts until everything is read, even if the intact object is back with the version in the note.
+        // A damage note applies until a full read, even if the intact object is back under the noted version.
         let is_offered = answer.ranges.iter().any(has)
             || restored.is_ok() && {
                 let verified =

@@ -36,7 +36,7 @@ impl Inside {
         self.objects.insert(name.to_owned(), (bytes.into(), self.version));
     }
 
-    /// An object, more often one of the newest.
+    /// A random object, biased towards the newest.
     fn any(&mut self) -> Option<(String, Arc<[u8]>)> {
         let mut all: Vec<_> = self.objects.iter().collect();
         all.sort_by_key(|(_, (_, version))| std::cmp::Reverse(*version));
@@ -88,7 +88,7 @@ impl Bucket {
         self.with(|inside| inside.calm = calm);
     }
 
-    /// Deletes, cuts, changes or swaps objects, or brings earlier ones back.
+    /// Deletes, truncates, corrupts or swaps objects, or brings earlier objects back.
     pub(super) fn harm(&self) {
         self.with(Inside::harm);
     }

@@ -31,14 +31,14 @@ const CLUSTER: ClusterId = ClusterId(7);
 const FULL_EVERY: u64 = 20_000;
 const CHECK_EVERY: u64 = 20_000;
 const KEPT: Retention = Retention { last: 2, daily: 0, weekly: 0, points: Some(EXACT) };
-/// Changes of the last milliseconds are all kept. Of older ones, one state is kept in each interval.
+/// All changes within this many milliseconds are kept. For older changes, one state is kept per interval.
 const EXACT: u64 = 10_000;
 const STATE_EVERY: u64 = 5_000;
 /// Interval at which members send changes.
 const GATHERED: Duration = Duration::from_millis(100);
 /// Interval at which changes are written, as for a backup in a folder.
 const PACE: u64 = SECOND;
-/// Interval at which the keeper looks at its target.
+/// Interval at which the keeper inspects its target.
 const LOOK: u64 = 10 * SECOND;
 /// Time after which a keeper gives up on a member that does not prove the earlier history.
 const PATIENCE: u64 = 10 * SECOND;
@@ -53,7 +53,7 @@ struct Stream {
     output: WatchOutput,
 }
 
-/// One life of the backup process.
+/// One run of the backup process, from start to exit.
 pub(super) struct Keeper {
     target: Target,
     lineage: Lineage,
@@ -145,7 +145,7 @@ impl Keeper {
         })
     }
 
-    /// A member has ended. Its unanswered calls may or may not have been executed.
+    /// A member has exited. Its unanswered calls may or may not have been executed.
     pub(super) fn unanswered(&mut self, now: u64) {
         let now = millis(self.born, now);
         let Some(writer) = &mut self.writer else { return };
@@ -238,12 +238,12 @@ impl Keeper {
         Ok(())
     }
 
-    /// Looks at the target if that is due. Returns whether it lacks something that the writer has stored.
+    /// Inspects the target if that is due. Returns whether the target lacks something that the writer has stored.
     fn finds_loss(&mut self, time: Time, now: u64) -> bool {
         let Some(writer) = self.writer.as_ref().filter(|_| now >= self.looked + LOOK) else { return false };
         self.looked = now;
         let found = self.inspector.answer(Depth::Newest, writer.expected(), time);
-        // If this fails, the next look repeats it.
+        // If this fails, the next inspection retries it.
         let _ = self.inspector.note_damage(&found);
         found.coverage.repair.is_some()
     }
@@ -276,7 +276,7 @@ fn read(image: &SnapshotImage) -> Option<Vec<u8>> {
 }
 
 impl World {
-    /// Processes what has arrived, and does the work that the writer requests.
+    /// Processes pending input, and does the work that the writer requests.
     pub(super) fn keep(&mut self) {
         let (time, now) = (self.backup_time(), self.now);
         let frames = self.backup_frames();
@@ -340,7 +340,7 @@ impl World {
                 self.ask_for_snapshot(place, time);
             }
             Work::Prune => {
-                // If this fails, it is repeated after the next full backup.
+                // If this fails, it is retried after the next full backup.
                 if let Some(Ok(1..)) = self.backup_keeper().map(|keeper| keeper.prune(time)) {
                     self.count("backup reduced");
                 }

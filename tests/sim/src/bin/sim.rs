@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fs, process::ExitCode, time::Duration};
 use sim::{Failure, Options, Report};
 
 /// The same allocator as in the server. The system's allocator keeps a heap for each thread, and threads that
-/// wait for disk space made these grow by 1 MiB per seed.
+/// wait for disk space made those heaps grow by 1 MiB per seed.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -26,7 +26,7 @@ const USAGE: &str = "usage: sim --seed N | --hours H | --minutes M
   --mutant NAME      put an old bug back; `all`, or several with commas: tries each, until it is found (needs the feature `mutants`)";
 
 const SHORT_RUN: Duration = Duration::from_secs(6);
-/// The simulated time of all short runs for one mutant, which is mostly that of their ends.
+/// Total simulated time of the short runs for one mutant. Most of it is spent in their final phases.
 const SHORT_SEARCH: Duration = Duration::from_secs(2 * 3600);
 
 #[derive(Clone, Debug)]
@@ -193,7 +193,7 @@ fn run(args: &Args) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Runs each seed twice, until the two runs of one differ.
+/// Runs each seed twice, until the two runs of a seed differ.
 fn run_twice(args: &Args) -> ExitCode {
     let first = args.seed.unwrap_or(args.from);
     let mut total = Total::default();

@@ -1,5 +1,5 @@
-//! Checks that a put which was refused with "no leader" has no effect, before or after, because clients send it
-//! again. Puts are known by their keys and values, which the load never repeats.
+//! Checks that a put which was refused with "no leader" has no effect, before or after, because clients retry it. Puts
+//! are identified by their keys and values, which the load never repeats.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,14 @@ use proto::etcdserverpb::PutRequest;
 use super::{Checked, violation};
 use crate::trace::digest;
 
-/// What is known of a put.
+/// What is known about a put's outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {
     Applied,
     Refused,
 }
 
-/// See the module.
+/// See the module documentation.
 #[derive(Debug, Default)]
 pub(crate) struct FateChecks(BTreeMap<(u64, u64), Fate>);
 

@@ -91,8 +91,8 @@ impl History {
         }
         // A compaction or an alarm is only checked by the member that receives the call, with the state that
         // it has applied, as in etcd (contract/semantics.md 7.9). The same is true for the credentials of a
-        // caller that grants or revokes a lease: the entry is only checked for the keys of the lease, and
-        // this one had none.
+        // caller that grants or revokes a lease: the entry is only checked for the keys of the lease, and this lease
+        // had none.
         let by_member = matches!(ask, Ask::Compact(_) | Ask::Alarm(_) | Ask::Grant(_) | Ask::Revoke(_));
         let alone = ask.is_serializable() || by_member;
         let from = if alone { called.applied } else { called.index };
@@ -146,8 +146,8 @@ impl History {
                 users.any(|users| users.enabled && lease || !users.grant(who, &needs, |_| None))
             }
             AuthRejection::OldRevision => users.any(other_revision),
-            // Errors in changes of users are found when the entry is applied. A caller without a user is
-            // refused before.
+            // Errors in auth changes are found when the entry is applied. A caller without a user is refused before
+            // that.
             _ => matches!(ask, Ask::Auth(_)) || users.any(|users| !users.grant(who, &needs, |_| None)),
         };
         // While authentication is disabled, the operator has no user either, and its credentials may become

@@ -1,4 +1,4 @@
-//! Checks that each lease exists as long as its client was promised, but not forever.
+//! Checks that each lease lives as long as promised to its client, but not forever.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +32,7 @@ impl LeaseChecks {
         self.revokes_asked.insert(id);
     }
 
-    /// The answer to a call at `called_at` has promised `ttl_secs` from that time on.
+    /// Records that the answer to a call made at `called_at` promised `ttl_secs` from that time on.
     pub(crate) fn promised(&mut self, id: i64, ttl_secs: i64, called_at: u64) {
         let ttl = ttl_secs.max(0) as u64 * SECOND;
         let held = self.held.entry(id).or_insert(Held { ttl, renewed_at: called_at });

@@ -1,4 +1,4 @@
-//! Checks locks: each owner has a higher token than all before, and no other owner has a valid lease.
+//! Checks locks: each owner has a higher token than all earlier owners, and no other owner has a valid lease.
 
 use std::collections::BTreeMap;
 

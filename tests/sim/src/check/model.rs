@@ -77,7 +77,7 @@ pub(crate) struct Model {
     pub(crate) users: UserLog,
     pub(crate) alarms: AlarmLog,
     pub(crate) members: MemberLog,
-    /// The log index at which each lease ended.
+    /// The log index at which each lease was revoked.
     pub(crate) leases_ended: BTreeMap<i64, u64>,
 }
 

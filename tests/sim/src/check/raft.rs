@@ -57,7 +57,7 @@ impl RaftChecks {
         self.members.get(&id).and_then(|shown| shown.figures).map_or(0, |figures| figures.applied)
     }
 
-    /// A member has ended. Its promises remain valid.
+    /// A member has exited. Its promises remain valid.
     pub(crate) fn ended(&mut self, id: u64) {
         self.members.entry(id).or_default().figures = None;
     }
@@ -137,8 +137,7 @@ impl RaftChecks {
             if leader != now.leader {
                 return violation(format!("{leader:x} and {:x} lead in term {}", now.leader, now.term));
             }
-            // A vote may arrive after a later term already has a leader, whose commits this one need not
-            // know.
+            // A vote may arrive after a later term already has a leader, whose commits this leader need not know about.
             let newest = self.newest_term_led() == now.term;
             if new && newest && now.leader == id && now.last_index < self.committed() {
                 return violation(format!(
@@ -179,7 +178,7 @@ impl RaftChecks {
         Ok(&entries[old..])
     }
 
-    /// Checks that an entry writes the same data on all members, after each start too.
+    /// Checks that an entry writes the same data on all members, even after a restart.
     pub(crate) fn wrote(&mut self, id: u64, index: u64, writes: &[Write]) -> Checked {
         let bytes = |value: &Option<Bytes>| value.as_ref().map_or(1, |value| digest(value));
         let hash = writes.iter().fold(0u64, |hash, write| {

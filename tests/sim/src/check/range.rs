@@ -46,7 +46,7 @@ pub(crate) fn answer(request: &RangeRequest, mut pairs: Vec<&KeyValue>) -> Range
     }
     let mut pairs: Vec<KeyValue> = pairs.into_iter().cloned().collect();
     if request.keys_only {
-        // Since etcd 3.7 these come from the key index, which has no leases.
+        // Since etcd 3.7, keys-only results come from the key index, which has no leases.
         pairs.iter_mut().for_each(|kv| (kv.value, kv.lease) = (Bytes::new(), 0));
     }
     RangeResponse { header: None, kvs: pairs, more, count }

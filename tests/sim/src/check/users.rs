@@ -106,7 +106,7 @@ impl Users {
         }
     }
 
-    /// Applies an entry about users. Returns `None` for other entries, and otherwise whether it succeeded.
+    /// Applies an auth entry. Returns `None` for other entries, and otherwise whether it succeeded.
     fn apply(&mut self, request: &InternalRaftRequest) -> Option<bool> {
         let before = self.revision;
         let done = if request.auth_enable.is_some() {
@@ -197,7 +197,7 @@ fn span(key: &Bytes, range_end: &Bytes) -> (Bytes, Option<Bytes>) {
 pub(crate) struct UserLog {
     /// The index from which they apply; in ascending order, never empty.
     states: Vec<(u64, Users)>,
-    /// Successful entries about users.
+    /// Successful auth entries.
     done: Vec<(u64, InternalRaftRequest)>,
 }
 
@@ -216,7 +216,7 @@ impl UserLog {
         self.states[first..].iter().map(|(_, users)| users)
     }
 
-    /// Applies an entry that is known to be permitted. Returns whether it was about users.
+    /// Applies an entry that is known to be permitted. Returns whether it was an auth entry.
     pub(crate) fn apply(&mut self, index: u64, request: &InternalRaftRequest) -> bool {
         let mut users = self.now().clone();
         let Some(done) = users.apply(request) else { return false };
@@ -258,7 +258,7 @@ pub(crate) fn needs_of(ask: &Ask) -> Vec<Need> {
     needs
 }
 
-/// The permissions that are checked when an entry is applied. They are fewer where members propose entries
+/// The permissions that are checked when an entry is applied. Fewer are needed for entries that members propose
 /// themselves.
 pub(crate) fn needs_of_entry(request: &InternalRaftRequest) -> Vec<Need> {
     let mut needs = Vec::new();
