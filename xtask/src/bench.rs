@@ -35,12 +35,12 @@ const PARTS: [(&str, &str); 11] = [
     ("redis", "redis"),
     (SOAK, "soak"),
 ];
-/// It needs 55 GB and 40 minutes, so it only runs when it is named.
+/// The soak test needs 55 GB and 40 minutes, so it only runs when it is named.
 const SOAK: &str = "soak";
 
 pub(crate) const SUITE: &str = "tests/interop/suite";
 
-/// The programs that make the loads.
+/// The load generators.
 pub(crate) struct Tools {
     bench: PathBuf,
     /// etcd's Go clients with the everyday load.
@@ -69,8 +69,8 @@ impl Tools {
     }
 }
 
-/// Builds both servers, measures the parts with these names, or all, and writes the page. The machine should do
-/// nothing else.
+/// Builds both servers, measures the parts with these names, or all, and writes the page. The machine should be
+/// otherwise idle.
 ///
 /// # Errors
 /// Returns an error if a build or a server fails.
@@ -86,7 +86,7 @@ pub(crate) fn run(names: &[String]) -> Result<bool> {
     let is_wanted =
         |name: &str| if names.is_empty() { name != SOAK } else { names.iter().any(|own| own == name) };
     if is_wanted("redis") {
-        // Better now than after all other measurements.
+        // Fail now rather than after all the other measurements.
         done(Command::new("redis-server").arg("--version"))?;
     }
     let root = root()?;
@@ -99,7 +99,7 @@ pub(crate) fn run(names: &[String]) -> Result<bool> {
             done(bench.arg("--out").arg(&out).current_dir(&root))?;
             fs::read(out.join("bench.json"))?
         } else {
-            // The figures of a run that has missed a bar are stored too.
+            // The figures of a run that missed a target are stored too.
             Command::new(&tools.bench).args([words, &mainstay]).stderr(Stdio::inherit()).output()?.stdout
         };
         let figures =

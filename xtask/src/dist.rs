@@ -35,10 +35,10 @@ const PROFILE: &str = "dist";
 /// What `cargo xtask train` has recorded.
 pub(crate) const TRAINING: &str = "packaging/mainstay.profdata";
 
-/// The part of a build in profile-guided optimisation.
+/// A build's role in profile-guided optimisation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Guidance {
-    /// The binary counts what it runs.
+    /// The binary is instrumented to record a profile.
     Record,
     /// A release for amd64 is optimised with [`TRAINING`].
     Use,
@@ -47,9 +47,9 @@ pub(crate) enum Guidance {
 /// The options from the command line.
 #[derive(Default)]
 pub(crate) struct Options {
-    /// The architectures. Without them, those of `binaries` are packed, or all that this machine can build.
+    /// The architectures to package. The default is those of `binaries`, or else all that this machine can build.
     arches: Option<BTreeSet<Arch>>,
-    /// Existing binaries. Those of other architectures are built.
+    /// Prebuilt binaries. Binaries for the other architectures are built.
     binaries: Vec<PathBuf>,
     /// Cargo's profile for what is built. The default is `dist`.
     profile: Option<String>,

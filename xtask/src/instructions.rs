@@ -1,7 +1,7 @@
 //! Counts the instructions of each workload in `tests/micro`, and compares them with the stored figures.
 //!
-//! Valgrind counts the same for the same program on any machine, even a busy one. Another compiler produces
-//! another program, so the stored figures only apply to the compiler that they were made with.
+//! Valgrind gives the same count for the same program on any machine, even a busy one. A different compiler produces a
+//! different program, so the stored figures only apply to the compiler that they were made with.
 
 use std::{
     env, fmt, fs,
@@ -138,7 +138,7 @@ fn start(program: &Path, work: &Work, count: u64) -> Result<Child> {
         valgrind.arg(format!("--toggle-collect={}", work.counted));
     }
     valgrind.arg(program).args([&work.name, &count.to_string()]).stdout(Stdio::null()).stderr(Stdio::piped());
-    // Environment variables lie on the stack and shift it, which changes the count.
+    // Environment variables are stored on the stack and shift it, which changes the count.
     valgrind.env_clear().envs(env::var_os("PATH").map(|path| ("PATH", path)));
     valgrind.spawn().context("cannot run valgrind: install it (apt-get install valgrind)")
 }

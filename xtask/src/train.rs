@@ -1,6 +1,6 @@
 //! `cargo xtask train`: records which code a member and the API server run most. The compiler optimises a release with that profile.
 //!
-//! The profile is in the repository, so that the same sources give the same binary, and building needs no tools of LLVM.
+//! The profile is in the repository, so that the same sources give the same binary, and building needs no LLVM tools.
 
 use std::{env, fs, process::Command};
 
@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The options of `bench compare`, and the weight of their counts. The everyday load makes few requests, so the
-/// compiler would otherwise take its paths for rare.
+/// compiler would otherwise treat its code paths as cold.
 const LOADS: [(&str, u32); 3] = [
     ("--requests 20000 --only put,put-4k,get,update,list,serializable,watch-100,leases,compactions", 1),
     ("--requests 20000 --members 3 --tls 1 --only put,get", 1),
@@ -22,13 +22,13 @@ const LOADS: [(&str, u32); 3] = [
 /// The same for the API server, with fake nodes.
 const NODES: (&str, u32) = ("-nodes 200 -period 20s", 20);
 
-/// Builds a binary that counts, runs the loads on it, and stores the profile.
+/// Builds an instrumented binary, runs the loads on it, and stores the profile.
 pub(crate) fn run() -> Result<bool> {
     let root = root()?;
     let profdata = env::var_os("LLVM_PROFDATA").unwrap_or_else(|| "llvm-profdata".into());
     done(Command::new(&profdata).arg("--version"))
         .context("set LLVM_PROFDATA to the llvm-profdata of the LLVM version that `rustc -vV` prints")?;
-    // The counts are written at the exit. Only as process 1 does a member exit, instead of ending by its signal.
+    // The counts are written at exit. A member exits normally only as PID 1; otherwise the signal terminates it.
     let binary = dist::build_with(&root, Guidance::Record)?;
     let server = format!("unshare --map-root-user --pid --fork {} server", binary.display());
     let (tools, counts) = (Tools::build(&root)?, target(&root).join("training"));

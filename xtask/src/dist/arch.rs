@@ -4,7 +4,7 @@ use std::{env::consts, fmt, fs::File, io::Read, path::Path};
 
 use anyhow::{Context, Result, ensure};
 
-/// A kind of processor for which Linux packages are made.
+/// A CPU architecture for which Linux packages are built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Arch {
     Amd64,

@@ -14,7 +14,7 @@ pub(crate) fn package(release: &Release) -> Result<Vec<u8>> {
     let mut tree = Tree::new();
     add(release, Path::new("packaging/chart"), "", &mut tree)?;
     let about = String::from_utf8(release.read("packaging/chart/Chart.yaml")?)?;
-    // The second one is the tag of the image.
+    // `appVersion` is the image tag.
     for line in [format!("version: {}", release.version), format!("appVersion: \"{}\"", release.version)] {
         ensure!(about.lines().any(|other| other == line), "packaging/chart/Chart.yaml lacks the line {line}");
     }

@@ -1,7 +1,7 @@
 //! Creates a container image. etcd's commands have the same paths as in upstream's image, so that kubeadm can
 //! use it without changes.
 //!
-//! The archives are OCI image layouts. That of one architecture also contains the manifest that `docker load`
+//! The archives are OCI image layouts. A single-architecture archive also contains the manifest that `docker load`
 //! needs.
 
 use anyhow::Result;

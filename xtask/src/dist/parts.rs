@@ -1,4 +1,4 @@
-//! Lists the crates in the binary as an SBOM in the format CycloneDX 1.6.
+//! Lists the crates in the binary as an SBOM in CycloneDX 1.6 format.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,7 +72,7 @@ fn component(package: &Value) -> Value {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let id = format!("{}@{}", text(name), text(version));
     let mut component = json!({"type": "library", "bom-ref": id, "name": name, "version": version});
-    // A package URL names a crate of the public registry. Ours are not there, and others' have the same names.
+    // A package URL names a crate of the public registry. Ours are not there, and unrelated crates use the same names.
     if package["source"].is_string() {
         component["purl"] = json!(format!("pkg:cargo/{id}"));
         component["bom-ref"] = component["purl"].clone();

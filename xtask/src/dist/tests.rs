@@ -11,7 +11,7 @@ fn release() -> Release {
     }
 }
 
-/// The start of an executable for the processor with this number.
+/// The start of an executable with this ELF machine number.
 fn elf(machine: u8) -> Vec<u8> {
     [b"\x7fELF\x02\x01\x01".as_slice(), &[0; 9], &[2, 0, machine, 0]].concat()
 }
@@ -118,7 +118,7 @@ fn a_purge_leaves_the_data_of_another_etcd() {
     assert!(!data.exists());
 }
 
-/// The two services conflict, so systemd would stop the one with the data, and start an empty member.
+/// The two services conflict, so systemd would stop the service that has the data, and start an empty member.
 #[test]
 fn the_names_of_etcd_do_not_stop_a_running_member() {
     // Functions replace all programs that would change the machine. `systemctl` prints its arguments.

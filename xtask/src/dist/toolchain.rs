@@ -55,12 +55,12 @@ impl Toolchain {
             format!("--remap-path-prefix={home}=cargo"),
         ];
         if self.arch == Arch::Arm64 {
-            // Its static binaries have a fixed address anyway. This keeps the table of arm64.ld small.
+            // Static arm64 binaries have a fixed address anyway. This keeps the table of arm64.ld small.
             flags.push("-Crelocation-model=static".to_owned());
         }
         match guidance {
             Guidance::Record => flags.push("-Cprofile-generate".to_owned()),
-            // Functions have other names with another target or profile.
+            // Function names differ with another target or profile.
             Guidance::Use if self.arch != Arch::Amd64 || profile != PROFILE => {}
             Guidance::Use => flags.push(format!("-Cprofile-use={}", root.join(TRAINING).display())),
         }
@@ -85,12 +85,12 @@ impl Toolchain {
     }
 
     fn link_arguments(&self, root: &Path) -> Result<Vec<String>> {
-        // Generic functions often have the same code for several types. The linker keeps one of each.
+        // Generic functions often have the same code for several types. The linker keeps one copy of each.
         let mut arguments = vec!["-Wl,--icf=all".to_owned()];
         match self.arch {
             Arch::Amd64 => {}
             Arch::Arm64 => arguments.extend([
-                // GNU's linker cannot do that. Rust's own is the default only for amd64.
+                // GNU's linker cannot fold identical code. Rust's own linker is the default only for amd64.
                 format!("-B{}", libraries(Arch::of_host()?)?.with_file_name("bin/gcc-ld").display()),
                 "-fuse-ld=lld".to_owned(),
                 // Kernels have pages of 4, 16 or 64 KiB.

@@ -1,4 +1,4 @@
-//! Reads declarations of types from Go source as gofmt writes it: one declaration or field a line.
+//! Reads declarations of types from Go source as gofmt writes it: one declaration or field per line.
 
 use std::{collections::BTreeMap, fs, path::PathBuf, rc::Rc};
 

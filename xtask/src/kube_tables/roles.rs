@@ -1,4 +1,4 @@
-//! The roles and bindings that every cluster has, from the lists that the release keeps of them.
+//! The roles and bindings that every cluster has, taken from the release's own lists.
 
 use std::{collections::BTreeMap, path::Path};
 

@@ -125,7 +125,7 @@ impl Types {
     }
 
     fn add_struct(&mut self, source: &mut Source, name: &str, declaration: &go::Declaration) -> Result<()> {
-        // Entered before its fields are read, since a type may contain itself.
+        // Inserted before its fields are read, since a type may contain itself.
         self.structs.insert(name.to_owned(), Struct::default());
         let mut fields = Vec::new();
         for field in declaration.fields.iter().filter(|field| field.tag("json") != Some("-")) {
@@ -162,7 +162,7 @@ impl Types {
         self.structs.contains_key(name)
     }
 
-    /// The values of a field that is an enum, also if it belongs to an inlined struct.
+    /// The values of a field that is an enum, even if it belongs to an inlined struct.
     pub(super) fn choices(&self, owner: &str, name: &str) -> Option<&[String]> {
         self.structs.get(owner)?.fields.iter().find_map(|field| match field.name.as_str() {
             INLINE => self.choices(&field.kind, name),
