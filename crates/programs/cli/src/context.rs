@@ -132,7 +132,7 @@ impl Context {
         self.flags.changed(flag) && !from_variable(flag) && from_variable(than)
     }
 
-    /// The valid endpoints. Invalid ones only cause warnings if there are valid ones.
+    /// The valid endpoints. Invalid endpoints cause only a warning, as long as at least one is valid.
     fn endpoints(&self) -> Done<Vec<String>> {
         let listed = endpoint_entries(self.flags.get(flag::ENDPOINTS));
         let (mut good, mut bad) = (Vec::new(), Vec::new());
@@ -186,7 +186,7 @@ impl Context {
     }
 }
 
-/// Takes the files that `tls` lacks from a directory of certificates. Returns whether the certificate is that of
+/// Fills in the missing files of `tls` from a certificate directory. Returns whether the certificate belongs to
 /// `user`, who then needs no password.
 ///
 /// # Errors

@@ -52,7 +52,7 @@ pub(crate) fn lease_id(text: &str) -> Done<i64> {
     })
 }
 
-/// A pair as a row, with `keys_only` without its value.
+/// A key-value pair as a row. With `keys_only`, the value is omitted.
 pub(crate) fn row(kv: &KeyValue, keys_only: bool) -> Row {
     let mut fields = Map::new();
     put_bytes(&mut fields, "key", &kv.key);
@@ -109,8 +109,8 @@ impl Span {
     }
 }
 
-/// Reads a range page by page at one revision, up to `limit` keys; 0 means all. Calls `page` with each page and the number of
-/// keys from its first one to the end of the range. Returns the revision.
+/// Reads a range page by page at one revision, up to `limit` keys; 0 means all. Calls `page` with each page and the
+/// number of keys from the start of that page to the end of the range. Returns the revision.
 pub(crate) async fn pages(
     client: &Client,
     mut request: pb::RangeRequest,

@@ -37,7 +37,7 @@ pub fn is_elsewhere(name: &str) -> bool {
 /// The flags of such a command.
 ///
 /// # Errors
-/// The exit code, if the words only ask for help or are invalid. The help or the error was printed then.
+/// The exit code, if the arguments only ask for help or are invalid. The help or error has already been printed.
 pub fn flags_of(words: &[String]) -> Result<Flags, ExitCode> {
     parse(words).map(|call| call.flags)
 }

@@ -9,7 +9,7 @@ use crate::{
     tree::{PROGRAM, Run},
 };
 
-/// Writes a page for each command into a folder. Without a folder, prints the page of `mainstay`.
+/// Writes a page for each command into a directory. Without a directory, prints the page of `mainstay`.
 pub(crate) async fn run(context: Context) -> Done {
     let folder = context.arg(0);
     if folder.is_empty() {
@@ -45,7 +45,7 @@ fn name(path: &[&'static Command<Run>], between: &str) -> String {
     path.iter().map(|command| command.name).collect::<Vec<_>>().join(between)
 }
 
-/// Escapes text for troff, where backslashes, dashes, and periods and quotes at the start of a line have a meaning.
+/// Escapes the characters that are special in troff: backslashes, dashes, and a period or quote that starts a line.
 fn escape(text: &str) -> String {
     let text = text.replace('\\', "\\e").replace('-', "\\-");
     text.lines()

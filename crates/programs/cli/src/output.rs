@@ -60,7 +60,7 @@ impl Row {
     }
 }
 
-/// Prints rows with their heads.
+/// Prints rows with their column headers.
 ///
 /// # Errors
 /// See [`say`].

@@ -23,7 +23,7 @@ impl Progress {
         Progress { done: 0, total, next: io::stderr().is_terminal().then(Instant::now) }
     }
 
-    /// Shows no bar if standard output is a terminal, too, because the two would mix.
+    /// Shows no bar if standard output is also a terminal, because the bar would mix with the output.
     pub(crate) fn beside_output(total: usize) -> Progress {
         let progress = Progress::new(total);
         Progress { next: progress.next.filter(|_| !io::stdout().is_terminal()), ..progress }

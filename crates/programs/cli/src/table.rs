@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal};
 
 use crate::output::Row;
 
-/// A colour, by its meaning.
+/// A colour, named by its meaning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tone {
     Good,
@@ -51,7 +51,7 @@ impl Screen {
     }
 }
 
-/// Wraps the lines of a help page at 80 columns. Each keeps its indentation. A flag stays in one line with its default.
+/// Wraps the lines of a help page at 80 columns, keeping their indentation. A flag and its default stay on one line.
 #[must_use]
 pub fn wrap_help(page: &str) -> String {
     let wrap = |line: &str| {
@@ -63,7 +63,7 @@ pub fn wrap_help(page: &str) -> String {
 }
 
 impl Screen {
-    /// Wraps a text that follows a head. All lines after the first are indented to the start of the text.
+    /// Wraps `text` after `head`, with a hanging indent: later lines are aligned with the start of the text.
     pub(crate) fn hang(self, head: &str, text: &str) -> String {
         let indent = head.chars().count();
         let room = self.width.unwrap_or(usize::MAX).max(indent + 2 * CELL_MIN);
@@ -91,7 +91,7 @@ pub(crate) fn write(heads: &[&str], rows: &[Row], screen: Screen) -> String {
 }
 
 /// Like [`write`], for the next rows of a long table. `widths` contains the widths of the columns so far, and is empty for the
-/// first part, which has the heads.
+/// first part, which includes the headers.
 pub(crate) fn write_part(heads: &[&str], rows: &[Row], screen: Screen, widths: &mut Vec<usize>) -> String {
     let width = |text: &str| text.chars().count();
     let is_first = widths.is_empty();

@@ -1,6 +1,6 @@
 //! Declares the commands of `mainstay` with their names, flags and functions.
 
-/// The action of a command that an asynchronous function implements.
+/// Wraps an async function as the action of a command.
 macro_rules! run {
     ($function:path) => {
         Action::Run(|context| Box::pin($function(context)))

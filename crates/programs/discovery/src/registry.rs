@@ -14,7 +14,7 @@ pub(crate) struct Keys {
 }
 
 impl Keys {
-    /// Slashes at both ends of a token, and repeated ones, are ignored.
+    /// Leading, trailing and repeated slashes in a token are ignored.
     pub(crate) fn of(token: &str) -> Keys {
         let parts: Vec<&str> = token.split('/').filter(|part| !part.is_empty()).collect();
         Keys { root: format!("{ROOT}/{}", parts.join("/")) }

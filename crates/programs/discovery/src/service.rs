@@ -12,10 +12,10 @@ use types::MemberId;
 
 use crate::registry::{self, Keys, Registry};
 
-/// The pause between two attempts doubles up to two to this power, in seconds. The number of attempts is
-/// unlimited, because the service may start later.
+/// The backoff between attempts doubles, up to 2^n seconds for this n. The number of attempts is unlimited, because
+/// the service may start later.
 const BACKOFF_DOUBLINGS_MAX: u32 = 8;
-/// The pause after a watch that has ended, before the members are read again.
+/// Delay after a watch ends, before the members are read again.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
 
 /// The reason why discovery has failed.
@@ -30,7 +30,7 @@ pub enum DiscoveryError {
     /// The token has no size, so it does not exist.
     #[error("discovery: size key not found")]
     SizeNotFound,
-    /// All places were taken by earlier members.
+    /// Earlier members have already filled the cluster.
     #[error("discovery: cluster is full")]
     Full,
     /// The settings for the service are invalid.
@@ -42,8 +42,7 @@ pub enum DiscoveryError {
 /// registered. Returns them in the format of `--initial-cluster`.
 ///
 /// # Errors
-/// See [`DiscoveryError`]. If the service does not respond, the request is repeated without limit, at least
-/// every 256 s.
+/// See [`DiscoveryError`]. If the service does not respond, the request is retried indefinitely, at least every 256 s.
 pub async fn join(
     settings: &Settings,
     token: &str,
@@ -80,7 +79,7 @@ pub async fn join(
 
 struct Service<'a> {
     settings: &'a Settings,
-    /// Opened at the first use, because the login may have to be repeated.
+    /// Opened on first use, because the login may have to be retried.
     client: Option<Client>,
     keys: Keys,
     id: MemberId,
@@ -101,7 +100,7 @@ impl Service<'_> {
         Ok(self.client.as_ref().expect("it was opened above"))
     }
 
-    /// Reads the token. Fails if there is no place for this member.
+    /// Reads the token. Fails if there is no room for this member.
     async fn look(&mut self) -> Result<Found, DiscoveryError> {
         let mut pause = Pause::default();
         loop {
@@ -203,14 +202,14 @@ impl Service<'_> {
     }
 }
 
-/// The pauses between attempts.
+/// The backoff between attempts.
 #[derive(Default)]
 struct Pause {
     tries: u32,
 }
 
 impl Pause {
-    /// Waits, unless another attempt cannot succeed.
+    /// Waits before the next attempt. Fails if a retry cannot succeed.
     async fn rest(
         &mut self,
         what: &'static str,

@@ -52,7 +52,7 @@ impl SystemNames {
     }
 }
 
-/// A lookup. The future is boxed, so that this crate compiles the resolver once, and not each crate that uses it.
+/// A lookup. The future is boxed so that the resolver is compiled once, here, instead of in every dependent crate.
 type Asked<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + 'a>>;
 
 impl SystemNames {
@@ -95,8 +95,8 @@ impl Names for SystemNames {
     }
 }
 
-/// Chooses the same address of a name as Go's `net.ResolveTCPAddr`: the first IPv4 address, or else the first one.
-/// Members are identified by it.
+/// Picks the same address as Go's `net.ResolveTCPAddr`: the first IPv4 address, or else the first address. Members
+/// are identified by this address.
 pub fn preferred(addresses: impl Iterator<Item = IpAddr>) -> Option<IpAddr> {
     let addresses: Vec<IpAddr> = addresses.collect();
     addresses.iter().find(|address| address.is_ipv4()).or(addresses.first()).copied()
@@ -247,8 +247,8 @@ mod tests {
         assert_eq!(found.problems.len(), 1, "nothing is said of TLS: {:?}", found.problems);
     }
 
-    /// A name server that returns the same SRV records for every name, and 127.0.0.9 and ::1 for every host. It ends
-    /// after this number of queries.
+    /// A name server that returns the same SRV records for every name, and 127.0.0.9 and ::1 for every host. It
+    /// exits after `queries` queries.
     fn serve(socket: std::net::UdpSocket, queries: usize) {
         for _ in 0..queries {
             let mut query = [0; 512];

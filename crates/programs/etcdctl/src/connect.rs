@@ -21,7 +21,7 @@ use crate::{
 };
 
 const PREFIX: &str = "ETCDCTL";
-/// Minimum ping interval in Go's library, which raises shorter ones to this value.
+/// Minimum ping interval in Go's library, which raises shorter intervals to this value.
 const PING_MIN: Duration = Duration::from_secs(10);
 /// Time after which a command without a timeout reports why it is waiting.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -70,7 +70,7 @@ pub(crate) fn explain_waiting(client: &Client) {
     });
 }
 
-/// Returns the valid endpoints. Invalid ones are skipped with a warning, unless there are no others.
+/// Returns the valid endpoints. Invalid endpoints are skipped with a warning, as long as at least one is valid.
 fn usable(endpoints: &[String]) -> Result<Vec<String>, Failed> {
     let (mut good, mut bad) = (Vec::new(), Vec::new());
     for endpoint in endpoints {
@@ -206,7 +206,7 @@ impl Context {
                 }
             }
         }
-        // If the user name on the command line contains a password, it takes precedence over one from the
+        // A password given with the user name on the command line takes precedence over a password from the
         // environment.
         let pair = self.flags.changed(flag::USER) && self.flags.get(flag::USER).contains(':');
         for (name, value) in std::mem::take(&mut self.usual) {
@@ -246,7 +246,7 @@ impl Context {
         Ok(found.iter().map(ToString::to_string).collect())
     }
 
-    /// The name for which certificates must be valid, if it differs from that of the endpoint.
+    /// The server name to verify certificates against, if it differs from the endpoint's host name.
     fn server_name(&self) -> Option<String> {
         let domain = self.flags.get(flag::DISCOVERY_SRV);
         (!domain.is_empty() && !self.flags.get(flag::INSECURE_DISCOVERY)).then(|| domain.to_owned())

@@ -19,7 +19,7 @@ pub(crate) const INTERRUPTED: u8 = 5;
 /// Invalid arguments.
 pub(crate) const BAD_ARGS: u8 = 128;
 
-/// The reason why a command ends with an exit code other than 0.
+/// Why a command exits with a non-zero code.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Failed {
     pub(crate) code: u8,
@@ -82,7 +82,7 @@ pub(crate) fn tell_reason(reason: Option<&str>) {
     }
 }
 
-/// The message for an error, with the text of Go's client.
+/// The message for an error, as Go's client words it.
 pub(crate) fn text(error: &Error) -> String {
     match error {
         Error::Refused(status) if status.message().starts_with("etcdserver: ") => status.message().to_owned(),

@@ -6,8 +6,7 @@ use cmdline::words;
 
 use crate::fail::{Done, Failed};
 
-/// The exit code for a closed output pipe. Shells report the same one for programs that SIGPIPE has ended,
-/// such as etcdctl.
+/// The exit code for a closed output pipe. Shells report the same code for programs killed by SIGPIPE, such as etcdctl.
 const CLOSED_PIPE: u8 = 141;
 
 /// Writes to standard output.

@@ -8,9 +8,8 @@ use crate::{fail::Failed, output::say};
 
 /// The exit code after the prompt was interrupted, as in etcdctl.
 const BROKEN_OFF: u8 = 255;
-/// Keys that normally send a signal. The signal would end the process while the terminal still hides typed
-/// text. During the prompt, these keys therefore end the line instead. They use the settings of two special
-/// keys that few terminals have.
+/// Keys that normally send a signal, which would kill the process while terminal echo is still off. During the
+/// prompt they end the line instead: they are mapped to the two rarely used end-of-line characters.
 const KEYS: [(SpecialCodeIndex, SpecialCodeIndex); 2] =
     [(SpecialCodeIndex::VINTR, SpecialCodeIndex::VEOL), (SpecialCodeIndex::VQUIT, SpecialCodeIndex::VEOL2)];
 
@@ -30,7 +29,7 @@ pub(crate) fn ask(prompt: &str) -> Result<String, Failed> {
     Ok(line.map_err(Failed::error)?.trim().to_owned())
 }
 
-/// Reads a line without its line end. Returns `None` if one of the keys has interrupted it.
+/// Reads a line without its line ending. Returns `None` if it was interrupted by one of `keys`.
 fn read_line(input: impl BufRead, keys: Option<[u8; 2]>) -> io::Result<Option<String>> {
     let mut line = Vec::new();
     for byte in io::Read::bytes(input) {

@@ -8,7 +8,7 @@ use golang::quote;
 /// Parses a number like `strconv.ParseInt`.
 ///
 /// # Errors
-/// Returns the message of Go.
+/// Returns Go's error message.
 pub(crate) fn parse_int(text: &str, radix: u32) -> Result<i64, String> {
     i64::from_str_radix(text, radix).map_err(|error| number_error("ParseInt", text, &error))
 }
@@ -16,7 +16,7 @@ pub(crate) fn parse_int(text: &str, radix: u32) -> Result<i64, String> {
 /// Parses a number like `strconv.ParseUint`.
 ///
 /// # Errors
-/// Returns the message of Go.
+/// Returns Go's error message.
 pub(crate) fn parse_uint(text: &str, radix: u32) -> Result<u64, String> {
     if text.starts_with('+') {
         return Err(format!("strconv.ParseUint: parsing {}: invalid syntax", quote(text)));

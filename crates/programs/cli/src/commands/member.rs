@@ -59,7 +59,7 @@ fn no_member(word: &str) -> Failed {
     Failed::new(format!("there is no member {word:?}")).next("mainstay member list")
 }
 
-/// The member with this id or name. One that has not started has no name yet, and goes by that of its host.
+/// The member with this id or name. A member that has not started has no name yet, so its host name is used.
 fn called(members: &[pb::Member], word: &str) -> Done<Option<pb::Member>> {
     let id = u64::from_str_radix(word, 16).ok();
     let has_name = |member: &&pb::Member| Some(member.id) == id || (!word.is_empty() && member.name == word);
@@ -131,7 +131,7 @@ fn check_urls(urls: &[String]) -> Done {
     }
 }
 
-/// A client URL for a member with this peer URL: the port below, or etcd's default port.
+/// A client URL for a member with this peer URL: the peer port minus one, or etcd's default port.
 fn client_url(peer: &str) -> String {
     let peer = peer.trim_end_matches('/');
     let port = peer.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)));

@@ -31,8 +31,8 @@ use crate::{
     output::{self, Format, Row, count},
 };
 
-/// The new cluster continues with a revision that is higher than the survivor's by this number, as after a
-/// restore. The lost members cannot have written that many revisions that the survivor does not have.
+/// The new cluster's revision is the survivor's plus this number, as after a restore. The lost members cannot have
+/// been that far ahead of the survivor.
 const RAISED_BY: u64 = 1_000_000_000;
 /// Timeout for connecting to the address of another member.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(2);
@@ -50,7 +50,7 @@ fn wal_dir(context: &Context) -> Option<PathBuf> {
 }
 
 /// # Errors
-/// When `--wal-dir` would be read as the log of several members. They would seem to be one, and the others lost.
+/// When `--wal-dir` would apply to several members. They would look like one member, and the others would seem lost.
 fn check_one_log(places: &[String], wal_dir: Option<&Path>) -> Done {
     let directories = places.iter().filter(|place| Path::new(&words::to_os(place)).is_dir());
     if wal_dir.is_none() || directories.count() < 2 {
@@ -125,8 +125,8 @@ fn row(survivor: &Survivor, chosen: bool) -> Row {
     Row { fields, cells, tone: None }
 }
 
-/// Returns warnings about survivors with different data, although their logs are the same as that of the
-/// chosen one. One of the two is then damaged. Only directories on this machine can be compared.
+/// Warns about survivors that have the same log as the chosen survivor but different data, which means that one of
+/// the two is damaged. Only directories on this machine can be compared.
 fn differences(left: &[Survivor], chosen: usize, key: Key<'_>) -> Vec<String> {
     let best = &left[chosen];
     let is_here = |survivor: &&Survivor| Path::new(&survivor.data_dir).join("member").is_dir();
@@ -186,9 +186,9 @@ pub(crate) async fn apply(context: Context) -> Done {
     output::one(context.format, row, plain)
 }
 
-/// Checks whether the old cluster still runs, by connecting to the other members. A second cluster beside it
-/// would have its own clients. Returns a warning that `apply` must not ignore, if something listens there
-/// that may be a member with newer data.
+/// Checks whether the old cluster is still running, by connecting to the other members. Two clusters side by side
+/// would each have their own clients. If a listener might be a member with newer data, returns a warning that
+/// `apply` must not ignore.
 ///
 /// # Errors
 /// When the old cluster has a leader, or another survivor has become a new cluster.
@@ -241,9 +241,8 @@ async fn check_silence(context: &Context, survivor: &Survivor) -> Done<Option<Fa
     Ok(unclear)
 }
 
-/// Checks a cluster that answers at the address of an old member. `apply` keeps names and peer URLs. A member
-/// with both therefore shows that this cluster has replaced the old one. Other clusters only use the same
-/// address.
+/// Checks a cluster that answers at the address of an old member. `apply` keeps names and peer URLs, so if a member
+/// matches in both, this cluster has replaced the old cluster. Otherwise it only reuses the address.
 async fn check_newer(client: &Client, member: &Peer, url: &str) -> Done {
     let list = client.member_list(pb::MemberListRequest { linearizable: false }).await;
     let is_same = |other: &pb::Member| other.name == member.name && other.peer_ur_ls == member.peer_urls;

@@ -74,10 +74,10 @@ struct Method {
     slowest_of_100: f64,
 }
 
-/// The data that later reads need from earlier ones.
+/// State carried over from one refresh to the next.
 #[derive(Default)]
 struct Before {
-    /// The counts in the metrics at the last look, by endpoint.
+    /// The metric counters at the last refresh, by endpoint.
     counts: HashMap<String, (Instant, BTreeMap<String, f64>)>,
     /// The settings with a token, and when the login began.
     login: Option<(Instant, Settings)>,
@@ -103,7 +103,7 @@ pub(crate) async fn run(context: Context) -> Done {
         tokio::time::sleep(interval).await;
         return output::say(frame(&context, &mut before, false).await?);
     }
-    // The first frame is made before the screen changes, so that errors of the command line remain visible.
+    // Build the first frame before switching screens, so that command-line errors remain visible.
     let mut text = frame(&context, &mut before, true).await?;
     let mut interrupt =
         Interrupt::new().map_err(|error| Failed::new(format!("signals cannot be caught: {error}")))?;
@@ -119,7 +119,7 @@ pub(crate) async fn run(context: Context) -> Done {
             tokio::time::sleep(interval).await;
             frame(&context, &mut before, true).await
         };
-        // An interrupt must also work during a look, which takes long if members are down.
+        // An interrupt must also work during a refresh, which is slow if members are down.
         text = tokio::select! {
             () = interrupt.wait() => return output::say(LEAVE),
             () = keyboard.quit() => return output::say(LEAVE),
@@ -220,8 +220,7 @@ pub(super) async fn as_user(context: &Context) -> Done<Settings> {
 
 /// The members, a summary line, and the load of all members together.
 async fn look(context: &Context, before: &mut Before) -> Done<(Vec<Seen>, String, Busy)> {
-    // Each login costs the cluster a password hash and an entry in its log. Several reads therefore share
-    // one.
+    // Each login costs the cluster a password hash and a log entry, so several refreshes share a login.
     let login = before.login.take().filter(|(since, _)| since.elapsed() < LOGIN_AGE_MAX);
     let (since, settings) = match login {
         Some(login) => login,
@@ -234,7 +233,7 @@ async fn look(context: &Context, before: &mut Before) -> Done<(Vec<Seen>, String
     let mut asked = JoinSet::new();
     for one in seen.iter().filter(|one| one.status.is_ok()) {
         let (endpoint, settings) = (one.endpoint.clone(), settings.clone());
-        // A member that hangs must not delay the others for longer.
+        // A member that hangs must not delay the others beyond the timeout.
         let patience = context.timeout();
         asked.spawn(async move {
             let page = tokio::time::timeout(patience, pages(&endpoint, &settings)).await;

@@ -153,7 +153,7 @@ fn read(path: &str) -> Done<Vec<Wanted>> {
     without_repetitions(all)
 }
 
-/// Reads JSON lines, or documents with several lines, like the output of `mainstay get -o json` and `jq`.
+/// Reads JSON lines or multi-line documents, such as the output of `mainstay get -o json` and `jq`.
 fn read_documents(mut input: impl BufRead) -> Result<Vec<Wanted>, String> {
     let (mut all, mut number) = (Vec::new(), 0);
     loop {
@@ -234,7 +234,7 @@ fn wanted(key: Vec<u8>, value: Vec<u8>, revision: Option<&Value>) -> Result<Want
 }
 
 /// # Errors
-/// When a key has two different values, because either could be the right one.
+/// When a key has two different values, because either could be correct.
 fn without_repetitions(all: Vec<Wanted>) -> Done<Vec<Wanted>> {
     // The position of each key in `kept`.
     let mut seen: HashMap<Vec<u8>, usize> = HashMap::new();
@@ -288,8 +288,8 @@ async fn lookup(client: &Client, batch: &[Wanted]) -> Done<Vec<Option<proto::mvc
     Ok(answers.collect())
 }
 
-/// Writes a batch if none of its keys has changed since the lookup. Otherwise writes the unchanged ones one by one. With `cas`,
-/// keys must also be unchanged since the export.
+/// Writes a batch if none of its keys has changed since the lookup. Otherwise writes the unchanged keys
+/// individually. With `cas`, keys must also be unchanged since the export.
 async fn write(client: &Client, batch: Vec<(Wanted, i64)>, cas: bool, tally: &mut Tally) -> Done {
     let (batch, stale): (Vec<_>, Vec<_>) = batch
         .into_iter()

@@ -8,7 +8,7 @@ use crate::{commands::backup, flag};
 const WHERE: &str =
     "where the backup is: a directory, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX";
 const TO: Flag = flag::TO.help(WHERE).required();
-/// Commands that only read accept either name.
+/// Read-only commands accept either `--from` or `--to`.
 const FROM: Flag = flag::FROM.help(WHERE);
 const OR_TO: Flag = flag::TO.help("the same as --from");
 pub(super) const INSTANCE_CREDENTIALS: Flag = flag::INSTANCE_CREDENTIALS

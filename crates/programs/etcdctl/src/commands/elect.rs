@@ -58,7 +58,7 @@ async fn campaign(client: &Client, printer: &Printer, name: &str, proposal: &str
     tokio::select! {
         won = election.win() => won?,
         () = interrupt.wait() => {
-            // The candidate must not win after this process has ended.
+            // The candidate must not win after this process has exited.
             let _ = release(PATIENCE, election.resign()).await;
             return Err(Failed::error("context canceled"));
         }

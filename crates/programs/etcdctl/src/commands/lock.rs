@@ -49,9 +49,9 @@ pub(crate) async fn run(mut context: Context) -> Done {
     }
 }
 
-/// Releases a lock or a leadership. Stops trying after `patience`, or at the next signal.
+/// Releases a lock or resigns leadership. Gives up after `patience`, or at the next signal.
 pub(crate) async fn release(patience: Duration, work: impl Future<Output = Result<(), Error>>) -> Done {
-    // The signal that has ended the command does not count.
+    // The signal that interrupted the command does not count.
     let mut interrupt = Interrupt::new().map_err(Failed::error)?;
     let why = tokio::select! {
         done = timeout(patience, work) => match done {
@@ -108,7 +108,7 @@ async fn execute(command: &[String], mutex: &Mutex, interrupt: &mut Interrupt) -
     if status.success() { Ok(()) } else { Err(ended(status)) }
 }
 
-/// The error for a program that cannot be started, with the text of Go.
+/// The error for a program that cannot be started, with Go's message.
 pub(crate) fn not_started(name: &str, error: &std::io::Error) -> Failed {
     let reason = match error.kind() {
         std::io::ErrorKind::NotFound if !name.contains('/') => {
@@ -126,7 +126,7 @@ fn ended(status: ExitStatus) -> Failed {
     Failed::new(if code == 0 { ERROR } else { code }, status_text(status))
 }
 
-/// Describes how a child process has ended, with the text of Go.
+/// Describes how a child process exited, in Go's wording.
 pub(crate) fn status_text(status: ExitStatus) -> String {
     use std::os::unix::process::ExitStatusExt;
     match (status.code(), status.signal()) {

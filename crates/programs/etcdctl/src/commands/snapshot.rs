@@ -222,7 +222,7 @@ async fn fetch(client: &Client, file: &mut File) -> Result<(u64, String), Failed
     }
 }
 
-/// Syncs the directory, without which the new name is not durable.
+/// Syncs the parent directory to make the new name durable.
 fn sync_parent(path: &Path) -> std::io::Result<()> {
     File::open(folder_of(path))?.sync_all()
 }

@@ -4,7 +4,7 @@ use cmdline::{Shell, script};
 
 use crate::{context::Context, fail::Done, output::say, tree::PROGRAM};
 
-/// The version of etcdctl whose behaviour this tool has.
+/// The etcdctl version that this tool matches.
 const VERSION: &str = "3.7.4";
 const API_VERSION: &str = "3.7";
 

@@ -245,7 +245,7 @@ fn joined(rows: &[Vec<String>]) -> Vec<u8> {
     rows.iter().map(|row| row.join(", ") + "\n").collect::<String>().into_bytes()
 }
 
-/// A list as JSON. An empty one is `null`, as in Go.
+/// A list as JSON. An empty list is `null`, as in Go.
 fn array(items: impl ExactSizeIterator<Item = Result<String, Failed>>) -> Result<String, Failed> {
     if items.len() == 0 {
         return Ok("null".to_owned());

@@ -68,7 +68,7 @@ impl Printer {
         self.format == format
     }
 
-    /// The error for a reply that has no such format.
+    /// The error for a reply that does not support this format.
     fn unsupported(&self) -> Failed {
         Failed::new(BAD_FEATURE, format!("{} not supported as output format", self.format.name()))
     }

@@ -1,7 +1,7 @@
-//! Ends a command that has lost its lock, with the processes that it has started.
+//! Terminates a command that has lost its lock, along with the processes that it has started.
 //!
-//! They are found by their parents. A process group of its own would be simpler, but the command could then neither read from
-//! the terminal nor be interrupted there.
+//! They are found by parent process id. A separate process group would be simpler, but the command could then
+//! neither read from the terminal nor be interrupted there.
 
 use std::{
     io,
@@ -20,17 +20,17 @@ use crate::output;
 
 /// Time between SIGTERM and SIGKILL. Another client may already hold the lock.
 const GRACE: Duration = Duration::from_secs(5);
-/// Interval between checks whether processes have ended.
+/// Interval between checks for exited processes.
 const MOMENT: Duration = Duration::from_millis(20);
 
-/// Ends a command for which another thread waits. Processes whose parents had ended before are not found.
+/// Terminates a command that another thread is waiting for. Processes whose parents have already exited are not found.
 pub(super) async fn end(command: Pid, waited: JoinHandle<io::Result<ExitStatus>>) {
     let begun = Instant::now();
     let is_command = |process: &Process| process.id == command.as_raw_nonzero().get();
     let running = processes();
     let mut family: Vec<Process> = running.iter().copied().filter(is_command).collect();
     grow(&mut family, &running);
-    // The command comes first, because a shell would otherwise start its next one. If this fails, SIGKILL follows below.
+    // Signal the command first: a shell would otherwise start its next command. If this fails, SIGKILL follows below.
     let _ = kill_process(command, Signal::TERM);
     send(Signal::TERM, family.iter().filter(|process| !is_command(process)));
     if timeout(GRACE, waited).await.is_err() {
@@ -53,12 +53,12 @@ pub(super) async fn end(command: Pid, waited: JoinHandle<io::Result<ExitStatus>>
 
 fn send<'a>(signal: Signal, processes: impl Iterator<Item = &'a Process>) {
     for id in processes.filter_map(|process| Pid::from_raw(process.id)) {
-        // It may have ended.
+        // It may have exited already.
         let _ = kill_process(id, signal);
     }
 }
 
-/// Removes processes that have ended from a family, and adds those that the others have started.
+/// Removes exited processes from `family`, and adds the children of the remaining processes.
 fn grow(family: &mut Vec<Process>, running: &[Process]) {
     let is_same = |one: &Process, other: &Process| (one.id, one.started) == (other.id, other.started);
     family.retain(|member| running.iter().any(|process| is_same(member, process)));
@@ -84,7 +84,7 @@ mod tests {
         let mut family = vec![process(2, 1)];
         grow(&mut family, &running);
         assert_eq!(family, [process(2, 1), process(4, 2), process(5, 4)]);
-        // The parent has ended, and another process has its id.
+        // The parent has exited, and another process has reused its id.
         let later = Process { started: 8, ..process(4, 1) };
         grow(&mut family, &[later, process(5, 1), process(6, 5), process(7, 4)]);
         assert_eq!(family, [process(5, 4), process(6, 5)]);

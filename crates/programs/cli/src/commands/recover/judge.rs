@@ -26,7 +26,7 @@ pub(super) fn label(name: &str, id: &str) -> String {
     if name.is_empty() { id.to_owned() } else { name.to_owned() }
 }
 
-/// The ids of all voting members according to the newest survivor, and of those that are left.
+/// The ids of all voters according to the newest survivor, and the ids of the surviving voters.
 pub(super) fn voters(left: &[Survivor], live: &[Live]) -> (BTreeSet<String>, BTreeSet<String>) {
     let newest = left.iter().max_by_key(|survivor| survivor.last());
     let of_files = newest.map(|newest| {

@@ -32,7 +32,7 @@ pub(super) struct Live {
     pub(super) id: String,
     pub(super) name: String,
     pub(super) cluster: String,
-    /// Whether it has a leader, which takes a quorum.
+    /// Whether it has a leader, which requires a quorum.
     pub(super) has_leader: bool,
     pub(super) term: u64,
     pub(super) committed: u64,
@@ -65,10 +65,10 @@ impl Live {
     }
 }
 
-/// Reads a word of the command line: a directory, a file, or an endpoint.
+/// Reads a command-line argument: a directory, a file, or an endpoint.
 ///
 /// # Errors
-/// When it leads to no survivor.
+/// When no survivor is found there.
 pub(super) async fn read(
     word: &str,
     wal_dir: Option<&Path>,

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::output::count;
 
-/// The plan as text. `key_flags` are the flags with which the user has named a key.
+/// The plan as text. `key_flags` are the encryption key flags that the user passed.
 pub(super) fn text(verdict: &Verdict, left: &[Survivor], live: &[Live], key_flags: &str) -> String {
     let (all, present) = voters(left, live);
     let number = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
@@ -119,7 +119,7 @@ pub(super) fn after_apply(survivor: &Survivor, key_flags: &str) -> String {
     text
 }
 
-/// The flags for the key of an encrypted survivor. One from another machine has been read without them.
+/// The key flags for an encrypted survivor. `given` may be empty if the survivor was read on another machine.
 fn key_flags_of<'a>(survivor: &Survivor, given: &'a str) -> &'a str {
     match given {
         _ if !survivor.encrypted => "",

@@ -12,11 +12,11 @@ use crate::{output::shown, table::Screen};
 const PATH: &str = "/mainstay/events";
 /// Timeout for a member's page. It is short because `status` must also work while members are down.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// The text has this many events at most, and none that is older.
+/// Limits on the number and age of the events in the text.
 const LINES_MAX: usize = 8;
 const AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The events, the oldest first, with names in their texts. `None` if no member has the page, like etcd.
+/// The events, oldest first, with member names in their texts. `None` if no member serves the page, as with etcd.
 pub(super) async fn ask(settings: &Settings, seen: &[Seen]) -> Option<Vec<Value>> {
     let mut asked = JoinSet::new();
     for one in seen.iter().filter(|one| one.status.is_ok()) {

@@ -1,11 +1,11 @@
-//! Lets the key `q` end `top`.
+//! Lets the `q` key quit `top`.
 
 use std::io::{self, Read};
 
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
 use tokio::sync::oneshot;
 
-/// Reads keys without waiting for Enter, and without showing them. The terminal gets its settings back on drop.
+/// Reads keys without waiting for Enter, and without echo. The terminal settings are restored on drop.
 pub(super) struct Keyboard {
     before: Option<Termios>,
     quit: Option<oneshot::Receiver<()>>,

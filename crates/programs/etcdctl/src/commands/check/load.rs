@@ -65,7 +65,7 @@ impl Load {
         pb::PutRequest { key: key.into(), value: vec![0; self.value_bytes].into(), ..Default::default() }
     }
 
-    /// Lets all clients write until the pace is fulfilled.
+    /// Runs all clients at `pace` until its duration or count is reached.
     pub(super) async fn run(&self, clients: &[Client], pace: Pace) -> Measured {
         let start = Instant::now();
         let next = Arc::new(AtomicU64::new(0));
