@@ -22,7 +22,7 @@ use crate::{
     status,
 };
 
-/// The version of etcdutl whose output, files and exit codes this tool has.
+/// The etcdutl version whose output, files and exit codes this tool matches.
 const VERSION: &str = "3.7.4";
 const API_VERSION: &str = "3.7";
 
@@ -45,8 +45,7 @@ pub fn run(words: &[String]) -> u8 {
             0
         }
         Outcome::Failed(failure) => {
-            // Like etcdutl, this prints the error twice. There, both the command-line library and the tool
-            // print it.
+            // Print the error twice, like etcdutl, where both the command-line library and the tool print it.
             complain(&format!("{}Error: {}\n", failure.text(), failure.error));
             1
         }

@@ -1,4 +1,4 @@
-//! Opens data directories as a start would, with the key that the user has named, and converts them.
+//! Opens data directories as a starting server would, with the user's key, and converts them.
 
 use std::{path::Path, sync::Arc};
 
@@ -10,18 +10,18 @@ use snapshots::{
 };
 use vfs::Disk;
 
-/// The configuration with which a start finds and checks the files of a member. `wal_dir` is `--wal-dir`.
+/// The configuration that a starting server uses to find and check a member's files. `wal_dir` is `--wal-dir`.
 pub(crate) fn member(data_dir: &Path, wal_dir: Option<&Path>) -> node::Config {
     node::Config { wal_dir: wal_dir.map(Path::to_owned), ..node::Config::new("", data_dir) }
 }
 
-/// The disk for changing a data directory. With a key the directory must be encrypted, and without one in clear.
+/// The disk for changing a data directory. The directory must be encrypted if a key is given, and unencrypted if not.
 pub(crate) fn for_writing(member: &node::Config, key: Key<'_>) -> Result<Arc<dyn Disk>, Failure> {
     node::open_disk(member, dbfile::disk(), key.cloned(), now())
         .map_err(|error| Failure::new(error.to_string()))
 }
 
-/// The disk for reading a data directory. One in clear needs no key and ignores it, because members may differ.
+/// The disk for reading a data directory. The key is ignored for an unencrypted directory, because members may differ.
 pub(crate) fn for_reading(member: &node::Config, key: Key<'_>) -> Result<Arc<dyn Disk>, Failure> {
     let is_clear =
         matches!(cipher::stored_status(&*dbfile::disk(), &member.data_dir.join("member")), Ok(None))
@@ -29,7 +29,7 @@ pub(crate) fn for_reading(member: &node::Config, key: Key<'_>) -> Result<Arc<dyn
     for_writing(member, key.filter(|_| !is_clear))
 }
 
-/// Which key a data directory needs; `None` if it is in clear. This needs no key.
+/// Which key a data directory needs; `None` if it is unencrypted. This call needs no key.
 ///
 /// # Errors
 /// When it is not a data directory, or its key ring is lost.
@@ -37,7 +37,7 @@ pub fn stored_status(data_dir: &Path) -> Result<Option<cipher::Status>, Failure>
     dbfile::check_data_dir(data_dir)?;
     let status = cipher::stored_status(&*dbfile::disk(), &data_dir.join("member"))?;
     if status.is_none() {
-        // It fails for encrypted files without a ring, and for an unfinished conversion.
+        // This fails for encrypted files without a key ring, and for an unfinished conversion.
         for_writing(&self::member(data_dir, None), None)?;
     }
     Ok(status)

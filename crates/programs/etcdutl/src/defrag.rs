@@ -1,7 +1,7 @@
 //! `defrag`: rewrites a database file to return free space.
 //!
-//! The rows are written to a new file, which then replaces the old one. If the process ends at any point, one
-//! of the two files is complete.
+//! The rows are written to a new file, which then replaces the old file. If the process dies at any point, one of
+//! the two files is complete.
 
 use std::{
     fs, io,
@@ -146,11 +146,11 @@ fn not_etcds(name: &[u8]) -> BoltError {
     BoltError::Incompatible { name: String::from_utf8_lossy(name).into_owned() }
 }
 
-/// Gives the new file the owner of the old one. Otherwise, a member could not open its database after root
-/// has defragmented it.
+/// Copies the old file's ownership to the new file. Otherwise, a member could not open its database after root has
+/// defragmented it.
 fn keep_owner(old: &Path, new: &Path) -> io::Result<()> {
     let about = fs::metadata(old)?;
-    // The owner of the directory could replace the new file by a link to one of another user.
+    // The directory's owner could replace the new file with a symlink to another user's file.
     let file = rustix::fs::open(new, OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?;
     fchown(file, Some(about.uid()), Some(about.gid()))
 }

@@ -8,9 +8,9 @@
 //!
 //! They are built on the crate `snapshots`.
 //!
-//! Some commands of etcdutl write to files that they should only read, or write before they have made all
-//! checks. The commands here do not: those that read never write, and the others write only after all checks
-//! have passed (contract/deviations.tsv).
+//! Some commands of etcdutl write to files that they should only read, or write before they have made all checks.
+//! Here, read commands never write, and the other commands write only after all checks have passed
+//! (contract/deviations.tsv).
 
 mod bbolt;
 mod cli;

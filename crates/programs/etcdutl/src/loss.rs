@@ -107,8 +107,8 @@ impl Loss {
         Ok(())
     }
 
-    /// Checks that the log and the database match. Each can be intact, although one of them lacks data that
-    /// the other needs. A server does not start with such files.
+    /// Checks that the log and the database match. Both can be intact while one lacks data that the other needs. A
+    /// server does not start with such files.
     fn readable_log(
         &mut self,
         disk: &Arc<dyn Disk>,
@@ -157,7 +157,7 @@ impl Loss {
     }
 }
 
-/// Whether a start would use a database that was received from a leader. This is the case if the member's own
+/// Whether the server would start from a database received from a leader. This is the case if the member's own
 /// database is older than the start of the log.
 fn has_received(disk: &Arc<dyn Disk>, member: &node::Config, start: u64) -> Result<bool, Failure> {
     member.has_received(disk, start).map_err(|error| Failure::new(error.to_string()))

@@ -149,7 +149,7 @@ impl Migrate {
     }
 }
 
-/// The versions between `from` and `to`, without `from` and with `to`.
+/// The versions after `from`, up to and including `to`.
 fn steps(from: Version, to: Version) -> Vec<Version> {
     let version = |minor| Version::new(to.major, minor, 0);
     if from < to {

@@ -1,9 +1,8 @@
 //! Recovers a cluster that has lost most of its members: reports what the files of a surviving member
 //! contain, and creates a new cluster from them.
 //!
-//! According to raft, the most complete log is the one whose last entry has the highest term, and the highest
-//! index if the terms are equal. It contains every entry that was acknowledged to a client and that any other
-//! survivor has.
+//! In raft, the most complete log is the log whose last entry has the highest term, with ties broken by the highest
+//! index. It contains every acknowledged entry that any other survivor has.
 
 mod files;
 mod identity;
@@ -33,7 +32,7 @@ pub struct Survivor {
     pub id: String,
     /// The cluster's id in hexadecimal.
     pub cluster: String,
-    /// All members of the cluster, and this one even if it is none.
+    /// All members of the cluster. Includes this survivor even if it is not a member.
     pub members: Vec<Peer>,
     /// For each term in the log, in order: the term and the index of its last entry.
     pub terms: Vec<(u64, u64)>,
@@ -50,7 +49,7 @@ pub struct Survivor {
     /// When the log was last written, in seconds since 1970; 0 if that is unknown.
     #[serde(default)]
     pub written: u64,
-    /// Why only a part of the log can be used; empty if it is whole.
+    /// Why only part of the log can be used; empty if the log is intact.
     #[serde(default)]
     pub damage: String,
     /// Whether the directory is encrypted.
@@ -67,7 +66,7 @@ pub struct Peer {
     pub name: String,
     /// Whether the member is a learner.
     pub learner: bool,
-    /// Whether it is no member: it was removed, or has not finished joining. Only set for the survivor itself.
+    /// Whether it is not a member: it was removed, or has not finished joining. Only set for the survivor itself.
     #[serde(default)]
     pub outside: bool,
     /// URLs for other members.

@@ -14,17 +14,17 @@ use zeroize::Zeroizing;
 
 use crate::{foreign, parse::INPUT_BYTES_MAX};
 
-/// Interval at which the end of the command is checked, after it has closed its output.
+/// Interval for polling whether the command has exited, after it has closed its output.
 const POLL: Duration = Duration::from_millis(5);
 /// How long to wait for the rest of the error messages of a command that has failed.
 const STDERR_PATIENCE: Duration = Duration::from_millis(200);
 
 type Output = Zeroizing<Vec<u8>>;
 
-/// Runs `line` with `/bin/sh` and returns its output. After `timeout` it is killed, with all that it has started.
+/// Runs `line` with `/bin/sh` and returns its output. After `timeout` it is killed, along with its child processes.
 ///
 /// # Errors
-/// The end of a sentence whose subject is the command. It never contains `line`, which may have a password.
+/// A phrase that completes "the command ...". It never contains `line`, which may include a password.
 pub(crate) fn output(line: &str, timeout: Duration) -> Result<Output, String> {
     let deadline = Instant::now() + timeout;
     let mut shell = Command::new("/bin/sh");
@@ -66,7 +66,7 @@ fn collect(pipe: Option<impl Read + Send + 'static>, drains: bool) -> Receiver<O
     let (sender, receiver) = channel();
     let read = move || {
         let Some(mut pipe) = pipe else { return };
-        // The buffer never grows, which would leave copies of the keys in freed memory.
+        // The buffer is never reallocated, because that would leave copies of the keys in freed memory.
         let mut bytes = Zeroizing::new(Vec::with_capacity(INPUT_BYTES_MAX + 64));
         if pipe.by_ref().take(INPUT_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).is_ok() {
             if drains {

@@ -1,4 +1,4 @@
-//! The flags with which commands name a key. They have the names of the server's.
+//! The flags that select a key for a command. They have the same names as the server's flags.
 
 use std::{sync::Arc, time::Duration};
 
@@ -25,7 +25,7 @@ pub const FLAGS: [Flag; 4] = [
     TIMEOUT.help("time limit for that command or plugin").default("10s"),
 ];
 
-/// The source that [`FLAGS`] name; `None` if none of them is given, or the command does not have them.
+/// The key source that [`FLAGS`] select; `None` if none of them is given, or the command does not have them.
 ///
 /// # Errors
 /// Says what is wrong with the flags.
@@ -49,7 +49,7 @@ pub fn from_flags(flags: &Flags) -> Result<Option<KeySource>, String> {
     Ok(Some(KeySource::new(Arc::new(source))))
 }
 
-/// The names and values of those of [`FLAGS`] that name a key, for another command line.
+/// The names and values of the [`FLAGS`] that select a key, for use in another command line.
 pub fn words_of(flags: &Flags) -> Vec<(&'static str, &str)> {
     let given = [FILE, COMMAND, SOCKET].into_iter().filter(|flag| flags.changed(flag));
     given.map(|flag| (flag.0, flags.get(flag))).collect()

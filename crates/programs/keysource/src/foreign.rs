@@ -1,4 +1,4 @@
-//! Makes the messages of other programs fit for a log.
+//! Sanitizes the messages of other programs for logging.
 
 /// Maximum number of characters that are kept.
 const CHARS_MAX: usize = 300;

@@ -1,4 +1,4 @@
-//! Writes key files. No key that is in a file is ever replaced: what it has encrypted would be lost.
+//! Writes key files. An existing key is never replaced, because the data encrypted with it would be lost.
 
 use std::{
     fs::{self, File},
@@ -34,7 +34,7 @@ pub(crate) fn line(key: &Secret) -> Zeroizing<Vec<u8>> {
 /// Creates a file with a random key, durably. Only its owner can read it. Returns the id of the key.
 ///
 /// # Errors
-/// `AlreadyExists`, and those of the file system.
+/// `AlreadyExists`, or a file system error.
 pub fn create_key_file(path: &Path) -> io::Result<String> {
     let (key, id) = random()?;
     write_new(path, |mut file| file.write_all(&line(&key)))?;
@@ -42,15 +42,15 @@ pub fn create_key_file(path: &Path) -> io::Result<String> {
     Ok(id)
 }
 
-/// Puts a random key before those in a file, in one step. Returns its id.
+/// Atomically prepends a random key to the keys in a file. Returns its id.
 ///
 /// # Errors
-/// If the file has no valid keys, and those of the file system.
+/// If the file has no valid keys, or on a file system error.
 pub fn add_key(path: &Path) -> io::Result<String> {
     let path = path.canonicalize()?;
     let part = path.with_added_extension("new");
     let (key, id) = random()?;
-    // The new file is also the lock that keeps two of these calls from losing a key.
+    // The new file also acts as a lock, so that concurrent calls cannot lose a key.
     let written = write_new(&part, |mut file| {
         let (about, old) = (fs::metadata(&path)?, read_file(&path)?);
         let keys = parse::keys(&old).map_err(|why| io::Error::other(format!("it {why}")))?;
@@ -61,7 +61,7 @@ pub fn add_key(path: &Path) -> io::Result<String> {
             keys.iter().for_each(|key| text.extend_from_slice(&line(key)));
         }
         file.write_all(&text)?;
-        // The member may run as another user than this command.
+        // The member may run as a different user than this command.
         fchown(file, Some(about.uid()), Some(about.gid()))?;
         file.set_permissions(about.permissions())
     });

@@ -19,7 +19,7 @@ use crate::foreign;
 const FIELD_BYTES_MAX: usize = 1 << 10;
 const ANNOTATIONS_BYTES_MAX: usize = 32 << 10;
 
-/// A plugin. Calls block until its timeout at most.
+/// A KMS plugin. Calls block for at most its timeout.
 #[derive(Debug)]
 pub struct Kms {
     /// As the user wrote it.
@@ -111,7 +111,8 @@ impl Kms {
                 .map_err(|_| {
                     WrapError::WrongKey(self.says("has decrypted something that is not a data key"))
                 }),
-            // The protocol has no error for an unknown key. A plugin that has lost its service says so in its status.
+            // The protocol has no error for an unknown key. A plugin that cannot reach its KMS reports that in its
+            // status.
             Err(CallError::Refused(what)) => {
                 let (current, wanted) = (self.current_id()?, &wrapped.key_id);
                 let ids =
@@ -141,7 +142,7 @@ mod tests {
 
     use super::*;
 
-    /// `UPDATE_PROTO=1` writes the code.
+    /// `UPDATE_PROTO=1` regenerates the code.
     #[test]
     fn generated_code_is_current() {
         let (root, written) = (Path::new(env!("CARGO_MANIFEST_DIR")), tempfile::tempdir().unwrap());

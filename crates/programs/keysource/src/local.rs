@@ -1,4 +1,4 @@
-//! Keys that this process gets to see: those in a file, and those that a command prints.
+//! Keys that are visible to this process: read from a file, or printed by a command.
 
 use std::{
     fs::File,
@@ -16,7 +16,7 @@ use crate::{
     parse::{self, INPUT_BYTES_MAX, KEY_BYTES, Secret},
 };
 
-/// Where the keys are. The first one encrypts, and all decrypt.
+/// Where the keys come from. The first key is used to encrypt; any of them can decrypt.
 pub(crate) enum Local {
     File(PathBuf),
     Command { line: String, timeout: Duration },
@@ -35,7 +35,7 @@ impl Local {
     fn read(&self) -> Result<Vec<Secret>, WrapError> {
         let name = self.name();
         match self {
-            // Waiting does not correct a path.
+            // Retrying will not fix a wrong path.
             Local::File(path) => read_file(path)
                 .map_err(|error| format!("cannot be read: {error}"))
                 .and_then(|bytes| parse::keys(&bytes))
@@ -83,7 +83,7 @@ pub(crate) fn read_file(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
             "it is not a regular file, and the key is read more than once; --encryption-key-command runs a program",
         ));
     }
-    // The buffer never grows, which would leave copies of the keys in freed memory.
+    // The buffer is never reallocated, because that would leave copies of the keys in freed memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(INPUT_BYTES_MAX + 64));
     file.take(INPUT_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
     Ok(bytes)

@@ -1,4 +1,4 @@
-//! Reads keys in the forms in which people save them. No message contains any part of the input.
+//! Parses keys in their common formats. Error messages never contain any part of the input.
 
 use base64::{
     Engine, alphabet,
@@ -20,7 +20,7 @@ const EXPECTED: &str =
 /// Parses one raw key, or a text with a key in each line. The result is never empty.
 ///
 /// # Errors
-/// The end of a sentence whose subject is the input.
+/// A phrase that completes "the input ...".
 pub(crate) fn keys(input: &[u8]) -> Result<Vec<Secret>, String> {
     if input.len() > INPUT_BYTES_MAX {
         return Err(format!("is larger than {INPUT_BYTES_MAX} bytes; {EXPECTED}"));
@@ -38,7 +38,7 @@ pub(crate) fn keys(input: &[u8]) -> Result<Vec<Secret>, String> {
 }
 
 /// The numbers and contents of the lines that are not empty or comments; `None` if the input is not text.
-/// Random bytes pass for text in fewer than one of 10^9 keys.
+/// Fewer than one in 10^9 random keys look like text.
 fn lines(text: &[u8]) -> Option<Vec<(usize, &str)>> {
     let text = std::str::from_utf8(text).ok()?;
     let lines = text.split(['\n', '\r']).scan(0, |end, line| {

@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Report {
-    /// `None` if its directory is in clear.
+    /// `None` if its directory is unencrypted.
     pub key: Option<KeyReport>,
     /// Whether it keeps a backup that is not encrypted.
     pub backup_in_clear: bool,
 }
 
 impl Report {
-    /// The page that has it, at a member's client URL.
+    /// The path that serves the report, at a member's client URL.
     pub const PATH: &str = "/mainstay/encryption";
-    /// The page to which root posts to start a rotation. It answers with the report.
+    /// The path that root posts to in order to start a rotation. The response is the report.
     pub const ROTATE_PATH: &str = "/mainstay/encryption/rotate";
 }
 
@@ -30,13 +30,13 @@ pub struct KeyReport {
     pub source: String,
     /// The number of the data key that encrypts new data, from 1.
     pub data_key: u32,
-    /// When that was created, in seconds since 1970.
+    /// When that data key was created, in seconds since 1970.
     pub since: u64,
-    /// How much has been encrypted again, from 0 to 99; `None` if nothing needs an older data key.
+    /// Percentage re-encrypted so far, from 0 to 99; `None` if nothing needs an older data key.
     pub rotation_percent: Option<u8>,
     /// When the schedule starts the next rotation, in seconds since 1970.
     pub next_rotation: Option<u64>,
-    /// `None` if the last check has shown that the member could start again.
+    /// `None` if the last check showed that the member could restart.
     pub problem: Option<Problem>,
 }
 
@@ -57,9 +57,9 @@ impl From<cipher::Status> for KeyReport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Problem {
-    /// The source does not answer. A start would wait for it.
+    /// The source does not answer. A restart would wait for it.
     Unavailable,
-    /// The source does not have the key. A start would fail.
+    /// The source does not have the key. A restart would fail.
     WrongKey,
     /// The source has the key, but a rotation or the change to a new key has failed.
     RotationFailed,

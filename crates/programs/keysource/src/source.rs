@@ -1,4 +1,4 @@
-//! The source that the flags name.
+//! The key source selected by the flags.
 
 use std::{
     collections::VecDeque,
@@ -12,18 +12,18 @@ use zeroize::Zeroizing;
 
 use crate::{kms::Kms, local::Local, parse};
 
-/// The beginning of the ids of keys from files and commands.
+/// Prefix of the ids of keys from files and commands.
 const LOCAL: &str = "local:";
 /// Maximum number of keys for which a sample is kept.
 const SAMPLES_MAX: usize = 16;
 
-/// A plugin, local keys, or both. With both, the plugin encrypts, and the local keys decrypt what they have
-/// encrypted before: that moves a directory to a plugin.
+/// A plugin, local keys, or both. With both, the plugin encrypts, and the local keys only decrypt what they
+/// encrypted earlier. This is how a directory is migrated to a plugin.
 pub struct Source {
     kms: Option<Kms>,
     local: Option<Local>,
-    /// For each key that was used lately: a data key that it has encrypted, and the digest of that data key. The
-    /// key that was used last comes last.
+    /// For each recently used key: a data key that it encrypted, and the digest of that data key. The most recently
+    /// used key comes last.
     samples: Mutex<VecDeque<(WrappedKey, Digest)>>,
 }
 
@@ -64,7 +64,7 @@ impl Source {
         Ok(Source { kms, local, samples: Mutex::default() })
     }
 
-    /// What encrypts: `kms`, `command` or `file`.
+    /// The kind of source used for encryption: `kms`, `command` or `file`.
     pub fn kind(&self) -> &'static str {
         match (&self.kms, &self.local) {
             (Some(_), _) => "kms",
@@ -84,11 +84,11 @@ impl Source {
         }
     }
 
-    /// Checks that the source still decrypts what the key `key_id` has encrypted in this process, or before it. A
-    /// start needs just that.
+    /// Checks that the source can still decrypt data that the key `key_id` encrypted, in this process or earlier.
+    /// This is all that a restart needs.
     ///
     /// # Errors
-    /// Says why it does not.
+    /// Says why it cannot.
     pub fn check(&self, key_id: &str) -> Result<(), WrapError> {
         let sample = self.samples().iter().find(|(wrapped, _)| wrapped.key_id == key_id).cloned();
         let (wrapped, expected) =

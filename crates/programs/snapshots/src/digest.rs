@@ -45,8 +45,8 @@ impl Contents {
 }
 
 impl SnapshotFile {
-    /// Opens what a user wants to restore. Of a member's encrypted database only the pages in use are read, because a
-    /// crash can leave the others unreadable.
+    /// Opens a file to restore from. In a member's encrypted database, only the pages in use are read, because a
+    /// crash can leave the other pages unreadable.
     ///
     /// # Errors
     /// As [`SnapshotFile::open`].
@@ -81,7 +81,7 @@ impl SnapshotFile {
     /// Reads the database, passes each chunk to `each`, and returns the digest.
     ///
     /// # Errors
-    /// When the file cannot be read, and those of `each`.
+    /// When the file cannot be read, or `each` fails.
     pub fn read_db(
         &self,
         progress: &mut Progress,

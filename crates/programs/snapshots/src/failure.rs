@@ -11,7 +11,7 @@ pub enum Code {
     BadArgs = 128,
 }
 
-/// The reason why a command has failed. The message is that of etcdutl, if it has one.
+/// Why a command failed. The message matches etcdutl's, where etcdutl has the same error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub struct Failure {

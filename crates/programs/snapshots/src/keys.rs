@@ -25,7 +25,7 @@ pub fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
-/// A snapshot or a database, for reading. An encrypted one must be in its data directory, which has the key ring.
+/// Opens a snapshot or database for reading. An encrypted file must be in its data directory, which has the key ring.
 pub fn file(path: &Path, key: Key<'_>) -> Result<LocalFile, Failure> {
     if !is_encrypted(path) {
         return Ok(LocalFile::clear(path));
@@ -57,7 +57,7 @@ pub fn check_clear(path: &Path) -> Result<(), Failure> {
     )))
 }
 
-/// `false` if the file cannot be read, which the caller reports when it opens it.
+/// Returns `false` if the file cannot be read; the caller reports that error when it opens the file.
 pub fn is_encrypted(path: &Path) -> bool {
     let opened =
         || dbfile::disk().open(path, OpenMode::Read).and_then(|file| cipher::is_encrypted_file(&*file));

@@ -34,11 +34,11 @@ impl LocalFile {
         LocalFile { path: path.into(), disk }
     }
 
-    /// A temporary file that is encrypted with a random key. The key is only in memory, so what a killed process
-    /// leaves cannot be read.
+    /// A temporary file encrypted with a random key. The key is only in memory, so a file left behind by a killed
+    /// process cannot be read.
     ///
     /// # Errors
-    /// If the system gives no random numbers.
+    /// If the system's random number source fails.
     pub fn scratch(path: impl Into<PathBuf>) -> io::Result<LocalFile> {
         Ok(LocalFile::on(cipher::scratch(Arc::new(RealDisk)).map_err(io::Error::other)?, path))
     }
@@ -62,7 +62,7 @@ impl LocalFile {
     /// Opens its contents.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// Any disk error.
     pub fn open_as(&self, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         cipher::open(&*self.disk, &self.path, mode)
     }
@@ -70,7 +70,7 @@ impl LocalFile {
     /// Opens it for reading from its beginning.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// Any disk error.
     pub fn open(&self) -> io::Result<Stream> {
         Ok(Stream { file: self.open_as(OpenMode::Read)?, at: 0 })
     }
@@ -78,9 +78,9 @@ impl LocalFile {
     /// Creates or empties it. Only its owner can read a new file.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// Any disk error.
     pub fn create(&self) -> io::Result<Stream> {
-        // An earlier file may have another key.
+        // An existing file may be encrypted with a different key.
         self.disk.open(&self.path, OpenMode::Create)?.set_len(0)?;
         Ok(Stream { file: self.open_as(OpenMode::Create)?, at: 0 })
     }
@@ -96,7 +96,7 @@ impl Stream {
     /// The length of the contents, in bytes.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// Any disk error.
     pub fn size(&self) -> io::Result<u64> {
         self.file.len()
     }

@@ -53,7 +53,7 @@ pub struct Restore {
     pub bump_revision: u64,
     /// `--mark-compacted`.
     pub mark_compacted: bool,
-    /// Keep the ids of the old members as removed ones. etcdutl has no flag for this.
+    /// Record the ids of the old members as removed. etcdutl has no flag for this.
     pub keep_old_ids: bool,
 }
 
@@ -74,8 +74,8 @@ impl Restore {
     /// Runs the restore.
     ///
     /// # Errors
-    /// With the message of etcdutl, if it has one. If the flags, the target directories or the snapshot are
-    /// invalid, nothing has been written.
+    /// With etcdutl's message, where it has the same error. If the flags, the target directories or the snapshot
+    /// are invalid, nothing has been written.
     pub fn run(&self, key: Key<'_>, log: Log) -> Result<(), Failure> {
         if (self.bump_revision > 0) != self.mark_compacted {
             return Err(Failure::bad_args("--mark-compacted required if --revision-bump > 0"));

@@ -64,7 +64,7 @@ fn read(pages: &Pages, id: u64) -> Result<RawPage, Failure> {
     }
 }
 
-/// The error for a page whose header has another number. Usually it is in the middle of a longer one.
+/// The error for a page whose header has a different page id. Usually the page is part of a multi-page node.
 fn misnamed(pages: &Pages, id: u64) -> Option<Failure> {
     let bytes = pages.bytes(id).ok()??;
     let named = u64::from_le_bytes(*bytes.first_chunk()?);

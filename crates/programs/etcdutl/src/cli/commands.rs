@@ -112,7 +112,7 @@ pub(super) static PROGRAM: Program<Run> = Program {
                 .default("simple")
                 .short('w')
                 .values(FORMATS),
-            // The help is that of etcdutl.
+            // Hidden, so that the help matches etcdutl's.
             keysource::FLAGS[0].hidden(),
             keysource::FLAGS[1].hidden(),
             keysource::FLAGS[2].hidden(),

@@ -33,7 +33,7 @@ pub(super) fn read(disk: &Arc<dyn Disk>, member: &Config, db: &Facts, remarks: &
     groups
 }
 
-/// Collects facts about a log. The database contains its entries up to `applied`. A start continues after
+/// Collects facts about a log. The database contains its entries up to `applied`. A starting server resumes after
 /// `goes_on`.
 fn log(
     recovered: &Recovered,
@@ -75,8 +75,8 @@ fn log(
     Group { name: "log", facts }
 }
 
-/// Adds the errors that a start would report about the log and the database. Returns the index of the last
-/// entry that a start considers applied, if the database contains one.
+/// Adds the errors that a starting server would report about the log and the database. Returns the index of the
+/// last entry that the server would consider applied, if the database records an index.
 fn judge_pair(
     disk: &Arc<dyn Disk>,
     recovered: &Recovered,
@@ -127,7 +127,7 @@ fn segments(dir: &Path) -> (u64, u64) {
     lengths.fold((0, 0), |(count, bytes), len| (count + 1, bytes + len))
 }
 
-/// Whether a start can apply the entry.
+/// Whether a starting server can apply the entry.
 fn is_readable(entry: &Entry) -> bool {
     entry.kind != EntryKind::Normal
         || proto::decode::<InternalRaftRequest>(entry.data.clone()).is_ok()

@@ -8,7 +8,7 @@ use super::{Remark, Weight};
 pub(super) const SERVER: Version = Version::new(3, 7, 1);
 /// The default quota.
 pub(super) const QUOTA_BYTES: u64 = 2 << 30;
-/// Percentage of free pages from which a defragmentation is recommended.
+/// Percentage of free pages at which defragmentation is recommended.
 pub(super) const FREE_PERCENT: u64 = 50;
 /// Minimum size of a file that is worth a defragmentation, in bytes.
 pub(super) const SMALL_BYTES: u64 = 16 << 20;

@@ -1,4 +1,4 @@
-//! Reads the database and the log of a stopped member together, as a start would.
+//! Reads the database and the log of a stopped member together, as a starting server would.
 
 use std::{
     ffi::OsStr,
@@ -31,7 +31,7 @@ pub(super) struct Files {
     pub(super) disk: Arc<dyn Disk>,
     /// Prevents members from starting.
     _lock: Db,
-    /// The database that a start would use: the member's own, or one that was received from a leader.
+    /// The database that the server would start from: the member's own, or a database received from a leader.
     pub(super) database: PathBuf,
     pub(super) log: Recovered,
     /// See [`Survivor::damage`].
@@ -49,7 +49,7 @@ impl Files {
         key: Key<'_>,
     ) -> Result<(Files, State), Failure> {
         dbfile::check_data_dir(data_dir).map_err(|error| {
-            // A start knows how to finish an `apply` that was interrupted before its last step.
+            // A starting server knows how to finish an `apply` that was interrupted before its last step.
             match node::is_new(&crate::data_dir::member(data_dir, wal_dir), &*dbfile::disk()) {
                 Err(BootError::Mismatch(why)) => Failure::new(why),
                 _ => error,
@@ -66,7 +66,7 @@ impl Files {
         let state = state_in(&disk, &own)?;
         let pair =
             dbfile::read_log(&*disk, data_dir, &member.wal_dir()).map_err(BootError::from).and_then(|log| {
-                // The same check as that of a start, which also finds the database that it would use.
+                // The same check as at startup. It also finds the database that the server would use.
                 judge_pair(&disk, &member, &state, &log).map(|goes_on| (log, goes_on))
             });
         let error = match pair {
@@ -176,8 +176,8 @@ fn state_in(disk: &Arc<dyn Disk>, database: &Path) -> Result<State, Failure> {
     open_state(&dbfile::open(&LocalFile::on(Arc::clone(disk), database), For::ReadingCopy, None)?)
 }
 
-/// The directory of a log outside of its usual place. `None` if it is in that place, even if the user has
-/// named it: the log is then replaced together with the member.
+/// The directory of a log outside its default location. `None` for the default location, even if the user named it
+/// explicitly: the log is then replaced together with the member.
 ///
 /// # Errors
 /// When the directory cannot be exchanged separately: it has no name, or is elsewhere within the member's
@@ -186,7 +186,7 @@ fn separate_log(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<PathBu
     let Some(given) = wal_dir else { return Ok(None) };
     let named = match given.file_name() {
         Some(_) => given.to_owned(),
-        // `.` and `..` have no name from which those of the old and the new log could be derived.
+        // `.` and `..` have no file name to derive the names of the old and new logs from.
         None => fs::canonicalize(given).map_err(|error| Failure::new(path_error("open", given, &error)))?,
     };
     if named.parent().is_none() {
@@ -213,7 +213,7 @@ fn separate_log(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<PathBu
     Ok(Some(named))
 }
 
-/// The error for files with which no member can start. `old` is the result of [`old_log`].
+/// The error for files that no member can start with. `old` is the result of [`old_log`].
 fn unusable(member: &node::Config, database: &Path, why: &str, old: Option<PathBuf>) -> Failure {
     let mut text = format!("no member can start on {}: {why}", database.display());
     if let Some(old) = old {
@@ -226,8 +226,8 @@ fn unusable(member: &node::Config, database: &Path, why: &str, old: Option<PathB
     Failure::new(text)
 }
 
-/// The log that belongs to the member's own database, if it was renamed. `apply` exchanges a separate log
-/// before the member, and a power loss can come between the two.
+/// The log that belongs to the member's own database, if it was renamed. `apply` swaps a separate log directory
+/// before the member directory, and power can fail between the two swaps.
 fn old_log(disk: &Arc<dyn Disk>, member: &node::Config) -> Option<PathBuf> {
     let wal_dir = member.wal_dir.as_ref()?;
     let state = state_in(disk, &member.snap_dir().join("db")).ok()?;
@@ -239,8 +239,7 @@ fn old_log(disk: &Arc<dyn Disk>, member: &node::Config) -> Option<PathBuf> {
     })
 }
 
-/// A name next to `path` for the old files from there. Members recognize such names as saved files, and ignore
-/// them.
+/// A name next to `path` under which its old files are saved. Members recognize such names, and ignore the files.
 pub(super) fn saved_name(path: &Path, number: u32) -> PathBuf {
     path.with_added_extension(format!("lost-{number}"))
 }
@@ -281,7 +280,7 @@ pub(super) fn open_state(db: &Db) -> Result<State, Failure> {
 /// Applies the entries that a state does not contain yet, up to an index. Calls `applied` after each of them.
 ///
 /// # Errors
-/// For an invalid entry, and those of `applied`.
+/// When an entry is invalid, or `applied` fails.
 pub(super) fn replay(
     state: &mut State,
     entries: &[Entry],

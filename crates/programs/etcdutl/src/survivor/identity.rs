@@ -1,4 +1,4 @@
-//! Finds the name and the addresses of a survivor that its own member list no longer has, or does not have yet.
+//! Finds the name and addresses of a survivor that is no longer, or not yet, in its own member list.
 
 use cluster::{Change, Changed, Cluster, ConfChange, Member, V2Tree};
 use prost::Message;
@@ -7,10 +7,10 @@ use snapshots::dbfile;
 use types::{MemberId, raft::EntryKind};
 use wal::{Record, snap};
 
-/// The address of a member about which the files say nothing: etcd's default.
+/// etcd's default address, used when the files do not mention the member.
 const PEER_URL: &str = "http://localhost:2380";
 
-/// The last that the files say about member `id`. `stored` is its row in the database, if that still has one.
+/// The latest information in the files about member `id`. `stored` is its row in the database, if it still exists.
 pub(super) fn last_known(
     disk: &dyn vfs::Disk,
     config: &node::Config,
@@ -47,7 +47,7 @@ pub(super) fn last_known(
     own
 }
 
-/// The member in the newest `.snap` file that has it.
+/// The member as listed in the newest `.snap` file that mentions it.
 fn in_snap_files(config: &node::Config, id: MemberId) -> Option<Member> {
     let (disk, dir) = (dbfile::disk(), config.snap_dir());
     snap::list(&*disk, &dir).ok()?.iter().find_map(|name| {

@@ -55,7 +55,7 @@ impl Renewal {
     ) -> Result<Renewal, Failure> {
         let (files, state_now) = Files::open(data_dir, wal_dir, key)?;
         if key.is_some() {
-            // It refuses a directory in clear, of which this would write another copy.
+            // This rejects an unencrypted directory if a key is given: we would write another unencrypted copy.
             crate::data_dir::for_writing(&files.member, key)?;
         }
         let survivor = files.survivor(state_now)?;
@@ -108,7 +108,7 @@ impl Renewal {
         Ok(aside)
     }
 
-    /// The only member of the new cluster. It keeps the name, the addresses and the keys of the old one.
+    /// The only member of the new cluster. It keeps the survivor's name, addresses and keys.
     fn member(&self, workshop: &Path, token: &str) -> NewMember {
         let survivor = &self.survivor;
         let name = if survivor.name.is_empty() { "default" } else { &survivor.name };
@@ -149,7 +149,7 @@ impl Workshop {
 
 impl Drop for Workshop {
     fn drop(&mut self) {
-        // If there is no member next to this directory, the one inside it is needed.
+        // If there is no member next to this directory, the member inside it must be kept.
         if self.0.with_file_name("member").exists() {
             // If this fails, the next run removes it.
             let _ = fs::remove_dir_all(&self.0);
@@ -209,7 +209,7 @@ fn exchange(new: &Path, old: &Path) -> Result<PathBuf, Failure> {
         // Some file systems cannot exchange two directories in one step.
         Err(error) if [Errno::INVAL, Errno::NOSYS, Errno::OPNOTSUPP, Errno::NOTSUP].contains(&error) => {
             fs::rename(&aside, new).map_err(failed)?;
-            // After a power loss between the next two steps, a start finds the new member and refuses to create
+            // After a power loss between the next two steps, the server finds the new member and refuses to create
             // an empty cluster.
             sync_parent(new)?;
             sync_parent(old)?;
@@ -228,7 +228,7 @@ fn exchange(new: &Path, old: &Path) -> Result<PathBuf, Failure> {
     Ok(aside)
 }
 
-/// Replaces the new log with the old one, which the old database needs. Returns the error to report.
+/// Puts back the old log, which the old database needs. Returns the error to report.
 fn put_back(old_log: &Path, wal_dir: &Path, error: Failure) -> Failure {
     match fs::remove_dir_all(wal_dir).and_then(|()| fs::rename(old_log, wal_dir)) {
         Ok(()) => error,

@@ -1,12 +1,12 @@
-//! Uses the database of a survivor whose log is damaged, or ends before it. No member could start with such a
-//! log, but the database is a state that the cluster has had.
+//! Salvages the database of a survivor whose log is damaged or behind the database. No member could start with such
+//! a log, but the database holds a valid past state of the cluster.
 
 use state::State;
 use types::raft::{Entry, HardState};
 use wal::{Record, Recovered, Report, SnapshotRecord};
 
-/// A log that begins at the database, with the readable entries after it that are known to be committed. `None`
-/// if the log does not belong to a member of the database.
+/// A log that starts at the database's applied index, with the later entries that are readable and known to be
+/// committed. `None` if the log's owner is not among the members in the database.
 pub(super) fn log_after(disk: &dyn vfs::Disk, config: &node::Config, state: &State) -> Option<Recovered> {
     let applied = state.applied();
     let (mut metadata, mut hard_state) = (None, HardState::default());

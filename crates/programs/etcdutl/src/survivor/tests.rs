@@ -188,7 +188,7 @@ fn a_database_that_is_ahead_of_its_log_is_recovered() {
     assert_eq!((old.keys, old.last(), old.damage.as_str()), (2, (2, 5), "its log ends before its database"));
     Renewal::of(&m1, None, &old.state, None).unwrap().run("new", 0).unwrap();
     assert_eq!(Survivor::read(&m1, None, None).unwrap().keys, 2);
-    // Nothing tells to which member this database belongs.
+    // Nothing shows which member this database belongs to.
     fs::remove_dir_all(stranger.join("member/wal")).unwrap();
     assert!(Survivor::read(&stranger, None, None).unwrap_err().text.contains("there is no log"));
 }

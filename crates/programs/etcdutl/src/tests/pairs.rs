@@ -1,5 +1,5 @@
-//! Tests directories whose log and database do not match, or only seem not to. The tools must report what a
-//! start would do.
+//! Tests directories whose log and database do not match, or only appear not to. The tools must report what a
+//! starting server would do.
 
 use wal::SnapshotRecord;
 

@@ -14,15 +14,15 @@ use crate::foreign;
 const REPLY_BYTES_MAX: usize = 64 << 10;
 /// Size of the flag and the length before a gRPC message.
 const PREFIX: usize = 5;
-/// The status of gRPC for an unknown method.
+/// The gRPC status code for an unknown method.
 const UNIMPLEMENTED: u32 = 12;
-/// Those for problems that pass: cancelled, deadline exceeded, resource exhausted, aborted, unavailable.
+/// Status codes of transient errors: cancelled, deadline exceeded, resource exhausted, aborted, unavailable.
 const TEMPORARY: [u32; 5] = [1, 4, 8, 10, 14];
 
-/// Why a call has failed. Each text is the end of a sentence whose subject is the plugin.
+/// Why a call failed. Each text completes the sentence "the plugin ...".
 #[derive(Debug)]
 pub(super) enum CallError {
-    /// There was no answer, or one that asks for patience.
+    /// There was no answer, or the error was transient.
     Unreachable(String),
     /// The answer was an error.
     Refused(String),
@@ -70,7 +70,7 @@ async fn exchange(
 ) -> Result<Zeroizing<Vec<u8>>, CallError> {
     let stream = UnixStream::connect(socket).await.map_err(broken)?;
     let (sender, connection) = h2::client::handshake(stream).await.map_err(broken)?;
-    // It ends with the runtime, and the call reports its errors.
+    // The task stops with the runtime. The call itself reports connection errors.
     tokio::spawn(connection);
     let head = Request::post(format!("http://localhost/v2.KeyManagementService/{method}"))
         .header("content-type", "application/grpc")

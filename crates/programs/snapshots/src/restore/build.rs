@@ -31,9 +31,9 @@ const BUILDING: &str = "tmp.restore.db";
 /// Term of all entries of a new cluster.
 const TERM: u64 = 1;
 
-/// Writes the log and the data directory of one of `members`, which are sorted by id. They are encrypted if `disk`
-/// has keys. If `checked` is set, that file is copied, and the copy must have this digest. Otherwise, the snapshot
-/// file is moved, and must be encrypted like them.
+/// Writes the log and the data directory of one of `members`, which are sorted by id. The files are encrypted if
+/// `disk` has keys. If `checked` is set, the snapshot file is copied, and the copy must have this digest. Otherwise
+/// it is moved, and must already be encrypted like the other files.
 ///
 /// # Errors
 /// When a file cannot be written. The files that exist so far are kept: no server starts with a log that has

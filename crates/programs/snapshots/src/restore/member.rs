@@ -28,7 +28,7 @@ pub struct NewMember {
     pub initial_cluster: String,
     /// `--initial-cluster-token`.
     pub initial_cluster_token: String,
-    /// The keys that encrypt its files; `None` leaves them in clear.
+    /// The keys that encrypt its files; `None` leaves them unencrypted.
     pub keys: Option<Arc<Keys>>,
 }
 
@@ -57,9 +57,9 @@ impl NewMember {
         restore.check_targets()
     }
 
-    /// Creates the directories from an intact database in a [`NewMember::file`]. That is moved, so it must be on the
-    /// same file system. `raised_by` is added to the last revision, and all earlier revisions count as compacted. If it
-    /// is 0, revisions are unchanged.
+    /// Creates the directories from an intact database in a [`NewMember::file`]. The file is moved, so it must be
+    /// on the same file system. `raised_by` is added to the last revision, and all earlier revisions count as
+    /// compacted. If it is 0, revisions are unchanged.
     ///
     /// # Errors
     /// As [`NewMember::check`], and when a file cannot be written.

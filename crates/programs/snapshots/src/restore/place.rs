@@ -23,7 +23,7 @@ use wal::{Metadata, SnapshotRecord, Wal, WalError, WalOptions, snap};
 use super::Restore;
 use crate::failure::Failure;
 
-/// Part of the names of incomplete directories. If one exists, an interrupted restore has left it.
+/// Marks the names of incomplete directories. Such a directory is left over from an interrupted restore.
 pub(super) const UNFINISHED: &str = "restore.tmp";
 
 /// Writes the log, which begins at `start`, the `.snap` file, and the key ring if `disk` has keys.

@@ -6,8 +6,7 @@ use golang::{io_text, quote_bytes};
 
 use crate::logs::Log;
 
-/// Compares two lists. If their texts differ, host names are resolved once. etcdutl repeats this for half a
-/// minute.
+/// Compares two lists. If their texts differ, host names are resolved once, whereas etcdutl retries for 30 seconds.
 ///
 /// # Errors
 /// The difference, with the message of etcd.
