@@ -1,8 +1,8 @@
-//! The error that ended a proxy, and the stream on which etcd prints it.
+//! The error that stopped a proxy, and the stream on which etcd prints it.
 
 use std::{fmt::Display, io, process::ExitCode};
 
-/// Why a proxy could not start, or why it ended. The exit code is 1.
+/// Why a proxy could not start, or why it exited. The exit code is 1.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
     /// Printed on standard output, as etcd does for invalid addresses.

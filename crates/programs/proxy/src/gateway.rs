@@ -29,7 +29,7 @@ use crate::{
 /// The delay that applies if the flag is 0.
 const RETRY_DELAY: Duration = Duration::from_secs(5 * 60);
 
-/// Runs the gateway until a signal ends it.
+/// Runs the gateway until a signal stops it.
 ///
 /// # Errors
 /// When a flag is invalid, there are no endpoints, or the gateway cannot listen on the address.

@@ -43,8 +43,7 @@ struct Context {
 
 type Run = fn(&Context) -> Result<(), Failure>;
 
-/// Runs `gateway ...` or `grpc-proxy ...` until a signal or an error ends it. The first word is the program's
-/// name.
+/// Runs `gateway ...` or `grpc-proxy ...` until a signal or an error stops it. The first word is the program's name.
 pub fn run(words: &[String], process: Process) -> ExitCode {
     match tree::PROGRAM.parse(words.get(1..).unwrap_or_default()) {
         Outcome::Run(call) => {

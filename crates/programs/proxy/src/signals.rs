@@ -8,8 +8,7 @@ use signal_hook::{
 };
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Catches the signals that end a process. A process with id 1, as in a container, receives them only if it
-/// has a handler.
+/// Catches termination signals. PID 1, as in a container, receives them only if it has a handler.
 pub(crate) struct StopSignals {
     interrupt: Signal,
     terminate: Signal,
@@ -34,11 +33,11 @@ impl StopSignals {
     }
 }
 
-/// Ends the process by the default action of the signal, so that the parent process sees the signal.
+/// Terminates the process with the signal's default action, so that the parent process sees the signal.
 pub(crate) fn end_by(signal: i32) {
     telemetry::log::flush();
     if std::process::id() != 1 {
-        // If this fails, the caller ends the process.
+        // If this fails, the caller exits.
         let _ = emulate_default_handler(signal);
     }
 }

@@ -36,8 +36,8 @@ const BUFFER_BYTES: usize = 16 << 10;
 const DIAL_PATIENCE: Duration = Duration::from_secs(10);
 /// Idle time before the kernel sends a keepalive probe, as in Go.
 const KEEPALIVE: Duration = Duration::from_secs(15);
-/// How long data sent to an endpoint may stay unacknowledged. Otherwise the kernel would repeat it for a
-/// quarter of an hour after the loss of a machine, and the client would wait as long.
+/// How long data sent to an endpoint may stay unacknowledged. Otherwise the kernel would retransmit for 15 minutes
+/// after a machine is lost, and the client would wait just as long.
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(20);
 /// How long one side can continue to send after the other has closed its direction. etcd closes both at once.
 const LAST_WORDS: Duration = Duration::from_secs(10);
@@ -55,7 +55,7 @@ struct Shared {
     links: Vec<Link>,
 }
 
-/// What the connections to one endpoint have in common.
+/// State shared by all connections to one endpoint.
 #[derive(Default)]
 struct Link {
     traffic: Traffic,
@@ -224,8 +224,8 @@ impl Shared {
     }
 }
 
-/// Sets the options of both sockets. Only that of the server gets a timeout for sent data, because clients may
-/// stop reading for any time.
+/// Sets the options of both sockets. Only the server socket gets a timeout for sent data, because clients may stop
+/// reading indefinitely.
 fn prepare(client: &TcpStream, server: &TcpStream) -> io::Result<()> {
     for socket in [client, server] {
         socket.set_nodelay(true)?;
@@ -235,8 +235,8 @@ fn prepare(client: &TcpStream, server: &TcpStream) -> io::Result<()> {
     os::net::limit_unacknowledged(server, UNACKNOWLEDGED_MAX)
 }
 
-/// Copies bytes in both directions until both sides have ended. If only one side ends, the other has
-/// `patience` to end as well. Otherwise the connection of a client that is gone could stay open forever.
+/// Copies bytes in both directions until both sides have closed. If only one side closes, the other must close
+/// within `patience`. Otherwise the connection of a client that is gone could stay open forever.
 async fn join<S: AsyncRead + AsyncWrite>(
     client: S,
     server: S,

@@ -12,10 +12,10 @@ use tokio::{net::TcpStream, time::timeout};
 /// How long an endpoint is assumed to require a client certificate, before all protocols are tried again.
 const REFUSAL_VALIDITY: Duration = Duration::from_secs(60);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// After this many intervals without a reply to its clients, such an endpoint is checked.
+/// An endpoint that requires a client certificate is checked after this many intervals without a reply to its clients.
 const UNANSWERED_MAX: u32 = 2;
 
-/// Whether the clients of an endpoint have sent data since it has last sent any.
+/// Whether an endpoint's clients have sent data since its last reply.
 #[derive(Debug, Default)]
 pub(super) struct Traffic {
     /// 0 if they have not; otherwise it grows with each interval.
@@ -80,8 +80,8 @@ impl Probe {
         Health::Serving
     }
 
-    /// An endpoint that requires a client certificate only reveals that it is not frozen, by refusing a
-    /// handshake. It logs each refusal, so this is tried only if its clients get no replies.
+    /// If an endpoint requires a client certificate, a refused handshake is the only sign that it is not frozen. It
+    /// logs each refusal, so this is tried only if its clients get no replies.
     async fn check_handshake(&self, traffic: &Traffic) -> Health {
         if !traffic.is_overdue() {
             return Health::Serving;

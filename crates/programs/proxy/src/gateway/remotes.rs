@@ -4,8 +4,8 @@ use client::Health;
 
 use crate::endpoints::Target;
 
-/// Endpoints in weighted rotation. Only the healthiest reachable ones are used, and of them those with the
-/// best priority, which is the lowest number.
+/// Endpoints in weighted round-robin. Of the healthiest reachable endpoints, only those with the best (lowest)
+/// priority are used.
 #[derive(Debug)]
 pub(crate) struct Remotes {
     remotes: Vec<Remote>,
@@ -64,7 +64,7 @@ impl Remotes {
         std::mem::replace(&mut remote.in_service, in_service) != in_service
     }
 
-    /// Records the result of a check. Returns the previous one.
+    /// Records the result of a check. Returns the previous result.
     pub(crate) fn set_health(&mut self, at: usize, health: Health) -> Health {
         std::mem::replace(&mut self.remotes[at].health, health)
     }

@@ -48,8 +48,8 @@ pub(crate) struct RangeCache {
     doubts: VecDeque<(Instant, Bytes, Bytes)>,
     /// Revisions below this one are compacted.
     compacted: i64,
-    /// Whether there has been a serializable range. Before the first one nothing is cached, since most
-    /// clients send none.
+    /// Whether a serializable range was ever requested. Nothing is cached until then, since most clients never send
+    /// any.
     wanted: bool,
     /// Replies to requests sent before this ticket are not cached.
     since: Ticket,
@@ -73,7 +73,7 @@ impl RangeCache {
     /// Returns the cached reply to a serializable range.
     ///
     /// # Errors
-    /// `Compacted` if the requested revision is.
+    /// `Compacted` if the requested revision is compacted.
     pub(crate) fn get(
         &mut self,
         token: Option<&str>,
@@ -186,7 +186,7 @@ impl RangeCache {
         self.doubt(&all, &all, now);
     }
 
-    /// Removes all entries. Used after calls that may write any key, for example the end of a lease.
+    /// Removes all entries. Used after calls that may write any key, for example a lease revocation.
     pub(crate) fn invalidate_all(&mut self) {
         self.invalidate(&Bytes::from_static(b"\0"), &Bytes::from_static(b"\0"));
     }

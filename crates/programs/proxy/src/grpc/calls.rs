@@ -64,8 +64,8 @@ impl Drop for Running<'_> {
     }
 }
 
-/// A call that changes keys that the proxy does not know, or permissions. Dropping it clears the cache, even if
-/// the client disconnects.
+/// A call that changes permissions, or changes keys without the proxy knowing which. Dropping it clears the cache,
+/// even if the client disconnects.
 struct Changing<'a> {
     proxy: &'a Proxy,
     permissions: bool,
@@ -73,7 +73,7 @@ struct Changing<'a> {
 }
 
 impl<'a> Changing<'a> {
-    /// `None` if the call changes neither.
+    /// `None` if the call changes neither keys nor permissions.
     fn new(proxy: &'a Proxy, path: &str, repeatable: bool) -> Option<Changing<'a>> {
         let permissions = path.starts_with(AUTH);
         let changes = !repeatable && (permissions || path == REVOKE || !path.starts_with(ETCD));

@@ -1,5 +1,5 @@
-//! Lease renewals. All clients with the same identity share a stream. Clients that renew the same lease at
-//! the same time share a request, but only one that is sent after theirs: they count the TTL from their own.
+//! Lease renewals. All clients with the same identity share a stream. Concurrent renewals of a lease share one
+//! upstream request. It must be sent after all of them, because each client counts the TTL from its own request.
 
 use std::{
     collections::BTreeMap,
@@ -33,8 +33,8 @@ const IDLE: Duration = Duration::from_secs(60);
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// Pause before a broken stream is opened again.
 const PAUSE: Duration = Duration::from_millis(50);
-/// Maximum number of a client's renewals that wait for a reply. Further ones are not read until some have
-/// been answered.
+/// Maximum number of a client's renewals that wait for a reply. Further renewals are not read until some have been
+/// answered.
 const WAITING_MAX: usize = 1024;
 
 type Answer = Result<Bytes, Status>;
@@ -181,8 +181,8 @@ async fn run(proxy: Arc<Proxy>, identity: Identity, mut asks: UnboundedReceiver<
             // Another stream may work. It goes to the next member.
             None => sleep(PAUSE).await,
             Some(status) if status.code == Code::Unavailable => sleep(PAUSE).await,
-            // A refusal ends the whole stream, and does not contain the lease. If only one lease is pending,
-            // it is the one that was refused.
+            // A refusal ends the whole stream, and does not identify the lease. If only one lease is pending, that
+            // lease was refused.
             Some(status) if pending.len() == 1 => refuse(std::mem::take(&mut pending), &status),
             Some(_) => {
                 for (lease, waiting) in std::mem::take(&mut pending) {

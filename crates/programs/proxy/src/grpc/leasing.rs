@@ -27,7 +27,7 @@ use self::{
 };
 use super::{store::Store, upstream::Caller};
 
-/// The value that a proxy puts into an ownership key to write the key itself.
+/// The value that a proxy puts into an ownership key when it wants to write the owned key.
 const REVOKE: &[u8] = b"REVOKE";
 
 /// The owned keys. See the module's documentation.
@@ -105,7 +105,7 @@ impl Leasing {
         };
         let (key, place) = (request.key.clone(), self.place(&request.key));
         let is_free = created_before(place.clone(), Bytes::new(), 1);
-        // A key with a lease is deleted when the lease ends, without notice to the owner of the key.
+        // A key with a lease is deleted when the lease expires or is revoked, and the key's owner is not notified.
         let stays = held_by(key.clone(), Bytes::new(), 0);
         let put = PutRequest { key: place.clone(), lease, ..PutRequest::default() };
         let txn = TxnRequest {

@@ -10,7 +10,7 @@ use crate::{Process, failure::Failure, flag};
 
 /// An interval for timers that should never fire.
 const NEVER: Duration = Duration::from_secs(u32::MAX as u64);
-/// Minimum ping interval in Go's library, which raises shorter ones to this value.
+/// Minimum ping interval in Go's library, which raises shorter intervals to this value.
 const PING_MIN: Duration = Duration::from_secs(10);
 /// Timeout for connecting to a member.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -68,7 +68,7 @@ fn version(flags: &Flags, name: typed::Text) -> Result<Option<TlsVersion>, Failu
     }
 }
 
-/// Returns a duration. [`check`] has refused negative ones.
+/// Returns a duration. [`check`] has already rejected negative values.
 pub(super) fn time(flags: &Flags, name: typed::Nanos) -> Duration {
     Duration::from_nanos(flags.get(name).max(0).unsigned_abs())
 }

@@ -25,7 +25,7 @@ pub(crate) const PUT: &str = "/etcdserverpb.KV/Put";
 pub(crate) const DELETE: &str = "/etcdserverpb.KV/DeleteRange";
 pub(crate) const TXN: &str = "/etcdserverpb.KV/Txn";
 
-/// Maximum number of requests to each member until a reply is new enough.
+/// Maximum attempts per member to get a reply that is recent enough.
 const TRIES: usize = 5;
 
 /// See the module's documentation.
@@ -115,8 +115,8 @@ impl Store {
         Ok(reply.encode_to_vec().into())
     }
 
-    /// If ordering is enabled, repeats a read until the reply is at least as new as all earlier ones. Writes
-    /// are never repeated. After a restore from a backup, all replies are older.
+    /// If ordering is enabled, retries a read until the reply is at least as new as all earlier replies. Writes are
+    /// never retried. After a restore from a backup, every reply is too old.
     async fn ordered(
         &self,
         caller: &Caller,

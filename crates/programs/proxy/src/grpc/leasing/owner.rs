@@ -20,13 +20,13 @@ use super::{
 };
 use crate::grpc::{Proxy, store::Store};
 
-/// Time until ownership ends after the proxy has died, in seconds. The value is that of etcd.
+/// Seconds until ownership expires after the proxy dies. Same value as in etcd.
 const TTL: i64 = 60;
 /// Interval between renewals of the lease.
 const RENEWAL: Duration = Duration::from_secs(TTL as u64 / 3);
 /// Allowed difference between clocks over the lifetime of a lease.
 const MARGIN: Duration = Duration::from_secs(2);
-/// First pause after an error. It grows if the error repeats, for example because authentication is enabled.
+/// Initial backoff after an error. It grows if the error repeats, for example because authentication is enabled.
 const PAUSE: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 

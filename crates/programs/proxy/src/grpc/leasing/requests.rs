@@ -54,12 +54,12 @@ pub(super) fn operations(request: &Request) -> usize {
     own + operations_max(txn.success.iter().chain(&txn.failure))
 }
 
-/// The largest of these numbers for several requests.
+/// The highest operation count among `requests`.
 pub(super) fn operations_max<'a>(requests: impl Iterator<Item = &'a RequestOp>) -> usize {
     requests.filter_map(|op| op.request.as_ref()).map(operations).max().unwrap_or(0)
 }
 
-/// The smallest range that contains all of these.
+/// The smallest range that contains all `ranges`.
 pub(super) fn around(ranges: &[Range]) -> Range {
     let from = ranges.iter().map(|(key, _)| key).min().cloned().unwrap_or_default();
     let end_of = |(key, end): &Range| match end.is_empty() {

@@ -29,7 +29,7 @@ pub(super) struct State {
     /// Keys and ranges of writes in progress, by write number.
     pub(super) writing: BTreeMap<u64, Vec<(Bytes, Bytes)>>,
     pub(super) last_write: u64,
-    /// Until this time, a write without a reply may still happen. No more keys are taken before.
+    /// Until this time, a write without a reply may still take effect. No more keys are taken until then.
     pub(super) doubt: Option<Instant>,
 }
 

@@ -42,7 +42,7 @@ impl Drop for Writing<'_> {
     }
 }
 
-/// A write in the form for a transaction that also contains its guards.
+/// A write, prepared for a transaction that also contains its guards.
 struct Guarded {
     success: Vec<RequestOp>,
     /// Whether the write is a transaction without conditions. Its operations are then part of the outer
@@ -157,7 +157,7 @@ impl Leasing {
         self.state().owned.retain(|key, _| there.contains(&key[..]) || !in_range(key));
     }
 
-    /// Whether this proxy owns the key of an ownership key.
+    /// Whether this proxy owns the key that an ownership key refers to.
     fn is_known(&self, place: &KeyValue) -> bool {
         let key = place.key.slice(self.prefix.len()..);
         self.state().owned.get(&key).is_some_and(|owned| owned.since == place.create_revision)
@@ -191,7 +191,7 @@ impl Leasing {
         };
         let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let create = Bytes::from(create.encode_to_vec());
-        // The request stream stays open, because its end could end the watch.
+        // The request stream stays open, because closing it could end the watch.
         let requests = || once(create.clone()).chain(pending());
         // Only the caller may have the permission to read the key.
         let mut replies = store.upstream.stream(caller, WATCH, requests).await?;

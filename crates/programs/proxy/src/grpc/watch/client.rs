@@ -119,7 +119,7 @@ impl Client {
         }
     }
 
-    /// Returns an id for a watcher whose client has not requested one.
+    /// Returns an id for a watcher whose client did not choose an id.
     pub(crate) fn free_id(&mut self) -> i64 {
         while self.watchers.contains_key(&self.next_id) {
             self.next_id += 1;

@@ -54,9 +54,9 @@ pub(super) struct Source {
     pub(super) prev_kv: bool,
     /// The requested start revision; 0 for the current one.
     pub(super) start: i64,
-    /// The revision from which the watch continues on another stream. 0 if it was never created.
+    /// The revision at which the watch resumes on a new stream. 0 if it was never created.
     pub(super) next: i64,
-    /// Watchers have not received any event of this revision or a later one.
+    /// Watchers have not received any event at or after this revision.
     pub(super) given: i64,
     pub(super) created: bool,
     /// Whether the source has caught up with the current revision.
@@ -98,7 +98,7 @@ impl Session {
 }
 
 impl Hub {
-    /// Assigns a watcher to a source that delivers all events it still needs, or to a new one.
+    /// Assigns a watcher to a source that delivers all events it still needs, or else to a new source.
     pub(super) fn attach(&mut self, id: ClientId, watcher_id: i64) {
         let Some(client) = self.clients.get_mut(&id) else { return };
         let Some(watcher) = client.watchers.get_mut(&watcher_id) else { return };
