@@ -30,16 +30,16 @@ const SHRINK_FROM_BYTES: u64 = 64 << 20;
 /// Pages moved in each step of a requested defragmentation.
 pub(crate) const DEFRAG_PAGES_PER_STEP: u64 = 256;
 
-/// Working time between two pauses, in which waiting requests are served. On a machine with few processors,
-/// they would otherwise wait until the whole batch is applied.
+/// How long the thread works before it pauses to let waiting requests be served. On a machine with few CPUs, they
+/// would otherwise wait until the whole batch is applied.
 const SHORT_TURN: Duration = Duration::from_micros(100);
-/// The same for a batch that has taken longer than [`LATE`]. With shorter ones, the backend would fall behind
+/// The same for a batch that has taken longer than [`LATE`]. With shorter turns, the backend would fall behind
 /// under full load, and its queue would take memory.
 const LONG_TURN: Duration = Duration::from_millis(2);
 const LATE: Duration = Duration::from_millis(30);
 /// Operations between two checks of the clock.
 const OPS_BETWEEN_LOOKS: usize = 64;
-/// How many operations before its turn a key is loaded into the processor's cache.
+/// How many operations ahead a key is prefetched into the CPU cache.
 const OPS_AHEAD: usize = 8;
 
 /// A job of the backend thread. Jobs are done in order.
@@ -51,7 +51,7 @@ pub(crate) enum BackendJob {
     /// one step after the other, so that commits can run in between and the core's own snapshot does not keep
     /// old pages.
     Defragment,
-    /// Rewrite some pages with the current data key. The core requests these steps like those of a
+    /// Rewrite some pages with the current data key. The core requests these steps one at a time, as for
     /// defragmentation.
     Reencrypt,
     /// Replace the file by the database that a leader sent for `index`. The core sends no batch until this is
@@ -225,7 +225,7 @@ impl BackendThread {
     }
 
     fn report(&self, done: BackendDone) {
-        // The send fails only when the core is gone, and the process with it.
+        // The send fails only when the core is gone, and then the process is exiting.
         let _ = self.core.send(Input::Backend(done));
     }
 }

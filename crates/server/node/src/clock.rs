@@ -43,7 +43,7 @@ impl Clock {
         }
     }
 
-    /// The wall clock, in milliseconds since 1970. Only for ids and figures, never for decisions.
+    /// The wall clock, in milliseconds since 1970. Only for ids and statistics, never for decisions.
     pub(crate) fn unix_ms(&self) -> u64 {
         match self {
             Clock::System { .. } => {

@@ -17,7 +17,7 @@ pub struct Config {
     pub name: String,
     /// Root of `member/`.
     pub data_dir: PathBuf,
-    /// Folder of the WAL; `None` means `member/wal` below `data_dir`.
+    /// Directory of the WAL; `None` means `member/wal` below `data_dir`.
     pub wal_dir: Option<PathBuf>,
     /// `name=url,...`: the initial members of a new cluster.
     pub initial_cluster: String,
@@ -43,8 +43,8 @@ pub struct Config {
     /// Shorten the first election timeout once the other members can be reached, so that the first leader is
     /// elected sooner.
     pub initial_election_tick_advance: bool,
-    /// Whether the member campaigns as soon as it reaches all others after its start. A program that starts all members
-    /// of a cluster sets this for one of them.
+    /// Whether the member campaigns as soon as it can reach all other members after startup. A program that starts
+    /// all members of a cluster sets this for one of them.
     pub campaigns_first: bool,
     /// The release that this member reports to others.
     pub release: Release,
@@ -63,7 +63,7 @@ pub struct Config {
     /// Maximum size of a message with entries for another member, in bytes; a single larger entry is still
     /// sent.
     pub append_bytes_max: u64,
-    /// A new WAL segment begins after the batch that makes the current one at least this large.
+    /// A new WAL segment begins after the batch that brings the current segment to at least this size.
     pub segment_bytes: u64,
     /// WAL segments kept; 0 = all.
     pub wals_max: usize,
@@ -75,7 +75,7 @@ pub struct Config {
     pub quota_reported: i64,
     /// Longest time between two backend commits while there is something to commit.
     pub backend_batch_interval: Duration,
-    /// Ops that start a backend commit at once.
+    /// Number of operations that triggers an immediate backend commit.
     pub backend_batch_limit: usize,
     /// Largest proposal, in bytes of the encoded `InternalRaftRequest`.
     pub request_bytes_max: usize,
@@ -110,14 +110,14 @@ pub struct Config {
     /// Size of the reserve file for a full disk, in bytes. Requests that need space are refused when less
     /// than half of this is free on the disk, and accepted again when all of it is free. 0 disables both.
     pub reserve_bytes: u64,
-    /// Whether a second thread decrypts the database while its keys are indexed, if there is a processor for it.
+    /// Whether a second thread decrypts the database while its keys are indexed, if a CPU is available.
     pub decrypts_ahead: bool,
     /// Feature gates for the metrics: name, stage, whether it is enabled.
     pub features: Vec<(String, String, bool)>,
     /// Source of lost data during the start. Without one, a damaged member does not start.
     pub donors: Option<Arc<dyn Donors>>,
-    /// If set, a start waits while another process has the database open, until this becomes `true`. `None`:
-    /// it fails at once.
+    /// If set, startup waits while another process has the database open, until this becomes `true`. With `None`,
+    /// startup fails at once.
     pub start_ends: Option<Arc<AtomicBool>>,
     /// Seed for all random values: election timeouts, lease ids, jitter.
     pub seed: u64,
@@ -128,7 +128,7 @@ pub struct Config {
 pub struct RunningCluster {
     /// Its id.
     pub id: ClusterId,
-    /// Its members, including the joining one, which was added before its start.
+    /// Its members, including the joining member, which was added before it started.
     pub members: Vec<PeerAddress>,
     /// The members that have published their client URLs.
     pub started: Vec<MemberId>,
@@ -157,7 +157,7 @@ pub enum AutoCompaction {
 /// The type of tokens that clients use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TokenKind {
-    /// Random tokens, which every member remembers until they were not used for some time.
+    /// Random tokens, which every member remembers until they expire from disuse.
     Simple {
         /// The lifetime of an unused token.
         ttl: Duration,
@@ -175,7 +175,7 @@ const TOKEN_TTL_DEFAULT: Duration = Duration::from_secs(300);
 pub const QUOTA_BYTES_DEFAULT: u64 = 2 << 30;
 
 impl Config {
-    /// etcd's defaults for a member with this name and folder.
+    /// etcd's defaults for a member with this name and data directory.
     pub fn new(name: &str, data_dir: impl Into<PathBuf>) -> Config {
         Config {
             name: name.to_string(),
@@ -254,7 +254,7 @@ impl Config {
         self.snap_dir().join("db")
     }
 
-    /// The WAL's folder.
+    /// The WAL directory.
     pub fn wal_dir(&self) -> PathBuf {
         self.wal_dir.clone().unwrap_or_else(|| self.data_dir.join("member/wal"))
     }

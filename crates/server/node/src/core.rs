@@ -172,7 +172,7 @@ impl Core {
         self.state.store_mut().begin_reads();
         let only_ranges = !inputs.is_empty() && inputs.iter().all(Input::is_range);
         if !only_ranges && !self.persist.installation.is_running() {
-            // Not at the end of the last turn, where it would delay the answers.
+            // Done here rather than at the end of the previous turn, where it would delay the answers.
             let trimmed =
                 raft_log::trim_applied(&mut self.raft, &mut self.state, &mut self.persist.sent, &self.local);
             self.check(trimmed);
@@ -198,7 +198,7 @@ impl Core {
         leases::turn_ended(&mut self.state, &self.local);
     }
 
-    /// Whether the last turn left nothing to do until now. Ranges add nothing, unless they wait for the barrier.
+    /// Whether no work is due since the previous turn. Ranges create no work, unless they wait for the barrier.
     fn has_nothing_due(&self) -> bool {
         self.stopping.is_none() && !self.barrier.wants_round() && self.local.now < self.next_wake()
     }
@@ -248,7 +248,7 @@ impl Core {
         }
     }
 
-    /// Proposes a client's write, in the client's name.
+    /// Proposes a write on behalf of a client.
     fn write(&mut self, reply_to: ReplyTo, caller: MaybeCaller, draft: Draft) {
         match self.identify(&caller) {
             Ok(Identity::Known(subject)) => self.propose(reply_to, draft, subject),
@@ -306,7 +306,7 @@ impl Core {
             // next start applies the whole entry again.
             return;
         }
-        // Otherwise, the writes of an entry would contain those of a compaction.
+        // Otherwise, a compaction's writes would be mixed into those of a partly applied entry.
         if !self.can_apply_on() {
             let compacted = self.compaction.step(
                 &mut self.state,
@@ -346,7 +346,7 @@ impl Core {
     /// Runs the reads whose index is applied, then begins the next round if more are waiting.
     fn serve_reads(&mut self) {
         if self.can_apply_on() {
-            // The entry may take longer than the leases live.
+            // Applying the entry may take longer than the TTL of the leases.
             for PendingRead { reply_to, caller, read, .. } in self.barrier.take_renewals() {
                 if matches!(&read, Read::LeaseKeepAlive(renew) if leases::needs_entries(renew, &self.state, &self.local))
                 {
@@ -411,7 +411,7 @@ impl Core {
         Contact::new(&self.local, &self.state, &*self.peers)
     }
 
-    /// Publishes this member's figures for other threads.
+    /// Publishes this member's statistics for other threads.
     fn publish_summary(&self) {
         telemetry::metrics().server_proposals_pending.set(self.proposals.len() as i64);
         let status = self.raft.basic_status();

@@ -1,4 +1,4 @@
-//! Facts about a database that a start compares with raft's log.
+//! Facts about a database that are compared with raft's log at startup.
 
 use std::fmt::Write as _;
 
@@ -11,7 +11,7 @@ pub(crate) const DATABASE_DECIDES_SINCE: Version = Version::new(3, 6, 0);
 pub(crate) const REMEDY: &str =
     "To correct the database, run all members with etcd 3.5.26 or a later 3.5 once, and then upgrade";
 
-/// Facts about a database that a start compares with raft's log.
+/// Facts about a database that are compared with raft's log at startup.
 #[derive(Clone, Copy, Debug)]
 pub struct DbFacts<'a> {
     /// Index of the last entry whose effects it contains.

@@ -68,7 +68,7 @@ pub trait Donors: fmt::Debug + Send + Sync {
         Vec::new()
     }
 
-    /// The URL of a member whose cluster was restored or recovered from that of the request.
+    /// The URL of a member whose cluster was restored or recovered from the cluster in the request.
     fn successor(&self, _request: &RepairRequest) -> Option<String> {
         None
     }

@@ -1,8 +1,8 @@
 //! The queue of inputs for the core thread, which has many senders and one receiver.
 //!
 //! The receiver takes all items at once, so a burst costs one lock and at most one wake-up. A sender makes no
-//! system call while the core is awake. While it sleeps, a sender may run its turn instead of waking it
-//! ([`lending`]).
+//! system call while the core is awake. While the core sleeps, a sender may run the core's turn instead of waking
+//! it ([`lending`]).
 
 mod lending;
 
@@ -28,7 +28,7 @@ pub(crate) enum IfAsleep {
     RunTurn,
 }
 
-/// Moves all items to the end of `into`. If that is empty, the vectors are exchanged, so that no item is copied.
+/// Moves all items to the end of `into`. If `into` is empty, the vectors are swapped, so that no item is copied.
 pub(crate) fn move_all<T>(from: &mut Vec<T>, into: &mut Vec<T>) {
     if into.is_empty() {
         std::mem::swap(from, into);
@@ -54,7 +54,7 @@ struct Queue<T> {
     asleep: bool,
     /// When it wakes by itself.
     wakes_at: Option<Instant>,
-    /// Whether a sender runs its turn.
+    /// Whether a sender is running the receiver's turn.
     lent: bool,
     /// The empty list for the next turn of a sender.
     spare: Vec<T>,
@@ -139,7 +139,7 @@ impl<T> Inbox<T> {
         self.wait_and_take(into, patience, None);
     }
 
-    /// Like [`Inbox::receive`], until `due`. Senders that run a turn let the receiver sleep on until then.
+    /// Like [`Inbox::receive`], but waits until `due`. The receiver stays asleep while senders run its turns.
     pub(crate) fn receive_until(&self, into: &mut Vec<T>, due: Instant) {
         self.wait_and_take(into, Some(due.saturating_duration_since(Instant::now())), Some(due));
     }

@@ -34,7 +34,7 @@ pub(crate) enum Input {
     Call { reply_to: ReplyTo, caller: MaybeCaller, request: Request },
     /// A network thread opened a watch stream.
     WatchOpened { port: PortId, stream: StreamId, caller: MaybeCaller },
-    /// A watch stream wants its events together, with this interval between them. Comes before its requests.
+    /// A watch stream wants its events in batches, at this interval. Sent before its requests.
     WatchGathers { stream: StreamId, interval: Duration },
     /// A request on an open watch stream.
     Watch { stream: StreamId, request: WatchRequest },
@@ -118,7 +118,7 @@ pub(crate) enum BackendDone {
     Defragmented { done: bool, snapshot: Snapshot, size: FileSize },
     /// A step of a rotation of the data key is finished.
     Reencrypted { result: bolt::Reencryption, snapshot: Snapshot, size: FileSize },
-    /// The file was replaced. `state` contains its content.
+    /// The file was replaced. `state` was loaded from it.
     Installed { state: Box<State>, snapshot: Snapshot, size: FileSize },
     /// The file is no longer reliable, so the member must stop. `damaged` tells whether its content differs
     /// from what was written.
@@ -147,7 +147,7 @@ pub(crate) enum ReadDone {
     Hash { reply_to: ReplyTo, result: Result<u32, String> },
     /// The answer to a client.
     Answer { reply_to: ReplyTo, result: Result<Box<Reply>, String> },
-    /// A job of the state has ended.
+    /// A job for the state machine has finished.
     Step { owner: JobOwner, result: Result<state::Job, state::Failure> },
     /// Too many hashes are waiting already.
     Busy { reply_to: ReplyTo },

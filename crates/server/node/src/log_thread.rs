@@ -77,7 +77,7 @@ pub(crate) struct LogThread {
 
 impl JobHandler for LogThread {
     type Job = LogJob;
-    /// It runs turns of the core.
+    /// This thread may run turns of the core.
     const STACK_BYTES: usize = proto::STACK_BYTES;
 
     fn turn(&mut self, batch: &mut Vec<LogJob>) -> bool {
@@ -185,7 +185,7 @@ impl LogThread {
     }
 
     fn report(&self, done: LogDone) {
-        // The send fails only when the core is gone, and the process with it.
+        // The send fails only when the core is gone, and then the process is exiting.
         let _ = self.core.send(Input::Log(done));
     }
 }
@@ -200,8 +200,8 @@ struct Pending {
 }
 
 impl Pending {
-    /// Whether the entries of `work` continue the pending ones. If not, they replace some of them and need a
-    /// batch of their own.
+    /// Whether the entries of `work` follow the pending entries. If not, they replace some pending entries and need
+    /// a separate batch.
     fn follows(&self, work: &AppendWork) -> bool {
         let last = self.works.iter().rev().find_map(|work| work.entries.last());
         match (last, work.entries.first()) {

@@ -17,7 +17,7 @@ pub struct PeerAddress {
     pub urls: Vec<String>,
 }
 
-/// Sends messages to the other members. No method blocks. Lost messages are repeated by raft.
+/// Sends messages to the other members. No method blocks. Raft resends lost messages.
 ///
 /// Input from the network goes to [`NodeHandle::peer_input`](crate::NodeHandle::peer_input).
 pub trait Peers: Send {
@@ -39,7 +39,7 @@ pub trait Peers: Send {
     /// Since when messages have reached that member; `None` while they do not.
     fn active_since(&self, id: MemberId) -> Option<Instant>;
 
-    /// Whether that member said, when it last answered, that it keeps the rules of fast failover: it takes
+    /// Whether that member reported, in its last answer, that it follows the rules of fast failover: it accepts
     /// proposals that are bound to a term, and renews leases only while a quorum confirms its leadership.
     fn fails_over(&self, _id: MemberId) -> bool {
         false
@@ -57,12 +57,12 @@ pub trait Peers: Send {
 pub enum PeerInput {
     /// Messages for this member, in the order of their arrival.
     Messages(Vec<Message>),
-    /// The same from a connection that waits: the turn is dropped when they have been processed.
+    /// Like `Messages`, from a connection that waits for them to be processed. The `Turn` is dropped afterwards.
     Batch(Vec<Message>, Turn),
     /// A message for that member was dropped or could not be delivered.
     Unreachable(MemberId),
-    /// That member's connections have ended, and new ones are refused. Probably its process has ended, but a
-    /// firewall or proxy can cause the same.
+    /// That member's connections have closed, and new connections are refused. Its process has probably exited, but
+    /// a firewall or proxy can have the same effect.
     Refused(MemberId),
     /// The transfer of a snapshot has ended.
     SnapshotSent {
@@ -73,8 +73,8 @@ pub enum PeerInput {
     },
 }
 
-/// Notifies its creator when the last clone is dropped. The queue to the core is unbounded, so a transport
-/// passes on the next batch of a connection only after the turn of the previous one was dropped.
+/// Notifies its creator when the last clone is dropped. The queue to the core is unbounded, so a transport passes
+/// on the next batch of a connection only after the previous batch's turn was dropped.
 #[derive(Clone)]
 pub struct Turn(Arc<OnDrop>);
 

@@ -24,9 +24,9 @@ use crate::{
 const HASH_ROWS_PER_STEP: usize = 256;
 const HASH_BYTES_PER_STEP: usize = 1 << 20;
 
-/// Rows that one step of a job of the state handles.
+/// Rows handled in one step of a state machine job.
 const JOB_ROWS_PER_STEP: usize = 256;
-/// Steps of jobs for reads in one turn.
+/// Number of read job steps per turn.
 const JOBS_PER_TURN: usize = 4;
 
 /// Hashes that may wait. Each keeps an old state in memory, and its caller may be gone.
@@ -48,7 +48,7 @@ pub(crate) enum ReadJob {
     Step { owner: JobOwner, job: Job },
     /// An answer that lacks the keys of a lease.
     LeaseKeys { reply_to: ReplyTo, reply: LeaseTimeToLiveResponse, keys: Arc<BTreeSet<lease::Key>> },
-    /// Something that takes long to free.
+    /// A value that is slow to drop.
     Discard(Box<dyn Send>),
     /// An answer for which a few rows must be read.
     Fill { reply_to: ReplyTo, reply: Box<Reply>, unread: Unread },
@@ -56,7 +56,7 @@ pub(crate) enum ReadJob {
     Stop,
 }
 
-/// What waits for a job of the state.
+/// The owner of a state machine job.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum JobOwner {
     /// The entry with this index.
@@ -65,12 +65,12 @@ pub(crate) enum JobOwner {
     Read(u64),
 }
 
-/// Runs hashes, which read all rows, and jobs of the state. They proceed in steps while no watcher waits for a
-/// read; the jobs of reads take turns.
+/// Runs hashes, which read all rows, and state machine jobs. They proceed in steps while no watcher waits for a
+/// read; read jobs run round-robin.
 pub(crate) struct Reader {
     hashes: VecDeque<Hashing>,
     reads: VecDeque<(JobOwner, Job)>,
-    /// It has a step in each turn, because all writes wait for it.
+    /// This job runs a step in every turn, because all writes wait for it.
     entry: Option<(JobOwner, Job)>,
     core: Arc<Inbox<Input>>,
 }
@@ -129,7 +129,7 @@ impl JobHandler for Reader {
             self.report(done);
         }
         if self.has_more() {
-            // On machines with few processors, answers to clients should not wait for this.
+            // On machines with few CPUs, answers to clients should not wait for this.
             std::thread::yield_now();
         }
         true
@@ -161,7 +161,7 @@ impl Reader {
             Ok(false) => return Some((owner, job)),
             Ok(true) => self.report(ReadDone::Step { owner, result: Ok(job) }),
             Err(failure) => {
-                // Its memory is free before the caller can try again.
+                // Free its memory before the caller can retry.
                 drop(job);
                 self.report(ReadDone::Step { owner, result: Err(failure) });
             }
@@ -170,12 +170,12 @@ impl Reader {
     }
 
     fn report(&self, done: ReadDone) {
-        // The send fails only when the core is gone, and the process with it.
+        // The send fails only when the core is gone, and then the process is exiting.
         let _ = self.core.send(Input::Read(done));
     }
 }
 
-/// Copies keys into one buffer, which the network thread frees much faster than many.
+/// Copies keys into one buffer, which the network thread frees much faster than many small buffers.
 fn copy_keys(keys: &BTreeSet<lease::Key>) -> Vec<Bytes> {
     let mut all = Vec::with_capacity(keys.iter().map(|key| key.len()).sum());
     keys.iter().for_each(|key| all.extend_from_slice(key));

@@ -1,8 +1,8 @@
-//! Databases received from a leader, `snap/<index>.snap.db`, and how one replaces the member's own database.
+//! Databases received from a leader, `snap/<index>.snap.db`, and how they replace the member's own database.
 //!
-//! The order makes a crash harmless at any point. First the received file is complete and synced, then the
-//! `.snap` file and the log's snapshot record are written, then the file is renamed to that of the database.
-//! A start in between finds a log that begins after the database, and the received file that belongs to it.
+//! The order makes a crash harmless at any point. First the received file is complete and synced, then the `.snap`
+//! file and the log's snapshot record are written, then the file is renamed over the database. A restart in between
+//! finds a log that begins after the database, and the received file that belongs to it.
 
 use std::{
     io,
@@ -45,7 +45,7 @@ pub(crate) fn put_in_place(config: &Config, disk: &dyn Disk, index: u64) -> Resu
     remove_below(&config.snap_dir(), disk, index + 1)
 }
 
-/// Whether `name` is that of a database that was received, or is being received.
+/// Whether `name` names a database that was received, or is being received.
 pub(crate) fn is_received(name: &str) -> bool {
     name.ends_with(ENDING) || name.starts_with("tmp")
 }

@@ -3,10 +3,10 @@
 //! caller can talk to the other members; it carries out one step at a time, and checks the membership again
 //! after each.
 //!
-//! With an old id, such a member could vote twice in the same term, and confirm entries that it has lost. So
-//! its ids are recorded before any request is sent, and that of the learner when it starts. No recorded id is
-//! ever used for another start. The note remains until the member votes, so an interrupted replacement
-//! continues at the next start.
+//! With an old id, such a member could vote twice in the same term, and confirm entries that it has lost. So its
+//! ids are recorded before any request is sent, and the learner's id is recorded when it starts. No recorded id is
+//! ever used for another start. The note remains until the member is a voter, so an interrupted replacement resumes
+//! at the next start.
 
 use std::{
     io,
@@ -22,7 +22,7 @@ use crate::{boot::BootError, config::Config};
 /// The next step of a replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// The member with this id must be removed, because it is the lost one. Its id must be recorded first
+    /// The member with this id must be removed, because it is the lost member. Its id must be recorded first
     /// ([`Note::add`]).
     Remove(MemberId),
     /// A learner must be added at the peer URLs.
@@ -101,7 +101,7 @@ impl Note<'_> {
     /// The recorded ids; none when no replacement is in progress.
     ///
     /// # Errors
-    /// When the file cannot be read, or is not one of ours.
+    /// When the file cannot be read, or is not a valid note.
     pub fn ids(&self) -> io::Result<Vec<MemberId>> {
         let path = self.dir.join(NOTE);
         if !self.disk.exists(&path)? {
@@ -134,7 +134,7 @@ impl Note<'_> {
         parent.map_or(Ok(()), |parent| vfs::sync_dir_above(self.disk, parent))
     }
 
-    /// Removes the note, because the member votes again.
+    /// Removes the note, because the member is a voter again.
     ///
     /// # Errors
     /// When the file cannot be removed.
@@ -177,8 +177,8 @@ fn noted<T>(config: &Config, done: io::Result<T>) -> Result<T, BootError> {
     done.map_err(|source| BootError::Directory { path: config.data_dir.join(NOTE), source })
 }
 
-/// Renames the files of a member, so that a new one can start in its place. Nothing is deleted. Returns the
-/// new names.
+/// Renames the files of a member, so that a new member can start in its place. Nothing is deleted. Returns the new
+/// names.
 ///
 /// # Errors
 /// When the disk fails.
@@ -220,7 +220,7 @@ fn unused(disk: &dyn Disk, name: impl Fn(u32) -> PathBuf) -> io::Result<PathBuf>
 fn empty(dir: &Path, disk: &dyn Disk) -> io::Result<Option<PathBuf>> {
     let stays = |name: &str| name == "lost+found" || name.starts_with("lost-");
     let mut entries: Vec<_> = disk.list(dir)?.into_iter().filter(|entry| !stays(&entry.name)).collect();
-    // After a crash, whatever is left must still have its keys.
+    // Move the key ring last, so that any files left after a crash still have their keys.
     entries.sort_by_key(|entry| entry.name == "keyring");
     if entries.is_empty() {
         return Ok(None);

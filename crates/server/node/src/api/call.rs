@@ -74,8 +74,8 @@ pub struct Authenticated {
     pub header: pb::ResponseHeader,
     /// The simple token; `None` when tokens are signed.
     pub token: Option<String>,
-    /// The auth revision when the login was applied. If it differs from that of the password check, the check
-    /// must be repeated.
+    /// The auth revision when the login was applied. If it differs from the revision at the password check, the
+    /// check must be repeated.
     pub auth_revision: u64,
 }
 
@@ -91,14 +91,14 @@ macro_rules! calls {
             $($(#[$doc])* $variant($request),)*
         }
 
-        /// The core's reply. Each variant belongs to the one of the same name in [`Request`], or to a write.
+        /// The core's reply. Each variant answers the [`Request`] variant of the same name, or a write.
         #[derive(Debug)]
         pub(crate) enum Reply {
             Put(pb::PutResponse),
             DeleteRange(pb::DeleteRangeResponse),
             Txn(pb::TxnResponse),
             Range(RangeParts),
-            /// To a transaction or a deletion with many rows.
+            /// The reply to a transaction or a deletion with many rows.
             Outline(Box<Outline>),
             $($(#[$doc])* $variant($reply),)*
         }
@@ -152,7 +152,7 @@ calls! {
     pub member_remove: MemberRemove(pb::MemberRemoveRequest) -> pb::MemberRemoveResponse;
     /// Replaces a member's peer URLs.
     pub member_update: MemberUpdate(pb::MemberUpdateRequest) -> pb::MemberUpdateResponse;
-    /// Gives a learner its vote.
+    /// Promotes a learner to a voter.
     pub member_promote: MemberPromote(pb::MemberPromoteRequest) -> pb::MemberPromoteResponse;
     /// Lists, raises or clears alarms.
     pub alarm: Alarm(pb::AlarmRequest) -> pb::AlarmResponse;
@@ -172,7 +172,7 @@ calls! {
     pub move_leader: MoveLeader(pb::MoveLeaderRequest) -> pb::MoveLeaderResponse;
     /// Validates, starts or cancels a downgrade.
     pub downgrade: Downgrade(pb::DowngradeRequest) -> pb::DowngradeResponse;
-    /// The stored password hash of a user, at least as new as the time of the call.
+    /// The stored password hash of a user, read linearizably.
     pub credentials: Credentials(String) -> Credentials;
     /// Issues a token to a user.
     pub authenticate: Authenticate(Login) -> Authenticated;

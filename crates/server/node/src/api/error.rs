@@ -14,7 +14,7 @@ pub enum Error {
     /// More than 5,000 committed entries wait to be applied, or the memory limit is reached.
     #[error("too many requests")]
     TooManyRequests,
-    /// A list cannot be sorted in the memory that is free for that.
+    /// A list cannot be sorted within the memory available for sorting.
     #[error(
         "the sorted range needs more memory than is free for sorting; set a limit, request fewer keys, or request \
          them in ascending order of keys"

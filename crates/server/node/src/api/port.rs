@@ -31,7 +31,7 @@ pub(crate) enum Letter {
     Reply(SlotId, Answer),
     /// The next response on a watch stream.
     Watch(StreamId, WatchFrame),
-    /// The next responses on several of them.
+    /// The next responses on several watch streams.
     FanOut(watch::FanOut),
 }
 
@@ -46,8 +46,8 @@ pub(crate) struct SlotId {
 /// The mailbox for answers to a port.
 pub(crate) type ReplyBox = Arc<Mailbox<Letter>>;
 
-/// Identifies a port of the member. Calls contain this number instead of the mailbox, whose reference count the
-/// network thread and the core would otherwise both change for each call.
+/// Identifies a port of the member. Calls carry this number instead of the mailbox; otherwise the network thread
+/// and the core would both update the mailbox's reference count on every call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PortId(u64);
 
@@ -58,7 +58,7 @@ pub(crate) struct ReplyTo {
     pub(crate) slot: SlotId,
 }
 
-/// So many letters are delivered in the time that a load from memory takes.
+/// Prefetch distance: the number of letters delivered during one load from memory.
 const LETTERS_AHEAD: usize = 4;
 
 type Answer = Result<Reply, Error>;
@@ -95,7 +95,7 @@ impl Slots {
         SlotId { index, generation: slot.generation }
     }
 
-    /// Loads what some of the next `letters` will need into the processor's cache: first the slot, later its waker.
+    /// Prefetches what upcoming `letters` will need into the CPU cache: first the slot, later its waker.
     fn prefetch(&self, letters: &[Letter]) {
         let slot = |ahead: usize| match letters.get(ahead)? {
             Letter::Reply(id, _) => self.slots.get(id.index as usize),
@@ -157,12 +157,12 @@ pub(super) struct Shared {
     pub(super) buffers: RefCell<Buffers>,
     /// Inputs of this turn of the runtime. `drive` sends them together.
     outgoing: RefCell<Vec<Input>>,
-    /// Whether the core must handle one of them now.
+    /// Whether any of these inputs is urgent enough to wake the core.
     urgent: Cell<bool>,
     /// The waker of `drive`, and whether it waits for inputs.
     driver: RefCell<(Waker, bool)>,
     stopped: Cell<bool>,
-    /// The last number of a port or a watch stream of this member.
+    /// The last id that this member assigned to a port or a watch stream.
     last_number: Arc<AtomicU64>,
 }
 
@@ -265,8 +265,8 @@ impl Port {
         self.exchange(IfAsleep::Wake).await;
     }
 
-    /// Like [`Port::drive`], but while the core is idle, this thread does its work for a few requests. It needs a
-    /// stack of [`proto::STACK_BYTES`].
+    /// Like [`Port::drive`], but while the core is idle, this thread runs the core's turn for small batches of
+    /// requests. It needs a stack of [`proto::STACK_BYTES`].
     pub async fn drive_and_run_turns(&self) {
         self.exchange(IfAsleep::RunTurn).await;
     }

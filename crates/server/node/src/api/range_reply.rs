@@ -170,7 +170,7 @@ impl RangeReply {
     }
 
     /// Whether all rows were received, so that [`RangeReply::fill`] need not wait. Even a short reply may be
-    /// incomplete: that of a large range in which most keys were deleted.
+    /// incomplete, if it is for a large range in which most keys were deleted.
     pub fn is_complete(&self) -> bool {
         self.rest.is_none()
     }

@@ -16,12 +16,12 @@ pub struct RangeStream {
     /// The part that remains to be read. The first chunk determines the revision.
     request: RangeRequest,
     chunk_keys: i64,
-    /// Target size. A larger chunk halves the number of keys in the next one; one of less than half the size
-    /// doubles it.
+    /// Target chunk size. After a larger chunk, the next has half as many keys; after a chunk of less than half
+    /// this size, twice as many.
     chunk_bytes: usize,
     /// Number of keys in the whole range, from the first chunk.
     count: i64,
-    /// The store's revision when the first chunk was read, for the header. A watch from the next revision on
+    /// The store's revision when the first chunk was read, for the header. A watch that starts at the next revision
     /// misses no event.
     revision: i64,
     sent: i64,

@@ -1,7 +1,7 @@
 //! The reply to a transaction or a deletion with many rows, encoded piece by piece.
 //!
 //! The core sends it without these rows, but with their size. So the length of each nested message is known, and a
-//! reply of any size can be sent in bounded memory, like that to a range.
+//! reply of any size can be sent in bounded memory, like a range reply.
 
 use std::{collections::VecDeque, iter::Peekable, vec::IntoIter};
 
@@ -178,7 +178,7 @@ impl Encoder {
         let responses = std::mem::take(&mut txn.responses);
         let mut total = self.message(&txn);
         for op in responses {
-            // The lengths come first, but are known last.
+            // Length prefixes precede the content, but are only known afterwards.
             let place = self.parts.len();
             self.parts.push(Part::Encoded(Bytes::new()));
             let mut lengths = Vec::new();

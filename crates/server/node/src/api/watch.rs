@@ -50,7 +50,7 @@ struct Stream {
 /// The open watch streams of a port.
 #[derive(Debug, Default)]
 pub(super) struct WatchStreams {
-    /// Shared with the outputs, which need no search for their own stream.
+    /// Shared with the outputs, so that they need not look up their own stream.
     open: BTreeMap<StreamId, Rc<RefCell<Stream>>>,
 }
 
@@ -81,7 +81,7 @@ pub struct WatchInput {
 }
 
 impl WatchInput {
-    /// Requests that events are sent together, with this interval between them, unless many are waiting.
+    /// Requests that events be sent in batches at this interval, or sooner if many are waiting.
     /// Must be called before the first request.
     pub fn gather(&self, interval: Duration) {
         self.shared.post(Input::WatchGathers { stream: self.id, interval });
@@ -100,10 +100,10 @@ pub struct WatchOutput {
     stream: Rc<RefCell<Stream>>,
 }
 
-/// Taken frames are reported to the core once they have this many bytes together.
+/// Taken frames are reported to the core once their total size reaches this many bytes.
 const REPORT_BYTES: usize = 64 << 10;
-/// A report of fewer frames and fewer bytes than this need not wake the core. They are less than half of the shortest
-/// queue after which the core holds events back (`watch::Limits::stream_bytes_floor`).
+/// A report below both of these limits need not wake the core. The limits are less than half of the smallest queue
+/// size at which the core holds events back (`watch::Limits::stream_bytes_floor`).
 const SHORT_FRAMES: usize = 32;
 const SHORT_BYTES: usize = 6 << 10;
 

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::input::Input;
 
-/// Size of a key-value pair besides its bytes, and size of a lease (contract/semantics.md 9.1).
+/// Overhead of a key-value pair, and size of a lease (contract/semantics.md 9.1).
 const PAIR_COST: usize = 256;
 const LEASE_COST: usize = 64;
 /// Room for a header without a user: its tag, its length and an id.
@@ -65,17 +65,17 @@ impl Draft {
     }
 }
 
-/// The buffers of entries, to which the client's data is copied once. All later steps share them.
+/// Buffers for entries. The client's data is copied into them once, and all later steps share them.
 ///
-/// Short entries of one time are parts of a buffer. The core releases them at about the same time, and
-/// allocating each alone here, to release it there, would take longer than to encode it.
+/// Short entries created around the same time share a buffer, and the core releases them at about the same time.
+/// Allocating each entry here and freeing it on the core thread would take longer than encoding it.
 #[derive(Debug, Default)]
 pub(super) struct Buffers {
     common: BytesMut,
 }
 
 impl Buffers {
-    /// Writes an entry of `len` bytes, with room behind it.
+    /// Writes an entry of `len` bytes, followed by `room` spare bytes.
     fn write(&mut self, len: usize, room: usize, encode: impl FnOnce(&mut BytesMut)) -> BytesMut {
         if len + room > SHARED_MAX {
             return write_alone(len, room, encode);
@@ -89,7 +89,7 @@ impl Buffers {
     }
 }
 
-/// Writes an entry of `len` bytes into a buffer of its own, with room behind it.
+/// Writes an entry of `len` bytes into its own buffer, followed by `room` spare bytes.
 fn write_alone(len: usize, room: usize, encode: impl FnOnce(&mut BytesMut)) -> BytesMut {
     let mut entry = BytesMut::with_capacity(len + room);
     encode(&mut entry);
@@ -100,7 +100,7 @@ fn write_alone(len: usize, room: usize, encode: impl FnOnce(&mut BytesMut)) -> B
 
 /// Appends an operation of `len` bytes.
 fn encode(operation: &Operation, len: usize, entry: &mut BytesMut) {
-    // Into a slice, prost writes a byte of a number at the cost of a store, into a buffer at that of a call.
+    // Encode into a slice: each byte of a varint then costs prost a store, instead of a call as with a buffer.
     let begin = entry.len();
     entry.resize(begin + len, 0);
     operation.encode(&mut &mut entry[begin..]);

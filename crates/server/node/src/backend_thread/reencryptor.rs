@@ -1,7 +1,7 @@
 //! Paces the rewriting of the database during a rotation of the data key.
 //!
-//! While clients write, each batch takes a few old pages along, which costs no additional sync. Only an idle
-//! database gets commits of its own, one after the other.
+//! While clients write, each batch also rewrites a few old pages, which costs no additional sync. Only an idle
+//! database gets dedicated commits, back to back.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -50,11 +50,11 @@ impl Reencryptor {
         let result = db.reencrypt_step(PAGES_PER_STEP)?;
         db.commit()?;
         let is_done = matches!(result, Reencryption::Done { .. });
-        // A listing can miss a file that is being renamed, but two cannot: each file is renamed once.
+        // One directory listing can miss a file that is being renamed, but two cannot: each file is renamed once.
         Ok(if is_done && (self.has_received() || self.has_received()) { Reencryption::Waits } else { result })
     }
 
-    /// Rewritten pages need room until the old ones are free, and a full disk has better uses for it.
+    /// Rewritten pages take extra space until the old pages are freed, and a full disk cannot spare it.
     fn may_run(&self) -> bool {
         self.keys.as_ref().is_some_and(|keys| keys.rotating_to().is_some())
             && self.gauge.level() == Level::Ample

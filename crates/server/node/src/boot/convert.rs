@@ -28,7 +28,7 @@ use crate::{config::Config, database_facts::DbFacts, received};
 const NOTE: &str = "converting";
 /// The name of the directories with the new files. The log has its own, because it may be on another disk.
 const STAGING: &str = "converted.tmp";
-/// The bytes that are copied at once.
+/// Size of each copied chunk, in bytes.
 const PIECE_BYTES: usize = 1 << 20;
 
 /// What a conversion has done.
@@ -36,13 +36,13 @@ const PIECE_BYTES: usize = 1 << 20;
 pub enum Conversion {
     /// It has converted the directory.
     Converted,
-    /// It has finished one that was interrupted.
+    /// It has finished an interrupted conversion.
     Resumed,
     /// The directory had the wanted format already.
     Unchanged,
 }
 
-/// Encrypts the directory of `config`. `now` is in seconds since 1970. The log is shortened to what a start
+/// Encrypts the directory of `config`. `now` is in seconds since 1970. The log is shortened to what a restart
 /// needs, and copies of damaged files are removed.
 ///
 /// # Errors
@@ -79,7 +79,7 @@ pub fn disable_encryption(
         Some(keys) => convert(config, &cipher::with_keys(Arc::clone(&disk), keys), &disk),
         None if stored(config, &*disk)? == Stored::Encrypted => Err(ring_missing(config)),
         None => {
-            // An encryption may have been interrupted just before its note.
+            // An encryption may have been interrupted just before it wrote its note.
             wal::set_guard(&*disk, &config.wal_dir(), false)?;
             Ok(if resumed { Conversion::Resumed } else { Conversion::Unchanged })
         }
@@ -96,7 +96,7 @@ pub(super) fn check_finished(config: &Config, disk: &dyn Disk) -> Result<(), Boo
     }
 }
 
-/// Removes the files of a conversion that was not decided. They may be a clear copy of encrypted data.
+/// Removes the files of a conversion that was not decided. They may be a plaintext copy of encrypted data.
 pub(super) fn remove_unfinished(config: &Config, disk: &dyn Disk) -> Result<(), BootError> {
     for dir in [config.member_dir(), config.wal_dir()] {
         let staging = dir.join(STAGING);
@@ -150,11 +150,11 @@ fn lock_and_resume(config: &Config, disk: &dyn Disk) -> Result<(Vec<Arc<dyn File
     let note = Note::read(config, disk)?;
     if let Some(note) = note {
         if !note.is_old_log_removed || disk.exists(&staged_db(config)).map_err(at(&config.member_dir()))? {
-            // With another --wal-dir than before, the log would be left behind, or a wrong one removed.
+            // If --wal-dir has changed, the log would be left behind, or the wrong log removed.
             let staged_log = config.wal_dir().join(STAGING);
             disk.list(&staged_log).map_err(at(&staged_log))?;
         }
-        // The process that wrote it may have ended before it was durable.
+        // The process that wrote the note may have died before syncing it.
         note.write(config, disk)?;
         locks.extend(replace_files(config, disk, note)?);
     }
@@ -170,14 +170,14 @@ fn convert(config: &Config, from: &Arc<dyn Disk>, to: &Arc<dyn Disk>) -> Result<
         return Err(error);
     }
     let note = Note { encrypts: to.keys().is_some(), is_old_log_removed: false };
-    // Other programs do not know the note.
+    // Other programs do not recognize the note.
     wal::set_guard(&**to, &config.wal_dir(), true)?;
     note.write(config, &**to)?;
     replace_files(config, &**to, note)?;
     Ok(Conversion::Converted)
 }
 
-/// Checks the old files like a start, and builds the new ones durably.
+/// Checks the old files as at startup, then builds and syncs the new files.
 fn build(config: &Config, from: &Arc<dyn Disk>, to: &Arc<dyn Disk>) -> Result<(), BootError> {
     let db = open_locked_by_us(from, &config.db_path(), Some(config.side_dir()))?;
     let log = wal::read(&**from, &config.wal_dir(), Some(&config.wal_side_dir()))?;
@@ -246,7 +246,7 @@ fn copy_log(config: &Config, log: &Recovered, to: &Arc<dyn Disk>) -> Result<(), 
     Ok(())
 }
 
-/// Puts the new files in the place of the old ones. Returns the lock of the new database.
+/// Replaces the old files with the new files. Returns the lock of the new database.
 fn replace_files(config: &Config, disk: &dyn Disk, note: Note) -> Result<Option<Arc<dyn File>>, BootError> {
     let (member, log) = (config.member_dir(), config.wal_dir());
     if !note.is_old_log_removed {

@@ -11,7 +11,7 @@ use crate::{backend_thread::DEFRAG_PAGES_PER_STEP, config::Config, file_size::Fi
 /// Defragments unless it would free less space than the operator's limit. `state` reads from the file.
 ///
 /// # Errors
-/// When the file fails.
+/// When the file cannot be read or written.
 pub(super) fn defragment_if_due(config: &Config, db: &mut Db, state: &mut State) -> Result<(), BoltError> {
     let Some(threshold) = config.defragment_from_bytes else { return Ok(()) };
     let before = FileSize::of(db);

@@ -9,8 +9,9 @@ use crate::Config;
 
 /// Creates the directories, lets `fill` open or create the files in them, and syncs their entries.
 ///
-/// If a first start fails here, what it has created is removed. After a failed sync, no later one makes a name durable, although
-/// it stays visible. The next start would rely on it, and a power loss would take the member's log away with it.
+/// If a first start fails here, everything it created is removed. After a failed sync, a directory entry stays
+/// visible, but no later sync makes it durable. The next start would rely on that entry, and a power loss would
+/// then lose the member's log.
 pub(super) fn prepare<T>(
     config: &Config,
     disk: &dyn Disk,
@@ -19,10 +20,10 @@ pub(super) fn prepare<T>(
     let member = config.member_dir();
     let new =
         [config.data_dir.as_path(), &member].into_iter().find(|path| matches!(disk.exists(path), Ok(false)));
-    // A link to a missing volume cannot be created, and must stay.
+    // A symlink to a missing volume makes this fail, and must not be removed.
     create(config, disk)?;
     let prepared = fill().and_then(|filled| sync(config, disk).map(|()| filled));
-    // Another process may have begun at the same time. The files are then its own.
+    // Another process may have started at the same time. The files then belong to that process.
     if let (Some(new), Err(error)) = (new, &prepared)
         && !error.is_locked()
         && matches!(wal::exists(disk, &config.wal_dir()), Ok(false))

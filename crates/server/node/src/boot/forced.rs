@@ -21,7 +21,7 @@ use super::BootError;
 use crate::config::Config;
 
 /// Cuts the log at its commit index and appends conf changes that remove the others. `entries` begin above
-/// the log's start; the hard state's commit is at least that of the database.
+/// the log's start; the hard state's commit index is at least the database's applied index.
 ///
 /// # Errors
 /// `Wal`; `Mismatch` for a conf change that cannot be read, or if this member cannot become the only voter.

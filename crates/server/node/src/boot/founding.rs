@@ -71,7 +71,7 @@ impl Founding {
                 let metadata = first_ids(config, &members);
                 let running = config.running_cluster.as_ref();
                 running.map_or(Ok(()), |running| check_new(config, running, metadata))?;
-                // A cluster that has had a quorum without this member is not created by it.
+                // If the cluster already reached a quorum without this member, this member is not founding it.
                 let works = running.is_some_and(|running| !running.started.is_empty());
                 if !config.may_found && !works && members.len() > 1 {
                     return Err(BootError::Unconfirmed);
@@ -107,8 +107,8 @@ impl Founding {
         Ok(Founding { metadata, entries: Vec::new(), joined: running.members.clone() })
     }
 
-    /// Continues with an empty log that already exists, and keeps its ids. `given`: they were assigned by the
-    /// other members, to replace this one.
+    /// Continues with an existing empty log, and keeps its ids. `given` means that the other members assigned these
+    /// ids when they replaced this member.
     ///
     /// # Errors
     /// `Mismatch` when the settings describe another member; otherwise like [`Founding::of`].
@@ -153,7 +153,7 @@ pub fn check_founding(config: &Config, running: &RunningCluster) -> Result<(), B
     }
 }
 
-/// The ids of this member and its cluster, if it is one of the first `members`.
+/// The ids of this member and its cluster, if it is one of the initial `members`.
 fn first_ids(config: &Config, members: &[cluster::Member]) -> Metadata {
     let ids = members.iter().map(|member| member.id);
     Metadata { node_id: local(config, members).id, cluster_id: cluster_id(ids) }
@@ -163,8 +163,8 @@ fn first_ids(config: &Config, members: &[cluster::Member]) -> Metadata {
 /// its log is lost. It could vote twice in the same term, and confirm entries that it no longer has. Also
 /// refuses a member that the others know under another id, because only they can assign that id.
 ///
-/// A restored or recovered cluster has other ids than those that follow from the flags. Two members that
-/// ignored it would form an empty cluster beside it.
+/// The ids of a restored or recovered cluster differ from the ids derived from the flags. If two members ignored
+/// that cluster, they would form an empty cluster beside it.
 fn check_new(config: &Config, running: &RunningCluster, own: Metadata) -> Result<(), BootError> {
     if mutant::is_on(Mutant::LostDiskRejoins) {
         return Ok(());
@@ -202,7 +202,7 @@ fn check_new(config: &Config, running: &RunningCluster, own: Metadata) -> Result
     }
 }
 
-/// The refusal of a member that has run before. It begins with etcd's text.
+/// The error for a member that has run before. It begins with etcd's text.
 fn bootstrapped(id: MemberId) -> String {
     format!(
         "member {id} has already been bootstrapped, and its data directory is empty: start it with --replace-lost-member, which has the other members replace it, or remove it from the cluster by the API of another member and add it anew, which gives it a new id"

@@ -11,16 +11,16 @@ use wal::Recovered;
 use super::{BootError, membership, open_state};
 use crate::{config::Config, database_facts::DbFacts, received};
 
-/// etcd's text for a database that is older than the log, when there is no newer one from a leader.
+/// etcd's text for a database that is older than the log, when no leader has sent a newer database.
 const NO_RECEIVED: &str = "failed to recover v3 backend from snapshot: failed to find database snapshot file (snap: snapshot file doesn't exist)";
 
-/// For tools that check the files of a stopped member: they get the same result as a start.
+/// For tools that check the files of a stopped member: they get the same result as a starting server.
 impl Config {
     /// The directory inside the data directory in which `mainstay recover apply` builds `new/member`.
     pub const RENEWAL_DIR: &str = "recover.tmp";
 
-    /// Checks a database and its log. Returns the index up to which a start considers entries as applied. It
-    /// is higher than that of the database if a start would continue with one that a leader has sent.
+    /// Checks a database and its log. Returns the index up to which a starting server considers entries applied.
+    /// This is higher than the database's index if the server would switch to a database received from a leader.
     ///
     /// # Errors
     /// Why a start would fail.
@@ -45,8 +45,8 @@ impl Config {
         Ok(state.applied())
     }
 
-    /// Whether there is a complete database from the leader for `index`. A start uses it when the log begins
-    /// at `index` and the member's own database is older.
+    /// Whether there is a complete database from the leader for `index`. It is used at startup if the log begins at
+    /// `index` and the member's own database is older.
     ///
     /// # Errors
     /// `Directory` when the disk fails.
@@ -55,8 +55,8 @@ impl Config {
     }
 }
 
-/// Refuses a data directory whose old member was moved aside by `mainstay recover apply`, and whose new one is
-/// not in place yet. A start would create an empty cluster.
+/// Refuses a data directory in which `mainstay recover apply` has moved the old member aside, but has not put the
+/// new member in place yet. Starting would create an empty cluster.
 ///
 /// # Errors
 /// `Mismatch`; `Directory` when the disk fails.
@@ -97,7 +97,7 @@ pub(super) fn check_db_present(config: &Config, disk: &dyn Disk) -> Result<(), B
     }
     let received = received::path_of(&config.snap_dir(), start);
     if disk.exists(&received).map_err(failed)? {
-        // etcd would take the file for its database, find that there was none, and delete it.
+        // etcd would adopt the received file, notice that it had no database of its own, and delete the file.
         return Err(BootError::Database(format!(
             "database file ({}) of the backend is missing, and the write-ahead log starts at index {start}; {} was received from a leader and is kept as it is. Restore the database, or replace the member",
             path.display(),

@@ -1,5 +1,5 @@
-//! The keys of a directory at a start. Whatever is wrong with them is found before a file is judged, so it is
-//! never taken for damage or for an empty directory.
+//! Loads the keys of a directory at startup. Key problems are detected before any file is checked, so they are
+//! never mistaken for damage or for an empty directory.
 
 use std::{io, sync::Arc, thread, time::Duration};
 
@@ -51,7 +51,7 @@ pub(super) fn check(config: &Config, disk: &dyn Disk) -> Result<(), BootError> {
 }
 
 /// Saves the keys of a new directory, or adopts changes that another process has made since they were loaded.
-/// Waits for that process to end.
+/// Waits for that process to exit.
 pub(super) fn save_or_adopt(config: &Config, disk: &dyn Disk) -> Result<(), BootError> {
     let Some(keys) = cipher::keys_of(disk) else { return Ok(()) };
     let path = config.db_path();
@@ -64,8 +64,7 @@ pub(super) fn save_or_adopt(config: &Config, disk: &dyn Disk) -> Result<(), Boot
     Ok(keys.synchronize(disk)?)
 }
 
-/// Runs `read_rows`, which passes once over all keys of `db`. If that is encrypted, another thread decrypts it
-/// meanwhile.
+/// Runs `read_rows`, which scans all keys of `db` once. If `db` is encrypted, another thread decrypts it in parallel.
 pub(super) fn decrypting_ahead<T>(config: &Config, db: &Db, read_rows: impl FnOnce() -> T) -> T {
     let has_processors = || thread::available_parallelism().is_ok_and(|count| count.get() > 1);
     let is_worth_it = config.decrypts_ahead && db.is_encrypted() && has_processors();
@@ -73,9 +72,9 @@ pub(super) fn decrypting_ahead<T>(config: &Config, db: &Db, read_rows: impl FnOn
         return read_rows();
     };
     thread::scope(|scope| {
-        // Dropped before the scope waits for the thread, which ends that.
+        // Dropped before the scope joins the thread. Dropping it makes the thread exit.
         let _feed = feed;
-        // Without the thread, this one loads the pages.
+        // If the thread cannot be spawned, the current thread loads the pages.
         let _ = thread::Builder::new()
             .name("decrypt".into())
             .spawn_scoped(scope, telemetry::scope::inherit(|| feeder.run()));
@@ -98,7 +97,7 @@ pub(super) fn lock_database(
     Ok(file)
 }
 
-/// What the files of a directory are.
+/// How the files of a directory are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stored {
     Nothing,
@@ -106,7 +105,7 @@ pub(super) enum Stored {
     Encrypted,
 }
 
-/// Judges by the database, and without one by the log. `disk` must have no keys.
+/// Decides from the database, or from the log if there is no database. `disk` must have no keys.
 pub(super) fn stored(config: &Config, disk: &dyn Disk) -> Result<Stored, BootError> {
     Ok(match stored_database(config, disk)? {
         Stored::Nothing => match wal::scan(disk, &config.wal_dir(), None, |_| {}) {

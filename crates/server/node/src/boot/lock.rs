@@ -1,4 +1,4 @@
-//! Waits while another process has the files open: when a container is replaced, the old one may need another
+//! Waits while another process has the files open: when a container is replaced, the old container may need another
 //! second to stop (contract/semantics.md 14.21).
 
 use std::{
@@ -14,14 +14,14 @@ use crate::config::Config;
 
 /// Pause between two attempts, as in bbolt.
 const RETRY: Duration = Duration::from_millis(50);
-/// Longest wait for the log after the database was released: a stopping process releases one after the other.
+/// Maximum wait for the log after the database was released: a stopping process releases them one at a time.
 /// etcd does not wait here.
 pub(super) const LOG_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Opens `path` with `open`, and retries while another process has it open.
 ///
 /// # Errors
-/// Those of `open`. "Locked" is returned only when waiting is disabled or the start is aborted.
+/// Any error from `open`. "Locked" is returned only when waiting is disabled or the start is aborted.
 pub(super) fn open_when_free<T, E>(
     config: &Config,
     (path, patience): (&Path, Duration),

@@ -19,7 +19,7 @@ use crate::{
     database_facts::{DATABASE_DECIDES_SINCE, DbFacts, REMEDY, members_of},
 };
 
-/// Adds to an error which members this binary cannot serve, and a remedy.
+/// Extends an error with the members that this binary cannot serve, and a remedy.
 pub(super) fn explain(error: ClusterError, config: &Config, state: &state::State) -> BootError {
     if error != ClusterError::Rejected(Rejection::TooManyLearners) {
         return error.into();
@@ -56,7 +56,7 @@ fn snap_name(log: &Recovered) -> SnapName {
     SnapName { term: log.start.term, index: log.start.index }
 }
 
-/// Compares the members of a database with those according to the log and the `.snap` file.
+/// Compares the members in a database with the members according to the log and the `.snap` file.
 ///
 /// # Errors
 /// `Mismatch`.
@@ -76,7 +76,7 @@ pub(super) fn check(
     let tree = v2_tree(config, disk, log).and_then(|tree| tree.cluster());
     // Snapshot records of etcd 3.4 have no conf state.
     if start.index == 0 || !start.conf_state.voters.is_empty() {
-        // A joining member is refused at an address that is in use. The database may have later addresses.
+        // Adding a member fails if its address is in use, and the database may have newer addresses.
         let known = tree.as_ref().unwrap_or(db.cluster);
         let told = lead(config, members_of(&start.conf_state, known), log, db);
         db.check_members(&told, "the log").map_err(refuse)?;

@@ -1,8 +1,8 @@
-//! Refuses a directory from the time when its member was the only voter, if the cluster has grown or was
-//! restored since.
+//! Refuses a stale directory that dates from when its member was the only voter, if the cluster has since grown or
+//! been restored.
 //!
-//! Other rolled-back directories are revealed by the leader. This one would elect itself, and serve its old
-//! data as a second cluster.
+//! The leader detects other rolled-back directories. But this member would elect itself, and serve its old data as
+//! a second cluster.
 
 use prost::Message;
 use proto::raftpb;
@@ -13,7 +13,7 @@ use wal::Recovered;
 use super::BootError;
 use crate::{config::Config, donors::RepairRequest};
 
-/// Asks the other members in the flags, if this one is the only voter according to its whole log. No voter
+/// If this member is the only voter according to its whole log, asks the other members named in the flags. No voter
 /// can be added without an entry in that log.
 ///
 /// # Errors

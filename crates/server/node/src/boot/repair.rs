@@ -29,14 +29,14 @@ use crate::{
     received,
 };
 
-/// A start fails after this many repairs.
+/// Startup fails after this many repairs.
 const REPAIRS_MAX: usize = 8;
 /// Name of a database that is being received. The next start removes files with this prefix.
 const ARRIVING: &str = "tmp-repair.db";
-/// Name of the damaged database in `member/mainstay`. The next damaged one replaces it.
+/// Name of the damaged database in `member/mainstay`. The next damaged database overwrites it.
 pub(super) const SET_ASIDE: &str = "db.damaged";
 
-/// Counts of repairs during a start.
+/// Counts of repairs during startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Repairs {
     /// Repaired records of the log.
@@ -48,7 +48,7 @@ pub struct Repairs {
 /// Opens a directory, and repairs damage with data of other members if they can be reached.
 ///
 /// # Errors
-/// Those of `open`, and those of a repair.
+/// Any error from `open` or from a repair.
 pub(super) fn open_repaired(
     config: &Config,
     disk: &Arc<dyn Disk>,
@@ -74,7 +74,7 @@ pub(super) fn open_repaired(
     open(config, disk, has_peers).map(|opened| (opened, repairs))
 }
 
-/// Lost data that a start has found.
+/// Data loss found at startup.
 enum Loss {
     Log(Vec<LostRecord>),
     Database,
@@ -200,8 +200,8 @@ impl Repair<'_> {
         Ok(())
     }
 
-    /// Fetches a database from which the log can continue, syncs it under the name of one received from a
-    /// leader, and lets the log begin there. Returns its index.
+    /// Fetches a database from which the log can continue, syncs it as if it had been received from a leader, and
+    /// makes the log begin there. Returns its index.
     fn fetch_database(
         &self,
         request: &RepairRequest,
@@ -258,8 +258,8 @@ impl Repair<'_> {
         Ok(())
     }
 
-    /// The ids that this member would have if it were among the first of its cluster. The checksums of the
-    /// log tell whether that is true.
+    /// The ids that this member would have if it were one of its cluster's initial members. The checksums of the
+    /// log show whether that is true.
     fn likely_owner(&self) -> Vec<Metadata> {
         let flags = InitialCluster::parse(&self.config.initial_cluster).ok();
         let members = flags.and_then(|flags| flags.members(&self.config.initial_cluster_token).ok());

@@ -63,7 +63,7 @@ impl Core {
         self.apply_queue.begun.is_some() && !self.persist.installation.is_running() && self.stopping.is_none()
     }
 
-    /// Applies the next part of such an entry. After the last one, applies the entries that waited for it.
+    /// Applies the next part of a partly applied entry. After the last part, applies the entries that waited for it.
     pub(super) fn apply_on(&mut self) {
         if self.can_apply_on()
             && !self.state.awaits_job()
@@ -112,8 +112,8 @@ impl Core {
         let mut begun = self.local.clock.now();
         let mut unexpected = 0;
         for (position, entry) in entries.iter().enumerate() {
-            // After a restart, raft returns entries that the file already contains. Others were applied in an
-            // earlier call, which has stopped at a later one.
+            // After a restart, raft returns entries that the file already contains. Entries may also have been
+            // applied by an earlier call that stopped partway through the list.
             if entry.index <= self.state.applied() {
                 continue;
             }
@@ -144,7 +144,7 @@ impl Core {
                             log_slow(&applied, entry, (since, ended), &self.local);
                         }
                     }
-                    // The time for a log line, many changes or an effect must not count for the next entry.
+                    // Time spent on a log line, many changes or an effect must not be charged to the next entry.
                     let takes_long = took > expected || applied.changes.len() > 1 || applied.effect.is_some();
                     self.finish_applied(applied);
                     begun = if takes_long { self.local.clock.now() } else { ended };
@@ -289,9 +289,8 @@ impl Core {
         }
     }
 
-    /// Starts a compaction. Watchers must be notified of earlier changes first, because the compaction
-    /// cancels those that fall behind with these changes. Otherwise they would wait for compacted history for
-    /// ever.
+    /// Starts a compaction. Watchers must be notified of earlier changes first, so that the compaction cancels any
+    /// watchers that fall behind on these changes. Otherwise they would wait forever for compacted history.
     pub(super) fn begin_compaction(&mut self) {
         self.compaction.begin(&self.state, self.local.now);
         let compacted = self.watches.compacted(&self.state);

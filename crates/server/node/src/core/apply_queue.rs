@@ -23,8 +23,8 @@ const PATIENCE: Duration = Duration::from_secs(1);
 pub(super) struct ApplyQueue {
     /// Entries that must wait, in order.
     works: VecDeque<ApplyWork>,
-    /// If only a part of an entry is applied, which is then in the first of `works`: the position of its first
-    /// write, and when it began.
+    /// If an entry is partly applied: the position of its first write, and when it began. The entry is in the first
+    /// element of `works`.
     pub(super) begun: Option<(Mark, Moment)>,
     calls: Vec<WaitingCall>,
     /// The writes of each applied entry, by index, for a simulator that compares members; `None` in a server.
@@ -110,8 +110,9 @@ impl ApplyQueue {
         due.map(|call| (call.reply_to, call.then)).collect()
     }
 
-    /// Takes the calls whose time is up. An entry that is applied in parts may take longer than [`PATIENCE`], so calls
-    /// wait for it as long as writes do. Renewals do not, because later answers of their stream wait for theirs.
+    /// Takes the calls that have timed out. An entry that is applied in parts may take longer than [`PATIENCE`], so
+    /// calls then get the same timeout as writes. Renewals do not, because they hold up later answers on their
+    /// stream.
     pub(super) fn take_late(&mut self, local: &Local) -> Vec<ReplyTo> {
         let is_mid_entry = self.begun.is_some();
         let is_late = |call: &mut WaitingCall| {

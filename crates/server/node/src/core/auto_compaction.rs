@@ -9,7 +9,7 @@ use types::Moment;
 
 use crate::config::AutoCompaction;
 
-/// Time between two compactions by revision, and longest time between two periodic ones.
+/// Interval between compactions in revision mode, and maximum interval in periodic mode.
 const REVISION_INTERVAL: Duration = Duration::from_secs(5 * 60);
 const PERIODIC_INTERVAL_MAX: Duration = Duration::from_secs(3600);
 /// Revisions sampled per interval.
@@ -19,8 +19,8 @@ const SAMPLES: u32 = 10;
 #[derive(Debug)]
 pub(super) struct AutoCompactor {
     mode: AutoCompaction,
-    /// Sampled revisions, oldest first, one per sampling interval. As many as cover the retention period,
-    /// plus one.
+    /// Sampled revisions, oldest first, one per sampling interval. Holds enough to cover the retention period, plus
+    /// one.
     samples: VecDeque<i64>,
     next: Moment,
     /// The revision of the last automatic compaction.

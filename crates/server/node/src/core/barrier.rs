@@ -1,5 +1,5 @@
-//! The read barrier: all reads of one turn share one ReadIndex request (contract/semantics.md 2.10). The only
-//! voter of a cluster needs none, because nobody else can commit entries.
+//! The read barrier: all reads of one turn share one ReadIndex request (contract/semantics.md 2.10). A cluster's
+//! only voter needs no request, because no other member can commit entries.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -11,10 +11,10 @@ use types::{
 use super::{Raft, local::Local, read::Read, request_id::RequestIds};
 use crate::api::{MaybeCaller, port::ReplyTo};
 
-/// A round without an answer is repeated after this time, with another id.
+/// An unanswered round is retried after this time, with a new id.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 
-/// Room for more reads than this is released after they have run.
+/// Capacity beyond this many reads is released after they have run.
 const SPARE_MAX: usize = 1024;
 
 /// Distributes a seed over the high bits of a product.
@@ -33,10 +33,10 @@ pub(super) struct PendingRead {
 /// Owns linearizable reads between their arrival and their execution.
 #[derive(Debug)]
 pub(super) struct ReadBarrier {
-    /// Reads that arrived after the current round began. They need the next one.
+    /// Reads that arrived after the current round began. They need the next round.
     waiting: Vec<PendingRead>,
-    /// The index that the reads of this turn must wait for, if raft knows it without a round. Determined by the
-    /// first of them, after all have arrived.
+    /// The index that the reads of this turn must wait for, if raft knows it without a round. Looked up for the
+    /// first read, after all of the turn's reads have arrived.
     known_index: Option<Option<u64>>,
     /// An empty vector for the next reads, whose memory is reused.
     spare: Vec<PendingRead>,
@@ -96,8 +96,8 @@ impl ReadBarrier {
         self.waiting.push(read);
     }
 
-    /// Begins a round if reads are waiting and none is in progress, or repeats one without an answer. Returns
-    /// the id for raft.
+    /// Begins a round if reads are waiting and no round is in progress, or retries an unanswered round. Returns the
+    /// id for raft.
     pub(super) fn next_question(&mut self, now: Moment) -> Option<u64> {
         match &mut self.round {
             None if self.waiting.is_empty() => return None,
@@ -129,7 +129,7 @@ impl ReadBarrier {
         }
     }
 
-    /// A time at which no successor of this member, if it leads, had been elected yet.
+    /// If this member leads: a time at which no successor had been elected yet.
     pub(super) fn confirmed_at(&self) -> Option<Moment> {
         self.confirmed_at
     }
@@ -178,7 +178,7 @@ impl ReadBarrier {
         }
     }
 
-    /// Takes the reads whose time is up.
+    /// Takes the reads that have timed out.
     pub(super) fn expire(&mut self, now: Moment) -> Vec<ReplyTo> {
         let mut late = Vec::new();
         drop_late(&mut self.waiting, now, &mut late);

@@ -1,4 +1,4 @@
-//! Assembles the core from the parts that a start has prepared.
+//! Assembles the core from the parts prepared at startup.
 
 use std::{
     sync::{Arc, mpsc::SyncSender},
@@ -44,7 +44,7 @@ use crate::{
     worker::Worker,
 };
 
-/// The parts that a start has prepared.
+/// The parts prepared at startup.
 pub(crate) struct Parts {
     pub(crate) config: Config,
     pub(crate) member_id: MemberId,
@@ -66,7 +66,7 @@ pub(crate) struct Parts {
     pub(crate) summary: Arc<Summary>,
     pub(crate) clock: Clock,
     pub(crate) gauge: Gauge,
-    /// Those of an encrypted directory.
+    /// The keys of an encrypted directory.
     pub(crate) keys: Option<Arc<cipher::Keys>>,
     pub(crate) published: SyncSender<()>,
 }
@@ -109,7 +109,7 @@ impl Core {
         if let Some((cluster, stored)) = core.state.cluster().version().zip(core.state.storage_version())
             && cluster < stored
         {
-            // The last run may have ended before the log was shortened.
+            // The previous process may have exited before the log was shortened.
             core.persist.version_lowered(core.state.applied());
         }
         core.state.set_limits(core.local.config.work_limits);

@@ -87,7 +87,7 @@ impl Core {
     }
 
     fn dispatch(&mut self, reply_to: ReplyTo, caller: MaybeCaller, subject: Subject, request: Request) {
-        /// Checks the permission for a request, and refuses it without.
+        /// Checks the permission for a request, and refuses the request if it is missing.
         macro_rules! judged {
             ($request:expr) => {
                 match judge(&self.state, &subject, &$request) {
@@ -97,7 +97,7 @@ impl Core {
             };
         }
         match request {
-            // Borrowed, because a copy of the request takes longer than to check it.
+            // Borrowed, because copying the request takes longer than checking it.
             Request::Range(ref range) if self.is_current() => {
                 match judge_read(&self.state, &subject, range) {
                     Ok(()) => self.range(reply_to, subject, range),

@@ -1,9 +1,9 @@
 //! Queues changes of membership until raft can accept them.
 //!
-//! Raft drops a change while the leader may not have applied an earlier one, and the client would only get a
-//! timeout. But the client may already know from a faster member that the earlier change is applied. So each
-//! change waits until all entries committed at its arrival are applied; on a new leader, until its whole log
-//! is.
+//! Raft drops a change while the leader may not have applied an earlier change, and the client would only get a
+//! timeout. But the client may already know from a faster member that the earlier change is applied. So each change
+//! waits until all entries committed at its arrival are applied. On a new leader, it waits until the whole log is
+//! applied.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -68,7 +68,7 @@ impl ChangeQueue {
         self.waiting.pop_front_if(|waiting| waiting.committed <= applied).map(|waiting| waiting.change)
     }
 
-    /// Drops changes whose clients have given up, because these no longer expect the change to happen.
+    /// Drops changes whose clients have given up, because those clients no longer expect the change to happen.
     pub(super) fn expire(&mut self, now: Moment, patience: Duration) {
         while self.waiting.pop_front_if(|waiting| waiting.since + patience <= now).is_some() {}
     }

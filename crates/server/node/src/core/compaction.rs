@@ -25,14 +25,14 @@ use crate::{
 const STEP_ROWS_MAX: usize = 250;
 /// Longest time for which slowly read ranges may block a compaction.
 const HELD_MAX: Duration = Duration::from_secs(300);
-/// The same while a defragmentation waits for the compaction. Then the defragmentation starts without it.
+/// The same limit while a defragmentation is waiting. After it, the defragmentation starts without the compaction.
 const DEFRAGMENTATION_HELD_MAX: Duration = Duration::from_secs(10);
-/// Pause between two checks whether these ranges have ended.
+/// Interval between checks whether the blocking ranges have finished.
 const PINNED_PAUSE: Duration = Duration::from_millis(10);
 /// Shortest pause between two steps while a defragmentation waits.
 const URGENT_PAUSE: Duration = Duration::from_micros(250);
 
-/// The running compaction, and what belongs to it.
+/// The running compaction and its related state.
 pub(super) struct Compaction {
     running: Running,
     pub(super) auto: AutoCompactor,
@@ -62,7 +62,7 @@ struct FollowUp {
     then: AfterCompaction,
     /// The compaction must be finished up to this revision.
     revision: i64,
-    /// Then this batch must be durable; `None` until the compaction has finished.
+    /// The batch that must then be durable; `None` until the compaction has finished.
     batch: Option<u64>,
 }
 
@@ -281,7 +281,7 @@ impl Compaction {
             "current-db-size-in-use" => log::size(size.in_use));
     }
 
-    /// A batch with `deletes` was committed, so more of them may follow.
+    /// A batch with `deletes` was committed, so the compaction may delete more rows.
     pub(super) fn committed(&mut self, deletes: Deletes, now: Moment) {
         if self.running.pace.left() == 0 {
             self.running.next.get_or_insert(now);

@@ -25,7 +25,7 @@ impl<'a> Contact<'a> {
         Contact { local, cluster: state.cluster(), peers }
     }
 
-    /// Whether this member has been connected to `leader` since `since`. If it leads itself: to a quorum.
+    /// Whether this member has been connected to `leader` since `since`, or to a quorum if it is the leader itself.
     pub(super) fn is_kept_with(self, leader: MemberId, since: Moment) -> bool {
         if leader != self.local.member_id {
             return self.is_connected_since(leader, since);

@@ -1,5 +1,5 @@
-//! The recent events that this member has seen, with their causes. They are for people: nothing is decided by
-//! them, and a restart forgets them.
+//! The recent events that this member has seen, with their causes. They are informational: no decision depends on
+//! them, and they are lost on restart.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -18,9 +18,9 @@ use crate::api::Outage;
 const EVENTS_MAX: usize = 50;
 /// A write of the log that takes this long is slow.
 const SLOW_WRITE: Duration = Duration::from_millis(150);
-/// A disk has recovered after this time without a slow write. So a disk that is slow now and then is one event.
+/// A disk counts as recovered after this time without a slow write, so intermittent slowness is a single event.
 const DISK_CALM: Duration = Duration::from_secs(30);
-/// How long a hand-over explains a change of the leader. One that fails leaves no other trace.
+/// How long a leadership transfer counts as the cause of a leader change. A failed transfer leaves no other trace.
 const HAND_OVER_VALIDITY: Duration = Duration::from_secs(10);
 
 /// Something that has happened.
@@ -41,12 +41,12 @@ pub enum EventKind {
     Elected {
         /// Its term.
         term: u64,
-        /// The leader before it, if this member has known one.
+        /// The previous leader, if this member knew of one.
         previous: Option<MemberId>,
         /// Why that leader was replaced, if this member knows.
         cause: Option<Cause>,
     },
-    /// It has ceased to lead, without a successor.
+    /// It has stepped down without a successor.
     SteppedDown(Cause),
     /// Its disk has become slow. This is the longest write so far.
     SlowDisk(Duration),
@@ -65,7 +65,7 @@ pub enum EventKind {
 /// Why a leader was replaced, or a member is down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// Its connections have ended, and it refuses new ones.
+    /// Its connections have closed, and it refuses new connections.
     ProcessEnded,
     /// Nothing was heard from it.
     Silent,
@@ -73,7 +73,7 @@ pub enum Cause {
     LostQuorum,
     /// It was removed from the cluster.
     Removed,
-    /// It has handed over, because it stops.
+    /// It has handed over because it is stopping.
     Stopping,
     /// It has handed over or resigned, because its disk is slow.
     SlowDisk,
@@ -83,8 +83,8 @@ pub enum Cause {
     HandedOver,
 }
 
-/// How a leader tells its successor why it hands over. The successor must know, because a leader that stops takes
-/// its events with it. Members of etcd ignore the context of that message.
+/// How a leader tells its successor why it hands over. The successor must know, because a leader's events are lost
+/// when it stops. etcd members ignore the context of that message.
 const HAND_OVERS: [(Cause, &[u8]); 4] = [
     (Cause::Stopping, b"stopping"),
     (Cause::SlowDisk, b"slow disk"),
@@ -98,10 +98,10 @@ impl Cause {
     }
 }
 
-/// What the core reports. Most of it is no event.
+/// What the core reports. Most observations do not produce an event.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Observation {
-    /// Raft knows this leader, or none, in this term.
+    /// The leader that raft knows in this term, if any.
     Leader(Option<MemberId>, u64),
     /// The current leader is about to be replaced.
     LeaderEnds(Cause),
@@ -168,7 +168,7 @@ struct Recorder {
     is_vacant: bool,
     /// Why that leader is being replaced, and when that was observed.
     cause: Option<(Cause, Moment)>,
-    /// Whether each member is connected. Those that have never been are missing.
+    /// Whether each member is connected. Members that have never connected are absent.
     connected: BTreeMap<MemberId, bool>,
     /// When the disk was last slow, until it has recovered.
     slow_at: Option<Moment>,
@@ -184,7 +184,7 @@ impl Recorder {
                 None
             }
             Observation::Refused(id) => {
-                // A leader that has handed over or was removed ends because of that.
+                // If the leader has handed over or was removed, that is why it exited.
                 let is_explained = self.cause(now).is_some_and(|cause| cause != Cause::Silent);
                 if self.leader.is_some_and(|(leader, _)| leader == id) && !is_explained {
                     self.cause = Some((Cause::ProcessEnded, now));
@@ -197,7 +197,7 @@ impl Recorder {
             }
             Observation::Connected(id, true) => {
                 let is_back = self.connected.insert(id, true) == Some(false);
-                // The refusal was no loss of the leader, because raft still follows it.
+                // The refused connection did not mean that the leader was lost, because raft still follows it.
                 if is_back && !self.is_vacant {
                     self.cause.take_if(|(cause, _)| *cause == Cause::ProcessEnded);
                 }
@@ -236,7 +236,7 @@ impl Recorder {
 
     fn leader_lost(&mut self, term: u64, own: MemberId, now: Moment) -> Option<(MemberId, EventKind)> {
         let (leader, last_term) = self.leader?;
-        // In a higher term, another member has campaigned, and only that one knows why.
+        // A higher term means that another member has campaigned, and only that member knows why.
         if std::mem::replace(&mut self.is_vacant, true) || term > last_term {
             return None;
         }
@@ -252,11 +252,11 @@ impl Recorder {
 
     fn refused(&mut self, id: MemberId) -> Option<(MemberId, EventKind)> {
         let down = EventKind::Down(Cause::ProcessEnded);
-        // Refusals are reported only of members that were connected, however briefly.
+        // Refused connections are reported only for members that were connected, however briefly.
         if self.connected.insert(id, false) != Some(false) {
             return Some((id, down));
         }
-        // The end of its connections was noticed first.
+        // The disconnect was noticed first.
         let is_its = |event: &&mut Event| event.member == id && matches!(event.kind, EventKind::Down(_));
         self.events.iter_mut().rfind(is_its)?.kind = down;
         None

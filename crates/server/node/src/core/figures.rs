@@ -1,4 +1,4 @@
-//! Figures of a core, for checks by a simulator.
+//! A core's state, exposed for checks by a simulator.
 
 use types::{Write, raft::Entry};
 

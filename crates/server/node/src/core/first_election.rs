@@ -11,7 +11,7 @@ use types::Moment;
 use super::{Raft, contact::Contact};
 use crate::Config;
 
-/// How long a start waits for connections to other members. Afterwards it skips nothing.
+/// How long a starting member waits for connections to other members. After that, no ticks are skipped.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Pause between two checks.
 const INTERVAL: Duration = Duration::from_millis(50);
@@ -58,7 +58,7 @@ impl FirstElection {
         let active = others.filter(|id| contact.is_connected(*id)).count();
         if local.config.campaigns_first && active + 1 == contact.cluster.members().count() {
             self.look_at = None;
-            // A failure of raft's store is reported by its next input, too.
+            // If raft's store fails, raft's next input reports that too.
             let _ = raft.campaign();
             return;
         }

@@ -1,16 +1,16 @@
 //! Proposals that followers forward to a member that cannot accept them: it is transferring leadership, or no
 //! longer leads and does not know the new leader yet.
 //!
-//! Raft would drop such a proposal, and the follower's client would get a timeout. So it is kept until there
-//! is a leader, and then forwarded to that one. No proposal is forwarded twice. Raft drops those that are bound
-//! to an earlier term then, because their senders propose them again.
+//! Raft would drop such a proposal, and the follower's client would get a timeout. So it is kept until there is a
+//! leader, and then forwarded to that leader. No proposal is forwarded twice. Raft then drops proposals that are
+//! bound to an earlier term, because their senders propose them again.
 
 use std::{collections::VecDeque, time::Duration};
 
 use consensus::Message;
 use types::Moment;
 
-/// Maximum size of the kept proposals; further ones are dropped, as raft would do.
+/// Maximum size of the kept proposals; further proposals are dropped, as raft would do.
 const HELD_BYTES_MAX: usize = 64 << 20;
 /// Estimated memory of a message besides its data.
 const MESSAGE_COST: usize = 256;
@@ -36,7 +36,7 @@ impl Forwarded {
         }
     }
 
-    /// The oldest one.
+    /// Takes the oldest proposal.
     pub(super) fn pop(&mut self) -> Option<Message> {
         self.pop_if(|_| true)
     }

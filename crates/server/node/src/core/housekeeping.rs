@@ -96,8 +96,8 @@ impl Core {
         if self.membership.publisher.is_done() {
             return;
         }
-        // Members crash when they apply attributes of a member that they do not know, so this one must be
-        // listed.
+        // Members crash when they apply attributes of an unknown member, so this member must already be in the
+        // member list.
         let has_leader = if leads(&self.raft) { self.leads_surely() } else { self.raft.leader() != 0 };
         if has_leader
             && self.state.is_member(self.local.member_id)

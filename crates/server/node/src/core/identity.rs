@@ -48,7 +48,7 @@ struct WaitingCaller {
 /// Owns the simple tokens, and the callers that wait for their tokens.
 pub(super) struct Identities {
     tokens: Tokens,
-    /// By the index of the entry that creates the token, and by the number of arrivals before; newest first.
+    /// Ordered by the index of the entry that creates the token, then by arrival, newest first.
     waiting: BTreeMap<(u64, Reverse<u64>), WaitingCaller>,
     arrivals: u64,
     /// Callers that had to make room for others, and must be refused.
@@ -135,14 +135,14 @@ impl Identities {
         known.into_iter().map(|(_, waiting)| waiting.caller).collect()
     }
 
-    /// Takes the callers that have waited for too long, and ends unused tokens.
+    /// Takes the callers that have timed out, and expires unused tokens.
     pub(super) fn expire(&mut self, now: Moment) -> Vec<Unidentified> {
         self.tokens.expire(now);
         let late = self.waiting.extract_if(.., |_, waiting| waiting.deadline <= now);
         late.map(|(_, waiting)| waiting.caller).collect()
     }
 
-    /// Takes the calls that wait for their token. Watch streams go on waiting.
+    /// Takes the calls that wait for their token. Watch streams keep waiting.
     pub(super) fn take_calls(&mut self) -> impl Iterator<Item = ReplyTo> {
         let calls =
             self.waiting.extract_if(.., |_, waiting| !matches!(waiting.caller, Unidentified::Watch(_)));
@@ -168,7 +168,7 @@ impl Identities {
         Some(token)
     }
 
-    /// Ends the tokens that a change of users has made invalid.
+    /// Revokes the tokens that a change to users has invalidated.
     pub(super) fn revoke(&mut self, tokens: auth::Tokens) {
         match tokens {
             auth::Tokens::Keep => {}

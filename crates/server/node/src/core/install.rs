@@ -70,9 +70,8 @@ impl Core {
     /// Hands leadership over to a voter with all committed entries while this leader installs a database.
     /// Until it has applied these entries itself, it can neither renew leases nor answer its clients' writes.
     ///
-    /// It campaigns nevertheless, because the other members may lack entries that only this one can give
-    /// them. And it tries this only once, because the other member may be installing too, and would hand it
-    /// back.
+    /// This member still campaigns, because the other members may lack entries that only it has. It tries the
+    /// transfer only once, because the other member may be installing too, and would hand leadership back.
     pub(super) fn hand_over_installing(&mut self) {
         let installation = &mut self.persist.installation;
         if !installation.is_running() || installation.has_handed_over || !leads(&self.raft) {
@@ -96,8 +95,8 @@ impl Core {
 
     /// Handles a leader's snapshot. Its database was on the disk when the transport passed on the message.
     ///
-    /// Two leaders may send a database for the same index, and the transport keeps only one file. If that was
-    /// removed after the first message, the second may come without one.
+    /// Two leaders may send a database for the same index, and the transport keeps only one file. If that file was
+    /// removed after the first message, the second message may arrive without a file.
     pub(super) fn take_snapshot(&mut self, message: Message) {
         if self.persist.installation.removed.contains_key(&index_of(&message)) {
             return self.journal.find_received(message);
@@ -120,8 +119,8 @@ impl Core {
         }
     }
 
-    /// Passes a leader's snapshot to raft. If raft ignores it, because another member leads by now or this
-    /// one has caught up, its database is removed: the disk may have no room for the next one.
+    /// Passes a leader's snapshot to raft. If raft ignores it, because another member leads by now or this member
+    /// has caught up, its database is removed: otherwise the disk may have no room for the next database.
     fn try_snapshot(&mut self, message: Message) {
         let index = index_of(&message);
         self.step(message);
@@ -158,7 +157,7 @@ impl Core {
         self.persist.installation.running = Some(snapshot);
     }
 
-    /// The leader's database is in place, and `state` contains its content.
+    /// The leader's database is in place, and `state` was loaded from it.
     pub(super) fn installed(&mut self, mut state: State, committed: bolt::Snapshot, size: FileSize) {
         let snapshot = self.persist.installation.running.take().expect("an installation was begun");
         if let Err(error) = DbFacts::of(&state).check_conf_state(&snapshot.meta.conf_state) {

@@ -1,6 +1,6 @@
-//! Limits the values that a transaction writes again with `ignore_value`. They are in memory until the backend has
-//! committed them, so a request of 100 KiB could need gigabytes on each member. The result of an entry must not depend
-//! on that, so the limit is checked before the entry is proposed.
+//! Limits the values that a transaction rewrites with `ignore_value`. They stay in memory until the backend has
+//! committed them, so a request of 100 KiB could need gigabytes on each member. The result of an entry must not
+//! depend on available memory, so the limit is checked before the entry is proposed.
 
 use bytes::Bytes;
 use proto::etcdserverpb::PutRequest;
@@ -9,7 +9,7 @@ use state::{State, Subject};
 use super::identity::judge;
 use crate::api::Error;
 
-/// Maximum size of these pairs, in requests of the largest size: 96 MiB by default.
+/// Maximum total size of these pairs, as a multiple of the request size limit: 96 MiB by default.
 const KEPT_REQUESTS_MAX: usize = 64;
 
 /// Checks the current size of the pairs of `keys`.

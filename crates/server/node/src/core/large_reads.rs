@@ -1,6 +1,6 @@
-//! Runs large reads in slices, one per turn, so that other calls need not wait long. The reads take turns, so that a
-//! short one does not wait for a long one either. The reader thread does the parts that need no state: reading rows
-//! and sorting.
+//! Runs large reads in slices, one per turn, so that other calls need not wait long. The reads run round-robin, so
+//! a short read does not wait for a long read either. The reader thread does the parts that need no state: reading
+//! rows and sorting.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -43,7 +43,8 @@ pub(super) struct LargeReads {
     waiting: BTreeMap<u64, Reading>,
     last_job: u64,
     plans: VecDeque<(ReplyTo, Box<HashPlan>)>,
-    /// Whether the reader thread runs the jobs of entries. During the start, the core does, because nothing else waits.
+    /// Whether the reader thread runs jobs for entries. During startup the core runs them, because nothing else is
+    /// waiting.
     pub(super) helps_entries: bool,
 }
 
@@ -89,7 +90,7 @@ impl LargeReads {
         self.thread.send(job);
     }
 
-    /// Has the reader thread free something large.
+    /// Drops a large value on the reader thread.
     pub(super) fn discard(&self, garbage: impl Send + 'static) {
         self.thread.send(ReadJob::Discard(Box::new(garbage)));
     }
@@ -180,7 +181,7 @@ impl LargeReads {
     /// Runs one step of the next read.
     pub(super) fn step(&mut self, current: &State, local: &Local) -> Option<Answer> {
         let Reading { reply_to, mut work, finished, state: old } = self.ready.pop_front()?;
-        /// The result of the last step. Returns from this function after any other.
+        /// Yields the result if this was the final step. Otherwise returns from the function.
         macro_rules! last {
             ($step:expr) => {
                 match $step {
@@ -224,7 +225,7 @@ impl LargeReads {
         }
     }
 
-    /// The reader thread has ended a job of a read.
+    /// The reader thread has finished a job for a read.
     pub(super) fn job_ended(&mut self, number: u64, result: Result<Job, Failure>) -> Option<Answer> {
         let Some(reading) = self.waiting.remove(&number) else {
             self.discard(result);
@@ -239,7 +240,7 @@ impl LargeReads {
         }
     }
 
-    /// Ends the read of a caller that is gone. It might take minutes, and would block compactions.
+    /// Cancels the read of a caller that is gone. It might take minutes, and would block compactions.
     pub(super) fn abandon(&mut self, reply_to: ReplyTo) {
         let is_it = |reading: &Reading| reading.reply_to == reply_to;
         let ready = self.ready.iter().position(is_it).and_then(|position| self.ready.remove(position));
@@ -267,7 +268,7 @@ impl LargeReads {
         Reply::Range(RangeParts { header, rows, more, count, rest })
     }
 
-    /// Has few rows read into their reply. Many are read while the reply is sent.
+    /// If there are few rows, reads them into the reply. Otherwise they are read while the reply is sent.
     fn send_listed(
         &mut self,
         reply_to: ReplyTo,

@@ -31,8 +31,8 @@ use crate::api::{Error, call::Reply, port::ReplyTo};
 const EXPIRED_PER_LOOK: usize = 500;
 /// Checkpoints in one entry (contract/semantics.md 6.9).
 const CHECKPOINTS_PER_ENTRY: usize = 1000;
-/// The rest of a longer turn does not count for leases. This much always does, so that leases also end while
-/// one long turn follows another.
+/// Maximum time per turn that counts against lease TTLs. This much always counts, so that leases still expire when
+/// long turns follow each other.
 const TURN_COUNTED_MAX: Duration = Duration::from_millis(100);
 
 /// Renewals that must wait for an entry.
@@ -88,9 +88,9 @@ pub(super) enum RenewAfter {
 
 /// Decides what a renewal must wait for.
 ///
-/// A successor restarts each lease with an election timeout to spare, and none was elected before a quorum last
-/// confirmed this leader. So a renewal soon after that promises nothing that a successor will not keep, however
-/// quickly it was elected. Half of the timeout is left for the errors of clocks.
+/// A new leader restarts each lease with an extra election timeout, and no new leader had been elected when a
+/// quorum last confirmed this leader. So a renewal soon after that confirmation is honoured by any successor,
+/// however quickly it was elected. Half of the timeout is a margin for clock error.
 pub(super) fn renew_after(
     request: &LeaseKeepAliveRequest,
     raft: &Raft,
@@ -103,7 +103,8 @@ pub(super) fn renew_after(
         || raft.known_read_index().is_some()
         || mutant::is_on(Mutant::RenewalUnconfirmed);
     if leads(raft) && !is_sure {
-        // The lease must not expire while its answer waits. A failure shows when it is renewed again then.
+        // The lease must not expire while the answer waits. Errors are reported when it is renewed again after the
+        // wait.
         let _ = state.leases_mut().renew(LeaseId(request.id), local.now);
         return RenewAfter::Confirmed;
     }
@@ -116,8 +117,8 @@ pub(super) fn needs_entries(request: &LeaseKeepAliveRequest, state: &State, loca
     !local.config.fast_lease_keep_alive || !state.leases().contains(LeaseId(request.id))
 }
 
-/// Must be called at the end of each turn. On a starved processor, a turn can take seconds. Renewals
-/// that arrive meanwhile wait, as do the answers of the turn itself, so this time is left out of the
+/// Must be called at the end of each turn. On a starved CPU, a turn can take seconds. Renewals that arrive
+/// meanwhile have to wait, as do the answers of the turn itself, so this time does not count against lease
 /// deadlines.
 pub(super) fn turn_ended(state: &mut State, local: &Local) {
     if state.leases().is_primary() {

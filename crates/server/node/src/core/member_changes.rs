@@ -69,7 +69,7 @@ pub(super) fn remove(id: MemberId, contact: Contact<'_>) -> Result<Change, Error
 fn may_remove(id: MemberId, contact: Contact<'_>) -> Result<(), Error> {
     let cluster = contact.cluster;
     if cluster.voters().map(|member| member.id).eq([id]) {
-        // No member could apply that: each would crash, and again at every start.
+        // No member could apply this change: each would crash, and crash again on every restart.
         return Err(Error::NotEnoughStarted);
     }
     let strict = contact.local.config.strict_reconfig_check;
@@ -102,7 +102,7 @@ pub(super) fn update(request: pb::MemberUpdateRequest) -> Result<Change, Error> 
     Ok(Change::Update { id: MemberId(request.id), peer_urls: request.peer_ur_ls })
 }
 
-/// The change that gives a learner its vote.
+/// The change that promotes a learner to a voter.
 ///
 /// # Errors
 /// `NotLeader`, because only the leader knows whether the learner is ready. Otherwise, why the learner or the

@@ -115,8 +115,8 @@ impl Membership {
     }
 }
 
-/// The leader's proposals that clear the alarms of removed members, which would block writes forever.
-/// Duplicates are harmless. Alarms of ids that never were members stay: 0 stands for the whole cluster.
+/// The leader's proposals that clear the alarms of removed members, which would block writes forever. Duplicates
+/// are harmless. Alarms for ids that were never members are kept: id 0 stands for the whole cluster.
 pub(super) fn disarm_removed(state: &State) -> Vec<Operation> {
     let alarms = state.alarms(AlarmType::None);
     let orphans = alarms.filter(|alarm| state.cluster().is_removed(MemberId(alarm.member_id)));

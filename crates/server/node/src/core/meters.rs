@@ -60,7 +60,7 @@ impl Run {
     /// Adds an observation if it belongs to the same histogram and `fits`. Otherwise begins a new run, and
     /// returns the previous one.
     fn add(&mut self, name: &'static str, took: u64, success: bool, fits: bool) -> Run {
-        // The same text at another address only begins another run.
+        // An equal name at a different address just starts a new run, which is harmless.
         if fits && self.success == success && std::ptr::eq(self.name, name) {
             self.total += took;
             self.count += 1;
@@ -87,7 +87,7 @@ struct Lookups {
 /// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Meters {
-    /// By name. A list, because nearly all requests are of the first few kinds.
+    /// By name. A list is enough, because nearly all requests match the first few entries.
     operations: Vec<(&'static str, Operation)>,
     answered: Run,
     applied: Run,
@@ -157,7 +157,7 @@ impl Meters {
         }
     }
 
-    /// Must be called before other work than ranges, so that it does not count for them.
+    /// Must be called before any work other than ranges, so that its time is not charged to ranges.
     pub(super) fn other_work_begins(&mut self, clock: &Clock) {
         self.measure_lookups(clock);
         self.lookups.since = None;
@@ -175,7 +175,7 @@ impl Meters {
         if took <= FIRST_BUCKET {
             Run { name: "", success, first: took, total: took, count }.observe(histogram);
         } else {
-            // A lookup takes a microsecond. One of them was interrupted.
+            // A lookup takes a microsecond, so one of the lookups must have been interrupted.
             histogram.observe_many(0.0, u64::from(count - 1));
             histogram.observe(took as f64 / 1e9);
         }

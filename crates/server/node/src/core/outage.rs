@@ -1,4 +1,4 @@
-//! Tells clients when this member cannot serve them, so that they turn to another one.
+//! Tells clients when this member cannot serve them, so that they switch to another member.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::{
 };
 use crate::api::{Error, Outage};
 
-/// A busy machine alone can delay a member for this long, whatever its election timeout is.
+/// Machine load alone can delay a member for this long, regardless of its election timeout.
 const PATIENCE_MIN: Duration = Duration::from_secs(2);
 
 /// How long calls wait for a leader or a disk. A leader without a quorum has stepped down by then, and raft's
@@ -23,8 +23,8 @@ fn patience(local: &Local) -> Duration {
 }
 
 impl Core {
-    /// Publishes whether this member can serve. If not, refuses the writes and linearizable reads that wait,
-    /// those of this turn among them.
+    /// Publishes whether this member can serve. If not, refuses the waiting writes and linearizable reads,
+    /// including those of this turn.
     pub(super) fn check_outage(&mut self) {
         let (now, patience) = (self.local.now, || patience(&self.local));
         let outage = if self.raft.leader() == 0 && self.leadership.silence.duration(now) >= patience() {
@@ -63,7 +63,7 @@ impl Core {
         }
     }
 
-    /// Refuses the waiting calls that need the other members. Those that have had no effect get `error`.
+    /// Refuses the waiting calls that need the other members. Calls that have had no effect get `error`.
     fn refuse_calls(&mut self, error: &Error) {
         self.proposals.refuse_all(error, &mut self.outbox);
         for reply_to in self.barrier.drain() {

@@ -1,8 +1,8 @@
 //! Writes the applied state to the backend file, and raft snapshots to the log.
 //!
-//! This order makes a start possible after a crash at any point: a hard state with the commit index is
-//! durable in the WAL before the backend commits a batch up to that index; a `.snap` file and the snapshot
-//! record in the WAL are written only after the backend contains at least their index.
+//! This order makes a restart possible after a crash at any point: a hard state with the commit index is durable in
+//! the WAL before the backend commits a batch up to that index; a `.snap` file and the snapshot record in the WAL
+//! are written only after the backend contains at least their index.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -32,8 +32,8 @@ use crate::{
     worker::Worker,
 };
 
-/// A raft snapshot is made after this many bytes of entries, even if the number of entries is small. A start
-/// keeps all entries since the last snapshot in memory.
+/// A raft snapshot is made after this many bytes of entries, even if the number of entries is small. At startup,
+/// all entries since the last snapshot are kept in memory.
 const SNAPSHOT_BYTES: u64 = 256 << 20;
 /// A batch is full when its keys and values have this many bytes. Until it is durable, they are in memory three times:
 /// as entries, rows and pages. And while the disk writes it, the log waits.
@@ -62,8 +62,8 @@ pub(super) struct Persist {
     wanted: bool,
     /// The number of the last sealed batch.
     last_batch: u64,
-    /// Work that waits for batches to be durable, in order of their numbers. What waits for a new file has
-    /// the number `u64::MAX`, and may be anywhere.
+    /// Work that waits for batches to be durable, ordered by batch number. Work that waits for a new file has the
+    /// number `u64::MAX`, and may be at any position.
     after: VecDeque<(u64, AfterFlush)>,
     /// The consistent indexes of the last two durable batches, which are those of the two meta pages. Zero
     /// until this process has written both.
@@ -71,8 +71,8 @@ pub(super) struct Persist {
     /// Total bytes put up to the last durable batch.
     put_bytes: u64,
     pub(super) snapshots: RaftSnapshots,
-    /// Raft snapshots that are due at indexes where no batch could be sealed. They wait until the backend
-    /// contains these.
+    /// Raft snapshots that are due at indexes where no batch could be sealed. They wait until the backend contains
+    /// these indexes.
     snapshots_due: VecDeque<SnapshotBase>,
     pub(super) installation: Installation,
     pub(super) sent: SentDatabases,
@@ -192,7 +192,7 @@ impl Persist {
         if self.installation.is_running()
             && let AfterFlush::PeerSnapshot(message) = &after
         {
-            // The old database ends before this member's log begins, so its receiver would need another one.
+            // The old database ends before this member's log begins, so its receiver would need a second database.
             let is_older =
                 |held: &AfterFlush| matches!(held, AfterFlush::PeerSnapshot(old) if old.to == message.to);
             self.after.retain(|(_, held)| !is_older(held));
@@ -301,7 +301,7 @@ impl Persist {
         }
     }
 
-    /// Sends the sealed batch to the backend when that is idle and a durable hard state covers the batch's
+    /// Sends the sealed batch to the backend once the backend is idle and a durable hard state covers the batch's
     /// index.
     fn send_sealed(&mut self, journal: &mut Journal, now: Moment) {
         if self.running.is_some() {
@@ -340,8 +340,8 @@ impl Persist {
         metrics().mvcc_db_total_size_in_use_in_bytes.set(size.in_use as i64);
     }
 
-    /// The file was replaced by a leader's. Returns the work that waited for the old one. `put` is the total
-    /// of bytes put so far.
+    /// The file was replaced by a leader's database. Returns the work that waited for the old file. `put` is the
+    /// total of bytes put so far.
     pub(super) fn replaced(
         &mut self,
         (committed, size): (Snapshot, FileSize),
@@ -366,7 +366,7 @@ impl Persist {
     /// Makes the raft snapshots that are possible with the current content of the backend.
     ///
     /// # Errors
-    /// When raft's log in memory refuses one.
+    /// When raft's in-memory log refuses a snapshot.
     pub(super) fn make_snapshots(
         &mut self,
         raft: &mut Raft,
@@ -429,7 +429,7 @@ impl Persist {
 
     /// The log must keep all entries from this index on.
     pub(super) fn needs_log_from(&self) -> u64 {
-        // If the database loses its newer meta page, the log must contain every entry after the older one.
+        // If the database loses its newer meta page, the log must contain every entry after the older meta page.
         self.snapshots.saved().min(self.meta_indexes.0)
     }
 

@@ -54,7 +54,7 @@ struct Gathered {
 /// The origin of a proposal, which determines how long it remains valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Origin {
-    /// A client: valid as long as it waits for the answer.
+    /// A client: valid as long as the client waits for the answer.
     Client,
     /// The member itself.
     Member,
@@ -230,7 +230,7 @@ impl Proposals {
         if self.gathered.is_empty() || !takes_proposals(raft) {
             return Ok(());
         }
-        // Raft takes the vector over. The next turn will probably need about as much room.
+        // Raft takes ownership of the vector. The next turn will probably need about the same capacity.
         let next = Vec::with_capacity(self.gathered.len());
         let mut gathered = std::mem::replace(&mut self.gathered, next);
         self.gathered_bytes = 0;

@@ -55,7 +55,7 @@ impl Publisher {
         Some(ClusterMemberAttrSetRequest { member_id, member_attributes: Some(attributes) }.into())
     }
 
-    /// Records that the attributes were proposed with this id, or with `None` that they could not be.
+    /// Records the id of the proposal with the attributes; `None` if they could not be proposed.
     pub(super) fn set_proposed(&mut self, id: Option<u64>, now: Moment) {
         self.proposed = id.map(|id| (id, now));
     }

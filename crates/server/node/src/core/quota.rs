@@ -54,7 +54,7 @@ impl Room {
     }
 }
 
-/// The alarm for a used up quota.
+/// The alarm for an exhausted quota.
 #[derive(Debug, Default)]
 pub(super) struct Quota {
     /// When this member proposed a NOSPACE alarm that is not yet known to be active. The proposal may be lost

@@ -238,9 +238,9 @@ impl Core {
         }
     }
 
-    /// Whether a message of another leader proves that this member has lost entries: it is the only voter, and
-    /// only an entry of its own log could have given a vote to another. Its log may have the same terms and
-    /// indexes as the leader's, so raft would not notice that the entries differ.
+    /// Whether a message from another leader proves that this member has lost entries: it is the only voter, and
+    /// only an entry in its own log could have added another voter. Its log may have the same terms and indexes as
+    /// the leader's, so raft would not notice that the entries differ.
     fn is_outgrown(&self, message: &Message) -> bool {
         let (cluster, applied) = (self.state.cluster(), self.state.applied());
         let unapplied = || self.raft.store().iter().rev().take_while(move |entry| entry.index > applied);
@@ -274,8 +274,8 @@ impl Core {
             Err(Error::Diverged(error @ Divergence::CommitBeyondLog { .. })) => {
                 self.lose_log(&error.to_string());
             }
-            // The others may have lost their directories and begun again. Then this one is the only copy, and
-            // must not be replaced automatically.
+            // The other members may have lost their directories and started over. This member then has the only
+            // copy, and must not be replaced automatically.
             Err(Error::Diverged(error @ Divergence::CommittedEntry { .. })) => self.fault(format!(
                 "raft cannot continue: {error}: this member and the leader have different histories. If the data of the others is right, move this data directory away, and start with --replace-lost-member; if not, stop them, and see `mainstay recover plan`"
             )),

@@ -1,7 +1,7 @@
 //! Decides how much of raft's log is kept in memory, for members that are slightly behind.
 //!
-//! A member that is further behind gets the database instead, so no entry is dropped before the backend
-//! contains it. Only a single member does not wait for that. Entries that every member has are not kept.
+//! A member that is further behind gets the database instead, so no entry is dropped before the backend contains
+//! it, except in a single-member cluster. Entries that every member has are not kept.
 
 use bytes::Bytes;
 use consensus::{LogStore, MemLog, Message, MessageKind};
@@ -69,7 +69,7 @@ pub(super) fn trim(
     let (entries_max, bytes_max) = match sent.needed_after(local.now) {
         None if serves_nobody(log, conf_state) => (0, 0),
         None => {
-            // A new member gets the whole log for as long as it would from etcd.
+            // Keep the whole log available to a new member for as long as etcd would.
             let lacking = if log.first_index() > 1 { index.saturating_sub(held) } else { u64::MAX };
             (local.config.snapshot_catchup_entries.min(lacking), KEPT_BYTES_MAX)
         }
@@ -84,8 +84,8 @@ pub(super) fn trim(
     Ok(())
 }
 
-/// Lets a single member drop the entries that it has applied, so that the next requests reuse their memory. If a
-/// member is added, it gets a database that contains them: that is only sent when the backend has everything applied.
+/// Lets the only member of a cluster drop applied entries, so that the next requests reuse their memory. A member
+/// added later gets a database that contains them, because it is only sent once the backend has everything applied.
 ///
 /// # Errors
 /// As [`trim`].
@@ -109,7 +109,7 @@ pub(super) fn trim_applied(
     trim(log, (&meta, &state.membership()), false, HeldByAll::default(), sent, local)
 }
 
-/// Whether no other member can use the entries. A new one needs the database anyway, once the first entry is gone.
+/// Whether no other member can use the entries. Once the first entry is gone, a new member needs the database anyway.
 fn serves_nobody(log: &MemLog, members: &ConfState) -> bool {
     members.voters.len() + members.learners.len() + members.voters_outgoing.len() == 1
         && log.first_index() > 1

@@ -1,4 +1,4 @@
-//! Decides when raft snapshots are made. The log on disk can begin after one.
+//! Decides when raft snapshots are made. The log on disk only needs the entries after a snapshot.
 
 /// Indexes of raft snapshots.
 #[derive(Debug)]

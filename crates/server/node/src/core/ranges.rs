@@ -26,7 +26,7 @@ pub(super) struct Ranges {
 struct OpenRange {
     /// One for a range; a transaction can have several. Never empty.
     rests: VecDeque<Box<RangeRest>>,
-    /// `None` for transactions and deletions, whose permissions count when they are executed.
+    /// `None` for transactions and deletions, whose permissions are only checked when they are executed.
     reader: Option<Reader>,
     /// The original state, if it was replaced meanwhile.
     state: Option<OldState>,
@@ -34,8 +34,8 @@ struct OpenRange {
     used_at: Moment,
 }
 
-/// A replaced state, shared by the reads that began with it. Nobody waits for the lock: it lets the core move
-/// between threads.
+/// A replaced state, shared by the reads that began with it. The lock is never contended: it only lets the core
+/// move between threads.
 pub(super) type OldState = Arc<Mutex<State>>;
 
 /// Calls `read` with `old` if there is one, and otherwise with `current`.
@@ -60,7 +60,7 @@ impl Reader {
     pub(super) fn judge_again(&mut self, state: &State) -> Result<(), Error> {
         let auth = state.auth();
         if auth.is_enabled() && self.auth_revision != auth.revision() {
-            // A user that must log in again before its next call may still finish this one.
+            // A user that must log in again before its next call may still finish this call.
             let subject = Subject { revision: auth.revision(), ..self.subject.clone() };
             judge(state, &subject, &self.request)?;
         }
@@ -70,7 +70,7 @@ impl Reader {
 }
 
 impl Ranges {
-    /// Stores the remaining rows of a reply. `state` has them, unless it is the current one.
+    /// Stores the remaining rows of a reply. `state` is the state that holds them, or `None` for the current state.
     pub(super) fn keep(
         &mut self,
         rests: VecDeque<Box<RangeRest>>,

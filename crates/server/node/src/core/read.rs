@@ -141,7 +141,7 @@ impl Core {
         self.outbox.reply(reply_to, result);
     }
 
-    /// The database returned other data than was written. If other members can provide a copy, this member
+    /// The database returned different data than was written. If other members can provide a copy, this member
     /// stops and restarts, which repairs the file. Otherwise it continues with the undamaged part.
     pub(super) fn damaged(&mut self, reason: &str) {
         telemetry::log!(Error, "a read failed", "error" => reason);

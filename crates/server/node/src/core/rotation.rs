@@ -1,7 +1,7 @@
 //! Drives a rotation of the data key, which [`Keys::rotate`] begins by adding a key to the ring.
 //!
-//! The backend thread rewrites the database. The log thread begins a new segment, and removes the earlier ones
-//! once there is a raft snapshot behind them. When both are done, the old keys leave the ring. Nothing here is
+//! The backend thread rewrites the database. The log thread begins a new segment, and removes the earlier segments
+//! once a raft snapshot covers them. When both are done, the old keys are removed from the ring. Nothing here is
 //! stored: after a crash the ring still has the old keys, and both threads find what is left to do.
 
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub(super) struct Rotation {
     keys: Option<Arc<Keys>>,
     /// The data key of the last rotation that was logged.
     announced: u32,
-    /// The database has no key before this one.
+    /// The database uses no data key older than this.
     database_key: u32,
     awaits_backend: bool,
     awaits_log: bool,

@@ -1,7 +1,7 @@
-//! Measures how long this member has been out of touch: with the leader, or with a quorum if it leads itself.
+//! Measures how long this member has been out of touch with the leader, or with a quorum if it is the leader.
 //!
-//! Where members pause and come back, as on a starved machine, a short limit of silence would cause one needless
-//! election after another. So each such pause makes this member patient for a while.
+//! If members pause and come back, as on a starved machine, a short silence timeout would cause repeated needless
+//! elections. So after each such pause, this member is *patient* for a while: it uses a longer timeout.
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ use types::Moment;
 
 use super::{Raft, contact::Contact, local::Local, raft::leads, timers::TICKS_MADE_UP_MAX};
 
-/// Election timeouts for which a pause makes this member patient.
+/// How long this member stays patient after a pause, in election timeouts.
 const PATIENT_TIMEOUTS: u32 = 600;
 
 /// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Silence {
-    /// When it began; `None` until the first leader is known.
+    /// When the silence began; `None` until the first leader is known.
     since: Option<Moment>,
     /// The time of the last turn that ran the timers.
     looked_at: Moment,
@@ -26,12 +26,12 @@ pub(super) struct Silence {
     term: u64,
     /// The last leader that was followed, or 0, and the time of its last message.
     leader: (u64, Moment),
-    /// The same for a leader that was given up for its silence, until it is heard again.
+    /// The same for a leader that timed out, until it is heard from again.
     missing: Option<(u64, Moment)>,
     patient_until: Moment,
 }
 
-/// What [`Silence::heard`] must know of a message, which raft has consumed by then.
+/// The fields of a message that [`Silence::heard`] needs, because raft has consumed the message by then.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Heard {
     kind: MessageKind,
@@ -46,26 +46,26 @@ impl Heard {
 }
 
 impl Silence {
-    /// Its duration so far.
+    /// How long the silence has lasted.
     pub(super) fn duration(&self, now: Moment) -> Duration {
         self.since.map_or(Duration::ZERO, |since| now.since(since))
     }
 
-    /// When a follower gives up its leader, unless it hears from it. That is more than an election timeout after
-    /// the last message, so that the other followers grant pre-votes by then, even if theirs came a tick later.
-    /// A patient one waits for as long as raft would at most.
+    /// When a follower gives up on a silent leader. This is more than an election timeout after the last message,
+    /// so that the other followers grant pre-votes by then, even if their last message came a tick later. A patient
+    /// follower waits for raft's longest timeout.
     pub(super) fn limit(&self, local: &Local) -> Option<Moment> {
         let (since, timeout, tick) = (self.since?, local.config.election_timeout(), local.config.tick);
         let usual = timeout + tick * 3 / 2;
         Some(since + if since < self.patient_until { usual.max(2 * timeout - tick) } else { usual })
     }
 
-    /// The leader was given up at its [`Silence::limit`].
+    /// This member gave up on the leader at [`Silence::limit`].
     pub(super) fn limit_reached(&mut self) {
         self.missing = Some(self.leader);
     }
 
-    /// A member was silent for this long, and is back. After a much longer time, no patience would have helped.
+    /// A member is back after being silent for `pause`. Much longer pauses are ignored: patience would not have helped.
     fn paused(&mut self, pause: Duration, local: &Local) {
         let timeout = local.config.election_timeout();
         if (timeout / 2..2 * timeout).contains(&pause) {
@@ -89,7 +89,7 @@ impl Silence {
         match kind {
             Append | Heartbeat | Snapshot if from == raft.leader() && term == raft.current_term() => {
                 let (last, at) = std::mem::replace(&mut self.leader, (from, now));
-                // A leader that this member has not followed without a break has not paused.
+                // A gap only counts as a pause if this member has followed the same leader throughout.
                 if last == from && self.term == term {
                     self.paused(now.since(at), local);
                 }
@@ -105,8 +105,8 @@ impl Silence {
         }
     }
 
-    /// Must be called before the silence is judged. While this core was delayed, it could hear nothing, so that
-    /// time does not count.
+    /// Must be called before the silence is evaluated. Time during which this core was stalled does not count,
+    /// because it could not receive anything.
     pub(super) fn look(&mut self, local: &Local) {
         let gap = local.now.since(std::mem::replace(&mut self.looked_at, local.now));
         let delay = gap.saturating_sub(local.config.tick * TICKS_MADE_UP_MAX);
@@ -123,7 +123,7 @@ impl Silence {
         if leads(raft) {
             self.since = self.since.max(self.quorum_answered_at(contact));
         } else if raft.leader() == 0 && self.term > last_term && local.config.pre_vote {
-            // A term only begins when a quorum has agreed to an election, which deserves its time.
+            // A new term means that a quorum has agreed to an election, so give that election time to finish.
             self.since = self.since.map(|_| local.now);
         }
     }

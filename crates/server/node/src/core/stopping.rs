@@ -1,5 +1,4 @@
-//! The end of the core: answers to all waiting calls, the last batch for the backend, and the workers'
-//! threads.
+//! Shuts the core down: answers all waiting calls, writes the last batch to the backend, and joins the worker threads.
 
 use telemetry::log;
 

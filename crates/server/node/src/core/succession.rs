@@ -1,12 +1,12 @@
 //! Replaces a lost leader without waiting for raft's random timeouts.
 //!
-//! A follower gives up its leader when that refuses connections, was removed, or has been silent for a little
-//! more than an election timeout. The other voters then take turns to ask for pre-votes, in the order of their
-//! ids after the leader's. Whoever learns of a better log, or of an equal one whose turn comes first, stands
-//! back, so votes are rarely split.
+//! A follower gives up on its leader when the leader refuses connections, was removed, or has been silent for a
+//! little more than an election timeout. The other voters then take turns to ask for pre-votes, in id order,
+//! starting after the leader's id. A member backs off if it learns of a rival with a better log, or with an equal
+//! log and an earlier turn, so votes are rarely split.
 //!
-//! All this only decides when pre-votes are requested. Members that still hear the leader ignore them, so false
-//! evidence costs an election only if a majority has it. If the turns bring no leader, raft's timeouts take over.
+//! All this only decides when pre-votes are requested. Members that still hear the leader ignore them, so a false
+//! alarm costs an election only if a majority shares it. If the turns elect no leader, raft's timeouts take over.
 
 use std::time::Duration;
 
@@ -26,14 +26,14 @@ use super::{
     silence::Silence,
 };
 
-/// Turns are this part of a tick apart.
+/// Number of turns per tick.
 const TURNS_PER_TICK: u32 = 4;
-/// Ticks until a member asks again, or after it stood back.
+/// Ticks until a member asks again, whether after its own attempt or after backing off.
 const REPEAT_TICKS: u32 = 2;
-/// Election timeouts for which members take turns.
+/// How long members take turns, in election timeouts.
 const TIMEOUTS_MAX: u32 = 2;
 
-/// Why a follower gave up its leader.
+/// Why a follower gave up on its leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Loss {
     Refused,
@@ -48,8 +48,8 @@ pub(super) struct Succession {
     /// Recent requests for pre-votes that came while this member still had a leader. Their senders may only
     /// have got the same evidence a moment earlier.
     early: Vec<(Moment, Message)>,
-    /// The leader, if it keeps the rules of fast failover. Any other relies on its followers to wait for an
-    /// election timeout, and renews leases meanwhile.
+    /// The leader, if it follows the rules of fast failover. Any other leader relies on its followers to wait for
+    /// an election timeout, and renews leases meanwhile.
     replaceable: Option<MemberId>,
 }
 
@@ -57,7 +57,7 @@ pub(super) struct Succession {
 #[derive(Debug)]
 struct Vacancy {
     lost: MemberId,
-    /// The turns are for the election after this term. Once that has begun, a campaign would disturb it.
+    /// The turns are for the election after this term. Once that election has begun, a campaign would disturb it.
     term: u64,
     /// This member's next turn.
     turn_at: Option<Moment>,
@@ -70,7 +70,7 @@ impl Vacancy {
         id.0.wrapping_sub(self.lost.0)
     }
 
-    /// How long this member leaves to those whose turns come first. `beaten` cannot win.
+    /// How long this member waits for the members with earlier turns. `beaten` is skipped, because it cannot win.
     fn delay(&self, contact: Contact<'_>, beaten: Option<MemberId>) -> Duration {
         let own = self.position(contact.local.member_id);
         let comes_first = |id: &MemberId| (1..own).contains(&self.position(*id)) && Some(*id) != beaten;
@@ -122,7 +122,7 @@ impl Succession {
         }
     }
 
-    /// Gives up a silent leader, and campaigns if it is this member's turn and it `may_lead`.
+    /// Gives up on a silent leader, and campaigns if it is this member's turn and it `may_lead`.
     pub(super) fn look(
         &mut self,
         raft: &mut Raft,
@@ -144,7 +144,7 @@ impl Succession {
         }
         vacancy.postpone(contact);
         if may_lead && contact.cluster.voters().any(|voter| voter.id == local.member_id) {
-            // A failure of raft's store is reported by its next input, too.
+            // If raft's store fails, raft's next input reports that too.
             let _ = raft.campaign();
         }
     }
@@ -199,7 +199,7 @@ impl Succession {
         }
     }
 
-    /// Another member asks for a vote. If this one is a candidate in the same term, the votes may be split, so
+    /// Another member asks for a vote. If this member is a candidate in the same term, the votes may be split, so
     /// both take another turn soon.
     pub(super) fn vote(&mut self, request: &Message, raft: &Raft, contact: Contact<'_>) {
         if let Some(vacancy) = &mut self.vacancy

@@ -1,4 +1,4 @@
-//! The core thread. While it sleeps, a thread that has a few inputs runs the turn for them.
+//! The core thread. While it sleeps, a thread with only a few inputs runs the core's turn itself.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard},
@@ -41,7 +41,7 @@ impl Core {
     }
 
     fn end(mut self, mut inputs: Vec<Input>, inbox: &Inbox<Input>, space: &Space) -> Result<(), String> {
-        // A removed member may stop without anyone asking for it.
+        // A removed member may stop without a stop request.
         space.stop();
         self.refuse_waiting();
         while self.last_turn(&mut inputs) {
@@ -55,7 +55,7 @@ impl Core {
     }
 }
 
-/// After a panic in a turn of another thread, the core thread ends as if it had run that turn.
+/// If a turn panicked on another thread, the core thread fails as if it had run that turn itself.
 fn lock(core: &Mutex<Core>) -> MutexGuard<'_, Core> {
     core.lock().expect("a turn of the core has panicked")
 }

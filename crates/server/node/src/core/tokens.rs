@@ -1,6 +1,6 @@
-//! Simple tokens. They are issued to a user by an applied entry, and each member accepts them until they were
-//! not used for some time (contract/semantics.md 7.4). They are not stored on disk, so after a restart users
-//! must log in again.
+//! Simple tokens. They are issued to a user by an applied entry, and each member accepts them until they expire
+//! from disuse (contract/semantics.md 7.4). They are not stored on disk, so after a restart users must log in
+//! again.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -15,7 +15,7 @@ use crate::api::holders::Holders;
 /// Maximum number of tokens; beyond that, the least recently used are dropped. A login is cheap for a client,
 /// and a token takes about 200 bytes on every member.
 const TOKENS_MAX: usize = 1 << 18;
-/// How many used tokens are skipped, for each new token, in the search for one to drop.
+/// Maximum number of recently used tokens to skip, per new token, when looking for a token to evict.
 const SPARED_MAX: usize = 64;
 
 /// See the module.
@@ -60,13 +60,13 @@ impl Tokens {
         Some(&held.user)
     }
 
-    /// Ends the tokens of one user.
+    /// Revokes the tokens of one user.
     pub(super) fn forget_user(&mut self, user: &str) {
         self.held.retain(|_, held| &*held.user != user);
         self.holders.change(|holders| holders.retain(|_, holder| &**holder != user));
     }
 
-    /// Ends all tokens.
+    /// Revokes all tokens.
     pub(super) fn clear(&mut self) {
         self.held.clear();
         self.holders.change(HashMap::clear);

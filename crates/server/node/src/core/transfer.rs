@@ -23,9 +23,9 @@ const LINGER_TICKS: u32 = 2;
 #[derive(Debug, Default)]
 pub(super) struct Transfers {
     waiting: Vec<PendingTransfer>,
-    /// This member stops when another one leads, at the latest at this moment.
+    /// This member stops once another member leads, or at this deadline.
     stop_at: Option<Moment>,
-    /// Another member leads, and this one stops at this moment. By then, the others know the new leader.
+    /// Another member leads, and this member stops at this time. By then, the others know the new leader.
     handed_over: Option<Moment>,
 }
 

@@ -26,7 +26,7 @@ use crate::{
 /// Requests that a stream may keep while it waits for its token. With more, the stream is refused.
 const HELD_MAX: usize = 256;
 
-/// Maximum number of watchers in the list of slow ones.
+/// Maximum length of the list of slow watchers.
 const SLOW_MAX: usize = 20;
 
 /// Progress notifications of different streams are spread over this share of the interval, to avoid bursts.

@@ -36,7 +36,7 @@ impl<T> Inbox<T> {
         let _ = self.lent_turn.set(LentTurn(Box::new(turn)));
     }
 
-    /// Handles the queued items on this thread, or leaves them to the thread that will.
+    /// Handles the queued items on this thread, or leaves them for another thread to handle.
     pub(super) fn run_turns<'a>(&'a self, mut queue: MutexGuard<'a, Queue<T>>) {
         if queue.lent || !queue.asleep {
             return;

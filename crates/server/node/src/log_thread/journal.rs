@@ -11,8 +11,8 @@ use types::{
 use super::LogJob;
 use crate::worker::Worker;
 
-/// Size of the entries that may be applied before the log has them, and the estimated memory of each besides its
-/// data.
+/// Maximum size of the entries that may be applied before the log has them, and the estimated memory overhead per
+/// entry.
 const AHEAD_BYTES_MAX: u64 = 64 << 20;
 const ENTRY_COST: u64 = 256;
 
@@ -21,7 +21,8 @@ pub(crate) struct Journal {
     thread: Worker<LogJob>,
     /// The current hard state of raft.
     hard_state: HardState,
-    /// Whether the log thread lacks it, because only its commit index has changed since the last append.
+    /// Whether the hard state is held back from the log thread, because only its commit index has changed since the
+    /// last append.
     is_held: bool,
     /// The commit index of the last durable hard state.
     durable_commit: u64,
@@ -30,7 +31,7 @@ pub(crate) struct Journal {
     /// The number of their entries, and their size in bytes.
     entries: u64,
     bytes: u64,
-    /// Bytes of entries since the last raft snapshot was requested. A start must read them all.
+    /// Bytes of entries since the last raft snapshot was requested. A restart must read them all.
     bytes_since_snapshot: u64,
     /// Bytes of entries since old files were last removed.
     bytes_since_purge: u64,
@@ -62,8 +63,8 @@ impl Journal {
         }
         let only_commits = work.entries.is_empty() && work.snapshot.is_none() && !must_sync;
         if only_commits && (work.responses.is_empty() || self.is_idle()) {
-            // The next append writes it. Passing it on alone would wake both threads after each batch, for
-            // nothing: its acknowledgement only repeats those of earlier appends of this term.
+            // The next append writes it. Sending it alone would needlessly wake both threads after each batch: its
+            // acknowledgement only repeats what earlier appends of this term have acknowledged.
             self.is_held = true;
             return (!work.responses.is_empty()).then_some(work);
         }

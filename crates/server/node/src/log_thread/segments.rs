@@ -1,4 +1,4 @@
-//! Creates and removes whole segments. This takes long, so it runs beside the log thread.
+//! Creates and removes whole segments. This is slow, so it runs outside the log thread.
 
 use std::sync::Arc;
 
@@ -55,7 +55,7 @@ impl LogThread {
 pub(crate) enum SegmentJob {
     /// Create the next segment before it is needed.
     Prepare,
-    /// Remove an unneeded one.
+    /// Remove a segment that is no longer needed.
     Remove(Retired),
     /// Remove the data keys before this one from the key ring.
     RetireKeys(Arc<Keys>, u32),
@@ -84,7 +84,7 @@ impl JobHandler for SegmentKeeper {
                 SegmentJob::Remove(old) => match old.remove() {
                     Ok(path) => log!(Info, "purged", "path" => path.display().to_string()),
                     Err(error) => {
-                        // The send fails only when the core is gone, and the process with it.
+                        // The send fails only when the core is gone, and then the process is exiting.
                         let _ = self.core.send(Input::Log(LogDone::Failed(error.to_string())));
                         return false;
                     }

@@ -58,7 +58,7 @@ impl LogThread {
 
     fn save_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), String> {
         if snapshot.meta.index < self.wal.snapshot_index() {
-            // A leader's snapshot has arrived since the core requested this one. The log must not go back.
+            // A leader's snapshot has arrived since the core requested this snapshot. The log must not move backwards.
             return Ok(());
         }
         self.write_snapshot(snapshot)?;

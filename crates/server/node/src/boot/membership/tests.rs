@@ -53,7 +53,7 @@ fn a_joining_member_may_have_a_snapshot_before_its_own_entry() {
     assert!(!follows_from(&cluster_of(&[1, 5]), &log, 21), "a database of other members");
 }
 
-/// The error of a start with a database of version `storage` and these members.
+/// The startup error for a database with version `storage` and these members.
 fn judge(disk: &dyn Disk, cluster: &Cluster, storage: Option<Version>, log: &Recovered) -> Option<String> {
     let db = DbFacts { applied: 22, cluster, storage };
     check(&Config::new("m", "/d"), disk, db, log).err().map(|error| error.to_string())

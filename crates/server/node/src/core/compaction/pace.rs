@@ -1,7 +1,7 @@
 //! Limits the deletes of a compaction to what the backend can do.
 //!
 //! To delete a row, the backend reads its page. From the disk, that takes a hundred times longer than from memory.
-//! Meanwhile, all new writes wait in memory behind the deletes, and are refused when they are too many.
+//! Meanwhile, all new writes wait in memory behind the deletes, and are refused once there are too many.
 
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ impl Pace {
     /// A batch with `deletes` was committed.
     pub(super) fn committed(&mut self, deletes: Deletes) {
         self.used = 0;
-        // The time of a few deletes, such as those of leases, says nothing.
+        // Timing a few deletes, such as those for leases, is not meaningful.
         if deletes.count >= ROWS_MIN {
             let fitting = BATCH_TIME.as_nanos() * deletes.count as u128 / deletes.took.as_nanos().max(1);
             self.rows = (fitting.min(2 * self.rows as u128) as usize).clamp(ROWS_MIN, ROWS_MAX);

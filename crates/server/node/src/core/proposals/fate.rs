@@ -4,9 +4,9 @@
 //! all entries that an earlier term will ever have. A proposal that was bound to the earlier term, and whose
 //! client still waits, is therefore lost for good, and is proposed again. It can take effect only once.
 //!
-//! That is not certain if a snapshot has replaced entries, or if the old leader does not know the rule and may
-//! still pass the proposal on. Changes of membership were checked against a cluster that may have changed. The
-//! clients of all these are told that the outcome is unknown.
+//! That is not certain if a snapshot has replaced entries, or if the old leader does not implement this rule and
+//! may still forward the proposal. Membership changes are not retried either, because they were checked against a
+//! cluster that may have changed. In all these cases, the client is told that the outcome is unknown.
 
 use bytes::Bytes;
 use telemetry::metrics;
@@ -59,7 +59,7 @@ impl Proposals {
         }
     }
 
-    /// The last applied entry has this term. Queues the lost proposals of earlier ones again.
+    /// The last applied entry has this term. Requeues the lost proposals of earlier terms.
     pub(in crate::core) fn term_applied(&mut self, applied_term: u64, local: &Local) {
         if applied_term <= self.fates.applied_term {
             return;
@@ -95,7 +95,7 @@ impl Proposals {
         }
     }
 
-    /// Answers all clients, because this member cannot serve. Those whose proposals have no effect get `error`.
+    /// Answers all clients, because this member cannot serve. Clients whose proposals have no effect get `error`.
     pub(in crate::core) fn refuse_all(&mut self, error: &Error, outbox: &mut Outbox) {
         if self.waiting == 0 {
             return;

@@ -8,7 +8,7 @@ use crate::{
     core::{Raft, contact::Contact, outbox::Outbox},
 };
 
-/// Memory for this many clients is kept while none waits.
+/// Capacity to keep when no client is waiting.
 const WAITERS_KEPT: usize = 4096;
 
 impl Proposals {
@@ -44,7 +44,7 @@ impl Proposals {
             self.drop_abandoned();
         }
         if self.waiters.is_empty() {
-            // It grows while one client waits and many others are answered.
+            // The queue grows when one client keeps waiting while many later clients are answered.
             self.waiters.shrink_to(WAITERS_KEPT);
         }
         self.forwarded.expire(now, patience);
