@@ -12,7 +12,7 @@ pub(crate) trait JobHandler {
     /// The stack of its thread.
     const STACK_BYTES: usize = 2 << 20;
 
-    /// Runs all jobs in `batch` and leaves it empty. Returns `false` when the worker has ended, because of a
+    /// Runs all jobs in `batch` and leaves it empty. Returns `false` when the worker has exited, because of a
     /// stop job or a failure that it has reported. While [`JobHandler::has_more`] is true, this is also
     /// called without jobs.
     fn turn(&mut self, batch: &mut Vec<Self::Job>) -> bool;
@@ -37,7 +37,7 @@ impl<J> Default for Worker<J> {
 }
 
 impl<J: Send + 'static> Worker<J> {
-    /// Starts a thread that runs `handler` until it ends.
+    /// Starts a thread that runs `handler` until it exits.
     ///
     /// # Errors
     /// When the process cannot start another thread.
@@ -58,13 +58,12 @@ impl<J: Send + 'static> Worker<J> {
         Arc::clone(&self.jobs)
     }
 
-    /// Queues a job. If the thread has ended, the job is dropped; the thread has already reported its end to
-    /// the core.
+    /// Queues a job. If the thread has exited, the job is dropped; the core has already been told of the exit.
     pub(crate) fn send(&self, job: J) {
         let _ = self.jobs.send(job);
     }
 
-    /// Waits until the thread has ended. Returns `false` when it panicked. A stop job must be queued before.
+    /// Waits for the thread to exit. Returns `false` when it panicked. A stop job must be queued first.
     pub(crate) fn join(&mut self) -> bool {
         self.thread.take().is_none_or(|thread| thread.join().is_ok())
     }

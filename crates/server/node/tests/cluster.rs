@@ -189,7 +189,7 @@ fn a_learner_joins_is_promoted_and_replaces_the_leader() {
     members.iter_mut().for_each(|member| member.stop(&network));
 }
 
-/// A member that loses power at any point while it joins continues from there.
+/// A member that loses power at any point while joining resumes the join after a restart.
 #[test]
 fn a_joining_member_survives_power_loss() {
     let network = Network::default();

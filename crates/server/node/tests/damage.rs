@@ -18,7 +18,7 @@ use crate::support::{compact, put, range, start, try_start};
 
 const DIR: &str = "/data";
 
-/// A cleanly stopped directory with some hundred kilobytes in both files, and all pairs in it.
+/// A cleanly stopped directory with a few hundred kilobytes in both files, and all pairs in it.
 fn prepared() -> (SimDisk, BTreeMap<String, String>) {
     let disk = SimDisk::new();
     let member = start(Path::new(DIR), Arc::new(disk.clone()));
@@ -34,7 +34,7 @@ fn prepared() -> (SimDisk, BTreeMap<String, String>) {
     (disk.crash(CrashPlan::LoseUnsynced), pairs)
 }
 
-/// Counts of the outcomes of damaged starts.
+/// Counts the outcomes of starting with damaged files.
 #[derive(Debug, Default)]
 struct Outcomes {
     refused_to_start: u32,
@@ -55,7 +55,7 @@ fn flip_everywhere(sample: u64, file: impl Fn(&Path) -> bool) -> Outcomes {
     let places: u64 = if env::var_os("MAINSTAY_EXHAUSTIVE").is_some() { 10_000 } else { sample };
     let mut outcomes = Outcomes::default();
     for place in 0..places {
-        // The bytes are spread over the file, and the bits over the byte.
+        // Spreads the flips over the whole file, and over all bit positions in a byte.
         let bit = (len * place / places) * 8 + place % 8;
         let damaged = disk.crash(CrashPlan::KeepUnsynced);
         damaged.flip_bit(&path, bit).unwrap();

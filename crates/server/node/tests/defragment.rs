@@ -32,7 +32,7 @@ fn space_of_a_running_compaction_is_returned() {
     member.stop().unwrap();
 }
 
-/// A compaction may pause for long, but not while a defragmentation waits for it.
+/// A compaction may pause for a long time, but not while a defragmentation waits for it.
 #[test]
 fn a_slow_compaction_speeds_up() {
     let config = Config {

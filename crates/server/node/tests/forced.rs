@@ -74,7 +74,7 @@ fn a_forced_single_member_cluster_continues_and_can_be_extended() {
     alone.stop(&network);
 }
 
-/// Raft would refuse the removal of the last voter, at this start and at all later ones.
+/// Raft would refuse to remove the last voter, on this start and on every later start.
 #[test]
 fn a_learner_is_refused_and_can_still_start() {
     let network = Network::default();

@@ -141,7 +141,7 @@ impl Rig {
         self.disk.set_capacity(Some(self.disk.used() + 3 * RESERVE));
     }
 
-    /// Fills the disk completely from one moment to the next. When this returns, a delete on another port
+    /// Fills the disk completely, all at once. When this returns, a delete on another port
     /// waits for space.
     fn delete_without_a_byte_left(&self, key: String) -> thread::JoinHandle<Result<(), Error>> {
         self.disk.set_capacity(Some(100));
@@ -279,7 +279,7 @@ fn the_reserve_is_used_when_others_take_the_last_byte() {
     assert_eq!(deletes, 200);
     rig.spend_the_reserve();
     assert!(rig.reserve() < RESERVE / 4, "{}", rig.reserve());
-    // The rest is kept for requests that free space, and for alarms.
+    // The remaining space is kept for requests that free space, and for alarms.
     assert_eq!(rig.delete(), Err(NO_SPACE));
     rig.compact().unwrap();
     assert_eq!(alarm(&rig.port, AlarmAction::Get, AlarmType::None), Ok(0));
@@ -421,7 +421,7 @@ fn segments_that_are_not_needed_are_removed_first() {
     while wal(&rig, "wal").len() < 3 {
         put(&rig.port, "large", &value).unwrap();
     }
-    // The next segment is created when a sixteenth of this one is used.
+    // The next segment is created when a sixteenth of the current segment is used.
     for _ in 0..5 {
         put(&rig.port, "large", &value).unwrap();
     }
@@ -432,7 +432,7 @@ fn segments_that_are_not_needed_are_removed_first() {
     let before = rig.disk.used();
     rig.disk.set_capacity(Some(before - SEGMENT_BYTES + RESERVE / 4));
     until("segments go", || wal(&rig, "wal").len() == 1);
-    // With enough room, another one may have been created already.
+    // With enough room, another segment may have been created already.
     assert!(before - rig.disk.used() > 100 * MIB);
     rig.writes_come_back();
     rig.stop();

@@ -1,4 +1,4 @@
-//! A member that was disconnected for long gets the leader's database.
+//! A member that was disconnected for a long time gets the leader's database.
 
 use std::{path::Path, sync::Arc};
 
@@ -32,7 +32,7 @@ fn put_many(member: &TestMember, from: usize, count: usize) -> i64 {
     revision
 }
 
-/// Writes more than members keep in memory for followers that are behind, and makes them drop it. Returns the
+/// Writes more entries than members keep in memory for lagging followers, and makes the members drop them. Returns the
 /// last revision.
 fn go_ahead(member: &TestMember) -> i64 {
     let last = put_many(member, 0, MISSED);

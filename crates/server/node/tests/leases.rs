@@ -58,7 +58,7 @@ fn checkpoint(disk: &SimDisk, remaining_ttl: i64) {
 #[test]
 fn a_renewal_is_answered_when_removing_the_checkpoint_is_durable() {
     renew_across_a_crash(&config());
-    // Another leader made the checkpoint. This one can remove it even if it makes none itself.
+    // Another leader made the checkpoint. This leader can remove it even with checkpoints disabled.
     renew_across_a_crash(&Config { lease_checkpoint: false, ..config() });
 }
 
@@ -79,7 +79,7 @@ fn renew_across_a_crash(config: &Config) {
         let mut renewal = pin!(port.lease_keep_alive(Caller::default(), LeaseKeepAliveRequest { id: ID }));
         let mut poll = || renewal.as_mut().poll(&mut Context::from_waker(Waker::noop()));
         assert!(poll().is_pending());
-        // Answers arrive in order, so that to the renewal would have arrived too.
+        // Answers arrive in order, so an answer to the renewal would have arrived too.
         assert!(left(&port).ttl > TTL / 2, "the lease is renewed at once");
         assert!(poll().is_pending(), "answered before it is durable");
         stalling.stall(false);
@@ -94,8 +94,8 @@ fn renew_across_a_crash(config: &Config) {
     member.stop().unwrap();
 }
 
-/// While a CORRUPT alarm is active, no lease is revoked. A client that renews an expired lease gets an answer
-/// in the end.
+/// While a CORRUPT alarm is active, no lease is revoked. A client that renews an expired lease eventually
+/// gets an answer.
 #[test]
 fn the_renewal_of_a_lease_that_cannot_be_revoked_times_out() {
     let config = Config { tick: Duration::from_millis(10), ..config() };

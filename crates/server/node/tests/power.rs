@@ -22,8 +22,8 @@ fn steps() -> usize {
     if env::var_os("MAINSTAY_EXHAUSTIVE").is_some() { 640 } else { 60 }
 }
 
-/// Starts after the crash. All acknowledged steps must be there, and at most the next requested one,
-/// completely.
+/// Starts after the crash. All acknowledged steps must be present. The next requested step may be too, but
+/// only in full.
 fn check(image: SimDisk, life: &Life, what: &str) {
     let Some(member) = try_start(Path::new("/data"), Arc::new(image)) else {
         panic!("{what}: does not start, after {} acknowledged steps", life.acknowledged);
@@ -77,7 +77,7 @@ fn fail_at_any_io(encrypts: bool) {
     assert!(total > 200, "only {total} I/Os");
     let exhaustive = env::var_os("MAINSTAY_EXHAUSTIVE").is_some();
     let step = if exhaustive { 1 } else { (total / if encrypts { 12 } else { 24 }).max(1) as usize };
-    // Two threads, because the exhaustive run takes half an hour of processor time.
+    // Two threads, because the exhaustive run takes half an hour of CPU time.
     let images: usize = std::thread::scope(|scope| {
         let halves = [0, step as u64].map(|offset| {
             scope.spawn(move || {
@@ -122,7 +122,7 @@ fn a_failed_sync_stops_the_member() {
     assert!(member.stop().is_err());
 }
 
-/// A disk that counts its users. A user that is never dropped keeps files open, with their locks.
+/// Checks the disk's reference count. A leaked reference keeps files open and locked.
 #[test]
 fn a_stopped_member_releases_its_disk() {
     let stopped: Arc<dyn Disk> = Arc::new(SimDisk::new());

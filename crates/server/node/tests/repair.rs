@@ -87,7 +87,7 @@ impl Hurt {
         Ok(())
     }
 
-    /// Makes the log and the database of the others grow.
+    /// Grows the other members' logs and databases.
     fn go_on(&mut self) {
         let rest = leader(&self.members);
         write(&self.members[rest], &mut self.pairs, 300..303);

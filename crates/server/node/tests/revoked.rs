@@ -159,7 +159,7 @@ fn every_way_to_lose_a_permission_ends_the_watch() {
     }
 }
 
-/// Watchers created before authentication was enabled are checked when it is.
+/// Enabling authentication also checks the watchers that already exist.
 #[test]
 fn enabling_authentication_ends_watches_without_permission() {
     let member = world(true);

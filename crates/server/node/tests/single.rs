@@ -249,7 +249,7 @@ fn an_abandoned_large_range_does_not_block_compaction() {
             let mut call = pin!(port.range(Caller::default(), many()));
             assert!(call.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
             if answered_before {
-                // The core handles calls in order, so the answer to the earlier one is there as well.
+                // The core handles calls in order, so the earlier call has been answered as well.
                 put(&port, "other", "1").unwrap();
             }
         }

@@ -210,7 +210,7 @@ impl World {
     }
 }
 
-/// Delivers letters, then checks whether the call has ended.
+/// Delivers pending messages, then checks whether the call has ended.
 fn poll<T>(port: &Port, call: &mut std::pin::Pin<&mut impl Future<Output = T>>) -> Option<T> {
     let mut context = Context::from_waker(Waker::noop());
     let _ = pin!(port.drive()).poll(&mut context);

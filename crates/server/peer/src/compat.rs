@@ -1,4 +1,4 @@
-//! Headers by which members identify themselves, and the versions that fit together (contract/semantics.md
+//! Headers by which members identify themselves, and which versions are compatible (contract/semantics.md
 //! 15.2, 15.3).
 
 use http::{HeaderMap, HeaderValue, request};
@@ -23,7 +23,7 @@ pub(crate) const SUCCESSOR: &str = "x-mainstay-successor";
 /// Only Mainstay has it.
 pub(crate) const WAITING: &str = "x-mainstay-waiting";
 
-/// In the answer to a request for a stream: the server keeps the rules of fast failover
+/// In the answer to a request for a stream: the server follows the rules of fast failover
 /// ([`node::Peers::fails_over`]). Only Mainstay has it.
 pub(crate) const FAILOVER: &str = "x-mainstay-failover";
 

@@ -28,7 +28,7 @@ pub(crate) async fn save(shared: &Shared, index: u64, first: Bytes, mut body: Po
     let file = Unfinished {
         disk: Arc::clone(&shared.config.disk),
         dir: shared.config.snap_dir.clone(),
-        // The start of a member removes files with this prefix.
+        // Files with this prefix are removed at startup.
         name: format!("tmp-{index:016x}-{}", shared.received.fetch_add(1, Ordering::Relaxed)),
         check: Arc::clone(&shared.config.check),
         finished: false,
@@ -75,7 +75,7 @@ pub(crate) async fn save(shared: &Shared, index: u64, first: Bytes, mut body: Po
     Ok(len)
 }
 
-/// Compares the checksum of the received file with that in the sender's trailer, if there is one.
+/// Compares the checksum of the received file with the checksum in the sender's trailer, if there is one.
 pub(crate) fn compare(trailers: Option<&HeaderMap>, came: u32) -> io::Result<()> {
     let Some(told) = trailers.and_then(|trailers| trailers.get(FILE_SUM)) else { return Ok(()) };
     let told = told.to_str().ok().and_then(|text| u32::from_str_radix(text, 16).ok());

@@ -29,7 +29,7 @@ pub enum Presence {
     Member(Listing),
     /// A server without a log, which waits for the other initial members ([`waiting_page`]).
     Waiting,
-    /// Nothing, for this reason.
+    /// Nothing answers; holds the reason.
     Silent(String),
 }
 
@@ -89,7 +89,7 @@ where
     for task in tasks {
         answers.push(runtime.block_on(task).unwrap_or_else(|error| Err(io::Error::other(error))));
     }
-    // A lookup of a name cannot be cancelled.
+    // A DNS lookup cannot be cancelled.
     runtime.shutdown_background();
     Ok(answers)
 }
@@ -105,7 +105,7 @@ pub fn waiting_page() -> Response<Body> {
 /// The cluster that has added a member with the peer URLs `own`.
 ///
 /// # Errors
-/// Returns the text of etcd if no URL responds.
+/// Returns etcd's error text if no URL responds.
 pub fn running_cluster(
     urls: &[String],
     own: &[String],
@@ -125,13 +125,13 @@ pub fn running_cluster(
         .ok_or_else(|| io::Error::other("could not retrieve cluster information from the given URLs"))
 }
 
-/// Prefers a list with a member at `own` that none has seen running. Other lists are outdated, or those of
-/// another cluster. Without such a list, one that has seen the member running reveals that its log is lost.
+/// Prefers a list whose member at `own` is not marked as started in any list. Other lists are outdated or belong to
+/// another cluster. Failing that, a list that marks the member as started reveals that its log is lost.
 fn to_join(listings: Vec<Listing>, own: &[String]) -> Option<Listing> {
     let started: Vec<MemberId> =
         listings.iter().flat_map(|listing| listing.cluster.started.clone()).collect();
     listings.into_iter().min_by_key(|Listing { cluster, .. }| match cluster.member_at(own) {
-        // A cluster in which no member has started cannot have added one.
+        // A cluster in which no member has started cannot have added a member.
         Some(id) if !started.contains(&id) => u8::from(cluster.started.is_empty()) * 2,
         Some(id) if cluster.started.contains(&id) => 1,
         Some(_) | None => 3,

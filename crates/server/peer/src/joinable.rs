@@ -27,7 +27,7 @@ type Minor = (u64, u64);
 /// one of the URLs in `own` are skipped.
 ///
 /// # Errors
-/// Returns the text of etcd if no member reports a version that a member of `release` can join, or if any
+/// Returns etcd's error text if no member reports a version that a member of `release` can join, or if any
 /// member reports an incompatible one.
 pub fn check_joinable(
     cluster: &RunningCluster,

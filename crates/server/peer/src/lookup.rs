@@ -2,7 +2,7 @@
 //! the name server answers, so a host with a dead name server must not use up the threads that look up other
 //! hosts.
 //!
-//! When a dead name server is asked before one that answers, each lookup takes longer than callers wait for a
+//! When a dead name server is tried before a working one, each lookup takes longer than callers wait for a
 //! connection. Results are therefore kept for a short time, for callers that retry after a timeout.
 
 use std::{

@@ -211,7 +211,7 @@ async fn post(
         tokio::select! {
             result = timeout_at(deadline, work.as_mut()) => return result.unwrap_or(Err(PostError::TimedOut)),
             change = moved.changed(), if sending => {
-                // The sender of progress is dropped with the body, after the last piece.
+                // The progress sender is dropped with the body, after the last piece.
                 sending = change.is_ok();
                 deadline = Instant::now() + if sending { PATIENCE } else { ANSWER_PATIENCE };
             }

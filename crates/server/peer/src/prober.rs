@@ -24,9 +24,9 @@ pub(crate) const NAMES: [&str; 2] = ["ROUND_TRIPPER_SNAPSHOT", "ROUND_TRIPPER_RA
 
 /// Interval between probes. It is shorter than the timeout of silent connections.
 const PROBE_INTERVAL: Duration = Duration::from_secs(4);
-/// Pause between two log checks of a healthy member.
+/// Interval between status checks of a healthy member, for logging.
 const HEALTHY_INTERVAL: Duration = Duration::from_secs(30);
-/// Pause between two log checks of an unhealthy member.
+/// Interval between status checks of an unhealthy member, for logging.
 const SICK_INTERVAL: Duration = Duration::from_secs(5);
 /// Weight of the newest measurement in the average.
 const WEIGHT: f64 = 0.125;

@@ -1,4 +1,4 @@
-//! Requests between members besides raft's: leases and promotions at the leader, hashes at all members.
+//! Non-raft requests between members: leases and promotions at the leader, hashes at all members.
 //!
 //! They run on the transport's thread, over connections that are kept for reuse. Each [`Lane`] limits how
 //! many run at once; further ones wait. Dropping the future cancels a request.
@@ -28,9 +28,9 @@ use crate::{Body, dial::Link, shared::Shared, stranger::Stranger, urls::Url};
 /// Maximum number of concurrent requests of the rare and expensive kinds: hashes, promotions, and the keys of
 /// a lease.
 const RARE_MAX: usize = 16;
-/// Maximum number of concurrent requests of all other kinds for leases. Each keepalive that a client sends to
-/// a follower causes one, which takes a round trip. A lease expires if its renewal waits here too long.
-/// (Upstream has no limit and keeps as many connections.)
+/// Maximum number of concurrent requests of all other kinds, which concern leases. Each keepalive that a
+/// client sends to a follower causes one, which takes a round trip. A lease expires if its renewal waits here
+/// too long. (Upstream has no limit and keeps as many connections.)
 const LEASES_MAX: usize = 1024;
 
 /// Sends requests to other members. Clones share their connections.
@@ -43,7 +43,7 @@ pub struct Questions {
     leases: Arc<Lane>,
 }
 
-/// Requests that share one limit. Those of different lanes never wait for each other.
+/// Requests that share one limit. Requests in different lanes never wait for each other.
 struct Lane {
     /// Limit for concurrent requests to all members together, and for idle connections.
     max: usize,

@@ -76,8 +76,8 @@ impl Queue {
         Pushed::Taken
     }
 
-    /// Wakes the reader. A follower acknowledges each entry a second time when it is told of the commit; that goes
-    /// with the next message, at the latest with the answer to a heartbeat.
+    /// Wakes the reader. A follower acknowledges each entry a second time when it learns of the commit; that
+    /// acknowledgement is sent with the next message, at the latest with the answer to a heartbeat.
     pub(crate) fn flush(&self) {
         let mut state = self.state();
         if std::mem::take(&mut state.urgent) {
@@ -85,7 +85,7 @@ impl Queue {
         }
     }
 
-    /// Makes the caller the reader and drops all queued messages, which were meant for an earlier one.
+    /// Makes the caller the reader and drops all queued messages, which were meant for an earlier reader.
     /// Returns the reader's number, and the number of dropped messages if there was an earlier reader.
     pub(crate) fn attach(&self) -> (u64, Option<usize>) {
         let mut state = self.state();

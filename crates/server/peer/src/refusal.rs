@@ -10,7 +10,7 @@ use crate::{Body, pipeline::body_of, shared::Unwanted};
 /// Why a request is refused.
 #[derive(Debug)]
 pub(crate) enum Refusal {
-    /// The method is not allowed. Only this one is.
+    /// The method is not allowed. Holds the only allowed method.
     Method(&'static str),
     /// A refusal with this status and text.
     Text(StatusCode, String),

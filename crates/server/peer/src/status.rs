@@ -19,12 +19,12 @@ pub(crate) struct Status {
     local: String,
     remote: String,
     since: Mutex<Option<Instant>>,
-    /// Whether `since` is set, for those who ask with each frame.
+    /// Whether `since` is set, for callers that check on every frame.
     is_active: AtomicBool,
     /// The last version that its server reported.
     version: Mutex<Option<String>>,
     fails_over: AtomicBool,
-    /// A bit for each stream from it that was open, and whose new connections have not been refused since.
+    /// One bit per stream from the member: set when the stream opens, cleared when a reconnection is refused.
     streams: AtomicU8,
 }
 
@@ -67,13 +67,13 @@ impl Status {
         self.fails_over.load(Ordering::Relaxed)
     }
 
-    /// Records that it has opened a stream, and what it has said of itself.
+    /// Records that the member has opened a stream, and whether it announced fast failover.
     pub(crate) fn opened(&self, stream: Stream, fails_over: bool) {
         self.fails_over.store(fails_over, Ordering::Relaxed);
         self.streams.fetch_or(1 << stream as u8, Ordering::Relaxed);
     }
 
-    /// Records that it refuses connections for a stream. Returns `true` when that was the last one from it.
+    /// Records that the member refuses connections for a stream. Returns `true` if that was its last stream.
     pub(crate) fn refused(&self, stream: Stream) -> bool {
         let bit = 1 << stream as u8;
         self.streams.fetch_and(!bit, Ordering::Relaxed) == bit

@@ -145,7 +145,7 @@ impl Peers for Transport {
 impl Drop for Transport {
     fn drop(&mut self) {
         self.shared.stop();
-        // This fails if the thread has already ended.
+        // This fails if the thread has already exited.
         let _ = self.stop.take().map(|stop| stop.send(()));
         if let Some(thread) = self.thread.take() {
             // A panic of the thread has already been reported.

@@ -1,13 +1,12 @@
-//! The content of the reserve on file systems that do not allocate space in advance. Those with compression
-//! take no space for zeros (the default in ZFS since 2.2), and those with deduplication store equal blocks
-//! only once.
+//! The content of the reserve on file systems that do not allocate space in advance. With compression (the
+//! default in ZFS since 2.2), zeros take no space, and with deduplication, equal blocks are stored only once.
 
 use vfs::File;
 
 /// Bytes that are read to check the content of a reserve.
 const SAMPLE_BYTES: usize = 4096;
 
-/// The `len` bytes at offset `at` of the reserve, both multiples of eight: numbers of SplitMix64.
+/// The `len` bytes at offset `at` of the reserve, both multiples of eight: the output of SplitMix64.
 pub(super) fn bytes(at: u64, len: u64) -> Vec<u8> {
     let words = at / 8..(at + len).div_ceil(8);
     let mut bytes: Vec<u8> = words.flat_map(|word| mixed(word).to_le_bytes()).collect();
@@ -22,8 +21,7 @@ fn mixed(word: u64) -> u64 {
     z ^ (z >> 31)
 }
 
-/// Whether a reserve of that length consists of zeros for which the file system has no space, as earlier
-/// releases wrote them.
+/// Whether a reserve of that length consists of zeros, as earlier releases wrote it, and occupies no disk space.
 pub(super) fn takes_no_room(file: &dyn File, len: u64) -> bool {
     let mut sample = vec![0; SAMPLE_BYTES.min(len as usize)];
     let read = file.read_exact_at(&mut sample, 0).is_ok();

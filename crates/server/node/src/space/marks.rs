@@ -39,8 +39,8 @@ impl Marks {
         self.reserve / 8
     }
 
-    /// The level that follows `now`. `free` bytes are available besides a reserve of `held` bytes, which had
-    /// `owed` bytes when space became short.
+    /// The level that follows `now`. `free` is the space available besides the reserve, `held` is the
+    /// reserve's size, and `owed` is its size when space became short.
     pub(crate) fn next(self, now: Level, free: u64, held: u64, owed: u64) -> Level {
         let ours = free.saturating_add(held);
         let starved_below = if now >= Level::Starved { self.reserve / 8 * 3 } else { self.reserve / 4 };

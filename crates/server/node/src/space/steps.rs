@@ -1,12 +1,12 @@
 //! How a worker of a stepped member waits for space: its turn is suspended, on a thread of its own, until the
-//! caller continues it.
+//! caller resumes it.
 
 use std::cell::RefCell;
 
 type Wait = Box<dyn Fn() -> bool>;
 
 thread_local! {
-    /// Suspends the turn until the caller continues it. Returns `false` when the member is gone.
+    /// Suspends the turn until the caller resumes it. Returns `false` when the member is gone.
     static WAIT: RefCell<Option<Wait>> = const { RefCell::new(None) };
 }
 

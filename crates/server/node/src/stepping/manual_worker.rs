@@ -12,7 +12,7 @@ use crate::{inbox::Inbox, space::steps, worker::JobHandler};
 
 /// A worker and its jobs.
 pub(super) struct ManualWorker<H: JobHandler> {
-    /// `None` when the worker has ended or its turn is suspended.
+    /// `None` when the worker has exited or its turn is suspended.
     handler: Option<H>,
     jobs: Arc<Inbox<H::Job>>,
     batch: Vec<H::Job>,
@@ -21,7 +21,7 @@ pub(super) struct ManualWorker<H: JobHandler> {
 
 /// A turn that runs on a thread of its own and can be suspended.
 struct Away<H: JobHandler> {
-    /// Continues the turn. Dropped when the turn must never continue.
+    /// Resumes the turn. Dropped when the turn must never resume.
     go: Option<Sender<()>>,
     progress: Receiver<Progress<H>>,
     thread: Option<JoinHandle<()>>,
@@ -60,7 +60,7 @@ impl<H: JobHandler + Send + 'static> ManualWorker<H> {
             return self.step();
         }
         if self.handler.as_mut().is_some_and(|handler| !handler.turn(&mut self.batch)) {
-            // Releases files and locks, like the end of a thread.
+            // Releases files and locks, as a thread does when it exits.
             self.handler = None;
         }
         false
@@ -102,7 +102,7 @@ impl<H: JobHandler + Send + 'static> Away<H> {
             let waits = report.clone();
             steps::wait_by(move || waits.send(Progress::Waits).is_ok() && next.recv().is_ok());
             let handler = if handler.turn(&mut batch) { Some(handler) } else { None };
-            // The receiver disappears with the member.
+            // The receiver is dropped with the member.
             let _ = report.send(Progress::Done { handler, batch });
         };
         let thread = thread::Builder::new().name("step".into()).spawn(body);

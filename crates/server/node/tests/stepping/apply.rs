@@ -14,7 +14,7 @@ use vfs::SimDisk;
 
 use crate::stepping::{FakePeers, World, answer, config, poll};
 
-/// Watchers that fall behind with some changes must do so before a later compaction is announced. Otherwise
+/// If some changes make watchers fall behind, that must happen before a later compaction is announced. Otherwise
 /// they wait for ever for compacted history, and so do all other watchers that read history.
 #[test]
 fn watchers_are_notified_before_a_compaction_of_the_same_turn() {

@@ -141,8 +141,8 @@ fn lead_early(world: &mut World, answer: &mut dyn FnMut(&Message) -> Option<Mess
     assert!(world.leads());
 }
 
-/// Regression test: a member that was still installing a database could become leader, and then sent its old
-/// one to a member that was behind. That one ends before the leader's log begins, so another had to follow.
+/// Regression test: a member that was still installing a database could become leader, and then sent its old database
+/// to a lagging member. That database ends before the leader's log begins, so a second transfer was needed.
 #[test]
 fn a_leader_sends_no_database_that_it_is_replacing() {
     let (mut world, index) = installing();
@@ -212,13 +212,13 @@ fn a_received_database_is_removed_unless_it_is_needed() {
     world.settle();
     assert!(!disk.exists(&path).unwrap(), "another member leads");
 
-    // The new leader sends the same database while that of the old one is being removed.
+    // The new leader sends the same database while the old leader's copy is being removed.
     receive(&disk, index, &content);
     let both = vec![message(term - 1), message(term)];
     world.member.handle().peer_input(PeerInput::Messages(both));
     world.settle();
     assert!(!disk.exists(&path).unwrap());
-    // The transport has found the file of the old leader, which is removed by now.
+    // The transport found the old leader's file, which has since been removed.
     world.member.handle().peer_input(PeerInput::Messages(vec![message(term)]));
     world.settle();
     assert!(world.member.figures().unwrap().applied < index, "there is nothing to install");

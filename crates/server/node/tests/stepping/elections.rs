@@ -43,7 +43,7 @@ fn votes_are_requested_after_the_term_is_durable() {
 }
 
 /// Regression test: a stopping leader that loses its leadership, without knowing the new leader, has nothing
-/// to do until its timeout. At that time the core ran turns without a pause until its next housekeeping.
+/// to do until its timeout. The core used to busy-loop at that point, until its next housekeeping.
 #[test]
 fn a_stopping_leader_sleeps_until_its_timeout() {
     let mut world =
@@ -99,7 +99,7 @@ fn a_member_that_lost_its_disk_cannot_start_with_its_old_id() {
     }
 }
 
-/// After a restore or a recovery, the others have other ids than those that follow from the flags.
+/// After a restore or a recovery, the other members' ids differ from the ids derived from the flags.
 #[test]
 fn no_cluster_is_created_while_a_peer_answers_for_another() {
     for (url, started, remedy) in [

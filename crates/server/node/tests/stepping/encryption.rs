@@ -43,7 +43,7 @@ impl World {
     }
 }
 
-/// The disk of a member that was killed after a marked load, and its revision.
+/// The disk of a member that was killed after writing data that contains markers, and its revision.
 fn loaded(key: Option<u8>) -> (SimDisk, i64) {
     let disk = SimDisk::new();
     disk.look_for(&MARKERS);
@@ -173,7 +173,7 @@ fn a_conversion_loses_nothing_despite_a_power_loss_at_any_io() {
             let disk = disk.crash(CrashPlan::Seeded { seed: at });
             let what = format!("encrypts: {encrypts}, io {at}");
 
-            // A start has all data, or is refused because of its key or the note.
+            // The member either starts with all data, or refuses to start because of its key or the conversion note.
             let starts = [true, false].map(|with_key| {
                 match start(&disk.crash(CrashPlan::KeepUnsynced), key(with_key)) {
                     Ok((mut world, _)) => assert_eq!(world.revision(), revision, "{what}"),
@@ -184,7 +184,7 @@ fn a_conversion_loses_nothing_despite_a_power_loss_at_any_io() {
             });
             assert!(starts != [true; 2] && (!is_done || starts == [encrypts, !encrypts]), "{what}");
 
-            // The operator finishes it, or changes course.
+            // The operator finishes the conversion, or reverses it.
             let wanted = if at % 3 == 2 && !is_done { !encrypts } else { encrypts };
             let conversion = convert(&disk, wanted).unwrap_or_else(|error| panic!("{what}: {error}"));
             let disk = disk.crash(CrashPlan::LoseUnsynced);

@@ -144,7 +144,7 @@ fn followers_campaign_in_turn_when_the_leader_refuses_connections() {
     }
 }
 
-/// A leader of etcd goes on renewing leases, because it relies on its followers to wait.
+/// An etcd leader keeps renewing leases, because it relies on its followers to wait.
 #[test]
 fn a_leader_that_announces_nothing_is_given_up_only_after_its_silence() {
     let mut follower = Follower::new(false);
@@ -168,7 +168,7 @@ fn a_pause_of_the_member_itself_is_no_silence_of_the_leader() {
 
 #[test]
 fn a_leader_that_has_paused_before_gets_more_time() {
-    // After the third it has been given up, and the fourth is too long for any patience.
+    // The follower gives up on the leader during the third pause. The fourth is too long to extend the timeout.
     for (pause, millis) in [(300, 1150), (500, 1900), (1400, 1900), (2100, 1150)] {
         let mut follower = Follower::first(true);
         follower.pass(pause, false);

@@ -103,8 +103,8 @@ fn a_large_deletion_lets_other_calls_run_in_between() {
     assert_eq!(after.header.unwrap().revision, deleted.header.unwrap().revision + 1);
 }
 
-/// After a pause, a leader asks the others before it renews a lease. The answer confirms an index that is not applied
-/// before the end of the deletion, and the lease might end earlier.
+/// After a pause, a leader asks the others before it renews a lease. The answer confirms an index that is not
+/// applied until the deletion finishes, and the lease might expire before then.
 #[test]
 fn a_confirmed_renewal_does_not_wait_for_a_large_deletion() {
     let (mut world, _) = with_many_keys();
@@ -126,7 +126,7 @@ fn a_confirmed_renewal_does_not_wait_for_a_large_deletion() {
 }
 
 /// Regression test: calls that need all committed entries were refused when a deletion took longer than a second.
-/// Renewals still are, because later answers of their stream wait for theirs.
+/// Renewals are still refused, because a waiting renewal blocks later answers on its stream.
 #[test]
 fn calls_wait_longer_than_a_second_for_a_large_deletion() {
     let (mut world, _) = with_many_keys();

@@ -83,8 +83,8 @@ fn a_long_turn_ends_no_lease() {
     assert_eq!(poll(&port, &mut late).unwrap().unwrap().ttl, 0, "it ends without renewals");
 }
 
-/// Regression test: the renewal of an expired lease waits for the revocation. If another member leads before
-/// that, it has restarted the lease, which would end there while the client waits here.
+/// Regression test: the renewal of an expired lease waits for the revocation. If another member becomes
+/// leader first, it restarts the lease, which would expire there while the client waits on the old leader.
 #[test]
 fn a_former_leader_keeps_no_renewals_waiting() {
     let mut world = World::new();
@@ -145,8 +145,8 @@ fn lease_revocations_are_not_forwarded_to_the_next_leader() {
     assert!(sent.iter().all(|message| message.kind != MessageKind::Propose), "{sent:?}");
 }
 
-/// After a transfer or false evidence there is a successor at once, and the old leader may not learn of it. The
-/// successor adds one election timeout to each lease.
+/// After a transfer or a falsely detected failure, a successor is elected at once, and the old leader may not
+/// learn of it. The successor adds one election timeout to each lease.
 #[test]
 fn a_leader_renews_alone_for_half_an_election_timeout() {
     let mut world = World::new();

@@ -12,7 +12,7 @@ use vfs::{CrashPlan, Disk, Fault, SimDisk};
 
 use crate::stepping::{FakePeers, World, answer, config, poll};
 
-/// They must be at the same indexes as in other releases, however long the database takes to write a batch.
+/// Snapshots must be at the same indexes as in other releases, however long the database takes to write a batch.
 #[test]
 fn raft_snapshots_are_made_at_fixed_indexes() {
     const COUNT: u64 = 10;
@@ -69,7 +69,8 @@ fn large_values_are_committed_before_the_interval_ends() {
     }
 }
 
-/// New writes would wait behind all of its deletes, which can take minutes if their pages are not in memory.
+/// New writes would wait behind all of the compaction's deletes, which can take minutes if their pages are
+/// not in memory.
 #[test]
 fn a_compaction_waits_for_a_slow_backend() {
     const ROWS: usize = 2500;
@@ -103,7 +104,7 @@ fn a_log_that_grows_fast_is_purged_without_the_timer() {
     put_at_once(&mut world, 200, 1 << 10);
     let files = disk.list(Path::new("/data/member/wal")).unwrap();
     let segments = files.iter().filter(|file| file.name.ends_with(".wal")).count();
-    // 25 were written, less than two of them since the last snapshot.
+    // 25 segments were written, fewer than two of them since the last snapshot.
     assert!((5..=7).contains(&segments), "{files:?}");
 }
 
@@ -116,8 +117,8 @@ fn leader_of(initial_cluster: &str) -> World {
     world
 }
 
-/// Puts 150 values, and lets the backend commit them. Returns the number of entries in memory, or `None` while the
-/// first one is among them.
+/// Puts 150 values, and lets the backend commit them. Returns the number of entries in memory, or `None`
+/// while the log's first entry is among them.
 fn kept_after_a_batch(world: &mut World) -> Option<usize> {
     put_at_once(world, 150, 1);
     world.wait(100);

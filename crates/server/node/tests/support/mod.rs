@@ -29,7 +29,7 @@ impl Wake for Unpark {
     }
 }
 
-/// Runs `call` while the port delivers letters. Panics after ten seconds.
+/// Runs `call` while the port delivers messages. Panics after ten seconds.
 pub(crate) fn run<T>(port: &Port, call: impl Future<Output = T>) -> T {
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
     let mut context = Context::from_waker(&waker);

@@ -29,7 +29,7 @@ enum Answer {
 
 impl Questions {
     /// Asks the leader to renew a lease. Returns its TTL, or 0 if the lease no longer exists. `None` means
-    /// that there was no usable response, so the request may be repeated.
+    /// that there was no usable response, so the request may be retried.
     pub async fn renew(&self, leader: MemberId, id: i64) -> Option<i64> {
         let request = Bytes::from(LeaseKeepAliveRequest { id }.encode_to_vec());
         for url in self.urls_of(leader) {
@@ -48,7 +48,7 @@ impl Questions {
     }
 
     /// Asks the leader for the remaining time of a lease. The TTL is -1 if the lease no longer exists. `None`
-    /// means that there was no usable response, so the request may be repeated.
+    /// means that there was no usable response, so the request may be retried.
     pub async fn time_to_live(
         &self,
         leader: MemberId,

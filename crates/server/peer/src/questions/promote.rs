@@ -23,7 +23,7 @@ pub enum PromoteRefusal {
 
 impl Questions {
     /// Asks the leader to promote a member. Returns the resulting list of members. `None` means that there
-    /// was no usable response, so the request may be repeated.
+    /// was no usable response, so the request may be retried.
     pub async fn promote(
         &self,
         leader: MemberId,

@@ -185,8 +185,7 @@ struct Asker<'a> {
 }
 
 impl Asker<'_> {
-    /// URLs of the other members: those that are known here, and those that the first responding member
-    /// reports.
+    /// URLs of the other members, as known locally and as reported by the first member that responds.
     fn others(&self) -> Vec<Url> {
         let known: Vec<Url> = self.request.urls.iter().filter_map(|text| Url::parse(text)).collect();
         let told = known.iter().find_map(|url| {

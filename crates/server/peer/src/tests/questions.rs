@@ -1,4 +1,4 @@
-//! Requests between members besides raft's.
+//! Non-raft requests between members.
 
 use std::{
     io::{BufRead, BufReader, Write},

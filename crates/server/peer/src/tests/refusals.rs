@@ -1,4 +1,4 @@
-//! Refused requests: status and text are those of etcd.
+//! Refused requests: status and text match etcd's.
 
 use bytes::BytesMut;
 use consensus::MessageKind;

@@ -18,7 +18,7 @@ use types::raft::Snapshot;
 
 use super::{CodecError, ENTRY_COST, charge};
 
-/// Maximum length of the metadata of a snapshot. This is enough for some ten thousand members.
+/// Maximum length of the metadata of a snapshot. This is enough for roughly ten thousand members.
 const SNAPSHOT_META_BYTES_MAX: usize = 256 << 10;
 
 const TYPE: u32 = 1;
@@ -139,7 +139,7 @@ pub(crate) fn decode_message(mut buf: Bytes, bytes_max: u64) -> Result<Decoded, 
             }
             SNAPSHOT => message.snapshot = Some(Box::new(decode_snapshot(delimited(wire_type, &mut buf)?)?)),
             CONTEXT => message.context = delimited(wire_type, &mut buf)?,
-            // Members of etcd never send votes or stored responses to each other.
+            // etcd members never send votes or stored responses to each other.
             _ => skip_field(wire_type, tag, &mut buf, DecodeContext::default())?,
         }
     }

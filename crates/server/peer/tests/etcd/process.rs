@@ -121,7 +121,7 @@ impl Etcd {
             .stderr(Stdio::null())
             .spawn()
             .expect("etcdctl starts");
-        // The process may end before it has read everything.
+        // The process may exit before it has read everything.
         let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
         let output = child.wait_with_output().unwrap();
         output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
