@@ -121,7 +121,7 @@ impl Call {
     /// The data to log if a unary call took too long. Returned only once. Boxed, because most calls have none.
     #[inline]
     fn late(&mut self) -> Option<Box<slow::Late>> {
-        // Asked several times for each call, but the answer is known after the first time.
+        // Called several times for each call, but the answer is known after the first time.
         if self.asked.is_some() { self.find_late() } else { None }
     }
 

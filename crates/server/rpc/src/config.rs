@@ -21,7 +21,7 @@ pub struct Config {
     pub network_threads: usize,
     /// `--grpc-keepalive-*`.
     pub keepalive: Keepalive,
-    /// Streams that require a leader end after three times this duration without one.
+    /// Streams that require a leader end when there has been no leader for three times this duration.
     pub election_timeout: Duration,
     /// `--bcrypt-cost`, 4 to 31.
     pub bcrypt_cost: u32,
@@ -67,8 +67,8 @@ pub struct Limits {
     /// data alive.
     pub reader_patience: Duration,
     /// Timeout for the rest of a message that a client has begun to send, because the received part occupies
-    /// memory. The time starts again after each 256 KiB. If a call has only one request, also the timeout for
-    /// its beginning.
+    /// memory. The timer restarts after each 256 KiB. In a call with only one request, it also limits the
+    /// wait for the first byte.
     pub sender_patience: Duration,
     /// `--raft-write-timeout`: write timeout for connections from other members.
     pub peer_write_timeout: Duration,

@@ -20,7 +20,7 @@ macro_rules! reasons {
                 #[error($text)]
                 $variant,
             )*
-            /// A function of etcd that is not supported yet.
+            /// An etcd feature that is not supported yet.
             #[error("mainstay: {0} is not supported yet")]
             Unsupported(&'static str),
             /// The request exceeds a limit that etcd does not have: code ResourceExhausted.
@@ -48,7 +48,7 @@ macro_rules! reasons {
     };
 }
 
-// These are the codes that clients receive. In two rows, etcd declares another one.
+// These are the codes that clients receive. In two rows, etcd declares a different code.
 reasons! {
     EmptyKey "ErrGRPCEmptyKey" InvalidArgument "etcdserver: key is not provided";
     KeyNotFound "ErrGRPCKeyNotFound" InvalidArgument "etcdserver: key not found";

@@ -14,7 +14,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// Pause between two checks whether the member that was asked still leads.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// The result of a forwarded request. `None`: there was no usable answer, so the request may be repeated.
+/// The result of a forwarded request. `None`: there was no usable answer, so the request may be retried.
 pub type Asked<T> = Pin<Box<dyn Future<Output = Option<Result<T, Reason>>> + Send>>;
 
 /// Sends requests to the leader. Dropping a future discards the answer, but does not cancel the leader's

@@ -50,6 +50,6 @@ pub struct Insight {
     pub page: InsightPage,
     /// The path of a page in [`crate::Config::routes`] that requires permission to read every key.
     pub guarded: &'static str,
-    /// The path of one that requires the role root.
+    /// The path of a page that requires the role root.
     pub for_root: &'static str,
 }

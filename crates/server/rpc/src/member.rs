@@ -61,8 +61,8 @@ impl MemberClient {
             (Err(Error::NotPrimary), Some(forward)) => forward,
             (answer, _) => return Ok(answer?),
         };
-        // Created before the renewal, because the revision in the reply must not be later than the one at
-        // which the lease was found to be gone.
+        // Created before the renewal, because the revision in the reply must not be later than the revision
+        // at which the lease was found to be gone.
         let header = Some(self.header().await?);
         let own = async || Ok(own().await?.ttl);
         let ttl =
@@ -90,7 +90,7 @@ impl MemberClient {
         let reply = forward.run(&self.summary, Repeat::Harmless, own, ask).await?;
         if keys && self.summary.auth_enabled() {
             // The leader answers without checking permissions. This member did that above, but may not have
-            // known all keys of the lease yet. After a linearizable read it knows those in the reply.
+            // known all keys of the lease yet. After a linearizable read it knows every key in the reply.
             let barrier = pb::MemberListRequest { linearizable: true };
             self.port.member_list(Caller::internal(), barrier).await?;
             match self.port.lease_time_to_live(caller, request).await {

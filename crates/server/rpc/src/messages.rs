@@ -26,7 +26,7 @@ impl Messages {
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, ReadError> {
         match self {
             Messages::Framed(framed) => framed.next().await,
-            // Boxed, because its state would otherwise enlarge that of all calls.
+            // Boxed, because its state would otherwise enlarge the state of every call.
             Messages::Json(documents) => Box::pin(documents.next()).await,
         }
     }

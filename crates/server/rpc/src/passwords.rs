@@ -1,4 +1,4 @@
-//! Hashes and compares passwords. This takes some hundredths of a second of processor time, so it runs on a
+//! Hashes and compares passwords. This takes tens of milliseconds of CPU time, so it runs on a
 //! few threads with low priority and a bounded queue. Many logins thus delay only other logins.
 //!
 //! Verified combinations of password and stored hash are remembered, so that repeated logins cost next to
@@ -36,7 +36,7 @@ pub(crate) struct Passwords {
     /// bcrypt's cost factor for new hashes.
     cost: u32,
     verified: Arc<Verified>,
-    /// Created with the threads when first needed. The threads end when it is dropped.
+    /// Created with the threads when first needed. The threads exit when it is dropped.
     queue: OnceLock<SyncSender<Job>>,
 }
 
@@ -110,7 +110,7 @@ impl Passwords {
     }
 }
 
-/// Starts the threads: one for every two processors.
+/// Starts the threads: one for every two CPUs.
 fn start() -> SyncSender<Job> {
     let (sender, jobs) = sync_channel::<Job>(QUEUE_MAX);
     let jobs = Arc::new(Mutex::new(jobs));

@@ -71,13 +71,13 @@ impl Server {
         self.network.connections()
     }
 
-    /// Whether a network thread has ended by itself. The server then has to be stopped.
+    /// Whether a network thread has exited unexpectedly. The server then has to be stopped.
     pub fn has_ended(&self) -> bool {
         self.network.has_ended()
     }
 
     /// Stops the server. New connections and calls are refused, streams end, and calls may finish within
-    /// `grace`; then everything is closed. Blocks until all threads have ended.
+    /// `grace`; then everything is closed. Blocks until all threads have exited.
     pub fn shutdown(self, grace: Duration) {
         self.network.shutdown(grace);
     }

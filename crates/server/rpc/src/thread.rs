@@ -25,7 +25,7 @@ pub(crate) struct Thread {
     pub(crate) leaderless: watch::Sender<u64>,
     /// Why this member cannot serve, for streams that report it.
     pub(crate) outage: watch::Sender<Option<Outage>>,
-    /// The last time for which [`Thread::is_late`] was asked, and since when calls were late then.
+    /// Cache for [`Thread::is_late`]: the time of the last check, and the cutoff before which a call's start is late.
     late_since: Cell<(Instant, Option<Instant>)>,
     /// Memory for a short reply. Only the call that is being polled uses it.
     pub(crate) spare: Cell<Vec<u8>>,
@@ -46,8 +46,8 @@ impl Thread {
         }
     }
 
-    /// Whether a call that began at `started` takes so long that it is logged. All calls of a moment have the
-    /// same limit.
+    /// Whether a call that began at `started` takes so long that it is logged. Calls that are checked at the
+    /// same instant share one cutoff.
     pub(crate) fn is_late(&self, started: Instant) -> bool {
         let now = self.net.now();
         let (mut known, mut since) = self.late_since.get();

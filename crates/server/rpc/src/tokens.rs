@@ -1,5 +1,4 @@
-//! Tokens of clients: random ones that all members store, or signed ones that need no storage
-//! (contract/semantics.md 7.4, 7.5).
+//! Client tokens: either random and stored by all members, or signed and not stored (contract/semantics.md 7.4, 7.5).
 
 use node::Claims;
 

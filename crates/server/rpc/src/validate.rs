@@ -74,7 +74,7 @@ pub fn put(request: &PutRequest) -> Checked {
     ignored((*ignore_value, value), (*ignore_lease, *lease))
 }
 
-/// Like [`put`], for one that is not decoded.
+/// Like [`put`], for a put that is still encoded.
 ///
 /// # Errors
 /// As [`put`].

@@ -74,9 +74,9 @@ const FIELDS: &[&str] = &[
 const REQUEST_BYTES_MAX: usize = 2 << 10;
 /// Maximum length of other texts that come from a client or a certificate, in bytes.
 const TEXT_BYTES_MAX: usize = 512;
-/// Maximum number of unanswered creations of watchers on a stream whose requests are kept for the log.
+/// Maximum number of unanswered watch create requests that a stream keeps for the log.
 const CREATES_MAX: usize = 1024;
-/// Stands for the request of any further creation. Answers have the order of the requests, so each request
+/// Placeholder for create requests beyond that limit. Answers come in request order, so each request
 /// needs an entry.
 const CUT: &str = r#"{"cut":true}"#;
 /// Wire key of `ResponseHeader`, the first field of every reply.

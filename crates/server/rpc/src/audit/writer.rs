@@ -28,7 +28,7 @@ pub(super) enum Sink {
         path: PathBuf,
         file: File,
         looked: Instant,
-        /// Whether the last line lacks its end, because the disk was full.
+        /// Whether the last line is incomplete, because the disk was full.
         is_cut: bool,
     },
 }

@@ -111,7 +111,7 @@ impl Call {
         let patience = thread.common.limits.sender_patience;
         let messages = || {
             let mut framed = Framed::new(body, encoding, len_max, share, patience);
-            // A call without its request only takes memory. A stream of requests may begin with silence.
+            // A call without its request only takes memory. A stream of requests may be idle at first.
             framed.set_due(method.kind() != Kind::BidiStream);
             Messages::Framed(framed)
         };
@@ -137,7 +137,7 @@ impl Call {
     ) -> Call {
         let deadline = head.timeout.and_then(|timeout| Deadline::after(&thread.net, timeout));
         let exchange = || Exchange::new(ReplyTarget::Local(replies), Encoding::Identity, deadline);
-        // The page that makes the call counts among those of its connection.
+        // The page that makes the call already counts as an open request of its connection.
         let origin =
             Origin { remote: remote.into(), local: "", gateway: true, traceparent: None, open_requests: 1 };
         let (settings, messages) = (Settings::new(thread, head), || Messages::Json(Box::new(documents)));

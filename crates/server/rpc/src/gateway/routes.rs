@@ -7,7 +7,7 @@ use crate::{
     method::Method,
 };
 
-/// The prefix of the gateway's paths. The second one is that of versions before 3.4.
+/// The prefix of the gateway's paths. The second prefix is used by versions before 3.4.
 const PREFIX: &str = "/v3/";
 const PREFIX_BETA: &str = "/v3beta/";
 

@@ -140,7 +140,7 @@ pub(crate) async fn run(thread: &Rc<Thread>, remote: &str, opening: Opening, str
         let mut body = pin!(response.into_body());
         while let Some(frame) = body.frame().await {
             let piece = frame.map(|frame| frame.into_data().unwrap_or_default());
-            // An error means that the writer has ended.
+            // An error means that the writer has exited.
             if timeout(patience, pieces.send(piece)).await.is_err() {
                 return;
             }

@@ -118,7 +118,8 @@ async fn check(thread: &Thread, name: &str) -> Result<(), String> {
     match name {
         "serializable_read" => read(thread, true).await,
         "linearizable_read" => match thread.member.summary.disk_stalled() {
-            // The read may still succeed, but writes wait for this disk unless the others outvote it.
+            // The read may still succeed, but writes wait for this disk unless the other members form a
+            // quorum without it.
             Some(stalled) => {
                 Err(format!("the disk has not finished a write of the log for {}", duration(stalled)))
             }

@@ -16,7 +16,7 @@ const TOP: &str = "/mainstay/top";
 /// The page about the space of a range: `?key=…&range_end=…`, both in URL-safe base64 without padding.
 const SPACE: &str = "/mainstay/space";
 
-/// The answer, if the request is for one of the pages, or for a guarded one without permission.
+/// The answer, if the request is for one of these pages, or for a guarded page that the caller may not see.
 pub(crate) async fn answer(
     thread: &Rc<Thread>,
     peer: &Peer,
@@ -33,7 +33,7 @@ pub(crate) async fn answer(
     let caller =
         node::Caller { is_member: peer.is_member, ..thread.common.caller(token, peer.common_name.clone()) };
     if path == insight.guarded {
-        // Without an error the route of the page answers.
+        // If the check passes, the page's own route answers.
         return check_sees_keys(thread, caller).await.err().map(refused);
     }
     if path == insight.for_root {
@@ -61,7 +61,7 @@ fn refused(error: node::Error) -> Answer {
 }
 
 /// Fails unless the caller may read every key, and therefore also see which keys are in use. The core checks
-/// this permission like that of any read.
+/// this permission as for any read.
 async fn check_sees_keys(thread: &Thread, caller: Caller) -> Result<(), node::Error> {
     let everything = RangeRequest {
         key: Bytes::from_static(&[0]),

@@ -111,7 +111,7 @@ async fn cluster_id(thread: &Thread) -> String {
     format!("{cluster:x}")
 }
 
-/// Refuses a method. `allow` is the allowed one.
+/// Refuses a method. `allow` is the allowed method.
 fn refuse_method(allow: Option<&'static str>) -> Page {
     let mut page = error_page(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
     if let Some(allow) = allow {

@@ -1,10 +1,9 @@
-//! Calls that the lock and election services make on behalf of their client. They are the same as those of
-//! etcd's own client library, with the permissions of the caller (upstream: client/v3/concurrency,
-//! server/etcdserver/api/v3client).
+//! Calls that the lock and election services make on behalf of their client. They match the calls of etcd's own client
+//! library, and run with the caller's permissions (upstream: client/v3/concurrency, server/etcdserver/api/v3client).
 //!
 //! Their keys are `name "/" lease`, with the lease in lower-case hexadecimal. Among the keys with the prefix
-//! `name "/"`, the one with the smallest create revision owns the lock or leads. Each of the others waits for
-//! the deletion of the one before.
+//! `name "/"`, the one with the smallest create revision owns the lock or leads. Every other key waits for
+//! its predecessor to be deleted.
 
 use std::{pin::pin, rc::Rc};
 
@@ -31,7 +30,7 @@ const LEASE_TTL_SECS: i64 = 60;
 /// Memory of a waiting call besides its request, in bytes: its state and its watcher.
 const WAITING_BYTES: usize = 2 << 10;
 /// Number of copies of the request's bytes: in the key, in the requests about it, and in the watcher of the
-/// key before.
+/// preceding key.
 pub(super) const REQUEST_COPIES: usize = 3;
 /// Size of the pieces in which a reply is read.
 const PIECE: usize = 64 << 10;
@@ -170,7 +169,7 @@ impl Prefix {
         Prefix([name, b"/"].concat().into())
     }
 
-    /// The key for a lease. The hexadecimal form of a negative one has a minus, as in Go.
+    /// The key for a lease. A negative lease id has a minus sign in hexadecimal, as in Go.
     pub(super) fn key(&self, lease: i64) -> Bytes {
         let sign = if lease < 0 { "-" } else { "" };
         let lease = format!("{sign}{:x}", lease.unsigned_abs());

@@ -51,7 +51,7 @@ async fn acquire(
     match turn.await {
         Ok(now) => {
             claim.keep();
-            // The key may have been deleted meanwhile. A new one in its place is not the oldest.
+            // The key may have been deleted meanwhile. A new key with the same name is not the oldest.
             let held = now.kvs.first().is_some_and(|row| row.create_revision == revision);
             if held { Ok(now.header) } else { Err(Reason::SessionExpired) }
         }

@@ -23,7 +23,7 @@ pub(super) async fn range(call: &mut Call) -> Result<(), End> {
     let caller = call.take_caller();
     let body = call.exchange.wait(pin!(call.thread.member.port.range(caller, request))).await?;
     let Some(body) = call.answer_body(body.map_err(Reason::from)?)? else { return Ok(()) };
-    // Boxed, because its state would otherwise enlarge that of all calls.
+    // Boxed, because its state would otherwise enlarge the state of every call.
     Box::pin(call.send_body(body)).await
 }
 

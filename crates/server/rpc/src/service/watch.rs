@@ -33,7 +33,7 @@ use serve::{
 const BATCH: usize = 16 << 10;
 /// Event data up to this size is copied after its header, so that both are sent as one frame.
 const COPIED: usize = 4 << 10;
-/// When this many answers wait for a client that does not read, further requests must wait too.
+/// Once this many answers are queued for a client that does not read, further requests must wait.
 pub(crate) const ANSWERS_WAITING_MAX: u32 = 256;
 
 pub(super) async fn watch(call: &mut Call) -> Result<(), End> {

@@ -32,7 +32,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// A client that takes very little processor time: it sends prepared bytes and counts the ends of streams.
+/// A client that takes very little CPU time: it sends prepared bytes and counts the ends of streams.
 struct Blaster {
     stream: TcpStream,
     next_stream: u32,

@@ -1,4 +1,4 @@
-//! The counters of started, received, sent and handled calls are the same as those of etcd's metrics library.
+//! The counters of started, received, sent and handled calls match etcd's metrics library.
 
 use h2::client::Builder;
 use prost::Message;

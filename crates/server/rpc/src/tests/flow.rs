@@ -202,8 +202,8 @@ async fn a_message_must_be_finished_in_time() {
     assert!(inbox.next::<pb::WatchResponse>().await.unwrap().created);
 }
 
-/// Each open call takes memory. Clients send a single request together with its head, but a stream may begin
-/// with silence: Go's client opens that of its renewals long before it uses it.
+/// Each open call takes memory. Clients send a single request together with its head, but a stream may be
+/// idle at first: Go's client opens its keepalive stream long before using it.
 #[tokio::test]
 async fn a_single_request_must_begin_in_time() {
     let mut config = config();
@@ -286,7 +286,7 @@ async fn the_memory_budget_counts_small_replies() {
     assert!((10..16).contains(&waiting.len()), "{} replies of 10 KB", waiting.len());
 }
 
-/// So do calls that have only begun: each keeps its token, which a client sends only once per connection.
+/// Calls that have only begun count too: each keeps its token, which a client sends only once per connection.
 #[tokio::test]
 async fn the_memory_budget_counts_open_calls() {
     let mut config = config();
@@ -308,7 +308,7 @@ async fn the_memory_budget_counts_open_calls() {
     soon(async { while client.call(RANGE, &[], range("rows:10")).await.outcome.0 != 0 {} }).await;
 }
 
-/// Nothing ends a stream that is silent, so others would be refused for as long as its client likes.
+/// An idle stream never times out, so its client could lock out other clients indefinitely.
 #[tokio::test]
 async fn silent_streams_of_one_connection_leave_memory_to_others() {
     let mut config = config();

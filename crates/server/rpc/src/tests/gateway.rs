@@ -84,7 +84,7 @@ async fn a_client_that_does_not_read_blocks_no_others() {
     let mut config = config();
     config.limits.reader_patience = Duration::from_millis(100);
     let harness = Harness::start(config);
-    // A watch without an end may wait for its client, and only a limited number of frames is produced
+    // An endless watch may wait for its client, and only a limited number of frames is produced
     // meanwhile.
     let mut watch = send(&harness, &post("/v3/watch", "", r#"{"create_request":{"key":"MTAwMDA="}}"#)).await;
     until(|| harness.knobs.frames_taken.load(SeqCst) > 10).await;

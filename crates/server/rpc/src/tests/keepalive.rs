@@ -1,4 +1,4 @@
-//! Pings: limits for those of clients, and pings by the server.
+//! Limits on client pings, and pings sent by the server.
 
 use std::time::Duration;
 

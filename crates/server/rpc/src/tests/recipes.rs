@@ -56,7 +56,7 @@ async fn inner_calls_use_the_callers_identity() {
     let (send, response) = start(&client, LOCK, &[("token", "alice.1")], &lock("a", 0x1f)).await;
     until(|| harness.knobs.watch_requests.load(SeqCst) == 1).await;
     drop((send, response));
-    // The key is removed if it is still the one that was put, and the watch ends.
+    // The key is removed if it is still the key that was put, and the watch ends.
     until(|| harness.knobs.txns.lock().unwrap().len() == 2).await;
     until(|| harness.knobs.watches_closed.load(SeqCst) == 1).await;
     let txns = harness.knobs.txns.lock().unwrap().clone();

@@ -373,7 +373,7 @@ proptest! {
     }
 }
 
-/// etcdctl 3.4 does that for calls to a single member.
+/// etcdctl 3.4 sends a URL as the authority in calls to a single member.
 #[tokio::test]
 async fn a_url_as_authority_is_accepted() {
     let harness = Harness::start(config());
@@ -417,7 +417,7 @@ async fn the_memory_of_a_decoded_request_is_reserved_first() {
     setup.limits.bytes_in_flight_max = 16 << 20;
     let harness = Harness::start(setup);
     let client = harness.client().await;
-    // Each operation takes two bytes on the wire, but some hundred in memory.
+    // Each operation takes two bytes on the wire, but a few hundred in memory.
     let nest = |request| {
         let txn =
             pb::TxnRequest { success: vec![pb::RequestOp { request }; 42], ..pb::TxnRequest::default() };
@@ -432,7 +432,7 @@ async fn the_memory_of_a_decoded_request_is_reserved_first() {
         let reply = client.unary(PUT, &put("a", vec![0; 400_000])).await;
         assert_eq!(reply.outcome.0, 0);
     }
-    // A caller must not be told to try again if there are too many for any server.
+    // A caller must not be told to retry if no server would accept this many operations.
     let many = Bytes::from([0x12, 0].repeat(200_000));
     let refused = client.call("/etcdserverpb.KV/Txn", &[], framed(&many)).await.outcome;
     assert_eq!(

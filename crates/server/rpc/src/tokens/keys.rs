@@ -21,7 +21,7 @@ pub enum KeyError {
     /// A method that etcd has, but Mainstay does not support.
     #[error("auth: sign-method {0} is not supported")]
     Unsupported(String),
-    /// A key is missing. HS methods need the private one.
+    /// A key is missing. HS methods need the private key.
     #[error("auth: missing key data")]
     Missing,
     /// The two keys do not belong together.
@@ -111,7 +111,8 @@ fn der_of<T>(
     parsed.map(Some).ok_or_else(|| KeyError::NoKey(option, method.into()))
 }
 
-/// The content of the first block of a PEM file, whatever its label, as Go reads keys. Only encrypted ones have headers.
+/// The content of the first block of a PEM file, whatever its label, as Go reads keys. Only encrypted PEM
+/// blocks have headers.
 fn first_block(text: &[u8]) -> Option<Vec<u8>> {
     pem::parse(text).ok().filter(|block| block.headers().iter().next().is_none()).map(pem::Pem::into_contents)
 }

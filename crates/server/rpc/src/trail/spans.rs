@@ -70,8 +70,7 @@ impl Trace {
         }
     }
 
-    /// Ends the span of the answered request. The span of a watch ends with its stream, and so does that of a
-    /// range in chunks.
+    /// Ends the span of the answered request. The span of a watch or of a chunked range ends with its stream.
     pub(super) fn answered(&mut self) {
         if !matches!(self.method, Method::Watch | Method::RangeStream)
             && let Some(work) = self.open.pop_front()
@@ -140,7 +139,7 @@ fn is_fault(code: Code) -> bool {
 
 /// The name of a code in gRPC's specification, such as `DEADLINE_EXCEEDED`.
 fn code_name(code: Code) -> String {
-    // Go uses another spelling for this one.
+    // Go spells this code differently.
     if code == Code::Canceled {
         return "CANCELLED".into();
     }

@@ -1,5 +1,5 @@
 //! Counts the operations of a transaction that is not decoded. Decoded, 1.5 MiB of empty operations would take more
-//! memory than all requests may have, and the caller would be told to try again.
+//! memory than all requests may have, and the caller would be told to retry.
 
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
@@ -14,7 +14,7 @@ const REQUEST_TXN: u32 = 4;
 /// Deeper transactions are left to the decoder, which refuses them.
 const DEPTH_MAX: usize = 100;
 
-/// Checks the rule of [`super::txn`] for the number of operations. What is malformed is left to the decoder.
+/// Checks the rule of [`super::txn`] for the number of operations. Malformed input is left to the decoder.
 ///
 /// # Errors
 /// `TooManyOps`.

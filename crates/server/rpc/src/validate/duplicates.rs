@@ -24,7 +24,7 @@ use crate::errors::Reason;
 /// `DuplicateKey`.
 pub(super) fn check(ops: &[RequestOp]) -> Result<(), Reason> {
     if let [RequestOp { request: Some(Request::RequestPut(_) | Request::RequestRange(_)) }] = ops {
-        // Nearly all branches, for which no sets are needed.
+        // The common case, which needs no sets.
         return Ok(());
     }
     writes(ops).map(|_| ())

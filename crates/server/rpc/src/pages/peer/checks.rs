@@ -35,7 +35,7 @@ pub(super) async fn hash_kv(thread: &Thread, request: &Parts, body: PeerBody) ->
             with_cluster(thread, page(StatusCode::OK, Some(JSON), body)).await
         }
         Err(error) => {
-            // These texts are the store's, which differ from those for clients.
+            // These are the store's error texts, which differ from the texts that clients get.
             let text = match Reason::from(error) {
                 Reason::Compacted => "mvcc: required revision has been compacted".into(),
                 Reason::FutureRevision => "mvcc: required revision is a future revision".into(),

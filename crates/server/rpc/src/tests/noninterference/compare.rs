@@ -47,7 +47,7 @@ pub(super) fn of_json(method: Method, answer: &Bytes) -> String {
                 text.replace_range(digits..digits + len, "0");
             }
         }
-        // It depends on the number of digits in the body.
+        // The content length depends on the number of digits in the body.
         if let Some(at) = text.find("Content-Length: ") {
             let len = text[at..].find('\n').expect("the end of a field");
             text.replace_range(at..at + len, "");

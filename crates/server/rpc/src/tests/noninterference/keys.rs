@@ -83,7 +83,7 @@ impl Keys {
         }
     }
 
-    /// Any key; hidden ones are chosen often enough.
+    /// A random key, which is hidden 40% of the time.
     pub(super) fn any(&self, rng: &mut Rng) -> Key {
         if rng.chance(40) {
             Key::Hidden(rng.below(self.hidden.len()))
@@ -92,8 +92,8 @@ impl Keys {
         }
     }
 
-    /// A name that the user may try. Usually one with a permission, otherwise one that exists in one of the
-    /// stores or in none.
+    /// A name that the user may try. Usually the user has a permission for it; otherwise it exists in only
+    /// one store, or in neither.
     pub(super) fn guess(&self, rng: &mut Rng) -> Vec<u8> {
         match rng.below(20) {
             0..10 => rng.pick(&self.readable).clone(),

@@ -19,8 +19,8 @@
 //! To check the test itself, permission checks were removed one at a time, and each was found within 20,000
 //! cases: for counts, for the previous value of a put or a deletion, for compares, for nested transactions,
 //! for the end of a watched range, for the keys of a lease, for revoking a lease, and for attaching a key to
-//! a lease. The last one reveals nothing; it is found because the user may not attach a key to a lease that
-//! has keys without a permission to write them.
+//! a lease. Removing the last check leaks nothing; it is detected because the user may not attach a key to a
+//! lease that holds keys the user cannot write.
 
 mod compare;
 mod keys;

@@ -34,8 +34,7 @@ pub(super) struct Asker<'a> {
     pub(super) careful: bool,
 }
 
-/// Percentage of requests that use only keys with a permission. One key without it is enough for a
-/// transaction to be refused.
+/// Percentage of requests that use only keys with a permission. A single forbidden key gets a transaction refused.
 const CAREFUL_PERCENT: usize = 65;
 
 /// Lowest and highest revision, or zeros.

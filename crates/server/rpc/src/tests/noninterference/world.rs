@@ -372,8 +372,8 @@ impl World {
         Sight { kvs: RangeResponse::decode(range).expect("a reply").kvs, rest }
     }
 
-    /// Checks that the user has changed nothing without a permission to write it, and has attached no key to
-    /// a lease with such keys, because these would expire together.
+    /// Checks that the user has changed no key without write permission, and has attached no key to a lease
+    /// that holds such keys, because all keys of a lease expire together.
     fn check_untouched(&self, mut before: Sight, mut after: Sight, totals: &mut Totals) {
         let foreign: BTreeSet<i64> = before
             .kvs
