@@ -25,8 +25,8 @@ use origin::OriginError;
 /// Timeout of a handshake.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Pause before changed files that could not be loaded are tried again. The reason may have passed although
-/// they did not change again: no file descriptor was left, or the file was read while it was written.
+/// Delay before retrying changed files that failed to load. The failure may be transient: file descriptors
+/// ran out, or a file was read while it was being written.
 const RELOAD_PAUSE: Duration = Duration::from_secs(5);
 
 /// Why a handshake failed.
@@ -57,7 +57,7 @@ pub(crate) struct Identity {
     pub(crate) common_name: Option<String>,
     /// The names in the verified certificate.
     pub(crate) certificate: Option<der::Names>,
-    /// Whether the verified certificate is marked as that of a member.
+    /// Whether the verified certificate is marked as a member certificate.
     pub(crate) is_member: bool,
     /// A certificate that has not been verified yet.
     pub(crate) credential: Option<Credential>,
@@ -81,7 +81,7 @@ struct Current {
     seen: Vec<Option<Stamp>>,
     /// When to load the files again, after they could not be loaded.
     retry: Option<Instant>,
-    /// The second in which a request last had the files checked.
+    /// The second in which a request last triggered a check of the files.
     checked: u64,
 }
 
@@ -111,7 +111,7 @@ impl Acceptor {
         (Arc::clone(&current.loaded.config), current.error.take())
     }
 
-    /// Like [`Acceptor::refreshed`], but the requests of one second share a look at the files.
+    /// Like [`Acceptor::refreshed`], but checks the files at most once per second.
     fn refreshed_in(&self, second: u64) -> MutexGuard<'_, Current> {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         if current.checked != second {
@@ -247,7 +247,7 @@ mod tests {
         assert!(acceptor.current().1.is_some());
         assert!(acceptor.current().1.is_none(), "reported twice");
         fs::write(&tls.key, key.serialize_pem()).unwrap();
-        // As if these files had been read while they were written, and the pause were over.
+        // As if these files had been read while they were being written, and the retry delay had passed.
         let mut current = acceptor.current.lock().unwrap();
         (current.seen, current.retry) = (stamps(&tls, &Extras::default()), Some(Instant::now()));
         drop(current);

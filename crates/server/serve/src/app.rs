@@ -42,7 +42,7 @@ type Work = Pin<Box<dyn Future<Output = ()>>>;
 /// A body that is produced while it is sent.
 pub type Streamed = Pin<Box<dyn Body<Data = Bytes, Error = io::Error>>>;
 
-/// What takes over an HTTP/1.1 connection.
+/// The handler that takes over an HTTP/1.1 connection.
 pub enum Upgrade {
     /// Another protocol, after the answer `101 Switching Protocols`. The second argument contains bytes that were
     /// already read from the connection.
@@ -63,8 +63,8 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// A long-lived answer whose small pieces are written by the thread that wakes its body. It must answer a GET
-    /// of HTTP/1.1, and is the last one on its connection.
+    /// A long-lived answer whose small pieces are written by the thread that wakes its body. It must answer
+    /// an HTTP/1.1 GET, and is the last answer on its connection.
     pub fn direct(response: Response<DirectBody>) -> Answer {
         let (head, body) = response.into_parts();
         let response = Response::from_parts(head, Box::pin(Withheld) as Streamed);

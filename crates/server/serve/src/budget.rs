@@ -57,11 +57,11 @@ impl Share {
         hold.resize(bytes).then_some(hold)
     }
 
-    /// Like [`Share::hold`], for a new request of a connection that has `open` ones, including this one. A
-    /// request may stay open for days without a message. Therefore, those of one connection get no more memory
-    /// than they leave free for others.
+    /// Like [`Share::hold`], for a new request of a connection with `open` requests in progress, including
+    /// this one. A request may stay open for days without a message. Therefore, the requests of one
+    /// connection get no more memory than they leave free for others.
     pub fn hold_request(self: &Rc<Self>, bytes: usize, open: usize) -> Option<Hold> {
-        // As if the headers of all were as long as those of this one.
+        // Assumes that every open request has headers of this size.
         let missing = bytes.saturating_mul(open).saturating_sub(self.free.get());
         if missing <= self.common.free.load(Relaxed) { self.hold(bytes) } else { None }
     }
@@ -87,7 +87,7 @@ impl Share {
         }
     }
 
-    /// Takes more than is free from the common budget.
+    /// Takes from the common budget when this thread's share has too little free.
     fn take_slab(&self, bytes: usize) -> bool {
         let missing = bytes - self.free.get();
         // Takes a whole slab if there is one, otherwise exactly what is needed.

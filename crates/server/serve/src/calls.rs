@@ -17,29 +17,29 @@ use crate::{
     thread::{Clock, earlier},
 };
 
-/// Number of workers without a call that a connection keeps. Streams may last for days, so their connection
+/// Maximum number of idle workers that a connection keeps. Streams may last for days, so their connection
 /// must not keep the workers of its busiest moment.
 const IDLE_MAX: usize = 64;
-/// After this time without calls, a connection keeps none.
+/// After this time without calls, a connection drops all its workers.
 const IDLE_TIME: Duration = Duration::from_secs(10);
 /// Number of calls in a turn for which a connection keeps memory.
 const DUE_MAX: usize = 256;
 
-/// The calls of one connection. Each is polled when it starts, and then in the turns before which it was woken.
+/// The calls of one connection. Each is polled when it starts, and again in the turn after each wake-up.
 ///
-/// Every call has a place: a worker that serves one request after the other, and its waker. To allocate them,
-/// or only to move a new future to its place, would take a good part of the time of a small call.
+/// Every call has a slot in `places`: a worker that serves one request after another, and its waker. Allocating these
+/// per call, or even moving a new future into the slot, would be a large part of the cost of a small call.
 pub(crate) struct Calls<R, F> {
     places: Vec<Slot<F>>,
-    /// Places whose worker has no call.
+    /// Slots whose worker has no call.
     free: Vec<usize>,
-    /// Places without a worker.
+    /// Slots without a worker.
     vacant: Vec<usize>,
     woken: Arc<Woken>,
     seat: Rc<Seat<R>>,
-    /// The places of the calls that the next turn polls.
+    /// The slots of the calls that the next turn polls.
     due: Vec<usize>,
-    /// When a call may have to be polled because of its deadline, or unused places may be given back.
+    /// The next time to check for call deadlines, or to free unused slots.
     alarm: Option<Instant>,
     timer: Option<Pin<Box<Sleep>>>,
     rare: Rare,
@@ -62,8 +62,8 @@ pub(crate) struct Seat<R> {
 }
 
 impl<R> Seat<R> {
-    /// The next request, and what `judge` says about it. The worker is free until it comes. The worker itself
-    /// should not look at it before it passes it on: a future keeps room for whatever it has borrowed.
+    /// The next request, and the verdict of `judge` on it. The worker is free until a request arrives. It should pass
+    /// the request on without inspecting it, because a future reserves space for every value that it borrows.
     pub(crate) async fn next(&self, judge: impl Fn(&R) -> bool) -> (R, bool) {
         poll_fn(|_| match self.request.take() {
             Some(request) => {
@@ -99,7 +99,7 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
         self.free.len() + self.vacant.len() == self.places.len()
     }
 
-    /// Serves a request until it must wait. If no worker is free, `hire` creates one. Workers never end.
+    /// Serves a request until it must wait. If no worker is free, `hire` creates one. Workers never exit.
     pub(crate) fn start(&mut self, request: R, clock: &Clock, hire: impl FnOnce(Rc<Seat<R>>) -> F) {
         let unused = self.free.pop().or_else(|| self.vacant.pop());
         let number = unused.unwrap_or_else(|| self.add_place());
@@ -112,7 +112,7 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
         self.poll(number, clock);
     }
 
-    /// Loads what a turn begins with into the processor's cache.
+    /// Prefetches the data that a turn needs first into the CPU cache.
     pub(crate) fn prefetch(&self) {
         prefetch::value(&*self.places);
         prefetch::value(&*self.free);
@@ -120,7 +120,7 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
         prefetch::value(&*self.seat);
     }
 
-    /// Loads the worker that runs after the current one into the processor's cache.
+    /// Prefetches the next worker to run into the CPU cache.
     fn prefetch_worker(&self, number: Option<&usize>) {
         if let Some(Slot { worker: Some(worker), .. }) = number.and_then(|number| self.places.get(*number)) {
             prefetch::value::<F>(worker);
@@ -134,7 +134,7 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
         number
     }
 
-    /// Polls the worker in a place.
+    /// Polls the worker in a slot.
     fn poll(&mut self, number: usize, clock: &Clock) {
         let place = &mut self.places[number];
         let Some(worker) = &mut place.worker else { return };
@@ -153,15 +153,15 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
         }
     }
 
-    /// Polls the calls that were woken. `cx` is woken when there are further ones.
+    /// Polls the calls that were woken. `cx` is woken when more calls are woken.
     pub(crate) fn turn(&mut self, cx: &mut Context<'_>, clock: &Clock) {
         let mut due = std::mem::take(&mut self.due);
         self.woken.collect(&mut due, cx.waker());
         self.prefetch_worker(due.first());
         for (position, &number) in due.iter().enumerate() {
             self.prefetch_worker(due.get(position + 1));
-            // A waker may be used after its call has ended, or even after its place was given back. Then
-            // there is no call, or one that is polled in vain.
+            // A waker may be used after its call has ended, or even after its slot was freed. The slot is
+            // then empty, or its new call gets a spurious poll.
             if self.places.get(number).is_some_and(|place| place.is_busy) {
                 self.poll(number, clock);
             }
@@ -175,7 +175,7 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
         self.poll_alarm(cx, clock);
     }
 
-    /// Makes the calls due whose time has come.
+    /// Marks calls as due once their alarm time has passed.
     fn poll_alarm(&mut self, cx: &mut Context<'_>, clock: &Clock) {
         while let Some(time) = self.alarm {
             let timer = self.timer.get_or_insert_with(|| Box::pin(sleep_until(time)));
@@ -205,7 +205,7 @@ impl<R, F: Future<Output = ()>> Calls<R, F> {
     }
 }
 
-/// Wakes the call in one place.
+/// Wakes the call in one slot.
 struct Bell {
     number: usize,
     woken: Arc<Woken>,
@@ -221,7 +221,7 @@ impl Wake for Bell {
     }
 }
 
-/// The places of calls that were woken since the last turn.
+/// The slots of calls that were woken since the last turn.
 #[derive(Default)]
 struct Woken {
     list: Mutex<List>,
@@ -230,9 +230,9 @@ struct Woken {
 #[derive(Default)]
 struct List {
     places: Vec<usize>,
-    /// For each place, whether it is among them.
+    /// For each slot, whether it is in `places`.
     is_woken: Vec<bool>,
-    /// Whether the next place wakes the connection.
+    /// Whether adding the next slot wakes the connection.
     wakes: bool,
     /// Wakes the connection.
     waker: Option<Waker>,
@@ -259,7 +259,7 @@ impl Woken {
         }
     }
 
-    /// Moves all places to `into`. The next one wakes `waker`.
+    /// Moves all woken slots to `into`. Adding the next slot wakes `waker`.
     fn collect(&self, into: &mut Vec<usize>, waker: &Waker) {
         let list = &mut *self.lock();
         for place in &list.places {
@@ -322,7 +322,7 @@ mod tests {
         waker_of_call.wake_by_ref();
         waker_of_call.wake_by_ref();
         assert_eq!(turn(&mut calls), (3, 1));
-        // The call has ended. Its place is used again, and its old waker does no harm.
+        // The call has ended. Its slot is reused, and its old waker does no harm.
         waker_of_call.wake_by_ref();
         goal.set(5);
         calls.start(false, &clock, hire);
@@ -361,7 +361,7 @@ mod tests {
 
     #[tokio::test]
     async fn connections_keep_few_workers() {
-        // A request says whether the call lasts. Others wait once, so that all of them are open together.
+        // A request says whether the call is long-lived. Other calls wait once, so that all of them are open together.
         let hire = |seat: Rc<Seat<bool>>| async move {
             loop {
                 if seat.next(|_| true).await.0 {

@@ -15,7 +15,7 @@ pub struct Listen {
     pub client_extras: tls::Extras,
     /// Required if a listener for other members is secure.
     pub peer_tls: Option<ServerTls>,
-    /// The organization that marks the certificates of members. If there is one, other certificates are refused
+    /// The organization that marks the certificates of members. If set, other certificates are refused
     /// at the listeners for members.
     pub members: Option<&'static str>,
     /// `SO_REUSEPORT` on TCP listeners (`--socket-reuse-port`).
@@ -156,8 +156,8 @@ pub struct Limits {
     /// long, the answer is aborted.
     pub reader_patience: Duration,
     /// Timeout for the rest of a message that a client has begun to send, because the received part occupies
-    /// memory. The time starts again after each 256 KiB. If a call has only one request, also the timeout for
-    /// its beginning.
+    /// memory. The timer restarts after each 256 KiB. In a call with only one request, it also limits the
+    /// wait for the first byte.
     pub sender_patience: Duration,
     /// Write timeout for connections from other members ([`Traffic::Peer`]).
     pub peer_write_timeout: Duration,

@@ -25,8 +25,8 @@ use crate::{
 };
 
 /// Timeout for the first bytes, which show the protocol. Load balancers and browsers connect before they have
-/// a request, and people type one; etcd waits for them without a limit. A silent connection only occupies one
-/// of [`crate::Limits::connections_max`], like any idle one.
+/// a request, and people type requests by hand; etcd waits for them without a limit. A silent connection only
+/// occupies one of [`crate::Limits::connections_max`], like any idle connection.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(60);
 /// Flow-control window of a stream, in bytes: how much of a request may arrive before its handler reads it.
 const STREAM_WINDOW: u32 = 256 << 10;
@@ -34,7 +34,7 @@ const STREAM_WINDOW: u32 = 256 << 10;
 ///
 /// A client that opens as many streams as it may, with the longest headers, and reads nothing, occupies about
 /// 2.5 MiB for each connection: this window, 512 KiB of replies (then nothing more is read from it), 80 KiB
-/// of an unfinished header block, eight cached ones, and one page. All other memory of its requests and
+/// of an unfinished header block, eight cached header blocks, and one page. All other memory of its requests and
 /// replies is in the budget that all clients share ([`crate::Limits::bytes_in_flight_max`]).
 const CONNECTION_WINDOW: u32 = 1 << 20;
 
@@ -179,7 +179,7 @@ async fn serve_http2<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>, soc
                 app.call(thread, peer, request).await;
             } else {
                 let memory = http2_page::Memory::new(&thread.share, open_pages);
-                // Boxed, because the state of pages would otherwise enlarge that of calls.
+                // Boxed, because the state of pages would otherwise enlarge the state of calls.
                 Box::pin(http2_page::serve(app, peer, request, patience, memory)).await;
             }
         }

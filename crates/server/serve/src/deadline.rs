@@ -12,7 +12,7 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use crate::thread::Thread;
 
 /// The time at which a call must end. Most calls end long before, so a connection needs only one timer for all
-/// of its calls. Calls that do not belong to an HTTP/2 connection have their own.
+/// of its calls. Calls that do not belong to an HTTP/2 connection have their own timer.
 pub struct Deadline {
     at: Instant,
     thread: Rc<Thread>,
@@ -20,7 +20,7 @@ pub struct Deadline {
 }
 
 impl Deadline {
-    /// The time after `timeout`; `None` if no clock gets there.
+    /// The time after `timeout`; `None` if that overflows the clock.
     pub fn after(thread: &Rc<Thread>, timeout: Duration) -> Option<Deadline> {
         let at = thread.now().checked_add(timeout)?;
         Some(Deadline { at, thread: Rc::clone(thread), timer: None })

@@ -21,11 +21,11 @@ use tokio::{
 
 use crate::wire::Socket;
 
-/// A body that any thread may poll. The lower bound of its size says how much is ready. It must not hold a lock
-/// that it needs for a poll while it calls a waker.
+/// A body that any thread may poll. The lower bound of its size says how much is ready. While it calls a
+/// waker, it must not hold a lock that polling needs.
 pub type DirectBody = Pin<Box<dyn Body<Data = Bytes, Error = io::Error> + Send>>;
 
-/// If more is ready, the producer does not write it, so that the threads work side by side.
+/// If more is ready, the producer does not write it, so that the threads work in parallel.
 const SMALL_BYTES: u64 = 32 << 10;
 const LINE_END: &[u8] = b"\r\n";
 
@@ -64,7 +64,7 @@ struct Shared {
     task: Waker,
 }
 
-/// Drops the writer with the task. Otherwise the body and its waker would keep each other.
+/// Drops the writer with the task. Otherwise the body and its waker would keep each other alive.
 struct Owner(Arc<Shared>);
 
 impl Owner {
@@ -115,7 +115,7 @@ struct Writer {
 }
 
 impl Writer {
-    /// Writes what the body has ready. Pending if the socket is full, or that is more than `bytes_max`.
+    /// Writes what the body has ready. Pending if the socket is full, or more than `bytes_max` is ready.
     fn poll_write(&mut self, cx: &mut Context<'_>, waker: &Waker, bytes_max: u64) -> Poll<io::Result<()>> {
         let before = self.written;
         loop {

@@ -30,7 +30,7 @@ const OVERTIME: Duration = Duration::from_secs(60);
 /// The content type of replies if the request names no subtype.
 const PLAIN: &str = "application/grpc";
 
-/// The fields of usual replies, without and with compression, and those after a message.
+/// The headers of ordinary replies, without and with compression, and the trailers.
 static HEAD: http2::Fields = &[CONTENT_TYPE];
 static HEAD_GZIP: http2::Fields = &[CONTENT_TYPE, GZIP];
 static TAIL: http2::Fields = &[("grpc-status", "0")];

@@ -57,14 +57,14 @@ fn reply_type(subtype: &[u8]) -> Option<HeaderValue> {
 /// Memory of a header besides its name and value, in bytes.
 const HEADER_BYTES: usize = 128;
 
-/// About how much memory the headers of a request occupy, in bytes. If there are many short ones, it is much
-/// more than their text.
+/// About how much memory the headers of a request occupy, in bytes. Many short headers take much more memory
+/// than their text.
 pub(crate) fn memory(parts: &Parts) -> usize {
     let headers = parts.headers.iter().map(|(name, value)| HEADER_BYTES + name.as_str().len() + value.len());
     parts.uri.path_and_query().map_or(0, |path| path.as_str().len()) + headers.sum::<usize>()
 }
 
-/// Parses the timeout of a request, which is not among its other headers.
+/// Parses the timeout of a request, which is passed separately from its other headers.
 ///
 /// # Errors
 /// Returns the answer if the request is not a valid call.
@@ -73,7 +73,7 @@ pub fn timeout(parts: &Parts, value: Option<&HeaderValue>) -> Result<Option<Dura
     if let Ok(timeout) = timeout::parse(&String::from_utf8_lossy(value.as_bytes())) {
         return Ok(Some(timeout));
     }
-    // Other faults may come first.
+    // Errors in other headers may take precedence.
     let mut parts = parts.clone();
     parts.headers.insert(TIMEOUT, value.clone());
     parse(&parts).map(|head| head.timeout)

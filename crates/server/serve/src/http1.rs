@@ -153,7 +153,8 @@ struct RequestCounts {
     direct_head: Cell<DirectHead>,
 }
 
-/// Where the head of a direct answer is. Hyper flushes the stream only after it has written all that it holds.
+/// Whether the head of a direct answer is buffered or sent. Hyper flushes the stream only after it has
+/// written all that it holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum DirectHead {
     #[default]

@@ -25,7 +25,7 @@ use crate::{
 const REQUEST_BYTES: usize = 2 << 10;
 
 /// The memory of a request and its answer. It counts towards the budget, or a client could open any number of
-/// requests without reading the answers. A connection's only request does not: it may be a health check,
+/// requests without reading the answers. The only request of a connection is exempt: it may be a health check,
 /// which must succeed when other clients have used up the budget.
 pub(crate) struct Memory {
     share: Rc<Share>,
@@ -43,7 +43,7 @@ impl Memory {
     }
 
     /// Reserves memory for the request itself. `open` counts the open requests of the connection, including this
-    /// one. Returns `false` when the connection gets no more.
+    /// one. Returns `false` when the connection may not reserve more.
     fn begin(&mut self, bytes: usize, open: usize) -> bool {
         if !self.is_only {
             self.hold = self.share.hold_request(bytes, open);

@@ -79,7 +79,7 @@ impl Drop for SocketFile {
     }
 }
 
-/// Binds a socket. One for TCP refuses connections until [`begin`].
+/// Binds a socket. A TCP socket refuses connections until [`begin`].
 ///
 /// # Errors
 /// Returns the text that Go would return, because operators search for it.
@@ -296,7 +296,7 @@ impl Dispatcher {
             .min_by_key(|queue| queue.load.load(Relaxed))
             .expect("there is a network thread");
         queue.load.fetch_add(1, Relaxed);
-        // The send fails when the thread has ended, because the server is stopping.
+        // The send fails when the thread has exited, because the server is stopping.
         let _ = queue.sender.send(accepted);
     }
 }

@@ -110,7 +110,7 @@ impl Framed {
     /// Keeps received data until [`Framed::take_framed`].
     fn accept(&mut self, chunk: Bytes) {
         if std::mem::take(&mut self.is_due) {
-            // The first message has begun. Its rest gets the full time.
+            // The first message has begun. Restart the timeout for the rest of it.
             self.patience.renew();
         }
         self.patience.came(chunk.len());
@@ -284,7 +284,7 @@ pub fn write(
 
 /// Appends a message of `len` bytes.
 pub fn append(message: &impl Message, len: usize, out: &mut Vec<u8>) {
-    // Into a slice, prost writes a byte of a number at the cost of a store, into a vector at that of a call.
+    // In prost, each byte of a number costs one store when written to a slice, but a function call for a vector.
     let begin = out.len();
     out.resize(begin + len, 0);
     message.encode(&mut &mut out[begin..]).expect("it has this length");

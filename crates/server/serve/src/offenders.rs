@@ -1,7 +1,7 @@
 //! Remembers the addresses of clients that have misbehaved, and delays them.
 //!
 //! When a connection is closed for misbehaviour, its socket stays open for some seconds without being read. A
-//! client that reconnects at the end of its connection is slowed down by this; other clients at the same
+//! client that reconnects as soon as its connection closes is slowed down by this; other clients at the same
 //! address are not. New connections from the address start with little credit ([`crate::frame_police`]),
 //! which only matters if the client sends another flood.
 

@@ -11,16 +11,16 @@ use std::{
 use tokio::time::{Sleep, sleep};
 
 /// The timeout for one transfer. It starts when the server first has to wait for the client. Until then it
-/// costs nothing, not even a look at the clock.
+/// costs nothing, not even a clock read.
 #[derive(Debug)]
 pub struct Patience {
     time: Duration,
     alarm: Option<Pin<Box<Sleep>>>,
-    /// Bytes transferred since the time was last renewed.
+    /// Bytes transferred since the timer was last restarted.
     bytes: usize,
 }
 
-/// The time starts again after this many bytes, so that a long message may take longer on a slow connection.
+/// The timer restarts after this many bytes, so that a long message may take longer on a slow connection.
 const PROGRESS: usize = 256 << 10;
 
 impl Patience {
@@ -29,7 +29,7 @@ impl Patience {
         Patience { time, alarm: None, bytes: 0 }
     }
 
-    /// Restores the full time, for another message or reply.
+    /// Restarts the timeout, for another message or reply.
     pub fn renew(&mut self) {
         self.alarm = None;
         self.bytes = 0;
@@ -43,7 +43,7 @@ impl Patience {
         }
     }
 
-    /// Waits for the next part. Returns `None` if the time is up. The future is passed pinned, so that the
+    /// Waits for the next part. Returns `None` on timeout. The future is passed pinned, so that the
     /// caller's state contains it only once.
     pub async fn wait<F: Future>(&mut self, mut part: Pin<&mut F>) -> Option<F::Output> {
         poll_fn(|cx| match part.as_mut().poll(cx) {

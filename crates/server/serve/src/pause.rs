@@ -1,8 +1,8 @@
 //! Lets a task wait until the thread has polled all sockets once.
 //!
 //! It is not enough that a task wakes itself: the runtime runs up to 61 such tasks before it polls the
-//! sockets again. `yield_now` alone is not enough either, because any other wake-up ends it, for example that
-//! of a call that the client has reset.
+//! sockets again. `yield_now` alone is not enough either, because any other wake-up ends it, for example from
+//! a call that the client has reset.
 
 use std::{
     future::{Future, poll_fn},
@@ -69,7 +69,7 @@ mod tests {
             let (mut pause, mut pauses) = (None::<Pause>, 0);
             poll_fn(|cx| {
                 counted.set(counted.get() + 1);
-                // Extra wake-ups, like those of reset calls.
+                // Extra wake-ups, as from calls that were reset.
                 if counted.get() % 3 != 0 {
                     cx.waker().wake_by_ref();
                 }

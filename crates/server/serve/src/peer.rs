@@ -12,7 +12,7 @@ pub struct Peer {
     pub common_name: Option<String>,
     /// The names in the client's verified certificate; `None` without one.
     pub certificate: Option<tls::der::Names>,
-    /// Whether that certificate is marked as that of a member ([`crate::Listen::members`]).
+    /// Whether that certificate is marked as a member certificate ([`crate::Listen::members`]).
     pub is_member: bool,
     /// The client's certificate if certificates are optional ([`crate::Tls::cert_optional`]). The handshake has not
     /// verified it, and the two fields above are `None`.
@@ -29,7 +29,7 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// Asks a client of HTTP/2 to use a new connection for further requests. Its open ones are served to their end.
+    /// Asks an HTTP/2 client to use a new connection for further requests. Its open requests run to completion.
     pub fn ask_to_reconnect(&self) {
         self.must_reconnect.set(true);
     }

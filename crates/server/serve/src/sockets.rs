@@ -53,7 +53,7 @@ impl Sockets {
     }
 }
 
-/// Opens listeners. Those with the same address and purpose share a socket, even if only one of them uses
+/// Opens listeners. Listeners with the same address and purpose share a socket, even if only one of them uses
 /// TLS.
 ///
 /// # Errors
@@ -79,7 +79,7 @@ impl Reserved {
     }
 }
 
-/// The first half of [`open`], for a server whose start takes long.
+/// The first half of [`open`], for a server that is slow to start.
 ///
 /// # Errors
 /// As for [`open`].

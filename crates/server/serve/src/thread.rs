@@ -72,8 +72,8 @@ pub struct Thread {
     pub(crate) handshakes: Semaphore,
 }
 
-/// The clock of a thread. While a connection runs its calls, it is read only once, since each call takes
-/// some microseconds.
+/// The clock of a thread. While a connection runs its calls, it is read only once, since each call takes only
+/// microseconds.
 #[derive(Debug, Default)]
 pub(crate) struct Clock {
     turn: Cell<Turn>,
@@ -83,7 +83,7 @@ pub(crate) struct Clock {
 
 #[derive(Clone, Copy, Debug, Default)]
 enum Turn {
-    /// No connection runs its calls.
+    /// No connection is running its calls.
     #[default]
     None,
     /// The clock was not read yet.
@@ -121,8 +121,8 @@ impl Clock {
         }
     }
 
-    /// Whether `time` has passed. If not, the connection polls the running call again at that time. `None` if no
-    /// connection runs its calls.
+    /// Whether `time` has passed. If not, the connection polls the running call again at that time. `None` if
+    /// no connection is running its calls.
     pub(crate) fn has_passed(&self, time: Instant) -> Option<bool> {
         if let Turn::None = self.turn.get() {
             return None;
@@ -140,7 +140,7 @@ impl Clock {
     }
 }
 
-/// The earlier one of two times, of which the first may not exist.
+/// The earlier of two times; the first is optional.
 pub(crate) fn earlier(known: Option<Instant>, time: Instant) -> Option<Instant> {
     Some(known.map_or(time, |known| known.min(time)))
 }
@@ -151,8 +151,8 @@ pub(crate) fn read_buffer() -> RefCell<Vec<u8>> {
 }
 
 impl Thread {
-    /// Waits until a handshake may begin. Thousands of clients can send their first message in the same moment. No
-    /// client is waited for, so a slow one cannot hold up others.
+    /// Waits until a handshake may begin. Thousands of clients can send their first message in the same
+    /// moment. This never waits for a client, so a slow client cannot hold up others.
     pub(crate) async fn handshake_turn(&self) {
         let _turn = self.handshakes.acquire().await;
         Pause::take().await;
@@ -163,7 +163,7 @@ impl Thread {
         &self.common.limits
     }
 
-    /// The current time, or a time shortly before, when a connection has begun to run its calls.
+    /// The current time. While a connection runs its calls, this is cached and may be slightly stale.
     #[inline]
     pub fn now(&self) -> Instant {
         self.clock.now()

@@ -107,7 +107,7 @@ impl Collector {
     }
 }
 
-/// Makes one call. The outer error is one of the connection.
+/// Makes one call. The outer error is a connection error.
 async fn call(
     sender: SendRequest<Bytes>,
     url: &str,
@@ -140,7 +140,7 @@ async fn call(
     Ok(status(&trailers).map(|()| reply.unwrap_or_default()))
 }
 
-/// The outcome that the trailers of a call state.
+/// The outcome of a call, according to its trailers.
 fn status(trailers: &HeaderMap) -> Result<(), Refusal> {
     let value = |name| trailers.get(name).map_or(&b""[..], HeaderValue::as_bytes);
     match String::from_utf8_lossy(value("grpc-status")).parse() {

@@ -38,7 +38,7 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
 const RETRY_TIME: Duration = Duration::from_secs(60);
 /// Maximum time for the remaining spans when the member stops, even if the collector does not respond.
 const FAREWELL: Duration = Duration::from_secs(2);
-/// Interval at which the thread checks whether it must end.
+/// Interval at which the thread checks whether it must exit.
 const TICK: Duration = Duration::from_millis(200);
 
 /// The identity of the sender.
@@ -46,7 +46,7 @@ const TICK: Duration = Duration::from_millis(200);
 pub struct Identity {
     /// The same on all members.
     pub service_name: String,
-    /// Different on all members.
+    /// Unique to each member.
     pub instance_id: Option<String>,
 }
 
@@ -61,7 +61,7 @@ pub struct AddressError {
 #[derive(Debug)]
 pub struct Exporter {
     closing: Arc<AtomicBool>,
-    /// Closed when the thread has ended.
+    /// Closed when the thread has exited.
     ended: Receiver<()>,
 }
 
@@ -96,13 +96,13 @@ impl Exporter {
     /// Sends the remaining spans if the collector accepts them within two seconds.
     pub fn close(self) {
         self.closing.store(true, Ordering::Relaxed);
-        // The channel only reports the end of the thread. A request that takes longer is not waited for.
+        // The channel only reports the thread's exit. A request that takes longer is not waited for.
         let _ = self.ended.recv_timeout(FAREWELL);
     }
 }
 
 impl Drop for Exporter {
-    /// Tells the thread to end.
+    /// Tells the thread to exit.
     fn drop(&mut self) {
         self.closing.store(true, Ordering::Relaxed);
     }
@@ -139,7 +139,7 @@ impl Sender {
         self.closing.load(Ordering::Relaxed)
     }
 
-    /// The next batch, when it is full or old enough. If the thread must end, it contains the remaining
+    /// The next batch, when it is full or old enough. If the thread must exit, it contains the remaining
     /// spans, if any.
     fn collect(&self, finished: &Receiver<Span>) -> Vec<Span> {
         let mut batch = Vec::new();
@@ -161,7 +161,7 @@ impl Sender {
         batch
     }
 
-    /// Sends a batch, and repeats that if another attempt may succeed.
+    /// Sends a batch, and retries if another attempt may succeed.
     fn send(&mut self, request: &ExportTraceServiceRequest) {
         let begun = Instant::now();
         let mut pause = RETRY_PAUSE;
@@ -195,7 +195,7 @@ impl Sender {
         }
     }
 
-    /// Waits. Returns `false` as soon as the thread must end.
+    /// Waits. Returns `false` as soon as the thread must exit.
     fn rest(&self, pause: Duration) -> bool {
         let until = Instant::now() + pause;
         while Instant::now() < until && !self.is_closing() {

@@ -15,7 +15,7 @@ use http::{
     },
 };
 
-/// The style sheet, for other pages that are to look the same.
+/// The style sheet, for other pages that should look the same.
 pub const STYLE: &str = include_str!("../assets/style.css");
 /// The icon, in SVG.
 pub const ICON: &str = include_str!("../assets/icon.svg");

@@ -11,8 +11,8 @@ const EVENTS_MAX: usize = 50;
 /// Members notice the same thing at most this many milliseconds apart.
 const SAME_WITHIN_MS: u64 = 10_000;
 
-/// An event, in the form in which members exchange it. Kinds and causes are texts, so that members can pass on
-/// those of newer releases.
+/// An event, in the form in which members exchange it. Kinds and causes are texts, so that members can pass
+/// on values that only newer releases know.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Event {
@@ -98,7 +98,7 @@ impl Event {
             && !later.seen_by.iter().any(|witness| self.seen_by.contains(witness))
     }
 
-    /// How much its cause says. For example, a leader that knows it has lost its quorum is only silent to others.
+    /// How specific the cause is. For example, a leader knows that it lost its quorum, while others only see silence.
     fn detail(&self) -> u8 {
         match self.cause.as_deref() {
             None => 0,
@@ -136,7 +136,7 @@ fn succession(cause: Cause) -> &'static str {
     }
 }
 
-/// The newest events of all members, the oldest first. What several have seen is one event.
+/// The newest events of all members, the oldest first. Reports of the same event are merged.
 pub(crate) fn merge(seen: &[Seen]) -> Vec<Event> {
     let mut reports: Vec<&Event> =
         seen.iter().flat_map(|one| &one.facts).flat_map(|facts| &facts.events).collect();
@@ -152,7 +152,7 @@ pub(crate) fn merge(seen: &[Seen]) -> Vec<Event> {
         *known = Event { unix_ms: known.unix_ms, seen_by, ..best.clone() };
     }
     merged.drain(..merged.len().saturating_sub(EVENTS_MAX));
-    // It may be the witness that is cut off.
+    // The reporting member may itself be the one that is disconnected.
     for event in merged.iter_mut().filter(|event| event.kind == "down" || event.kind == "back") {
         event.text = format!("{} (seen by {})", event.text, event.seen_by.join(", "));
     }
@@ -164,7 +164,7 @@ mod tests {
     use super::*;
     use crate::Facts;
 
-    /// The texts of the merged reports: witness, second, member, and what it has seen.
+    /// The texts of the merged reports. A report is (observer, second, member, event kind).
     fn merged(reports: &[(u64, u64, u64, EventKind)]) -> Vec<String> {
         let seen = reports.iter().map(|&(witness, second, member, kind)| {
             let event = node::Event { unix_ms: second * 1000, member: MemberId(member), kind };

@@ -75,7 +75,7 @@ fn text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
     headers.get(name).and_then(|value| value.to_str().ok())
 }
 
-/// The refusal if a request names another host than this member.
+/// The refusal if a request names a host other than this member.
 pub(crate) fn refuse_name(names: &Names, secure: bool, request: &Parts) -> Option<Response<Bytes>> {
     let text =
         "This member has no such name. Use its address, localhost, or a name of --advertise-client-urls.";

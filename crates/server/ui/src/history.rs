@@ -126,7 +126,7 @@ pub(crate) fn slowest_of_100(before: &(Vec<(f64, u64)>, u64), now: &(Vec<(f64, u
     bound_below
 }
 
-/// Takes samples on its own thread, which ends when this is dropped.
+/// Takes samples on its own thread, which exits when this is dropped.
 #[derive(Debug)]
 pub(crate) struct History {
     ring: Arc<Mutex<Ring>>,

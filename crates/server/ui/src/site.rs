@@ -244,7 +244,7 @@ impl Inner {
                 // The page needs only the merged events, and requests this each second.
                 let mut members = seen.to_vec();
                 members.iter_mut().flat_map(|one| &mut one.facts).for_each(|facts| facts.events.clear());
-                // The clock of the browser may differ from the one that events have their times from.
+                // The browser's clock may differ from the clock that timestamps the events.
                 let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
                 data(&json!({
                     "self": self.summary.member_id.to_string(),

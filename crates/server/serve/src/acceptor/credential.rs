@@ -15,7 +15,7 @@ use tls::{DeferredTls, Verifier, der};
 
 use super::Acceptor;
 
-/// A certificate whose key the client has.
+/// A certificate whose private key the client holds.
 pub struct Credential {
     /// The client's own certificate comes first.
     chain: Vec<CertificateDer<'static>>,
@@ -32,15 +32,15 @@ const AHEAD: u64 = 120;
 #[derive(Default)]
 struct Verdict {
     time: u64,
-    /// The certificate is valid from `time` to this one, inclusive. `None` if it is invalid at `time`.
+    /// The certificate is valid from `time` until this time, inclusive. `None` if it is invalid at `time`.
     valid_until: Option<u64>,
-    /// It is replaced when the files of the authorities change.
+    /// The verifier is replaced when the CA files change.
     verifier: Weak<Verifier>,
 }
 
 impl Verdict {
-    /// A kubelet calls every ten seconds, and a signature would be a large part of each call. A certificate that was valid
-    /// a moment ago, and will be valid in a moment, is valid in between.
+    /// A kubelet calls every ten seconds, and verifying a signature would be a large part of each call's
+    /// cost. A certificate that was valid a moment ago, and will be valid in a moment, is valid in between.
     fn advance(&mut self, now: u64, is_valid_at: impl Fn(u64) -> bool) {
         let known = self.valid_until.filter(|_| (self.time..self.time + AHEAD).contains(&now));
         self.time = now;
@@ -58,12 +58,12 @@ impl Credential {
         Credential { chain, names, acceptor, as_user: RefCell::default(), as_proxy: RefCell::default() }
     }
 
-    /// The names in the certificate, if it is valid now and leads to one of the current authorities.
+    /// The names in the certificate, if it is valid now and chains to one of the current CAs.
     pub fn verify(&self) -> Option<&der::Names> {
         self.verify_by(&self.as_user, |loaded| loaded.users.clone())
     }
 
-    /// The same for the authorities of proxies.
+    /// The same for the proxy CAs.
     pub fn verify_proxy(&self) -> Option<&der::Names> {
         self.acceptor.extras.proxy_ca.as_ref()?;
         self.verify_by(&self.as_proxy, |loaded| loaded.proxies.clone())

@@ -194,7 +194,7 @@ impl<R: AsyncRead + Unpin> Frames<R> {
     }
 }
 
-/// The status code to close with when the client closes the socket: the client's own, if it is valid.
+/// The status code for the reply to a client's close frame: the client's own code, if it is valid.
 fn answer_to(payload: &[u8]) -> u16 {
     match payload.first_chunk() {
         Some(code) => match u16::from_be_bytes(*code) {
