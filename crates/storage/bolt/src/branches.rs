@@ -4,13 +4,13 @@ use std::sync::{Arc, OnceLock};
 
 use crate::{format::PageId, page::Page};
 
-/// Number of places, a power of two. With pages of 4 KiB, they keep at most 4 MiB in memory, most of which is
+/// Number of slots, a power of two. With pages of 4 KiB, they keep at most 4 MiB in memory, most of which is
 /// also in the cache.
 const PLACES: usize = 1024;
 
 /// Branches by page number. Every search passes through the same few branches, and finds them here without a
-/// lock and without changing a reference count. They stay as long as their state. If two branches have the
-/// same place, the second one is always taken from the cache.
+/// lock and without changing a reference count. They stay as long as their state. If two branches map to the
+/// same slot, the second one is always taken from the cache.
 #[derive(Default)]
 pub(crate) struct Branches {
     /// Allocated for the first branch, because many states are never read, and small trees have none.
@@ -25,10 +25,10 @@ impl Branches {
         (*kept == id).then_some(&**page)
     }
 
-    /// Adds a branch, unless its place is taken.
+    /// Adds a branch, unless its slot is taken.
     pub(crate) fn keep(&self, page: Arc<Page>) {
         let places = self.places.get_or_init(|| std::iter::repeat_with(Place::new).take(PLACES).collect());
-        // Fails if the place is taken.
+        // Fails if the slot is taken.
         let _ = places[place_of(page.id())].set((page.id(), page));
     }
 }

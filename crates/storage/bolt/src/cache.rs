@@ -4,9 +4,10 @@
 //! no snapshot can reach its old content, and it replaces or removes the cached copy before the new state is
 //! published.
 //!
-//! Commits put their pages here, because most of them are soon read. The cache begins small, and grows with each page
-//! that readers miss for the second time. Pages that are read only once, as by a scan or as the previous values of
-//! updates, are not worth a copy beside the one in the system's cache. While few are missed twice, it shrinks again.
+//! Commits put their pages here, because most of them are soon read. The cache begins small, and grows with
+//! each page that readers miss for the second time. Pages that are read only once, as by a scan or as the
+//! previous values of updates, are not worth a copy beside the one in the system's cache. The cache shrinks
+//! again while few pages are missed twice.
 
 mod index;
 
@@ -16,8 +17,8 @@ use crate::{format::PageId, page::Page};
 use index::PageIndex;
 
 const SHARDS: usize = 16;
-/// The cache becomes smaller by this fraction of the pages that it drops, and larger by each page that
-/// readers miss again. So it has its maximum size unless they miss few pages twice.
+/// The cache shrinks by this fraction of the pages that it evicts, and grows by each page that readers miss
+/// again. So it stays at its maximum size unless repeated misses are rare.
 const SHRINK_FRACTION: usize = 8;
 /// Its smallest size, as a fraction of the maximum.
 const SMALLEST_FRACTION: usize = 16;
@@ -35,7 +36,7 @@ struct Shard {
     pages: PageIndex<Cached>,
     /// The pages in the order in which the clock hand passes them; [`VACANT`] where there is none.
     clock: Vec<PageId>,
-    /// The vacant places in `clock`.
+    /// The vacant slots in `clock`.
     vacant: Vec<usize>,
     /// Position of the clock hand in `clock`.
     hand: usize,
@@ -44,7 +45,7 @@ struct Shard {
     /// The current size of the shard, at most `bytes_max`.
     size: usize,
     bytes_max: usize,
-    /// Pages that were missed since they were written. Each has one place, which it shares with others.
+    /// Pages that were missed since they were written. Each page maps to one slot, which it shares with other pages.
     missed: Vec<PageId>,
 }
 
@@ -55,7 +56,7 @@ const VACANT: PageId = 0;
 struct Cached {
     /// `None` only in unused parts of the index.
     page: Option<Arc<Page>>,
-    /// Its place in the clock.
+    /// Its slot in the clock.
     place: usize,
     /// Set by a hit, and cleared when the hand passes.
     used: bool,
@@ -119,7 +120,7 @@ impl Shard {
             return;
         }
         let before = self.bytes;
-        // There is always room for two pages, so that a new one does not remove one that is in use.
+        // There is always room for two pages, so that a new page does not evict a page that is in use.
         while self.bytes + len > self.size.max(2 * len) {
             self.evict_one();
         }
@@ -150,7 +151,7 @@ impl Shard {
             let place = self.hand % self.clock.len();
             self.hand = place + 1;
             let id = self.clock[place];
-            // A vacant place has no page in the index.
+            // A vacant slot has no page in the index.
             if let Some(cached) = self.pages.find(id)
                 && !std::mem::take(&mut cached.used)
             {

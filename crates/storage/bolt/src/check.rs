@@ -102,7 +102,7 @@ pub fn check_from(snapshot: &Snapshot, from: PageId) -> Vec<Problem> {
 /// Like [`check`], for a file that is not open for writing.
 ///
 /// # Errors
-/// Those of [`Db::open`], if there is no valid state to check.
+/// Like [`Db::open`], if there is no valid state to check.
 pub fn check_file(disk: Arc<dyn Disk>, path: &Path, options: Options) -> Result<Vec<Problem>, BoltError> {
     let db = Db::open(disk, path, Options { read_only: true, ..options })?;
     Ok(check(&db.snapshot()))

@@ -184,7 +184,7 @@ impl Db {
         Ok(())
     }
 
-    /// Publishes the durable state to readers. Its pages are put into the cache first, because that may
+    /// Publishes the durable state to readers. Its pages are put into the cache first, because the cache may
     /// contain older copies.
     fn publish(&mut self, meta: Meta, slot: PageId, stamp: Option<Stamp>, pages: Vec<NewPage>) {
         if let (Some(side), Some(stamp)) = (&mut self.side, stamp) {

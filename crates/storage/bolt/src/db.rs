@@ -92,7 +92,7 @@ pub struct Db {
     pub(crate) top: Tree,
     /// Buckets that were changed since the file was opened, in the order of their first change.
     pub(crate) buckets: Vec<OpenBucket>,
-    /// The position of the last used one.
+    /// The position of the most recently used bucket.
     pub(crate) last_bucket: usize,
     /// The freelist that bbolt has written. Our first commit frees its pages.
     pub(crate) foreign_freelist: Option<Run>,
@@ -128,13 +128,12 @@ impl Db {
     }
 
     /// Size of the last committed state in bytes, including free pages (`Tx.Size` in bbolt, the database size
-    /// in etcd). The file itself may be longer until the second commit after it became smaller.
+    /// in etcd). After the state shrinks, the file itself may stay longer until the second commit.
     pub fn size(&self) -> u64 {
         self.current.size()
     }
 
-    /// [`Db::size`] without free pages, and without those that will be free when a reader or a commit has
-    /// ended.
+    /// [`Db::size`] minus free pages and pages that will be free once a reader or a commit finishes.
     pub fn size_in_use(&self) -> u64 {
         let used = self.space.end() - self.space.unused_pages();
         used * self.store.page_size as u64

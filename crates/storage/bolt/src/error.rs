@@ -11,7 +11,7 @@ pub(crate) const UNAUTHENTIC: &str = "its authentication tag differs";
 /// Why a call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BoltError {
-    /// Another process has the file open: etcd, or another member with the same directory. This one must not
+    /// Another process has the file open: etcd, or another member with the same directory. This process must not
     /// start.
     #[error("{path}: another process holds the lock on this file")]
     Locked {
@@ -41,7 +41,7 @@ pub enum BoltError {
         /// The violated rule.
         what: &'static str,
     },
-    /// The disk returned other data than was written: a checksum is wrong, or the file is older than the last
+    /// The disk returned different data from what was written: a checksum is wrong, or the file is older than the last
     /// durable state. The data must not be used. It can be repaired from another member.
     #[error("page {page}: damaged on disk: {what}")]
     Damaged {
@@ -50,7 +50,7 @@ pub enum BoltError {
         /// How the damage was found.
         what: &'static str,
     },
-    /// The file is encrypted with other keys than the disk carries, or only one of the two is. This is not
+    /// The file's encryption keys differ from the disk's, or only one of the two has keys. This is not
     /// damage.
     #[error(transparent)]
     Keys(#[from] KeyError),
@@ -73,7 +73,7 @@ pub enum BoltError {
         /// Its length in bytes.
         len: usize,
     },
-    /// The name of a key was used for a bucket, or that of a nested bucket for a key.
+    /// The name of a key was used for a bucket, or the name of a nested bucket for a key.
     #[error("{name:?} is a bucket where a key is meant, or the other way round")]
     Incompatible {
         /// The key or bucket name.
@@ -82,7 +82,7 @@ pub enum BoltError {
 }
 
 impl BoltError {
-    /// Adds the operation to an error of the operating system, and converts those of an encrypted file.
+    /// Adds the operation to an error of the operating system, and converts the errors of an encrypted file.
     pub(crate) fn io(action: &'static str) -> impl FnOnce(io::Error) -> BoltError {
         move |source| match Unauthentic::of(&source) {
             Some(Unauthentic::Header) => BoltError::Damaged { page: 0, what: "the file has no valid header" },

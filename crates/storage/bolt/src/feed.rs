@@ -18,7 +18,7 @@ use crate::{
 
 /// Leaves are passed on in batches of about this size.
 const BATCH_BYTES: usize = 128 << 10;
-/// The most batches that wait for the cursor.
+/// Maximum number of batches that wait for the cursor.
 const BATCHES_MAX: usize = 4;
 
 type Batch = VecDeque<Arc<Page>>;

@@ -107,7 +107,7 @@ impl Walk<'_> {
             let name = String::from_utf8_lossy(&key).into_owned();
             match bucket_root(leaf.id(), &leaf.value_bytes(index)) {
                 Ok(BucketRoot::Page(root)) => self.roots.push((name, root)),
-                // Keys on this page.
+                // The keys of an inline bucket are on this page.
                 Ok(BucketRoot::Inline(_)) => {}
                 Err(error) => {
                     let bucket = Some(name);

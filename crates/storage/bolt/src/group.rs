@@ -11,21 +11,21 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// Maximum number of keys in a group. Processors wait for about as many loads at a time.
+/// Maximum number of keys in a group. A CPU can have about this many loads in flight.
 pub const GROUP_KEYS_MAX: usize = 16;
 
-/// The leaves of some keys, as far as they are in memory.
+/// The leaves of some keys, if they are in memory.
 #[derive(Debug, Default)]
 pub struct Group {
-    /// A key that seems to have the same leaf as the one before it has none here.
+    /// `None` for a key that seems to be on the same leaf as the previous key.
     leaves: [Option<Arc<Page>>; GROUP_KEYS_MAX],
-    /// For each key, the position of its leaf, and its probable position in that.
+    /// For each key, the position of its leaf, and its probable position within that leaf.
     places: [Option<(usize, usize)>; GROUP_KEYS_MAX],
 }
 
 impl Snapshot {
-    /// Prepares reads of the first [`GROUP_KEYS_MAX`] of `keys`; `None` is a position that needs none. Never waits for
-    /// the disk, except to find the bucket.
+    /// Prepares reads of the first [`GROUP_KEYS_MAX`] of `keys`; `None` marks a position that needs no read.
+    /// Never waits for the disk, except to find the bucket.
     ///
     /// # Errors
     /// Like [`Snapshot::get`].
@@ -64,8 +64,8 @@ impl Snapshot {
 }
 
 impl Group {
-    /// The value of `key`, which had this position among the keys. `None` says nothing: its leaf may not have been in
-    /// memory, or was guessed wrong.
+    /// The value of `key`, which had this position among the keys. `None` is inconclusive: its leaf may not
+    /// have been in memory, or was guessed wrong.
     #[inline]
     pub fn value(&self, position: usize, key: &[u8]) -> Option<&[u8]> {
         let (leaf, index) = self.place(position)?;

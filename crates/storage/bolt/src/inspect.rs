@@ -52,7 +52,7 @@ pub enum Element {
 pub struct Elements {
     cursor: Cursor,
     snapshot: Snapshot,
-    /// Ends the iteration: no file has more elements, but in a damaged file, branches may form a loop.
+    /// Bounds the iteration. No valid file has more elements, but in a damaged file, branches may form a loop.
     left: u64,
 }
 

@@ -1,5 +1,4 @@
-//! A new implementation of bbolt's file format. Each of etcd and this crate can open files written by the
-//! other.
+//! A new implementation of bbolt's file format. This crate and etcd can open each other's files.
 //!
 //! A file contains named buckets of ordered keys. Each bucket is a B+tree of pages. There is one writer,
 //! [`Db`]. It applies changes to tree nodes in memory ([`Db::apply`]), and from time to time writes all of

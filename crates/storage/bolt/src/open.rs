@@ -175,8 +175,8 @@ struct Newest {
     stamp: Option<Stamp>,
 }
 
-/// The valid meta page with the higher txid. The page size is taken from page 0. If that one is invalid, page
-/// 1 is searched at every possible position, as in bbolt.
+/// The valid meta page with the higher txid. The page size is taken from page 0. If page 0 is invalid, page 1
+/// is looked for at every possible position, as in bbolt.
 fn newest_meta(file: &PageFile) -> Result<Newest, BoltError> {
     let head = read_head(file)?;
     let at = |offset: usize| {

@@ -12,7 +12,7 @@ use crate::{
     },
 };
 
-/// Maximum length of a common prefix that is stored apart, in bytes. The keys of revisions have 17 bytes.
+/// Maximum length of a common prefix that is stored separately, in bytes. The keys of revisions have 17 bytes.
 const SHARED_LEN_MAX: usize = 16;
 
 /// A branch or leaf with its overflow pages, in one buffer.
@@ -46,13 +46,13 @@ struct KeyPrefixes {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Span {
     shared_len: usize,
-    /// The prefix of its first key, and that of the next child's.
+    /// The prefix of its first key, and the prefix of the next child's first key.
     first: u64,
     next: u64,
 }
 
 impl Span {
-    /// Which part of the child's keys is probably below `key`; `None` if `key` seems to belong to another child.
+    /// The fraction of the child's keys that is probably below `key`; `None` if `key` seems to belong to another child.
     #[inline]
     pub(crate) fn part_below(self, key: &[u8]) -> Option<f64> {
         let own = prefix(key.get(self.shared_len..)?);
@@ -296,7 +296,7 @@ impl Page {
         let wanted = prefix(&key[*shared_len..]);
         let mut low = prefixes.partition_point(|prefix| *prefix < wanted);
         let is_equal = |index: usize| prefixes.get(index) == Some(&wanted);
-        // Mostly at most one key has this prefix.
+        // Usually at most one key has this prefix.
         let mut high = low + usize::from(is_equal(low));
         if high > low && is_equal(high) {
             high += prefixes[high..].partition_point(|prefix| *prefix == wanted);
@@ -324,7 +324,7 @@ impl Page {
         Some(((part * self.count as f64 + 0.5) as usize).min(self.count.checked_sub(1)?))
     }
 
-    /// Loads an element into the processor's cache.
+    /// Prefetches an element into the CPU cache.
     #[inline]
     pub(crate) fn prefetch_element(&self, index: usize) {
         prefetch::line(self.bytes.as_ptr().wrapping_add(element_at(index)));

@@ -160,7 +160,8 @@ impl PageFile {
     }
 }
 
-/// The versions of pages, from those of their blocks. None is 0, which the side file uses for "unknown".
+/// The versions of pages, derived from the versions of their blocks. A version is never 0, which the side
+/// file uses for "unknown".
 pub(crate) fn page_versions(
     mut blocks: impl Iterator<Item = u32>,
     page_size: usize,

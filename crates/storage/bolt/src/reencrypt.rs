@@ -1,9 +1,9 @@
 //! Moves an encrypted file to a new data key, a few pages with each commit.
 //!
-//! No page is encrypted again in place, where a power loss could destroy it. The first pass over the file
-//! marks used pages of old keys as changed, so that commits write them elsewhere. The second pass overwrites
-//! what is left of old keys in free pages, and waits at a page that a reader still has. Every write uses the
-//! new key, so nothing behind the second pass has an old one. Progress is not stored: each block names its key.
+//! No page is encrypted again in place, where a power loss could destroy it. The first pass over the file marks used
+//! pages that have an old key as changed, so that commits write them elsewhere. The second pass overwrites what is left
+//! of old keys in free pages, and waits at a page that a reader still holds. Every write uses the new key, so nothing
+//! behind the second pass has an old key. Progress is not stored: each block names its key.
 
 use cipher::BLOCK_BYTES;
 use vfs::ZEROS;
@@ -19,8 +19,8 @@ use crate::{
 const EXAMINED_PER_REWRITTEN: u64 = 8;
 /// Number of pages whose keys are read at once.
 const READ_PAGES: u64 = 32;
-/// While readers keep more replaced pages than this many steps produce, and more than a sixteenth of the file,
-/// the first pass waits. Otherwise a slow reader would make the file twice as large.
+/// The first pass waits while the replaced pages held by readers exceed both the output of this many steps
+/// and a sixteenth of the file. Otherwise a slow reader would make the file twice as large.
 const KEPT_STEPS_MAX: u64 = 8;
 /// The share of the work that the first pass accounts for, in thousandths.
 const FIRST_PASS_THOUSANDTHS: u64 = 800;
@@ -32,7 +32,7 @@ pub enum Reencryption {
     Continues,
     /// Readers keep old pages. Commit, and call again later.
     Waits,
-    /// No block of the file has a key before this one.
+    /// No block of the file has a key older than `data_key`.
     Done {
         /// The number of the data key.
         data_key: u32,
@@ -44,7 +44,7 @@ pub enum Reencryption {
 pub(crate) struct Sweep {
     /// Blocks with lower numbers are old.
     data_key: u32,
-    /// The length of the file when that key came. Later pages have it from their first write, and a pass that
+    /// The length of the file when that key was introduced. Later pages have it from their first write, and a pass that
     /// followed the end of a growing file would never finish.
     end: PageId,
     is_second_pass: bool,
@@ -191,7 +191,7 @@ impl Db {
         Ok(None)
     }
 
-    /// Overwrites the free pages of old keys. A commit calls this when it has placed its own pages, and the
+    /// Overwrites free pages that have an old key. A commit calls this when it has placed its own pages, and the
     /// side file knows that it has begun.
     pub(crate) fn erase_free_pages(&mut self) -> Result<(), BoltError> {
         let mut pages = std::mem::take(&mut self.sweep.to_erase);

@@ -15,7 +15,7 @@ const SMALL_PART: usize = 4;
 /// Changes a tree into the form in which it can be written.
 ///
 /// # Errors
-/// Those of loading a neighbour for a necessary merge. The tree remains valid and complete.
+/// Fails if a neighbour cannot be loaded for a necessary merge. The tree remains valid and complete.
 pub(crate) fn settle(tree: &mut Tree, base: &Snapshot) -> Result<(), BoltError> {
     let page_size = base.store().page_size;
     let Child::Dirty(root) = &mut tree.root else { return Ok(()) };

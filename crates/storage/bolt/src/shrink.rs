@@ -1,4 +1,4 @@
-//! Makes the file smaller: each commit moves a few pages from its end into gaps further ahead.
+//! Makes the file smaller: each commit moves a few pages from its end into gaps nearer its start.
 //!
 //! To move a page, it is marked as changed, together with its ancestors. The next commit then writes it to
 //! another position, in the lowest gaps. The end of the file is removed as soon as neither meta page refers
@@ -20,7 +20,7 @@ pub(crate) const HEAD_SEARCH_MAX: u64 = 1 << 16;
 /// Maximum number of free pages that must remain for branches that are split while pages are moved. Small
 /// files need fewer, because they have fewer branches.
 const SPARE_PAGES_MAX: u64 = 8;
-/// One of them is kept for this many pages of the file.
+/// One spare page is kept per this many pages of the file.
 const PAGES_PER_SPARE: u64 = 16;
 /// After this many consecutive steps without making the file shorter, it is considered compact.
 const STALLS_MAX: u32 = 8;
@@ -43,7 +43,7 @@ pub struct Shrink {
     /// Number of pages at the end of the file that the next commit will move.
     pub pages_to_move: u64,
     /// Whether there is nothing left to do: the file cannot become shorter by moving pages, or not until some
-    /// readers have ended. Otherwise, commit and call again.
+    /// readers have finished. Otherwise, commit and call again.
     pub done: bool,
 }
 

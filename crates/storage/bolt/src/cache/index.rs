@@ -39,7 +39,7 @@ impl<T: Default> PageIndex<T> {
         let mut hole = self.position(id)?;
         let value = std::mem::take(&mut self.entries[hole].1);
         // Moves later entries into the gap, unless they would then be before their home position. So no
-        // deletion marks are needed.
+        // tombstones are needed.
         let mut at = self.after(hole);
         while self.entries[at].0 != EMPTY {
             let home = self.home(self.entries[at].0);
