@@ -29,7 +29,7 @@ pub struct Command<R: 'static> {
     pub positional: Positional,
     /// Whether the usage line ends with `[flags]`.
     pub flags_in_usage: bool,
-    /// Whether it does not accept the persistent flags of its parent commands.
+    /// Whether it rejects the persistent flags of its parent commands.
     pub alone: bool,
     /// Words that users may try as subcommands, with the command to use instead. Only for plain tools.
     pub instead: &'static [(&'static str, &'static str)],

@@ -1,9 +1,9 @@
-//! Lists on a single line: texts separated by commas, with double quotes around those that contain commas.
+//! Lists on a single line: comma-separated items, in double quotes if they contain commas.
 
 /// Parses the first line of a list.
 ///
 /// # Errors
-/// Returns the position of a wrong quote with the text of Go's `encoding/csv`.
+/// Returns the position of a misplaced quote, with the error text of Go's `encoding/csv`.
 pub(crate) fn read(text: &str) -> Result<Vec<String>, String> {
     if text.is_empty() {
         return Ok(Vec::new());
@@ -48,7 +48,7 @@ pub(crate) fn read(text: &str) -> Result<Vec<String>, String> {
     }
 }
 
-/// The text between the quotes, and the text after them. Two quotes mean one.
+/// The text between the quotes, and the text after them. A doubled quote stands for a literal one.
 fn quoted_field(text: &str) -> Option<(String, &str)> {
     let mut field = String::new();
     let mut rest = text;

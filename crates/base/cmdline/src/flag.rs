@@ -151,7 +151,7 @@ impl Flag {
     /// Parses a value.
     ///
     /// # Errors
-    /// Returns the reason with the text of Go.
+    /// Returns the reason with Go's error text.
     pub fn read(&self, text: &str) -> Result<Value, String> {
         let number = |function: &str, error: NumberError| {
             let reason = match error {

@@ -46,14 +46,14 @@ impl<R> fmt::Debug for Call<R> {
 }
 
 impl Flags {
-    /// Only these flags.
+    /// Creates a set of only these flags.
     pub fn of(flags: &[Flag]) -> Flags {
         let mut all = Flags::default();
         flags.iter().for_each(|flag| all.declare(flag, false));
         all
     }
 
-    /// Adds a flag unless one with its name exists, because flags of a command hide those of its parents.
+    /// Adds a flag unless its name is already taken, because a command's flags shadow those of its parents.
     pub(crate) fn declare(&mut self, flag: &Flag, inherited: bool) {
         if self.find(flag.name).is_none() {
             let entry = Entry { flag: *flag, value: flag.default_value(), changed: false, inherited };

@@ -5,7 +5,7 @@
 //! equal those of cobra and pflag, because scripts rely on them in etcdctl and etcdutl. Mainstay's own tools
 //! use [`Command::plain`] texts.
 //!
-//! This crate does not print, read the environment or end the process.
+//! This crate does not print, read the environment or exit the process.
 
 mod command;
 mod completion;

@@ -1,5 +1,5 @@
-//! Errors in flags and arguments. They have two texts: those of cobra and pflag, which scripts know from
-//! etcd's tools, and plain ones for Mainstay's own tools.
+//! Errors in flags and arguments. Each has two messages: the cobra and pflag message, which scripts know from
+//! etcd's tools, and a plain one for Mainstay's own tools.
 
 use std::fmt;
 
@@ -22,7 +22,7 @@ pub(crate) enum Problem {
     Count(Positional, Vec<String>),
     /// Required flags are missing.
     Required(Vec<&'static str>),
-    /// Another error with the same text for both.
+    /// Any other error. Its plain message is the same as its cobra message.
     Other(String),
 }
 

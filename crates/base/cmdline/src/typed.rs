@@ -1,5 +1,5 @@
-//! The names of flags with their types. A tool has a constant for each, with which it both declares and reads the flag,
-//! so a misspelt name or a wrong type does not compile.
+//! Typed flag names. A tool uses one constant per flag both to declare and to read it, so a misspelt name or
+//! a wrong type does not compile.
 
 use std::fmt;
 

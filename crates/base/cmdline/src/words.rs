@@ -7,7 +7,7 @@ use std::{
     os::unix::ffi::{OsStrExt, OsStringExt},
 };
 
-/// Represents the byte 0. It is in the last block for private use.
+/// The code point that represents byte 0. It is in the last private use block.
 const FIRST: u32 = 0x10_ff00;
 
 /// The byte that a code point represents.

@@ -85,7 +85,7 @@ fn parse_one<'a>(argv: &mut Argv, arg: &str, flag: &str, rest: &'a [String]) -> 
     Ok(rest)
 }
 
-/// The command line of this process, without the passwords of the discovery service and the key command.
+/// The command line of this process, without the discovery service's passwords and without the key command.
 pub fn command_line() -> Vec<String> {
     let args: Vec<String> = std::env::args_os().map(|text| text.to_string_lossy().into_owned()).collect();
     without_passwords(&args)
@@ -97,7 +97,7 @@ pub fn without_passwords(args: &[String]) -> Vec<String> {
     args.iter()
         .zip(before)
         .map(|(arg, before)| {
-            // It may be the value of the flag before it.
+            // The argument may be the value of the preceding flag.
             let arg = hide_password(before, arg);
             match arg.split_once('=') {
                 Some((flag, value)) => format!("{flag}={}", hide_password(flag, value)),
@@ -110,7 +110,7 @@ pub fn without_passwords(args: &[String]) -> Vec<String> {
 fn hide_password(flag: &str, value: &str) -> String {
     match (flag.trim_start_matches('-'), value.split_once(':')) {
         ("discovery-password" | "encryption-key-command", _) => "left out".to_owned(),
-        // A key that was given in place of its file has at least as many characters.
+        // A key passed by mistake instead of a file name has at least 43 characters.
         ("encryption-key-file", _) if value.len() >= 43 && !value.contains('.') => "left out".to_owned(),
         ("discovery-user", Some((name, _))) => format!("{name}:left out"),
         _ => value.to_owned(),

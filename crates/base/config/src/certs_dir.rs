@@ -1,5 +1,5 @@
-//! `--certs-dir`: a directory with `ca.crt`, and `NAME.crt` and `NAME.key` for members and users, as
-//! `mainstay cert` writes it. For a member it stands for the flags of TLS, its name and its addresses.
+//! `--certs-dir`: a directory as written by `mainstay cert`, with `ca.crt`, and `NAME.crt` and `NAME.key` for
+//! members and users. For a member it replaces the flags for TLS, its name and its addresses.
 
 use std::{
     fs, io,
@@ -19,10 +19,10 @@ pub const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 /// The name of the authority's files.
 pub const AUTHORITY: &str = "ca";
 
-/// A certificate whose key is beside it.
+/// A certificate with its key in the same directory.
 #[derive(Clone, Debug)]
 pub struct Identity {
-    /// The name of both files, without their endings.
+    /// The name of both files, without their extensions.
     pub name: String,
     /// The certificate's file.
     pub certificate: PathBuf,
@@ -32,7 +32,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Whether it is marked as that of a member.
+    /// Whether it is marked as a member's certificate.
     pub fn is_member(&self) -> bool {
         self.names.organizations.iter().any(|organization| organization == MEMBERS)
     }
@@ -42,7 +42,7 @@ impl Identity {
     }
 }
 
-/// The contents of such a directory.
+/// The contents of a certificate directory.
 #[derive(Debug)]
 pub struct CertsDir {
     dir: PathBuf,
@@ -62,7 +62,7 @@ impl CertsDir {
             let certificate = entry.map_err(unreadable)?.path();
             let file = certificate.file_name().and_then(|name| name.to_str()).unwrap_or_default();
             let key = certificate.with_extension("key");
-            // Copies from a Mac bring files such as `._db1.crt`.
+            // Directories copied from a Mac contain files such as `._db1.crt`.
             let name = file.strip_suffix(".crt").filter(|name| *name != AUTHORITY && !name.starts_with('.'));
             let Some(name) = name.filter(|_| key.exists()).map(str::to_owned) else { continue };
             let chain = tls::certificates(&certificate).map_err(|error| error.to_string())?;
@@ -203,7 +203,7 @@ fn addresses_here(host: &str) -> Vec<IpAddr> {
     all.filter(|address| UdpSocket::bind(address).is_ok()).map(|address| address.ip()).collect()
 }
 
-/// The host in a certificate under which others find this machine, and the address to listen on.
+/// The host from the certificate at which other machines reach this one, and the address to listen on.
 fn own_host(names: &Names, here: &dyn Fn(&str) -> Vec<IpAddr>) -> Result<(String, IpAddr), String> {
     let is_own = |host: &String| !LOCAL_HOSTS.contains(&host.as_str()) && !host.starts_with('*');
     let hosts: Vec<String> = names.hosts.iter().filter(|host| is_own(host)).cloned().collect();
@@ -221,7 +221,7 @@ fn own_host(names: &Names, here: &dyn Fn(&str) -> Vec<IpAddr>) -> Result<(String
         return Ok((host.clone(), ip));
     }
     match (hosts.first(), addresses.is_empty()) {
-        // A member must also start while DNS fails.
+        // A member must be able to start even while DNS is down.
         (Some(host), _) => Ok((host.clone(), Ipv4Addr::UNSPECIFIED.into())),
         (None, true) => Ok(("localhost".to_owned(), Ipv4Addr::LOCALHOST.into())),
         (None, false) => {

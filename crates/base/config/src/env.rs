@@ -30,8 +30,7 @@ pub fn value_of<'a>(variables: &'a [(String, String)], name: &str) -> Option<&'a
 /// count as unset, and unknown ones only cause a warning.
 ///
 /// # Errors
-/// See [`EnvError`]. Like in etcd, if several values are invalid, the last one by the name of the flag is
-/// reported.
+/// See [`EnvError`]. As in etcd, if several values are invalid, the error is for the flag whose name sorts last.
 pub(crate) fn apply(
     given: &mut Given,
     names: &BTreeSet<&'static str>,
@@ -79,8 +78,8 @@ pub(crate) fn apply(
     wrong.map_or(Ok(()), |text| Err(EnvError::Value(text)))
 }
 
-/// A value for the log. Passwords are left out, also those that only other programs read, such as the start scripts of
-/// containers. So are the sources of keys: a command may have a password, and a key may be given for its file.
+/// A value for the log. Passwords are redacted, even if only other programs read them, such as container start scripts.
+/// So are key sources: a command may contain a password, and a key may be passed instead of its file name.
 fn shown<'a>(name: &str, value: &'a str) -> &'a str {
     let is_secret = name.contains("PASSWORD")
         || name.contains("ENCRYPTION_KEY")

@@ -72,8 +72,7 @@ pub fn read_document(bytes: &[u8]) -> Result<Json, String> {
     read_yaml(bytes).map_err(|error| error.to_string())
 }
 
-/// Parses YAML like etcd: the first of several documents and the last of duplicate keys are used, and `010`
-/// is eight.
+/// Parses YAML like etcd: only the first document is used, the last duplicate of a key wins, and `010` is eight.
 fn read_yaml(bytes: &[u8]) -> Result<Json, FileError> {
     let bytes = encoding::to_utf8(bytes);
     let text = std::str::from_utf8(&bytes).map_err(|error| {
@@ -148,8 +147,8 @@ fn known_keys() -> impl Iterator<Item = &'static str> {
     table::settings().filter_map(|flag| flag.key).chain(RENAMED.iter().map(|old| old.name))
 }
 
-/// Warns about unknown keys, which etcd ignores silently, because most of them are mistakes. Keys of older
-/// releases are added to `gone`, unless they only disable something.
+/// Warns about unknown keys because most are mistakes; etcd ignores them silently. Keys of older releases are
+/// added to `gone`, unless they only disable something.
 fn warn_unknown(map: &Map<String, Json>, prefix: &str, gone: &mut Vec<String>, notices: &mut Vec<Notice>) {
     for (key, json) in map {
         let path = format!("{prefix}{}", key.to_ascii_lowercase());
@@ -172,8 +171,7 @@ fn warn_unknown(map: &Map<String, Json>, prefix: &str, gone: &mut Vec<String>, n
     }
 }
 
-/// The warning about an unknown key. It suggests the right key after the name of a flag or a spelling
-/// mistake.
+/// The warning about an unknown key. It suggests the right key if this is a flag's name or a misspelling.
 fn unknown(path: String) -> Notice {
     let named = table::settings().find(|flag| flag.name == path).and_then(|flag| flag.key);
     let meant = named.or_else(|| spelling::nearest(&path, known_keys()));

@@ -63,7 +63,7 @@ pub enum Kind {
 pub enum Effect {
     /// It works as documented.
     Full,
-    /// None, for this reason. Any value except the default causes a warning.
+    /// No effect, for the given reason. Any value except the default causes a warning.
     None(&'static str),
 }
 
@@ -81,7 +81,7 @@ pub(crate) enum Value {
 }
 
 impl Flag {
-    /// A flag with an effect that has the same name in the configuration file.
+    /// A flag that has an effect, and has the same name in the configuration file.
     pub(crate) const fn new(
         name: &'static str,
         kind: Kind,
@@ -228,7 +228,7 @@ fn split(text: &str) -> Vec<String> {
     text.split(',').map(String::from).collect()
 }
 
-/// Errors of numbers in flags with Go's own types.
+/// The error text for an invalid number in a flag that has one of Go's built-in types.
 fn flag_error(error: NumberError) -> String {
     match error {
         NumberError::Syntax => "parse error".into(),

@@ -39,7 +39,7 @@ pub enum Gate {
     LeaseCheckpoint,
     /// These remaining TTLs are also stored if the cluster version is below 3.6.
     LeaseCheckpointPersist,
-    /// Lease revocations may use twice as many unapplied entries.
+    /// Lease revocations are allowed twice the usual backlog of unapplied entries.
     PriorityRequest,
     /// An advertised peer address is used as the source of peer connections.
     SetMemberLocalAddr,
@@ -117,7 +117,7 @@ impl Gates {
     /// Parses `A=true,B=false`.
     ///
     /// # Errors
-    /// Returns the reason with the text of etcd.
+    /// Returns the reason with etcd's error text.
     pub fn parse(text: &str) -> Result<Gates, String> {
         let mut gates = Gates::default();
         gates.merge(text)?;
@@ -127,7 +127,7 @@ impl Gates {
     /// Adds the gates in `text`. Changes nothing if there is an error.
     ///
     /// # Errors
-    /// Returns the reason with the text of etcd.
+    /// Returns the reason with etcd's error text.
     pub(crate) fn merge(&mut self, text: &str) -> Result<(), String> {
         let mut given: BTreeMap<&str, bool> = BTreeMap::new();
         for part in text.split(',').filter(|part| !part.is_empty()) {

@@ -2,10 +2,10 @@
 //! file, help text, documentation, and the typed [`Settings`] of a member.
 //!
 //! [`load`] parses the command line like Go's flag package, and then either the environment or a
-//! configuration file. It checks all rules with the order and the texts of etcd, and returns immutable
+//! configuration file. It checks all rules in etcd's order and with etcd's error texts, and returns immutable
 //! settings. The log is not available yet, so messages are collected as [`Notice`]s.
 //!
-//! The table also contains whether a flag has an [`Effect`]. Using a flag without one causes a warning.
+//! The table also records whether a flag has an [`Effect`]. Using a flag that has none causes a warning.
 //!
 //! The effects of flags, the validation of certificates (`tls`) and logging (`telemetry`) are outside of this
 //! crate.

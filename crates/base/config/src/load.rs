@@ -66,7 +66,7 @@ pub enum LoadError {
     },
 }
 
-/// Reads and checks the configuration. The notices, also those of an error, must be logged in order.
+/// Reads and checks the configuration. The notices must be logged in order, even if there is an error.
 ///
 /// # Errors
 /// See [`LoadError`]. The texts are those of etcd (contract/errors.tsv, contract/flags.tsv).
@@ -195,9 +195,9 @@ pub fn read_file(path: &Path) -> io::Result<Vec<u8>> {
 /// choose. No packet is sent.
 ///
 /// # Errors
-/// Returns the text of etcd if there is no route.
+/// Returns etcd's error text if there is no route.
 pub fn default_host() -> Result<String, String> {
-    // Addresses for documentation (RFC 5737, RFC 3849), which are routed like others but never assigned.
+    // Addresses reserved for documentation (RFC 5737, RFC 3849): routed normally, but never assigned.
     let places = [IpAddr::from([192, 0, 2, 1]), IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, 1])];
     places
         .into_iter()

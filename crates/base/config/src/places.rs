@@ -14,7 +14,7 @@ use crate::url::Url;
 /// `host:port`, and is only called if the texts differ. `localhost` and unix sockets are not resolved.
 ///
 /// # Errors
-/// Returns the reason with the text that etcd adds to its own errors in parentheses.
+/// Returns the reason, as the text that etcd appends to its own errors in parentheses.
 pub fn same_places(
     a: &[Url],
     b: &[Url],

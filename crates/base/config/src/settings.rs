@@ -78,7 +78,7 @@ impl Settings {
         self.values.is_set(flag)
     }
 
-    /// The names of settings without an effect that do not have their default; gates as `feature-gates=NAME`.
+    /// The names of settings that have no effect but differ from their default; gates as `feature-gates=NAME`.
     pub fn without_effect(&self) -> Vec<String> {
         self.values.without_effect()
     }
@@ -134,7 +134,7 @@ pub struct Storage {
     pub snapshots_max: u64,
     /// Maximum number of WAL segments; 0 for no limit.
     pub wals_max: u64,
-    /// Maximum size of the backend in bytes; `None` for no limit. Larger ones refuse writes.
+    /// Maximum size of the backend in bytes; `None` for no limit. Above it, writes are refused.
     pub quota_bytes: Option<u64>,
     /// The quota in the reply of Status: as given, or 2 GiB for 0.
     pub quota_reported: i64,
@@ -195,7 +195,7 @@ pub struct Listeners {
 /// Keepalive pings on client connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Keepalive {
-    /// Minimum interval of pings from clients. More frequent ones are violations.
+    /// Minimum interval between client pings. More frequent pings count as violations.
     pub min_time: Duration,
     /// Time without data before the server sends a ping; zero for never.
     pub interval: Duration,
@@ -246,7 +246,7 @@ pub struct Backup {
     pub keep: String,
     /// Whether to compress them.
     pub compress: bool,
-    /// Keys that they are encrypted to; empty for none.
+    /// The keys that backups are encrypted to; empty for none.
     pub encrypt_to: String,
     /// Whether the metadata service of the cloud instance may be asked for credentials.
     pub instance_credentials: bool,

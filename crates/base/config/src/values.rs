@@ -78,7 +78,7 @@ impl Given {
     /// Replaces old names with the current ones and adds warnings.
     ///
     /// # Errors
-    /// Returns the text of etcd 3.6 if an old name and its replacement are both given.
+    /// Returns the error text of etcd 3.6 if an old name and its replacement are both given.
     pub(crate) fn settle(mut self, notices: &mut Vec<Notice>) -> Result<Values, String> {
         for name in self.ignored {
             notices.push(Notice::warn("flag is no longer supported - ignoring").with("flag-name", name));
@@ -123,8 +123,8 @@ impl Given {
     }
 }
 
-/// The values of all settings: the given ones, or the defaults. Reading a value with the wrong type is a
-/// mistake in the code, which the contract tests find, because they use every flag.
+/// The values of all settings, as given or by default. Reading a value with the wrong type is a bug. The
+/// contract tests catch it, because they use every flag.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Values {
     given: BTreeMap<&'static str, Value>,
@@ -241,7 +241,7 @@ impl Values {
         }
     }
 
-    /// Settings without an effect that do not have their default; gates as `feature-gates=NAME`.
+    /// Settings that have no effect but differ from their default; gates as `feature-gates=NAME`.
     pub(crate) fn without_effect(&self) -> Vec<String> {
         let settings = table::settings().filter(|flag| flag.effect != Effect::Full);
         let changed = settings.filter(|flag| self.value(flag.name) != flag.default_value());

@@ -1,4 +1,4 @@
-//! Any input leads to a result without a panic, and printed values can be parsed again.
+//! No input causes a panic, and printed values can be parsed again.
 
 use crate::common::World;
 use config::{Url, flags};
@@ -11,7 +11,7 @@ fn name() -> impl Strategy<Value = String> {
     prop_oneof![4 => proptest::sample::select(names), 1 => "[a-z.-]{0,8}"]
 }
 
-/// Values that are valid or almost valid for some flags, and others.
+/// Values that are valid or almost valid for some flags, and arbitrary values.
 fn value() -> impl Strategy<Value = String> {
     prop_oneof![
         "-?[0-9]{1,20}[a-z]{0,2}",

@@ -380,7 +380,7 @@ fn kubeadm() {
     assert_eq!(settings.checks.watch_progress_notify.as_secs(), 5);
     assert_eq!(settings.cluster.initial, "cp1=https://10.0.0.5:2380");
     assert_eq!(settings.without_effect(), [""; 0]);
-    // Missing certificates are reported immediately, also those for members.
+    // Missing certificates are reported immediately, including peer certificates.
     let world = World { files: &files[..3], ..World::default() };
     assert_eq!(
         world.refusal(&["--peer-cert-file=x", "--peer-key-file=y"]),

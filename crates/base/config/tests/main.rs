@@ -1,4 +1,4 @@
-//! Tests of the flags. They are one program, because each takes seconds to link.
+//! Tests of the flags. They share one test binary, because each binary takes seconds to link.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
 mod any_input;

@@ -238,7 +238,7 @@ fn rules_of_files() {
         let files = [("f", text)];
         assert_eq!(World { files: &files, ..World::default() }.refusal(&["--config-file=f"]), refusal);
     }
-    // Flags must set the advertised client URLs together with the listeners. Files need not.
+    // If flags set the client listeners, they must also set the advertised client URLs. A file need not.
     let files = [(
         "f",
         "listen-client-urls: http://127.0.0.1:1\nself-signed-cert-validity: 0\nv2-deprecation: foo\n",

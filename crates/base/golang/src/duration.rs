@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// The size of the most negative duration.
+/// The absolute value of the most negative duration.
 const SIZE_MAX: u64 = i64::MIN.unsigned_abs();
 
 /// The units and their nanoseconds.
@@ -64,8 +64,8 @@ fn split_digits(text: &str) -> (&str, &str) {
     text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()))
 }
 
-/// The part of `unit` that the digits after a point mean. With floats, because Go's result can differ from the
-/// exact one by a nanosecond.
+/// The fraction of `unit` given by the digits after the decimal point. Uses floats like Go, whose result can
+/// differ from the exact value by a nanosecond.
 fn part_of(unit: u64, digits: &str) -> u64 {
     let (mut numerator, mut denominator) = (0_u64, 1.0);
     for digit in digits.bytes() {
@@ -92,7 +92,7 @@ pub fn parse_length(text: &str) -> Option<Duration> {
     u64::try_from(parse(text).ok()?).ok().map(Duration::from_nanos)
 }
 
-/// Like [`format()`]. Times of more than 292 years are cut to that.
+/// Like [`format()`]. Durations are capped at 292 years.
 #[must_use]
 pub fn format_length(time: Duration) -> String {
     format(i64::try_from(time.as_nanos()).unwrap_or(i64::MAX))

@@ -1,4 +1,4 @@
-//! Paths, and errors of the system.
+//! Paths and operating system errors.
 
 use std::{io, path::Path};
 

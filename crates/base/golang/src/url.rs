@@ -1,6 +1,7 @@
 //! Splits URLs as Go does, with its errors. It accepts much that RFC 3986 does not, such as spaces in a path.
 //!
-//! Unlike Go, it does not check that an address in brackets is one of IPv6, or which bytes the escapes in a host stand for.
+//! Unlike Go, it does not check that an address in brackets is valid IPv6, or which bytes the escapes in a
+//! host decode to.
 
 use std::fmt;
 
@@ -42,7 +43,7 @@ impl<'a> Url<'a> {
     /// Parses an absolute or a relative URL.
     ///
     /// # Errors
-    /// Go's, if the text is not a URL.
+    /// Returns Go's error if the text is not a URL.
     pub fn parse(text: &'a str) -> Result<Url<'a>, Error> {
         let url = Url::parse_address(text)?;
         let front = text.split('#').next().unwrap_or_default();
@@ -52,8 +53,8 @@ impl<'a> Url<'a> {
         Ok(url)
     }
 
-    /// Parses the address of a server. A percent sign in the path of a socket, or before the zone of an IPv6 address,
-    /// stands for itself.
+    /// Parses the address of a server. A percent sign in a socket path, or before the zone of an IPv6
+    /// address, is taken literally.
     ///
     /// # Errors
     /// As for [`Url::parse`].
@@ -76,7 +77,7 @@ impl<'a> Url<'a> {
         }
     }
 
-    /// The digits after the host's colon, which can be none. `None` without such a colon.
+    /// The digits after the host's colon, possibly empty. `None` if there is no such colon.
     pub fn port(&self) -> Option<&'a str> {
         self.host.rsplit_once(':').map(|(_, port)| port).filter(|port| !port.ends_with(']'))
     }

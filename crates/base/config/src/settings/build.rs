@@ -52,8 +52,8 @@ impl From<Problem> for Failure {
     }
 }
 
-/// Checks the values and creates settings. Like in etcd, `running` is logged after the notices about flags
-/// and before those about the start.
+/// Checks the values and creates settings. As in etcd, `running` is logged after the notices about flags and
+/// before the notices about startup.
 ///
 /// # Errors
 /// Returns the first violated rule.
@@ -133,7 +133,7 @@ fn listeners(values: &Values) -> Listeners {
     }
 }
 
-/// The advertised URLs. There is no default for clients if a flag sets the listeners for clients.
+/// The advertised URLs. The client URLs have no default if `--listen-client-urls` is set outside of a file.
 fn advertise(values: &Values, from_file: bool) -> (Vec<Url>, Option<Vec<Url>>) {
     let unset = !from_file && values.is_set("listen-client-urls") && !values.is_set("advertise-client-urls");
     let client = (!unset).then(|| values.urls("advertise-client-urls"));
@@ -164,7 +164,7 @@ fn raft(values: &Values, from_file: bool, notices: &mut Vec<Notice>) -> Raft {
         read_timeout: timeout("raft-read-timeout"),
         write_timeout: timeout("raft-write-timeout"),
         tick: Duration::from_millis(tick),
-        // The rules limit it to 50000.
+        // Validation limits it to 50000.
         election_ticks: u32::try_from(election_ticks).unwrap_or(u32::MAX),
         initial_election_tick_advance: values.bool("initial-election-tick-advance"),
         pre_vote: values.bool("pre-vote"),

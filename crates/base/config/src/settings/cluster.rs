@@ -3,8 +3,8 @@
 use super::discovery::Discovery;
 use crate::url::Url;
 
-/// The settings of the cluster. All except the URLs and `learners_max` matter only for a member without data.
-/// The crate `cluster` checks the rules for that.
+/// The settings of the cluster. Except for the URLs and `learners_max`, they matter only for a member without
+/// data. The crate `cluster` checks the rules for that case.
 #[derive(Clone, Debug)]
 pub struct Cluster {
     /// The advertised URLs for other members.
@@ -23,7 +23,7 @@ pub struct Cluster {
     pub strict_reconfig_check: bool,
     /// Addresses of the cluster that this member adds itself to; empty if an operator adds it.
     pub join: Vec<String>,
-    /// Whether a member that has lost its log has itself replaced by the others.
+    /// Whether a member that has lost its log asks the other members to replace it.
     pub replace_lost_member: bool,
     /// Maximum number of learners in the cluster.
     pub learners_max: usize,

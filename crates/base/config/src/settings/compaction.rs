@@ -49,9 +49,8 @@ pub(super) fn build(values: &Values) -> Result<Compaction, Problem> {
     })
 }
 
-/// A plain number means hours or revisions, depending on the mode. Anything else is a duration, whose
-/// nanoseconds are used as a number of revisions in the mode revision (upstream: server/embed/etcd.go). The
-/// mode was checked before.
+/// A plain number means hours or revisions, depending on the mode. Anything else is a duration; in mode `revision`, its
+/// nanoseconds are used as a number of revisions (upstream: server/embed/etcd.go). The mode has already been validated.
 fn auto(mode: &str, retention: &str) -> Result<AutoCompaction, Problem> {
     let periodic = mode == "periodic";
     let retention = if retention.is_empty() { "0" } else { retention };
@@ -73,7 +72,7 @@ fn auto(mode: &str, retention: &str) -> Result<AutoCompaction, Problem> {
     }
 }
 
-/// Parses a decimal number with an optional sign that is not negative.
+/// Parses a non-negative decimal number with an optional sign.
 fn decimal(text: &str) -> Option<i64> {
     text.strip_prefix('+').unwrap_or(text).parse::<i64>().ok().filter(|number| *number >= 0)
 }

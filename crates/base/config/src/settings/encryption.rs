@@ -7,7 +7,7 @@ use crate::values::Values;
 
 /// The flags that name a key.
 const SOURCES: [&str; 3] = ["encryption-key-file", "encryption-key-command", "encryption-kms-socket"];
-/// Shortest interval of rotations.
+/// Minimum interval between key rotations.
 const ROTATE_EVERY_MIN: Duration = Duration::from_secs(1);
 
 /// Where the key comes from, and when data keys are rotated. At least one source is set.

@@ -15,7 +15,7 @@ pub struct Log {
     pub format: LogFormat,
     /// The destinations, at least one.
     pub outputs: Vec<LogOutput>,
-    /// The rotation of the only file among the destinations.
+    /// The rotation of the log file, which must be the only file among the destinations.
     pub rotation: Option<Rotation>,
 }
 
@@ -32,7 +32,7 @@ pub enum LogLevel {
     Error,
     /// The process panics.
     Panic,
-    /// The process ends.
+    /// The process exits.
     Fatal,
 }
 
@@ -101,7 +101,7 @@ impl LogLevel {
 }
 
 /// # Errors
-/// Returns the violated rule with the text of etcd.
+/// Returns the violated rule with etcd's error text.
 pub(super) fn build(values: &Values) -> Result<Log, Problem> {
     match values.text("logger").as_str() {
         "zap" => {}
@@ -186,7 +186,7 @@ fn rotation(names: &[String], values: &Values) -> Result<Option<Rotation>, Probl
     }))
 }
 
-/// An integer. Negative ones mean no limit too.
+/// An integer limit. Negative values also mean no limit.
 fn limit(root: &Map<String, Json>, key: &str) -> Result<u64, Problem> {
     match child(root, key) {
         None | Some(Json::Null) => Ok(0),

@@ -59,7 +59,7 @@ pub enum TlsVersion {
     Tls13,
 }
 
-/// Cipher suites with names that etcd knows, including insecure ones, which are refused later.
+/// Cipher suite names that etcd knows. Includes insecure suites, which are refused later.
 const CIPHER_SUITES: &[&str] = &[
     "TLS_AES_128_GCM_SHA256",
     "TLS_AES_256_GCM_SHA384",
@@ -148,9 +148,9 @@ impl Tls {
         given.alone_if_auto("peer-auto-tls", &others, values, notices)
     }
 
-    /// Removes the `others` if the certificate is created automatically, like in etcd (upstream:
-    /// server/embed/config.go, `PeerSelfCert`). If all members do that, none has a certificate from an
-    /// authority.
+    /// Drops the settings in `others` if the certificate is generated automatically, like in etcd (upstream:
+    /// server/embed/config.go, `PeerSelfCert`). If all members generate their own, none has a certificate
+    /// signed by a CA.
     fn alone_if_auto(self, auto: &str, others: &[&str], values: &Values, notices: &mut Vec<Notice>) -> Tls {
         if !self.auto || !self.is_empty() {
             return self;
@@ -167,7 +167,7 @@ impl Tls {
     /// they are used.
     ///
     /// # Errors
-    /// Returns the violated rule with the text of etcd.
+    /// Returns the violated rule with etcd's error text.
     pub(super) fn check(&self, read: &dyn Fn(&Path) -> io::Result<Vec<u8>>) -> Result<(), Problem> {
         if self.is_empty() {
             return Ok(());
@@ -212,7 +212,7 @@ pub(crate) fn open_error(path: &Path, error: &io::Error) -> String {
 
 impl TlsPolicy {
     /// # Errors
-    /// Returns the violated rule with the text of etcd.
+    /// Returns the violated rule with etcd's error text.
     pub(super) fn build(values: &Values) -> Result<TlsPolicy, Problem> {
         let (min, max) = (values.text("tls-min-version"), values.text("tls-max-version"));
         let (version_min, version_max) = (version(&min)?, version(&max)?);
@@ -244,7 +244,7 @@ impl TlsPolicy {
     }
 }
 
-/// The full name of a cipher suite. Two of them also have a short one.
+/// The full name of a cipher suite. Two suites also have a short name.
 fn full_name(name: String) -> String {
     match name.as_str() {
         "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305" | "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305" => name + "_SHA256",

@@ -1,5 +1,5 @@
 //! The rules for settings, in the order in which etcd checks them (upstream: server/embed/config.go). Only
-//! the first violated one is reported.
+//! the first violation is reported.
 
 use std::collections::BTreeSet;
 
@@ -37,7 +37,7 @@ const ELECTION_MS_MAX: u64 = 50_000;
 /// Checks the rules that only concern flags.
 ///
 /// # Errors
-/// Returns the first violated one.
+/// Returns the first violated rule.
 pub(super) fn flags(
     values: &Values,
     listeners: &Listeners,
@@ -193,7 +193,7 @@ fn gates(gates: &Gates, notices: &mut Vec<Notice>) -> Result<(), Problem> {
 /// Checks the rules for peer listeners, which etcd checks while it starts.
 ///
 /// # Errors
-/// Returns the first violated one.
+/// Returns the first violated rule.
 pub(super) fn peer_listeners(
     listeners: &Listeners,
     tls: &Tls,
@@ -224,7 +224,7 @@ pub(super) fn peer_listeners(
 /// Checks the rules for client listeners.
 ///
 /// # Errors
-/// Returns the first violated one.
+/// Returns the first violated rule.
 pub(super) fn client_listeners(
     listeners: &Listeners,
     tls: &Tls,
@@ -263,7 +263,7 @@ pub(super) fn client_listeners(
     Ok(())
 }
 
-/// Checks a kind of tokens with its options, `simple,KEY=VALUE`.
+/// Validates a token type with its options, `simple,KEY=VALUE`.
 ///
 /// # Errors
 /// Fails if the kind is unknown, or if an option is repeated or has no value.
