@@ -9,14 +9,14 @@ pub type Fields = &'static [(&'static str, &'static str)];
 /// same fields has the same blocks.
 #[derive(Debug, Default)]
 pub(crate) struct Blocks {
-    /// The fields, and the state of the encoder's table in which the blocks mean them.
+    /// The fields, and the state of the encoder's table for which the cached blocks are valid.
     known: Option<([Fields; 2], u64)>,
     head: Vec<u8>,
     tail: Vec<u8>,
 }
 
 impl Blocks {
-    /// Encodes the status 200 with the first fields, and the second ones.
+    /// Encodes two blocks: the status 200 with the `head` fields, and the `tail` fields.
     pub(crate) fn encode(&mut self, encoder: &mut Encoder, [head, tail]: [Fields; 2]) -> [&[u8]; 2] {
         let table = encoder.changes();
         let is_known = self.known.is_some_and(|([known_head, known_tail], known_table)| {

@@ -148,7 +148,7 @@ impl<T> Connection<T> {
         })
     }
 
-    /// Loads the state of the streams into the processor's cache, because frames will be read or written.
+    /// Prefetches the state of the streams into the CPU cache, before frames are read or written.
     pub fn prefetch(&self) {
         prefetch::value(&*self.reader.shared);
         self.reader.shared.borrow().streams.prefetch();
@@ -219,8 +219,8 @@ impl<T> Connection<T> {
         self.reader.leaving == Leaving::Final && self.reader.shared.borrow().streams.open_len() == 0
     }
 
-    /// Drops all requests in progress without resetting each stream. If the connection closes, clients repeat
-    /// their calls; they do not repeat calls that were cancelled.
+    /// Drops all requests in progress without resetting each stream. Clients retry their calls if the
+    /// connection closes, but not if the calls are cancelled.
     pub fn abandon(&mut self) {
         self.reader.shared.borrow_mut().close();
     }
@@ -286,7 +286,7 @@ impl<T> Reader<T> {
         }
     }
 
-    /// Streams that the client has not opened cannot receive any other frame.
+    /// Only HEADERS and PRIORITY frames are allowed on a stream that the client has not opened.
     fn check_opened(&self, stream: u32) -> Result<(), Fault> {
         if stream > self.last_stream || stream.is_multiple_of(2) {
             return Err(protocol("a frame on an idle stream"));

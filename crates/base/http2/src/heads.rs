@@ -17,11 +17,11 @@ const KNOWN_MAX: usize = 8;
 /// Longer blocks are not cached, in bytes.
 const KNOWN_LEN_MAX: usize = 256;
 
-/// The head of a request. Identical heads of a connection may share one.
+/// The head of a request. Requests with identical heads on a connection may share one instance.
 #[derive(Debug)]
 pub struct Head<T> {
-    /// Method, path and fields, but [`crate::Request::timeout`]. The authority becomes the field `host`, unless
-    /// that field exists.
+    /// Method, path and fields, except [`crate::Request::timeout`]. The authority becomes the field `host`,
+    /// unless that field exists.
     pub parts: Parts,
     /// A value that the owner of the connection has derived from this head, cached with it.
     pub note: OnceCell<T>,
@@ -60,12 +60,13 @@ pub(crate) struct Heads<T> {
 /// A cached head.
 #[derive(Debug)]
 struct Known<T> {
-    /// Its block, and the state of the decoder's table in which that means this head.
+    /// Its encoded block, and the state of the decoder's table in which the block decodes to this head.
     block: Vec<u8>,
     table: Option<u64>,
     /// The timeout in the block.
     timeout: Option<HeaderValue>,
-    /// The numbers of its fields ([`Outline`]), if all are in the table. They find it in other states, too.
+    /// The numbers of its fields ([`Outline`]), if all are in the table. They identify the head even after
+    /// the table has changed.
     numbers: Vec<u64>,
     /// The size of the fields without the timeout.
     size: usize,
@@ -83,8 +84,8 @@ impl<T> Heads<T> {
         Heads { decoder: Decoder::default(), bytes_max, known: Vec::new(), next: 0 }
     }
 
-    /// Parses the head in a block. The timeout is separate, so that requests with different ones can share a
-    /// head.
+    /// Parses the head in a block. The timeout is returned separately, so that requests with different
+    /// timeouts can share a head.
     pub(crate) fn read(&mut self, block: &[u8]) -> Result<(Rc<Head<T>>, Option<HeaderValue>), Refusal> {
         let table = Some(self.decoder.changes());
         if let Some(known) = self.known.iter().find(|known| known.table == table && known.block == block) {
@@ -131,7 +132,7 @@ impl<T> Heads<T> {
         Ok((head, timeout))
     }
 
-    /// The timeout of a known head, whose other fields have this size.
+    /// The timeout of a cached head. `size` is the size of its other fields.
     fn read_timeout(&mut self, outline: &Outline, size: usize) -> Result<Option<HeaderValue>, Refusal> {
         let Some((field, enters)) = &outline.timeout else { return Ok(None) };
         if *enters {
@@ -152,7 +153,7 @@ impl<T> Heads<T> {
         }
     }
 
-    /// Decodes a block after a body, to keep the table in step. Returns whether it is a valid trailer.
+    /// Decodes a block after a body, to keep the table in sync. Returns whether it is a valid trailer.
     pub(crate) fn read_trailers(&mut self, block: &[u8]) -> Result<bool, Malformed> {
         let mut valid = true;
         self.decoder.read(block, |field| valid &= !field.name.starts_with(b":"))?;
@@ -182,7 +183,7 @@ impl Draft {
                 b":path" => &mut self.path,
                 _ => return self.invalid = true,
             };
-            // Each may occur only once, and before all other fields.
+            // Each pseudo-header may occur only once, and before all other fields.
             let is_late = !self.headers.is_empty() || self.timeout.is_some();
             self.invalid |= place.replace(value).is_some() || is_late;
             return;
@@ -299,7 +300,7 @@ mod tests {
         read(&literal).0.note.set(9).unwrap();
         let (later, timeout) = read(&literal);
         assert_eq!((later.note.get(), timeout.unwrap().to_str().unwrap()), (Some(&9), "5S"));
-        // The timeout is no part of the head.
+        // The timeout is not part of the head.
         read(b"\x83\x86\xbf\x40\x0cgrpc-timeout\x025S").0.note.set(8).unwrap();
         let (later, timeout) = read(b"\x83\x86\xc0\x7e\x024S");
         assert_eq!((later.note.get(), timeout.unwrap().to_str().unwrap()), (Some(&8), "4S"));
@@ -316,14 +317,14 @@ mod tests {
         };
         assert_eq!(token(b"\x40\x05token\x01a"), "a");
         assert_eq!(token(b"\x7e\x01b"), "b");
-        // The timeout enters the table before the token is looked up there, and is then found there itself.
+        // The timeout enters the table before the token is looked up. Later blocks refer to it by index.
         assert_eq!(token(b"\x40\x0cgrpc-timeout\x025S\xbf"), "b");
         assert_eq!(token(b"\xbe\xc0"), "a");
         assert_eq!(token(b"\xbe\xbf"), "b");
     }
 
     proptest! {
-        /// Whatever is cached, a head has the fields of its own block.
+        /// Regardless of the cache, a head always has the fields of its own block.
         #[test]
         fn heads_are_those_of_their_blocks(
             blocks in prop::collection::vec(prop::collection::vec((0..4, 0..8u8, 0..3usize, b'0'..b'3'), 0..5), 1..40),

@@ -10,9 +10,8 @@
 //! was derived from them). Small data is copied into memory of its own size, so that a message does not keep
 //! a read buffer alive. Large data is sent without being copied.
 //!
-//! The memory that a client can take is bounded by [`Limits`], plus some hundred bytes for each stream that
-//! it opens. Control frames are counted by their cost ([`Counts`]); the owner decides when there are too
-//! many.
+//! The memory that a client can consume is bounded by [`Limits`], plus a few hundred bytes for each stream that it
+//! opens. Control frames are counted by their cost ([`Counts`]); the owner decides when there are too many.
 //!
 //! Outside of this crate: the client side of HTTP/2 (but [`frame`], [`hpack`] and [`Input`] work for both
 //! sides), server push, priorities, and CONNECT.

@@ -4,14 +4,14 @@ use std::collections::VecDeque;
 
 use crate::streams::Slot;
 
-/// Closed streams that may stay in the list besides as many as are open.
+/// The list may hold as many closed streams as open ones, plus this many.
 const CLOSED_MAX: usize = 32;
 
-/// Open streams in the order of their numbers. Clients assign these in ascending order, so no tree is needed:
-/// new streams come last, and the distance to the last one usually tells where a stream is.
+/// Open streams, sorted by number. Clients assign numbers in ascending order, so no tree is needed: new streams are
+/// appended, and a stream's position usually follows from the distance between its number and the last number.
 #[derive(Debug, Default)]
 pub(crate) struct Numbers {
-    /// Closed streams have no slot. The first and the last one are open.
+    /// Closed streams have no slot. The first and last entries are always open streams.
     entries: VecDeque<(u32, Option<Slot>)>,
     open: usize,
 }
@@ -22,7 +22,7 @@ impl Numbers {
         self.open
     }
 
-    /// Adds a stream. Its number must be higher than all before.
+    /// Adds a stream. Its number must be higher than all previous numbers.
     pub(crate) fn push(&mut self, id: u32, slot: Slot) {
         debug_assert!(self.entries.back().is_none_or(|(last, _)| *last < id), "numbers must ascend");
         self.entries.push_back((id, Some(slot)));

@@ -88,8 +88,8 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// Sends the fields that `write` encodes. The first ones begin with a status. `end` marks the end of the
-    /// reply.
+    /// Sends the fields that `write` encodes. The first block of fields begins with a status. `end` marks the
+    /// end of the reply.
     ///
     /// # Errors
     /// Fails if the client is gone.
@@ -139,16 +139,16 @@ impl Reply {
         Ok(())
     }
 
-    /// Whether a complete reply with this much data can be sent at once: the client is there, it accepts all of
-    /// it, and it is short enough to be copied.
+    /// Whether a complete reply with this much data can be sent at once: the client is still there, its
+    /// windows have room for all the data, and the data is short enough to be copied.
     pub fn takes_whole(&mut self, len: usize) -> bool {
         let shared = &mut *self.shared.borrow_mut();
         len < SHARED_MIN && shared.is_writable(self.slot) && shared.capacity(self.slot, len) == len
     }
 
-    /// Sends a complete reply at once: the status 200 and the first fields, `len` bytes that `data` writes, and
-    /// the second fields. [`Reply::takes_whole`] must have allowed it. Fields in the same static memory as
-    /// those of the reply before are not encoded again.
+    /// Sends a complete reply at once: the status 200 with the headers, `len` bytes that `data` writes, and
+    /// the trailers. [`Reply::takes_whole`] must have allowed it. Fields at the same static address as in the
+    /// previous reply are not encoded again.
     ///
     /// # Errors
     /// Fails if the client is gone.

@@ -131,8 +131,8 @@ impl Shared {
         self.streams.tidy(slot);
     }
 
-    /// Returns `len` bytes to the windows of a stream and the connection. `held` tells whether they count as
-    /// data held for the stream.
+    /// Returns `len` bytes to the windows of a stream and the connection. `held` says whether the bytes were
+    /// counted as held for the stream.
     pub(crate) fn release(&mut self, slot: Slot, len: u32, held: bool) {
         if len == 0 {
             return;
@@ -188,7 +188,7 @@ impl Shared {
         self.streams.tidy(slot);
     }
 
-    /// Counts a dropped half of the stream. Dropping the last one ends the stream in any state.
+    /// Records that one half of the stream was dropped. Dropping the last half ends the stream, in any state.
     pub(crate) fn drop_handle(&mut self, slot: Slot, is_body: bool) {
         if !is_body {
             self.end_turn(slot);
@@ -215,7 +215,7 @@ impl Shared {
     pub(crate) fn capacity(&mut self, slot: Slot, wanted: usize) -> usize {
         let stream = self.streams.get(slot);
         let out_max = match stream.turn {
-            // Other replies may have used the room for which this one was woken.
+            // Other replies may have used the room that this reply was woken for.
             Turn::Called(_) => 2 * OUT_MAX,
             // A long reply may always have more to send. It gets its next turn after the replies that are
             // waiting.

@@ -12,7 +12,7 @@ pub(crate) type Slot = u32;
 /// The turn of a reply that waits for capacity shared by all streams. Lower numbers come first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Turn {
-    /// It does not wait, or only for its own window.
+    /// The reply is not waiting, or is only waiting for its own window.
     #[default]
     None,
     Waits(u64),
@@ -45,14 +45,14 @@ pub(crate) struct Stream {
     pub(crate) is_reset: bool,
     /// Whether the body was dropped, so that its data is discarded.
     pub(crate) is_deaf: bool,
-    /// Whether frames still find it.
+    /// Whether incoming frames can still look it up.
     pub(crate) is_listed: bool,
     /// The number of halves, body and reply, that still exist.
     pub(crate) handles: u8,
     /// Whether a task waits for this stream.
     pub(crate) is_awaited: bool,
-    /// The waker of the task that polled last. It stays for the next stream in this position, which often
-    /// belongs to the same task, because copying wakers is slow.
+    /// The waker of the task that polled last. Cloning wakers is slow, so it is kept for the next stream in
+    /// this position, which often belongs to the same task.
     pub(crate) waker: Option<Waker>,
 }
 
@@ -123,7 +123,7 @@ impl Streams {
         self.open.len()
     }
 
-    /// Adds an open stream with two handles. Its number must be higher than all before.
+    /// Adds an open stream with two handles. Its number must be higher than all previous numbers.
     #[inline]
     pub(crate) fn insert(&mut self, mut stream: Stream) -> Slot {
         let id = stream.id;
@@ -145,7 +145,7 @@ impl Streams {
         slot
     }
 
-    /// Loads the streams into the processor's cache.
+    /// Prefetches the streams into the CPU cache.
     pub(crate) fn prefetch(&self) {
         prefetch::value(&*self.slots);
         prefetch::value(&*self.free);

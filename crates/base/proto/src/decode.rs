@@ -67,7 +67,7 @@ fn schema_of<M: Name>() -> Result<&'static Schema, Malformed> {
     schema(&M::full_name()).ok_or(Malformed::Wire)
 }
 
-/// Whether a message of this size could be nested more deeply.
+/// Whether a message of this size could be nested more deeply than `depth`.
 pub(crate) fn may_exceed(bytes: &[u8], depth: usize) -> bool {
     bytes.len() / LEVEL_BYTES_MIN >= depth
 }
@@ -118,7 +118,7 @@ fn mend(schema: &Schema, bytes: &mut [u8], depth: usize) -> Result<(), Malformed
     Ok(())
 }
 
-/// Replaces the content of a former group with a field with a length. The content does not matter.
+/// Overwrites the content of a former group with a length-delimited field, whose value does not matter.
 fn fill_with_delimited(bytes: &mut [u8]) {
     // Five bytes can contain any length here. Lengths may be written with more bytes than necessary.
     let (length, content) = bytes.split_at_mut(bytes.len().min(5));

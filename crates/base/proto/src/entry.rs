@@ -1,7 +1,7 @@
 //! Reads entries of the raft log, and writes their headers.
 //!
-//! Nearly all entries consist of one operation and a header. Only these two fields are decoded then: an
-//! `InternalRaftRequest` has thirty fields, which take longer to create and to search than a put to decode.
+//! Nearly all entries consist of one operation and a header, and then only these two fields are decoded.
+//! Creating and searching the thirty fields of an `InternalRaftRequest` takes longer than decoding a put.
 
 use std::borrow::Cow;
 
@@ -37,10 +37,10 @@ pub struct EntryContent<'a> {
 /// The operation of an entry.
 #[derive(Clone, Debug, PartialEq)]
 pub enum EntryOperation<'a> {
-    /// A put. Most entries are puts, and a borrowed one changes no reference counts.
+    /// A put. Most entries are puts, and borrowing avoids updating reference counts.
     Put(Put<'a>),
-    /// Another operation, or a put in an unusual encoding. Boxed, because a put is copied several times on its
-    /// way, with room for the largest operation otherwise.
+    /// Another operation, or a put in an unusual encoding. Boxed to keep the enum small: a put is copied
+    /// several times, and would otherwise take as much space as the largest operation.
     Other(Box<Operation>),
 }
 
@@ -113,8 +113,8 @@ impl<'a> EntryContent<'a> {
     }
 }
 
-/// A key that an entry is likely to change, found without decoding all of it: that of a put or a deletion, or the
-/// first that a transaction compares.
+/// A key that an entry is likely to change, found without decoding the whole entry: the key of a put or a
+/// deletion, or the first key that a transaction compares.
 pub fn likely_key(entry: &[u8]) -> Option<&[u8]> {
     // The header has the highest number, and comes last.
     match Field::take(&mut { entry })? {
@@ -164,7 +164,7 @@ fn usual(entry: &Bytes) -> Option<EntryContent<'_>> {
 }
 
 impl<'a> EntryContent<'a> {
-    /// Takes the fields of a usual header. Returns `None` for others.
+    /// Reads the fields of a header in the usual encoding. Returns `None` for any other encoding.
     fn take_header(&mut self, mut rest: &'a [u8]) -> Option<()> {
         while !rest.is_empty() {
             match Field::take(&mut rest)? {
@@ -195,7 +195,7 @@ pub(crate) fn usual_put(mut rest: &[u8]) -> Option<Put<'_>> {
     Some(put)
 }
 
-/// A field with its number. Others than these two types are not usual.
+/// A field with its number. Any other wire type counts as unusual.
 pub(crate) enum Field<'a> {
     Number(u32, u64),
     Bytes(u32, &'a [u8]),
@@ -220,11 +220,11 @@ impl<'a> Field<'a> {
     }
 }
 
-/// Removes a number from `rest`; `None` if it is cut or does not fit into 64 bits.
+/// Removes a varint from `rest`; `None` if it is truncated or does not fit into 64 bits.
 #[inline]
 fn take_varint(rest: &mut &[u8]) -> Option<u64> {
     match *rest {
-        // Nearly all numbers but ids.
+        // The common case: nearly all numbers except ids.
         [byte, after @ ..] if *byte < 0x80 => {
             *rest = after;
             Some(u64::from(*byte))
@@ -265,10 +265,10 @@ fn take_long_varint(rest: &mut &[u8]) -> Option<u64> {
     None
 }
 
-/// The highest bit of eight bytes, which says that another byte of the number follows.
+/// The continuation bit of each of eight varint bytes.
 const CONTINUED: u64 = 0x8080_8080_8080_8080;
 
-/// The number of 56 bits that eight bytes have in their lower seven bits. Joins neighbours three times.
+/// Packs the low seven bits of eight bytes into a 56-bit number, by merging neighbouring groups three times.
 fn join_sevens(bytes: [u8; 8]) -> u64 {
     let by_7 = u64::from_le_bytes(bytes) & !CONTINUED;
     let by_14 = by_7 & 0x007f_007f_007f_007f | (by_7 & 0x7f00_7f00_7f00_7f00) >> 1;
@@ -280,7 +280,7 @@ fn join_sevens(bytes: [u8; 8]) -> u64 {
 pub fn push_header(entry: &mut BytesMut, id: u64, user: &str, auth_revision: u64) {
     let mut numbers = ShortBytes::new([]);
     if user.is_empty() {
-        // Nearly all headers. The length of two numbers takes one byte.
+        // The common case. The length of a header with only two numbers fits in one byte.
         numbers.push_varint(u64::from(HEADER) << 3 | u64::from(DELIMITED));
         let place = numbers.len();
         numbers.push(0);
@@ -304,7 +304,7 @@ pub fn push_header(entry: &mut BytesMut, id: u64, user: &str, auth_revision: u64
 fn append(entry: &mut BytesMut, parts: &[&[u8]]) {
     let len: usize = parts.iter().map(|part| part.len()).sum();
     if entry.capacity() - entry.len() < len {
-        // A buffer that grows by itself doubles its size, and entries are kept for long.
+        // Automatic growth would double the buffer's size, and entries are kept for a long time.
         let mut larger = BytesMut::with_capacity(entry.len() + len);
         larger.extend_from_slice(entry);
         *entry = larger;
@@ -336,7 +336,7 @@ mod tests {
         (request_id, user.into_owned(), auth_revision, operation.map(Operation::from))
     }
 
-    /// What the whole message says.
+    /// The result of decoding the whole message.
     fn expected(entry: Bytes) -> Result<Meaning, Malformed> {
         let mut entry: InternalRaftRequest = decode(entry)?;
         let RequestHeader { id, username, auth_revision } = entry.header.take().unwrap_or_default();

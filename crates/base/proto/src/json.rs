@@ -1,6 +1,6 @@
-//! The JSON form of messages for etcd's JSON gateway. It equals that of Go's protobuf library with the
-//! original field names and without unknown fields (contract/http.tsv). It is based on the tables in
-//! `schema`, and error texts are the same as in Go.
+//! The JSON form of messages for etcd's JSON gateway. It matches Go's protobuf library with the original
+//! field names and without unknown fields (contract/http.tsv). It is based on the tables in `schema`, and
+//! error texts are the same as in Go.
 //!
 //! [`Values`] splits a body into JSON values, [`Type::read`] converts a value to a message, and [`Writer`]
 //! converts a message that arrives in pieces to JSON. Memory is limited to a small multiple of the input.

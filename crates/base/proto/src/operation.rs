@@ -19,7 +19,7 @@ macro_rules! operations {
         impl Operation {
             /// The operation of an entry; `None` if etcd 3.7 does not know it.
             pub fn of(entry: InternalRaftRequest) -> Option<Operation> {
-                // All fields are listed, so that a new one causes an error until it has an operation.
+                // All fields are listed, so that a new field fails to compile until it has an operation.
                 let InternalRaftRequest { header: _, id: _, $($field,)* } = entry;
                 $(if let Some(request) = $field {
                     return Some(Operation::$variant(request));
@@ -34,8 +34,8 @@ macro_rules! operations {
                 }
             }
 
-            /// Writes an entry with this operation and without a header, which may follow. Writes nothing
-            /// else, while an `InternalRaftRequest` would look for each of its fields.
+            /// Writes an entry with this operation and without a header, which may be appended later. Writes
+            /// only this field, whereas an `InternalRaftRequest` would check each of its fields.
             pub fn encode(&self, out: &mut impl BufMut) {
                 match self {
                     $(Operation::$variant(request) => prost::encoding::message::encode($number, request, out),)*
@@ -83,7 +83,7 @@ macro_rules! operations {
     };
 }
 
-// Frequent ones come first. The numbers are those of the fields.
+// Frequent operations come first. The numbers are the field numbers.
 operations! {
     Put(put = 4: pb::PutRequest);
     Txn(txn = 6: pb::TxnRequest);

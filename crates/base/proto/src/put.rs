@@ -21,7 +21,7 @@ pub struct EncodedPut {
     fields: Fields,
 }
 
-/// The fields that the message contains. Those with bytes are positions.
+/// The fields that the message contains. Fields of type `bytes` are stored as positions in the message.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Fields {
     key: Range<usize>,
@@ -114,7 +114,7 @@ impl EncodedPut {
         1 + encoded_len_varint(self.message.len() as u64) + self.message.len()
     }
 
-    /// Writes an entry with this put and without a header, which may follow.
+    /// Writes an entry with this put and without a header, which may be appended later.
     pub fn write_entry(&self, entry: &mut BytesMut) {
         let mut start = ShortBytes::new([]);
         start.push_varint(u64::from(PUT) << 3 | u64::from(DELIMITED));
@@ -139,7 +139,7 @@ mod tests {
     use super::*;
     use crate::Operation;
 
-    /// Fields as clients may write them: known and unknown ones, empty ones, and numbers with too many bytes.
+    /// Fields as clients may write them: known, unknown or empty, and numbers with more bytes than necessary.
     const PARTS: [&[u8]; 14] = [
         b"\x0a\x01k",
         b"\x0a\x00",
@@ -158,7 +158,7 @@ mod tests {
     ];
 
     proptest! {
-        /// Whatever bytes a client sends, the log gets what it would get from the decoded message.
+        /// However a client encodes a put, the log entry is the same as for the decoded message.
         #[test]
         fn entries_are_those_of_the_decoded_message(mut parts in prop::collection::vec(0..PARTS.len(), 0..7), sorted in any::<bool>()) {
             if sorted {

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::{Malformed, decode::decode, entry::Field, etcdserverpb::RangeRequest};
 
 impl RangeRequest {
-    /// Decodes a message like [`decode`](crate::decode()), but in less time than prost needs for a key alone.
+    /// Decodes a message like [`decode`](crate::decode()), in less time than prost needs for the key alone.
     ///
     /// # Errors
     /// Fails if `message` is not a valid `RangeRequest`.
@@ -47,7 +47,7 @@ mod tests {
 
     use super::*;
 
-    /// Fields as clients may write them: known and unknown ones, empty ones, and numbers with too many bytes.
+    /// Fields as clients may write them: known, unknown or empty, and numbers with more bytes than necessary.
     const PARTS: [&[u8]; 18] = [
         b"\x0a\x01k",
         b"\x0a\x02kk",

@@ -4,18 +4,18 @@ use std::ops::{Deref, DerefMut};
 
 use crate::schema::VARINT;
 
-/// Maximum number of bytes: a response header with four long numbers needs them.
+/// Maximum number of bytes: enough for a response header with four long numbers.
 const LEN_MAX: usize = 46;
 /// Maximum number of bytes of a number.
 const NUMBER_MAX: usize = 10;
-/// The highest bit of eight bytes, which says that another byte of the number follows.
+/// The continuation bit of each of eight varint bytes.
 const CONTINUED: u64 = 0x8080_8080_8080_8080;
 
-/// A few bytes on the stack. Writing each of them to a growing buffer would take longer than writing all at
-/// once.
+/// A few bytes on the stack. Appending them to a growing buffer one by one would be slower than appending
+/// them all at once.
 #[derive(Clone, Copy, Debug)]
 pub struct ShortBytes {
-    /// Any number fits behind `LEN_MAX` bytes, so that it can be written at once.
+    /// Has room for any number after `LEN_MAX` bytes, so that a number can be written in one step.
     bytes: [u8; LEN_MAX + NUMBER_MAX],
     len: usize,
 }
@@ -24,7 +24,7 @@ impl ShortBytes {
     /// Begins with `start`.
     ///
     /// # Panics
-    /// Possibly, if there are more than 46 bytes. The same is true for all functions that add some.
+    /// May panic if there are more than 46 bytes. So may all functions that append bytes.
     #[inline]
     pub fn new<const N: usize>(start: [u8; N]) -> ShortBytes {
         let mut bytes = [0; LEN_MAX + NUMBER_MAX];
@@ -39,13 +39,13 @@ impl ShortBytes {
         self.len += 1;
     }
 
-    /// Appends a number in protobuf's variable length.
+    /// Appends a number as a protobuf varint.
     #[inline]
     pub fn push_varint(&mut self, number: u64) {
         if number < 0x80 {
             return self.push(number as u8);
         }
-        // All ten bytes are written, which is faster than a loop. Only those that the number needs count.
+        // Writing all ten bytes is faster than a loop. The length only grows by the bytes that the number needs.
         let [ninth, tenth] = [(number >> 56) as u8 | 0x80, (number >> 63) as u8];
         let place = &mut self.bytes[self.len..self.len + NUMBER_MAX];
         place[..8].copy_from_slice(&(split_sevens(number) | CONTINUED).to_le_bytes());
@@ -65,7 +65,7 @@ impl ShortBytes {
     }
 }
 
-/// Eight bytes with the lowest 56 bits of a number, seven in each. Splits it in two, three times.
+/// Spreads the low 56 bits of a number over eight bytes, seven bits each, by halving the groups three times.
 #[inline]
 fn split_sevens(number: u64) -> u64 {
     let by_28 = number & 0x0fff_ffff | (number & 0x00ff_ffff_f000_0000) << 4;

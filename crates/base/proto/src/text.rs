@@ -8,9 +8,9 @@ use crate::{
     schema::{Field, Kind, MESSAGES, Schema, schema, values},
 };
 
-/// The size after which nothing is added, because a key may have a megabyte.
+/// The size after which nothing is added, because a key may be a megabyte long.
 const TEXT_BYTES_MAX: usize = 4 << 10;
-/// Requests in log entries that are shown only in part. Like in etcd, they have other brackets.
+/// Requests in log entries that are shown only in part. As in etcd, they use different brackets.
 const REDACTED: [&str; 7] = [
     "put",
     "txn",
@@ -62,8 +62,7 @@ fn fields(schema: &'static Schema, message: &[u8], depth: usize, out: &mut Strin
     }
 }
 
-/// Formats a nested message. Messages with values have other brackets, like in an older version of Go's
-/// library.
+/// Formats a nested message. Messages with values use different brackets, as in an older version of Go's library.
 fn inside(schema: &'static Schema, message: &[u8], depth: usize, out: &mut String) {
     let Some(depth) = depth.checked_sub(1) else { return out.push_str(":{...}") };
     let (open, close) = match schema.name {

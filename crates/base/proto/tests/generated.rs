@@ -1,5 +1,5 @@
 //! Compares `src/generated` with the .proto files. The generated code is in the repository because its
-//! generator would add a tenth to all crates that a build needs. `UPDATE_PROTO=1` writes it.
+//! generator would increase the number of crates in a build by a tenth. `UPDATE_PROTO=1` writes it.
 
 mod fields;
 

@@ -50,7 +50,7 @@ impl Default for Decoder {
 }
 
 impl Decoder {
-    /// Counts changes of the table. While it stays the same, equal blocks mean equal fields.
+    /// Counts changes of the table. While the count is unchanged, equal blocks decode to equal fields.
     pub fn changes(&self) -> u64 {
         self.changes
     }
@@ -92,7 +92,7 @@ impl Decoder {
         Ok(())
     }
 
-    /// The entry at this position, the newest first, and a number that no other field has.
+    /// The entry at this position (newest first), with a number that identifies it uniquely.
     pub(super) fn numbered(&self, at: usize) -> Option<(u64, &Field)> {
         let field = self.entries.get(at)?;
         Some((STATIC.len() as u64 + self.added - at as u64, field))
@@ -107,7 +107,7 @@ impl Decoder {
         self.entries.get(index - STATIC.len()).cloned().ok_or(Malformed)
     }
 
-    /// Adds a field. One that is larger than the table empties it.
+    /// Adds a field. A field that is larger than the table empties the table.
     pub(crate) fn insert(&mut self, field: Field) {
         self.changes += 1;
         let size = field.size();
@@ -126,7 +126,7 @@ impl Decoder {
         }
     }
 
-    /// How many entries stay when a field of this size enters.
+    /// How many entries remain after a field of this size is added.
     pub(super) fn staying(&self, size: usize) -> usize {
         let (mut staying, mut total) = (self.entries.len(), self.size + size);
         while total > self.size_max && staying > 0 {

@@ -26,7 +26,7 @@ impl Default for Encoder {
 }
 
 impl Encoder {
-    /// Counts changes of the table. While it stays the same, equal known fields have equal blocks.
+    /// Counts changes of the table. While the count is unchanged, equal known fields encode to equal blocks.
     pub(crate) fn changes(&self) -> u64 {
         self.changes
     }
@@ -86,7 +86,7 @@ impl Encoder {
 
     /// The number of entries that are older than this one.
     fn position(&self, name: &'static str, value: &'static str) -> Option<usize> {
-        // Usually, it is the same constant, so that its bytes need not be compared.
+        // Usually both point to the same constant, so the bytes need not be compared.
         let same = |entry: &(&str, &str)| std::ptr::eq(entry.0, name) && std::ptr::eq(entry.1, value);
         let mut entries = self.entries.iter();
         entries.position(same).or_else(|| self.entries.iter().position(|entry| *entry == (name, value)))

@@ -88,7 +88,7 @@ pub(super) fn decode(coded: &[u8], out: &mut Vec<u8>) -> bool {
                 bits <<= class.bits;
                 have -= class.bits;
             }
-            // Valid padding consists of ones, fewer than eight.
+            // Valid padding consists of fewer than eight 1 bits.
             _ => return have < 8 && bits.count_ones() == have && bits.leading_ones() == have,
         }
     }

@@ -8,17 +8,17 @@ use super::{
 
 /// Longer heads are not recognised.
 const FIELDS_MAX: usize = 24;
-/// Stands for the timeout among the numbers.
+/// Placeholder for the timeout in the list of numbers.
 const OWN: u64 = 0;
 
-/// The fields of a block by number. A number always means the same field, whatever has entered the table
-/// since, so blocks with the same numbers have the same fields. Only the timeout is not numbered: clients send
-/// another one with each request.
+/// The fields of a block, by number. A number always means the same field, even after the table has changed,
+/// so blocks with the same numbers have the same fields. Only the timeout is not numbered, because clients
+/// send a different timeout with each request.
 #[derive(Debug, Default)]
 pub(crate) struct Outline {
     numbers: [u64; FIELDS_MAX],
     len: usize,
-    /// The timeout, and whether it must still enter the table.
+    /// The timeout, and whether it still has to be added to the table.
     pub(crate) timeout: Option<(Field, bool)>,
 }
 
@@ -46,8 +46,8 @@ impl Decoder {
     /// nothing.
     pub(crate) fn outline(&self, block: &[u8]) -> Option<Outline> {
         let (mut rest, mut outline) = (Cursor(block), Outline::default());
-        // When the timeout enters the table, the fields after it find the earlier entries one place further on,
-        // and the oldest ones may be gone.
+        // Adding the timeout to the table shifts the earlier entries by one for the fields that follow, and
+        // may evict the oldest entries.
         let (mut entered, mut staying) = (0, usize::MAX);
         while let Some(&first) = rest.0.first() {
             if first & 0x80 != 0 {
@@ -108,7 +108,7 @@ mod tests {
             decoder.read(block, drop).unwrap();
         }
         assert_eq!(numbers, vec![[first.numbers(), &[OWN]].concat(); 3]);
-        // The same timeout again is a field of the table.
+        // A repeated timeout is taken from the table.
         assert_eq!(decoder.outline(b"\x82\xc0\xbe").unwrap().timeout.unwrap().0.value, "4S");
     }
 

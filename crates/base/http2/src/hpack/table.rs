@@ -70,5 +70,5 @@ pub(super) const ENTRY_OVERHEAD: usize = 32;
 /// Initial size of a table, in bytes.
 pub(super) const SIZE_DEFAULT: usize = 4096;
 
-/// The name of the field with the time that a client of gRPC waits for the end of its call.
+/// The name of the field that says how long a gRPC client waits for its call to finish.
 pub const TIMEOUT: &str = "grpc-timeout";

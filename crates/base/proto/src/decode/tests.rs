@@ -70,7 +70,7 @@ fn field(number: u8, value: &[u8]) -> Vec<u8> {
     out
 }
 
-/// A transaction with this number of nested ones, alternating between the branches.
+/// A transaction nested this many levels deep, alternating between the branches.
 fn nested(levels: usize) -> Vec<u8> {
     (0..levels).fold(Vec::new(), |inner, level| field(2 + (level % 2) as u8, &field(4, &inner)))
 }

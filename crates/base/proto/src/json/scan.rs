@@ -26,7 +26,7 @@ enum At {
     Key,
     Text,
     Escape,
-    /// This number of hexadecimal digits is missing.
+    /// This many hexadecimal digits are still expected.
     Hex(u8),
     Minus,
     Zero,
@@ -36,7 +36,7 @@ enum At {
     E,
     ESign,
     Exponent,
-    /// This number of bytes of the word has been read.
+    /// This many bytes of the word have been read.
     Word(&'static str, u8),
     AfterValue,
 }

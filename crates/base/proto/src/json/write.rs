@@ -33,7 +33,7 @@ pub struct Writer {
     outer: Vec<Level>,
 }
 
-/// A longer message within another one is converted while it arrives, such as a range in a transaction.
+/// A nested message longer than this, such as a range in a transaction, is converted while it arrives.
 const WHOLE_BYTES_MAX: usize = 64 << 10;
 
 /// An incomplete message.
@@ -123,7 +123,7 @@ impl Writer {
     }
 }
 
-/// If `bytes` starts with a long message: its field, the length of its key and its length, and the message.
+/// If `bytes` starts with a long message, returns its field, the size of its key and length prefix, and the message.
 fn long_message(schema: &'static Schema, bytes: &[u8]) -> Option<(&'static Field, usize, Level)> {
     let mut at = 0;
     let key = Key::read(bytes, &mut at).ok().filter(|key| key.wire == DELIMITED)?;
