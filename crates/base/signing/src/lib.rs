@@ -1,7 +1,7 @@
 //! The keys and signatures of JSON web tokens, for etcd's users and for Kubernetes' service accounts.
 //!
-//! `ring` computes the signatures, and the crates of RustCrypto parse the keys. Callers read the claims themselves,
-//! because etcd and Kubernetes each accept other forms of them than `jsonwebtoken` does.
+//! `ring` computes the signatures, and the RustCrypto crates parse the keys. Callers read the claims
+//! themselves, because etcd and Kubernetes each accept different claim formats than `jsonwebtoken` does.
 
 use pkcs8::{
     ObjectIdentifier, PrivateKeyInfo, SubjectPublicKeyInfoRef,
@@ -34,7 +34,7 @@ pub enum KeyType {
     Ed25519,
 }
 
-/// A way to sign with a private key (RFC 7518, 3.1).
+/// A signature algorithm (RFC 7518, 3.1).
 #[derive(Clone, Copy, Debug)]
 pub struct Algorithm {
     /// The keys that it works with.
@@ -72,7 +72,7 @@ impl Algorithm {
 pub struct PublicKey {
     /// Its type.
     pub key_type: KeyType,
-    /// The bit string that a certificate has for it.
+    /// The key's bit string, as stored in a certificate.
     pub bytes: Vec<u8>,
 }
 
@@ -120,7 +120,7 @@ enum Pair {
 }
 
 impl PrivateKey {
-    /// Reads PKCS #8, PKCS #1 or SEC1. `public` completes a key on a curve that lacks its public half.
+    /// Reads PKCS #8, PKCS #1 or SEC1. `public` is used if an elliptic curve key lacks its public half.
     pub fn from_der(der: &[u8], public: Option<&PublicKey>) -> Option<PrivateKey> {
         let rsa = RsaKeyPair::from_der(der).or_else(|_| RsaKeyPair::from_pkcs8(der)).map(Pair::Rsa);
         let pair = rsa.or_else(|_| Ed25519KeyPair::from_pkcs8_maybe_unchecked(der).map(Pair::Ed25519));
@@ -137,7 +137,7 @@ impl PrivateKey {
         PublicKey { key_type, bytes: bytes.to_vec() }
     }
 
-    /// The algorithm must be one for this type of key. `None` when the system provides no random numbers.
+    /// The algorithm must match the type of the key. `None` when the system provides no random numbers.
     pub fn sign(&self, algorithm: Algorithm, message: &[u8]) -> Option<Vec<u8>> {
         let random = SystemRandom::new();
         match &*self.0 {
@@ -155,7 +155,7 @@ fn on_curve(der: &[u8], public: Option<&PublicKey>) -> Option<Pair> {
     let wrapped = PrivateKeyInfo::from_der(der).ok().filter(|info| info.algorithm.oid == EC);
     let key = sec1::EcPrivateKey::from_der(wrapped.map_or(der, |info| info.private_key)).ok()?;
     let point = key.public_key.or(public.map(|public| &public.bytes[..]))?;
-    // A point has a byte for its form, and two numbers. `ring` checks that it belongs to the secret on that curve.
+    // A point is a format byte and two coordinates. `ring` checks that it matches the secret on that curve.
     let length = point.len() / 2;
     let (key_type, algorithm) = match length {
         32 => (KeyType::P256, &known::ECDSA_P256_SHA256_FIXED_SIGNING),

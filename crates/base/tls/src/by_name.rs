@@ -19,7 +19,7 @@ pub struct NamedCertificate {
     pub cert: PathBuf,
     /// Its key.
     pub key: PathBuf,
-    /// Host names, which can begin with `*.`. Empty for those in the certificate.
+    /// Host names, which can begin with `*.`. Empty to use the names in the certificate.
     pub names: Vec<String>,
 }
 
@@ -30,7 +30,7 @@ pub(crate) struct ByName {
 }
 
 impl ByName {
-    /// Names that are given take precedence over those in certificates. Otherwise the earlier certificate does.
+    /// Explicit names take precedence over names in certificates. Otherwise the earlier certificate wins.
     pub(crate) fn new(
         all: &[NamedCertificate],
         default: Arc<dyn ResolvesServerCert>,

@@ -154,7 +154,7 @@ impl Trust {
         let revocation = RevocationOptionsBuilder::new(&lists)
             .ok()
             .map(|options| options.with_status_policy(UnknownStatusPolicy::Allow).build());
-        // After a refused path `webpki` tries others. Its errors cannot carry our reason.
+        // When a path is refused, `webpki` tries other paths. Its errors cannot carry our reason.
         let reason = OnceCell::new();
         let check_path = |path: &VerifiedPath<'_>| {
             self.check_path(&leaf, path, now, purpose).map_err(|error| {
@@ -187,7 +187,7 @@ impl Trust {
         for certificate in &between {
             chain.push(Certificate::parse(certificate).ok_or(CertificateError::BadEncoding)?);
         }
-        // If any trusted certificate could sign others, a client with one could create those of other users.
+        // If every trusted certificate could sign, a client that holds one could issue certificates for other users.
         if !chain[1..].iter().chain([&root]).all(may_sign) {
             return Err(rejection(Error::EndEntityUsedAsCa));
         }
@@ -196,7 +196,7 @@ impl Trust {
         }
         purpose.check(&root).and_then(|()| check_validity(&root, now)).map_err(rejection)?;
         chain.iter().chain([&root]).try_for_each(check_critical_extensions)?;
-        // Another issue of the trusted certificate is not trusted, and does not count as signed by it.
+        // A reissued copy of the trusted certificate is not trusted, and does not count as signed by the original.
         let names =
             |certificate: &Certificate<'_>| certificate.extension(der::ALTERNATIVE_NAMES).map(<[u8]>::to_vec);
         let is_root = |below: &Certificate<'_>| {
@@ -222,7 +222,7 @@ impl Trust {
 
     /// Checks a directly trusted certificate: its validity period, its purposes, and whether it was revoked.
     fn check_trusted(&self, end: &EndEntityCert<'_>, now: UnixTime, purpose: Purpose) -> Result<(), Error> {
-        // Without authorities, the only remaining error is that there is none.
+        // No authorities are passed, so an otherwise valid certificate fails with `UnknownIssuer`.
         match end.verify_for_usage(&[], &[], &[], now, purpose, None, None) {
             Ok(_) | Err(Error::UnknownIssuer) => {}
             Err(error) => return Err(error),
@@ -244,7 +244,7 @@ fn ca_flag<'a>(certificate: &Certificate<'a>) -> Option<&'a u8> {
     }
 }
 
-/// Whether a certificate may sign others. Those of X.509 version 1 always may, because they cannot specify it.
+/// Whether a certificate may sign others. X.509 version 1 certificates always may, because they have no field for it.
 fn may_sign(certificate: &Certificate<'_>) -> bool {
     let allows_signing = match certificate.extension(der::KEY_USAGE).map(der::element) {
         None => true,
@@ -257,7 +257,7 @@ fn may_sign(certificate: &Certificate<'_>) -> bool {
     certificate.is_version_1 || ca_flag(certificate).is_some() && allows_signing
 }
 
-/// Maximum number of authorities between this one and the leaf; `None` without a limit.
+/// Maximum number of authorities between this certificate and the leaf; `None` without a limit.
 fn path_length(certificate: &Certificate<'_>) -> Option<usize> {
     match certificate.items(der::BASIC_CONSTRAINTS)?[..] {
         [_, (der::INTEGER, digits), ..] => der::unsigned(digits),
@@ -291,8 +291,8 @@ fn without_ca_flag(certificate: &[u8], leaf: &Certificate<'_>) -> CertificateDer
     certificate.iter().map(|byte| if is_flag(byte) { 0 } else { *byte }).collect::<Vec<u8>>().into()
 }
 
-/// A signature algorithm that checks the signature of the original leaf when it is given the copy of
-/// [`without_ca_flag`]. The copy is not an authority, so it cannot stand for another certificate of the chain.
+/// A signature algorithm that, given the copy made by [`without_ca_flag`], checks the signature of the original leaf.
+/// The copy is not an authority, so it cannot be mistaken for another certificate of the chain.
 #[derive(Debug)]
 struct OfOriginal<'a> {
     inner: &'static dyn SignatureVerificationAlgorithm,
@@ -337,7 +337,7 @@ fn refusal(reason: impl Into<String>) -> rustls::Error {
     CertificateError::Other(OtherError(Arc::new(Refusal(reason.into())))).into()
 }
 
-/// Converts the error to that of `rustls`, which sends it to the other side.
+/// Converts the error to a `rustls` error, which `rustls` sends to the other side.
 fn rejection(error: Error) -> rustls::Error {
     let error = match error {
         Error::BadDer => CertificateError::BadEncoding,
@@ -346,7 +346,7 @@ fn rejection(error: Error) -> rustls::Error {
             CertificateError::NotValidYetContext { time, not_before }
         }
         Error::CertRevoked => CertificateError::Revoked,
-        // An authority that only has the issuer's name is another one.
+        // An authority with the issuer's name but a different key is not the issuer.
         Error::UnknownIssuer | Error::InvalidSignatureForPublicKey => CertificateError::UnknownIssuer,
         Error::RequiredEkuNotFoundContext(context) => CertificateError::InvalidPurposeContext {
             required: purpose_of(context.required.oid_values().collect()),

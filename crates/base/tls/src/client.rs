@@ -22,11 +22,11 @@ use crate::{identity::Shown, names::CertNames, pem, provider::provider, verifier
 pub struct ClientTls {
     /// The file with trusted authorities (PEM); `None` for those of the operating system.
     pub ca: Option<PathBuf>,
-    /// The own certificate and its key (PEM). They are read again for each connection.
+    /// The client's certificate and its key (PEM). They are read again for each connection.
     pub identity: Option<(PathBuf, PathBuf)>,
     /// Whether to accept all certificates.
     pub skip_verify: bool,
-    /// Names of which a server's certificate must have at least one, besides the host.
+    /// A server's certificate must have at least one of these names, in addition to the host.
     pub names: CertNames,
 }
 
@@ -79,7 +79,7 @@ pub fn authorities(ca: Option<&Path>) -> Result<RootCertStore, String> {
     Ok(roots)
 }
 
-/// The own certificate with its chain, and its key.
+/// The client's certificate with its chain, and its key.
 ///
 /// # Errors
 /// Returns the file's name and the reason if a file is invalid.

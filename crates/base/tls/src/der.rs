@@ -1,7 +1,7 @@
 //! A minimal DER parser for the contents of certificates. Keys are parsed by libraries.
 //!
-//! `x509-cert` cannot replace it: its decoder refuses dates before 1970, which Go accepts in a trusted
-//! certificate. [`element`] is also a released function that accepts any tag, and that decoder does not.
+//! `x509-cert` cannot replace it: its decoder refuses dates before 1970, which Go accepts in a trusted certificate.
+//! Also, [`element`] is part of the released API and accepts any tag, which that decoder does not.
 
 mod certificate;
 
@@ -183,8 +183,8 @@ pub(crate) struct Attribute<'a> {
 }
 
 impl Attribute<'_> {
-    /// Decodes the value by its type of string; `None` if Go does not accept it. The type matters: the bytes of
-    /// "root" are two Chinese characters in a BMP string, which an authority may sign for anybody.
+    /// Decodes the value according to its string type; `None` if Go does not accept it. The type matters: in a BMP
+    /// string, the bytes of "root" are two Chinese characters, a name that an authority may sign for anybody.
     pub(crate) fn text(&self) -> Option<String> {
         let latin1 = |is_valid: fn(&u8) -> bool| {
             self.value.iter().map(|byte| is_valid(byte).then_some(char::from(*byte))).collect()

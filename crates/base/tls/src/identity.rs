@@ -1,4 +1,4 @@
-//! The own certificate and its key.
+//! This side's certificate and its key.
 
 use std::{
     path::{Path, PathBuf},

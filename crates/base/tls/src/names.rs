@@ -1,4 +1,4 @@
-//! Names of which a certificate of the other side must have at least one.
+//! Allowed names: the other side's certificate must have at least one of them.
 
 use std::net::IpAddr;
 

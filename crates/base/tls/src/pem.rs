@@ -63,7 +63,7 @@ fn blocks(bytes: &[u8]) -> Result<Vec<Block>, String> {
         let Some(label) = line.strip_prefix("-----BEGIN ").and_then(|rest| rest.strip_suffix("-----")) else {
             continue;
         };
-        // The messages below contain the label, which would be the whole key.
+        // The error messages below quote the label, which here would contain the whole key.
         if label.contains("-----") {
             return Err("the text is in one line: BEGIN and END need lines of their own".to_owned());
         }

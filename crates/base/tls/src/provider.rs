@@ -1,4 +1,4 @@
-//! The cryptography for TLS: that of `ring` and the curve P-521.
+//! The cryptography for TLS: `ring`'s algorithms plus the curve P-521.
 
 use std::sync::{Arc, LazyLock};
 

@@ -19,8 +19,8 @@ use crate::{
     verifier::{Deferred, Verifier, VerifierError},
 };
 
-/// The TLS settings of a listener. Files are read again when they change. The comments contain the flags for
-/// clients; [`TlsSetting`] has all flags.
+/// The TLS settings of a listener. Files are read again when they change. The field comments name the flags
+/// for client listeners; [`TlsSetting`] has all flags.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ServerTls {
     /// `--cert-file`: the certificate chain in PEM.
@@ -53,7 +53,7 @@ pub struct ServerTls {
 /// Further settings of a server that verifies certificates for each request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Extras {
-    /// The authorities of proxies. Their certificates are verified apart from those of users.
+    /// The authorities of proxies. Proxy certificates are verified separately from user certificates.
     pub proxy_ca: Option<PathBuf>,
     /// Certificates for clients that ask for certain host names.
     pub named: Vec<NamedCertificate>,
@@ -66,7 +66,7 @@ pub struct DeferredTls {
     pub config: Arc<ServerConfig>,
     /// For the certificates of users.
     pub users: Option<Arc<Verifier>>,
-    /// For those of proxies.
+    /// For the certificates of proxies.
     pub proxies: Option<Arc<Verifier>>,
 }
 
@@ -312,8 +312,8 @@ fn provider_with(suites: &[String]) -> Result<CryptoProvider, TlsError> {
     if suites.is_empty() {
         return Ok(provider);
     }
-    // Like in Go, the list applies to TLS 1.2, and the suites of TLS 1.3 are always enabled. Outdated ones
-    // are ignored as long as another one remains.
+    // As in Go, the list applies to TLS 1.2, and the suites of TLS 1.3 are always enabled. Outdated suites
+    // are ignored as long as another suite remains.
     let is_modern = |suite: &SupportedCipherSuite| matches!(suite, SupportedCipherSuite::Tls13(_));
     let known = std::mem::take(&mut provider.cipher_suites);
     let named =
@@ -332,8 +332,8 @@ fn iana_name(rustls_name: &str) -> String {
     rustls_name.replace("TLS13_", "TLS_")
 }
 
-/// Refuses restrictions without an effect. A revocation list is not one of them: etcd starts with it, but
-/// does not request certificates.
+/// Refuses restrictions that would have no effect. A revocation list is an exception: etcd starts with one,
+/// but does not request certificates.
 fn refuse_without_ca(tls: &ServerTls) -> Result<(), TlsError> {
     let demands = [
         (tls.client_cert_auth, TlsSetting::ClientCertAuth),

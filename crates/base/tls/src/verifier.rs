@@ -170,12 +170,13 @@ impl ClientCertVerifier for Verifier {
     }
 }
 
-/// Requests a client certificate like the verifier in it, but accepts any whose key the client has.
+/// Requests a client certificate like the wrapped verifier, but accepts any certificate whose key the client holds.
 #[derive(Debug)]
 pub(crate) struct Deferred(Arc<Verifier>, Vec<DistinguishedName>);
 
 impl Deferred {
-    /// Clients are told of the authorities of both verifiers. Some send no other certificates.
+    /// Advertises the authorities of both verifiers, because some clients only send certificates from listed
+    /// authorities.
     pub(crate) fn new(first: Arc<Verifier>, second: Option<&Verifier>) -> Deferred {
         let subjects =
             first.subjects.iter().chain(second.iter().flat_map(|own| &own.subjects)).cloned().collect();

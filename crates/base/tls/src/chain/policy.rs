@@ -1,8 +1,8 @@
 //! Certificate policies (RFC 5280, 6.1), which `webpki` ignores. An authority can require that all certificates
 //! below it share a policy.
 //!
-//! Every policy is acceptable to us, so the RFC's tree is not needed: only the policies that the next
-//! certificate may continue.
+//! We accept every policy, so the RFC's policy tree is not needed. It is enough to track the policies that
+//! the next certificate may continue.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ pub(super) fn allows(chain: &[Certificate<'_>]) -> bool {
 /// Returns `None` if an extension is malformed.
 fn evaluate(chain: &[Certificate<'_>]) -> Option<bool> {
     let mut valid = BTreeSet::from([ANY_POLICY]);
-    // The numbers of certificates after which a policy is required, mappings end, and `ANY_POLICY` ends.
+    // How many more certificates until a policy is required, mappings are forbidden, and `ANY_POLICY` is ignored.
     let (mut until_required, mut mappings_left, mut any_left) = (usize::MAX, usize::MAX, usize::MAX);
     let mut all_have_policies = true;
     for (height, certificate) in chain.iter().enumerate().rev() {

@@ -1,4 +1,4 @@
-//! What makes Go refuse a certificate by itself, although `webpki` accepts it or does not look at it.
+//! Defects for which Go rejects a single certificate, although `webpki` accepts or ignores them.
 
 use std::{collections::BTreeSet, net::Ipv4Addr};
 
@@ -65,8 +65,8 @@ pub(super) fn has_unknown_critical_extension(certificate: &Certificate<'_>) -> b
     })
 }
 
-/// Whether all alternative names have the form that name constraints need. Go requires this of every name below a
-/// constraint, also of other kinds of names than the constraint has.
+/// Whether all alternative names have the form that name constraints need. Go requires this of every name
+/// below a constraint, even if the constraint is for a different kind of name.
 pub(super) fn has_comparable_names(certificate: &Certificate<'_>) -> bool {
     let is_comparable = |(tag, name): (u8, &[u8])| {
         let text = String::from_utf8_lossy(name);

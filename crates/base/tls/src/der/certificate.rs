@@ -64,7 +64,7 @@ impl<'a> Certificate<'a> {
         seconds(element(self.validity)?.2)
     }
 
-    /// The value of an extension, if it has it.
+    /// The value of an extension, if present.
     pub fn extension(&self, id: &[u8]) -> Option<&'a [u8]> {
         self.extensions.iter().find(|extension| extension.id == id).map(|extension| extension.value)
     }

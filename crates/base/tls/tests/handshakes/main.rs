@@ -196,7 +196,7 @@ fn authorities_sent_by_the_peer_are_checked_like_other_certificates() {
         let error = shake(&Case { ca, ..expired.clone() }).unwrap_err();
         assert!(error.contains("expired"), "{error}");
     }
-    // One with the name of the trusted authority, and a self-signed one.
+    // Self-signed certificates: one with the name of the trusted authority, and one with another name.
     for name in ["root", "stranger"] {
         let mut params = leaf();
         as_authority(&mut params);
@@ -207,7 +207,7 @@ fn authorities_sent_by_the_peer_are_checked_like_other_certificates() {
         assert!(error.contains("UnknownIssuer"), "{error}");
         assert_eq!(shake(&Case { ca: own.cert.clone(), ..own }), Ok(()), "trusted by itself");
     }
-    // Below an unknown authority with this name, which is part of the chain.
+    // Issued by an unknown authority that has the trusted name and is part of the chain.
     let (params, key) = (authority("root"), KeyPair::generate().unwrap());
     let behind = params.self_signed(&key).unwrap().pem();
     let mut below = leaf();
