@@ -2,8 +2,7 @@
 
 use std::{fs, path::Path};
 
-/// Limits from this value on mean that there is no limit. Version 1 of control groups has no other way to
-/// express that.
+/// Values at or above this mean no limit. Version 1 of control groups has no other way to express that.
 const UNLIMITED: u64 = 1 << 60;
 
 /// The memory limit of this process in bytes; `None` if there is none.

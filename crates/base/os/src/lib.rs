@@ -1,5 +1,5 @@
-//! The calls that differ between Linux and other Unix systems, such as macOS. Each says what it does where it is
-//! missing, so that callers need no `cfg`.
+//! System calls that differ between Linux and other Unix systems, such as macOS. Each function documents what
+//! it does where the call is unavailable, so callers need no `cfg`.
 
 mod cgroup;
 pub mod file;

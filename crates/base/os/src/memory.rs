@@ -4,7 +4,7 @@ use std::io;
 
 pub use crate::cgroup::limit;
 
-/// Disables huge pages for this process, whatever the system's setting is. Only Linux has them without being asked.
+/// Disables huge pages for this process, regardless of the system setting. Only Linux uses them without being asked.
 ///
 /// # Errors
 /// Fails if the kernel refuses.
@@ -17,7 +17,7 @@ pub fn use_small_pages() -> io::Result<()> {
 /// Why memory is not locked.
 #[derive(Debug)]
 pub enum LockError {
-    /// The process may only lock so many bytes, and would later run out of them.
+    /// The process may lock only this many bytes, and would hit the limit later.
     Limited(u64),
     /// The kernel has refused.
     Refused(io::Error),

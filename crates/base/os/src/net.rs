@@ -2,8 +2,8 @@
 
 use std::{ffi::OsStr, io, os::fd::AsFd, os::unix::net::UnixDatagram, time::Duration};
 
-/// Whether a socket that is bound and does not listen can keep a port for a listener with `SO_REUSEPORT`. Other systems
-/// than Linux may hand it the connections, which then hang.
+/// Whether a bound socket that is not listening can reserve a port for a listener with `SO_REUSEPORT`.
+/// Systems other than Linux may route connections to the reserving socket, where they hang.
 pub const CAN_RESERVE_PORTS: bool = cfg!(target_os = "linux");
 
 /// Makes the kernel close a TCP connection if sent data is not acknowledged in this time. Only Linux can do that; other
@@ -21,7 +21,7 @@ pub fn limit_unacknowledged(socket: impl AsFd, limit: Duration) -> io::Result<()
 /// Sends a datagram to a Unix socket. On Linux, a name that begins with `@` is in the abstract namespace.
 ///
 /// # Errors
-/// Fails if nobody receives there.
+/// Fails if nothing is listening on that socket.
 pub fn send_datagram(name: &OsStr, message: &[u8]) -> io::Result<()> {
     let socket = UnixDatagram::unbound()?;
     #[cfg(target_os = "linux")]

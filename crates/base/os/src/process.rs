@@ -6,16 +6,16 @@ use std::{fs, io};
 #[cfg(target_os = "linux")]
 const NICENESS: i32 = 10;
 
-/// Lets this thread have only the processor time that others leave. Does nothing on other systems than Linux, where
-/// the same call would slow down the whole process.
+/// Lowers this thread's priority, so that it only gets spare CPU time. Does nothing on systems other than
+/// Linux, where the same call would slow down the whole process.
 pub fn lower_thread_priority() {
     // A failure makes no difference.
     #[cfg(target_os = "linux")]
     let _ = rustix::process::setpriority_process(None, NICENESS);
 }
 
-/// Has this process killed when its parent ends, which only Linux can do. Returns the id of the parent afterwards,
-/// because the first one may have ended already.
+/// Asks the kernel to kill this process when its parent exits (Linux only). Returns the parent's id after the
+/// call, because the original parent may already have exited.
 ///
 /// # Errors
 /// Fails if the kernel refuses.
@@ -31,7 +31,7 @@ pub fn end_with_parent() -> io::Result<u32> {
 /// Fails if the kernel refuses.
 pub fn use_all_files() -> io::Result<()> {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    /// `OPEN_MAX` of macOS. Its hard limit is usually "unlimited", which older versions refuse as the current one.
+    /// `OPEN_MAX` of macOS. The hard limit there is usually "unlimited", which older versions reject as a soft limit.
     const OPEN_MAX: u64 = 10_240;
 
     let limit = getrlimit(Resource::Nofile);
@@ -46,7 +46,7 @@ pub struct Process {
     pub id: i32,
     /// The id of its parent.
     pub parent: i32,
-    /// Its start time, which distinguishes it from later ones with the same id.
+    /// Its start time, which distinguishes it from later processes with the same id.
     pub started: u64,
 }
 
@@ -69,7 +69,7 @@ pub(crate) struct Stat {
 }
 
 impl Stat {
-    /// Reads the file in this folder of `/proc`; `None` if the process has ended.
+    /// Reads the file in this directory of `/proc`; `None` if the process has exited.
     pub(crate) fn read(folder: &std::path::Path) -> Option<Stat> {
         Stat::parse(&String::from_utf8_lossy(&fs::read(folder.join("stat")).ok()?))
     }

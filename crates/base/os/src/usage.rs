@@ -1,4 +1,4 @@
-//! What this process uses. The figures come from `/proc`, and are missing on systems without it.
+//! The resource usage of this process. The figures come from `/proc`, and are missing on systems without it.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -10,7 +10,7 @@ pub const TICKS_PER_SECOND: u64 = 100;
 /// Totals of the process.
 #[derive(Clone, Copy, Debug)]
 pub struct Totals {
-    /// Processor time in the program and in the kernel.
+    /// User and system CPU time.
     pub cpu_seconds: f64,
     /// When it started, in seconds since 1970.
     pub started: Option<f64>,
@@ -39,7 +39,7 @@ fn boot_time() -> Option<f64> {
 
 /// Number of open file descriptors.
 pub fn open_files() -> Option<u64> {
-    // Since Linux 6.2, the size of the folder is their number, which is faster than listing them.
+    // Since Linux 6.2, the directory's size is the number of descriptors. Reading it is faster than listing them.
     match fs::metadata("/proc/self/fd").map_or(0, |folder| folder.len()) {
         0 => Some(fs::read_dir("/proc/self/fd").or_else(|_| fs::read_dir("/dev/fd")).ok()?.count() as u64),
         count => Some(count),
@@ -63,7 +63,7 @@ pub struct Thread {
     pub name: String,
     /// The kernel's letter for its state.
     pub state: String,
-    /// Its processor time in the program and in the kernel; see [`TICKS_PER_SECOND`].
+    /// Its user and system CPU time; see [`TICKS_PER_SECOND`].
     pub ticks: [i64; 2],
 }
 
@@ -72,7 +72,7 @@ pub fn threads() -> BTreeMap<u64, Thread> {
     let entries = fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
     let read = |entry: fs::DirEntry| {
         let id = entry.file_name().to_str()?.parse().ok()?;
-        // A thread may end at any time.
+        // A thread may exit at any time.
         let stat = Stat::read(&entry.path())?;
         let ticks = [stat.number(14)?.cast_signed(), stat.number(15)?.cast_signed()];
         Some((id, Thread { state: stat.state().to_owned(), name: stat.name, ticks }))

@@ -1,13 +1,13 @@
-//! Asks the processor to load memory into its cache before it is needed.
+//! Asks the CPU to load memory into its cache before it is needed.
 //!
-//! With a thousand calls in flight, the state of each has left the cache before its next step. Code that handles a
-//! batch knows what it needs next, and can have many loads in progress at once instead of waiting for each.
+//! With a thousand calls in flight, each call's state is evicted from the cache before its next step. Code
+//! that handles a batch knows what it needs next, so it can overlap many loads instead of waiting for each.
 //!
-//! These functions only change how long a program takes. On processors other than x86-64 they do nothing.
+//! These functions only affect speed. On CPUs other than x86-64 they do nothing.
 
 /// Size of a cache line, in bytes.
 const LINE: usize = 64;
-/// Of longer values only the beginning is loaded. The processor continues by itself when they are read in order.
+/// Only this many bytes of a value are loaded. The CPU prefetches the rest by itself on sequential reads.
 const BYTES_MAX: usize = 2 << 10;
 
 /// Loads a value or a slice, but not what it points to.
@@ -22,7 +22,7 @@ pub fn value<T: ?Sized>(value: &T) {
 /// The addresses of the lines to load for `len` bytes at `start`.
 #[inline]
 fn lines(start: usize, len: usize) -> impl Iterator<Item = usize> {
-    // Empty slices have a dangling address, which the processor would search in the page tables.
+    // Empty slices have a dangling address, which the CPU would look up in the page tables.
     let first = if len == 0 { start } else { start - start % LINE };
     (first..start + len.min(BYTES_MAX)).step_by(LINE)
 }

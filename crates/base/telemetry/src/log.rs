@@ -35,7 +35,7 @@ use crate::scope::Scope;
 const QUEUE_LINES: usize = 8192;
 /// Maximum size of all queued lines.
 const QUEUE_BYTES: usize = 16 << 20;
-/// Maximum time for [`flush`]: the process must also end if nobody reads its log any more.
+/// Maximum time for [`flush`]: the process must be able to exit even if nothing reads its log any more.
 const FLUSH_TIME: Duration = Duration::from_secs(10);
 /// Time between two attempts to queue a request while the queue is full.
 const FLUSH_PAUSE: Duration = Duration::from_millis(10);
@@ -113,8 +113,8 @@ struct Logger {
 }
 
 impl Logger {
-    /// Writes a line, after the number of dropped ones if there are any. Counts the line as dropped if there
-    /// is no room.
+    /// Writes a line, preceded by the number of dropped lines if there are any. Counts the line as dropped if
+    /// there is no room.
     fn write(&self, level: Level, place: &str, message: &str, fields: &[(&str, Value)]) {
         if !self.take(self.text(level, place, message, fields)) {
             self.dropped.fetch_add(1, Ordering::Relaxed);
@@ -250,7 +250,7 @@ pub fn enabled(level: Level) -> bool {
     }
 }
 
-/// Waits until all lines so far are written, at most for ten seconds. Must be called before the process ends.
+/// Waits up to ten seconds until all lines so far are written. Must be called before the process exits.
 pub fn flush() {
     if let Some(logger) = LOGGER.get() {
         logger.flush(FLUSH_TIME);
@@ -384,7 +384,7 @@ mod tests {
             Logger { queue, waiting: Arc::clone(&waiting), dropped: AtomicU64::new(0), format: Format::Json };
         let long = "x".repeat(QUEUE_BYTES / 2 + 1);
         assert_eq!([long.clone(), long, "short".into()].map(|line| logger.take(line)), [true, false, true]);
-        // The writer ends without a sender.
+        // The writer exits when the sender is dropped.
         drop(logger);
         write_lines(&lines, &waiting, &Mutex::default(), &mut []);
         assert_eq!(waiting.load(Ordering::Relaxed), 0, "what is written makes room");
@@ -397,7 +397,7 @@ mod tests {
             Logger { queue, waiting: Arc::default(), dropped: AtomicU64::new(0), format: Format::Json };
         let write = || logger.write(Level::Info, "node/boot.rs:7", "a word", &[]);
         (0..5).for_each(|_| write());
-        // There is room for one line, which the next one uses.
+        // This makes room for one line, which the next write uses.
         assert!(lines.try_recv().is_ok());
         write();
         assert_eq!(lines.try_iter().count(), 2);

@@ -110,8 +110,8 @@ impl Histogram {
     }
 }
 
-/// Metrics with the same name and different label values. Frequently used code should keep the child, because
-/// finding it takes a lock.
+/// Metrics with the same name and different label values. Hot code should cache the child, because looking it
+/// up takes a lock.
 #[derive(Debug)]
 pub struct Family<M> {
     make: fn(&'static [f64]) -> M,

@@ -38,7 +38,7 @@ pub fn fd_limit() -> u64 {
     limit(Resource::Nofile) as u64
 }
 
-/// A soft limit. Without one, this is the largest unsigned number, which Prometheus' clients print.
+/// A soft limit. If unlimited, this is the largest unsigned number, as Prometheus clients print it.
 fn limit(resource: Resource) -> f64 {
     getrlimit(resource).current.unwrap_or(u64::MAX) as f64
 }

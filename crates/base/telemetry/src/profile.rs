@@ -1,5 +1,5 @@
-//! Profiles below `/debug/pprof/` for `go tool pprof`: the processor time of each thread, the list of
-//! threads, and the use of memory.
+//! Profiles below `/debug/pprof/` for `go tool pprof`: the CPU time of each thread, the list of threads, and
+//! memory usage.
 //!
 //! The smallest unit is a thread. Each has one purpose (`core`, `log`, `backend`, ...), and the kernel counts
 //! its time anyway. Stack traces would require unwinding in a signal handler, which can crash the process.
@@ -97,7 +97,7 @@ impl Measurement {
         let mut profile = Profile::new(&[Unit::new("samples", "count"), Unit::new("cpu", "nanoseconds")]);
         profile.measured(self.begun.elapsed(), TICK_NANOS);
         for (id, thread) in threads() {
-            // A thread that was started during the measurement has used all its time in it.
+            // If a thread started during the measurement, all of its time counts.
             let before = self.before.get(&id).map_or([0; 2], |thread| thread.ticks);
             for (side, place) in ["program", "kernel"].into_iter().enumerate() {
                 let ticks = thread.ticks[side] - before[side];

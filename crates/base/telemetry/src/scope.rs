@@ -1,8 +1,8 @@
 //! Keeps the metrics and logs of several members in one process apart.
 //!
-//! A member does all its work on threads of its own, so a thread can say whose work it does, and no call needs an
-//! argument for that. Code that starts a thread passes the scope on with [`inherit`]. A thread without a scope uses the
-//! metrics and the log of the process.
+//! A member does all its work on its own threads, so each thread knows which member it works for, and no call
+//! needs an argument for that. Code that starts a thread passes the scope on with [`inherit`]. A thread
+//! without a scope uses the metrics and the log of the process.
 
 use std::{cell::RefCell, fmt, sync::Arc};
 
@@ -25,7 +25,7 @@ thread_local! {
 }
 
 impl Scope {
-    /// A scope with new metrics. `log` gets its lines from that level on; without it, nothing is logged.
+    /// A scope with new metrics. `log` is the minimum level and the sink; without it, nothing is logged.
     pub fn new(log: Option<(Level, Sink)>) -> Scope {
         Scope(Arc::new(Parts { metrics: Metrics::new(), log }))
     }
@@ -51,7 +51,7 @@ impl fmt::Debug for Scope {
     }
 }
 
-/// Runs `work` in a scope, and then returns to the one before.
+/// Runs `work` in a scope, and then restores the previous scope.
 pub fn within<T>(scope: Option<Scope>, work: impl FnOnce() -> T) -> T {
     struct Restore(Option<Scope>);
     impl Drop for Restore {
@@ -63,17 +63,17 @@ pub fn within<T>(scope: Option<Scope>, work: impl FnOnce() -> T) -> T {
     work()
 }
 
-/// The body of a new thread, which has the scope of this one.
+/// Wraps the body of a new thread, so that it inherits the scope of the current thread.
 pub fn inherit<T>(body: impl FnOnce() -> T) -> impl FnOnce() -> T {
     let scope = Scope::current();
     move || {
-        // For good: what is dropped when the thread ends belongs to the scope, too.
+        // Never reset, so that values dropped when the thread exits also belong to the scope.
         CURRENT.set(scope);
         body()
     }
 }
 
-/// A function that gives the scope of this thread to the thread that calls it, for the pools of a runtime.
+/// Returns a function that sets the calling thread's scope to the current scope. For a runtime's thread pools.
 pub fn handed_on() -> impl Fn() + Send + Sync + 'static {
     let scope = Scope::current();
     move || CURRENT.set(scope.clone())

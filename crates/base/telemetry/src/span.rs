@@ -101,7 +101,7 @@ impl Tracer {
     }
 
     /// The ids and the parent for the span of a call with this `traceparent` header; `None` if it is not
-    /// traced. The caller decides that for its own traces.
+    /// traced. If the caller started the trace, its sampling decision applies.
     #[must_use]
     pub fn follow(&self, traceparent: Option<&str>) -> Option<(SpanIds, Parent)> {
         if let Some((parent, sampled)) = traceparent.and_then(parse) {
@@ -132,7 +132,7 @@ impl Tracer {
     }
 }
 
-/// The ids and the parent for a span within the one at `place`.
+/// The ids and the parent for a child of the span at `place`.
 #[must_use]
 pub fn within(place: SpanIds) -> (SpanIds, Parent) {
     (SpanIds { span: number(), ..place }, Parent::Local(place.span))

@@ -1,5 +1,5 @@
 //! Default values of settings that several crates need: as numbers, and as texts for the table of flags. That
-//! table contains all others (`config`, `table/`).
+//! table contains all other defaults (`config`, `table/`).
 
 macro_rules! defaults {
     ($($(#[$doc:meta])* $name:ident: $kind:ty = $value:literal;)*) => {

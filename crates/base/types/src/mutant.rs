@@ -14,7 +14,7 @@ pub enum Mutant {
     AckBeforeSync = 1,
     /// Every second batch stores the consistent index separately from its effects (etcd #13766, #14685).
     IndexApart,
-    /// After a restart, the revision is that of the newest remaining row (etcd #17780).
+    /// After a restart, the revision is taken from the newest remaining row (etcd #17780).
     RevisionFromRows,
     /// Watchers that are behind receive progress replies (etcd #15220).
     EarlyProgress,
@@ -38,7 +38,7 @@ pub enum Mutant {
     LostDiskRejoins,
     /// The identifiers of read rounds restart with each process (Mainstay before it was simulated).
     ReadNamesAgain,
-    /// After a restart, the auth revision starts again (etcd #11651).
+    /// After a restart, the auth revision is reset (etcd #11651).
     AuthRevisionLost,
     /// The permissions of users are not computed after a restart or an installed snapshot (etcd #14571).
     GrantsForgotten,
@@ -87,13 +87,13 @@ pub enum Mutant {
     RepeatedUnbound,
     /// A write that may still be applied is refused as if it had not been proposed.
     RefusedButProposed,
-    /// A leader renews leases as long as it considers itself the leader, though a successor may not wait.
+    /// A leader renews leases without confirming its leadership, although a successor may not wait.
     RenewalUnconfirmed,
-    /// Followers wait for an election timeout although the leader's process has ended.
+    /// Followers wait for an election timeout although the leader's process has exited.
     EvidenceIgnored,
     /// A follower grants every pre-vote, so one member's false evidence deposes the leader.
     EvidenceDeposes,
-    /// Entries that were applied before they were durable here reach the database before the log.
+    /// Entries that were applied before they were durable locally are written to the database before the log.
     DatabaseBeforeLog,
 }
 

@@ -50,7 +50,7 @@ pub struct ConfState {
     pub voters: Vec<u64>,
     /// Members that receive the log but do not vote.
     pub learners: Vec<u64>,
-    /// The voters of the outgoing configuration, in a joint one.
+    /// The voters of the outgoing configuration, while the configuration is joint.
     pub voters_outgoing: Vec<u64>,
     /// Outgoing voters that become learners when the joint configuration ends.
     pub learners_next: Vec<u64>,

@@ -25,8 +25,7 @@ impl Revision {
         Revision { main, sub }
     }
 
-    /// Encodes it as a storage key of 17 bytes. For revisions that are not negative, the byte order equals
-    /// their order.
+    /// Encodes it as a storage key of 17 bytes. For non-negative revisions, the keys sort in revision order.
     pub fn encode(self) -> [u8; REVISION_KEY_LEN] {
         let mut key = [SEPARATOR; REVISION_KEY_LEN];
         key[..8].copy_from_slice(&self.main.to_be_bytes());

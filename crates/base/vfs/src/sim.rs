@@ -50,9 +50,8 @@ impl SimDisk {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Number of modifying calls so far, which is the number of the next one. It includes creating files,
-    /// writes, syncs, changes of names and lengths, and failed calls, but not reads, locks and opening
-    /// existing files.
+    /// Number of modifying calls so far, which is also the number of the next call. It includes creating files, writes,
+    /// syncs, changes of names and lengths, and failed calls, but not reads, locks and opening existing files.
     pub fn io_count(&self) -> u64 {
         self.lock().calls
     }
@@ -63,7 +62,7 @@ impl SimDisk {
         self.lock().faults.push((number, fault));
     }
 
-    /// Number of reads so far, which is the number of the next one.
+    /// Number of reads so far, which is also the number of the next read.
     pub fn read_count(&self) -> u64 {
         self.lock().reads
     }
@@ -101,7 +100,7 @@ impl SimDisk {
         self.lock().used()
     }
 
-    /// Searches all later writes for `markers`, also those that fail or are lost, and after crashes.
+    /// Searches all later writes for `markers`, including writes that fail, are lost, or happen after a crash.
     pub fn look_for(&self, markers: &[&'static [u8]]) {
         self.lock().markers.wanted = markers.to_vec();
     }
@@ -183,7 +182,7 @@ impl SimDisk {
     }
 
     /// Writes stored bytes directly, up to the end of the file. The change is visible, durable, and not
-    /// counted. Earlier writes to the same place that are not durable stay so.
+    /// counted. Earlier unsynced writes to the same place stay unsynced.
     ///
     /// # Errors
     /// Fails if the file does not exist.
@@ -200,8 +199,8 @@ impl SimDisk {
         self.lock().break_sector(path, offset)
     }
 
-    /// The end of the last written data in a file, up to 4 KiB too high. Extending a file does not count as
-    /// writing.
+    /// The end of the last written data in a file, overestimated by up to 4 KiB. Extending a file does not
+    /// count as writing.
     ///
     /// # Errors
     /// Fails if the file does not exist.
@@ -312,7 +311,7 @@ impl SimFile {
 }
 
 impl File for SimFile {
-    /// Every third block of 4 KiB is not in memory.
+    /// Every third block of 4 KiB counts as not cached.
     fn read_cached_at(&self, len: usize, offset: u64) -> io::Result<Vec<u8>> {
         if (offset >> 12).is_multiple_of(3) {
             Err(io::ErrorKind::WouldBlock.into())

@@ -1,8 +1,8 @@
-//! Writes JSON values as YAML. A library would not keep the released output of commands, byte for byte.
+//! Writes JSON values as YAML. A library would not reproduce the output of released commands byte for byte.
 
 use serde_json::Value;
 
-/// A longer key has to be marked as one, with a question mark.
+/// Longer keys must be marked explicitly, with a question mark.
 const IMPLICIT_KEY_MAX: usize = 1024;
 
 /// The layout of a document.

@@ -13,8 +13,7 @@ pub(super) const SOCKET: &str = "/run/systemd/journal/socket";
 const PRIORITIES: [(&str, u8); 4] = [("debug", 7), ("info", 6), ("warn", 4), ("error", 3)];
 /// The level and the caller are within this number of bytes of a line.
 const HEAD_BYTES: usize = 256;
-/// After the journal has accepted nothing for this long, writing does not wait for it until it accepts a line
-/// again.
+/// If the journal accepts nothing for this long, writes stop waiting for it until it accepts a line again.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// A connection to the journal.
@@ -42,7 +41,7 @@ impl Journal {
 
     fn send(&mut self, datagram: &[u8]) -> io::Result<()> {
         let sent = self.socket.send(datagram);
-        // A timeout ends with this error too.
+        // A timeout also returns this error.
         let hangs = sent.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
         if hangs != self.hangs {
             self.socket.set_nonblocking(hangs)?;
@@ -115,7 +114,7 @@ mod tests {
         journal.write_all(b"goes to standard error at once\n").unwrap();
         assert!(journal.hangs);
         let mut datagram = [0; 512];
-        // All except the one that has detected it.
+        // Reads all lines except the last, which detected the hang.
         (1..taken).for_each(|_| assert!(listener.recv(&mut datagram).unwrap() > 0));
         journal.write_all(b"b\n").unwrap();
         assert!(!journal.hangs);

@@ -54,10 +54,10 @@ pub struct RotatingFile {
 }
 
 impl RotatingFile {
-    /// Opens the file. Creates it and its folder if they are missing.
+    /// Opens the file. Creates it and its directory if they are missing.
     ///
     /// # Errors
-    /// Those of the system.
+    /// Returns I/O errors.
     pub fn open(path: &Path, rotation: Rotation) -> io::Result<RotatingFile> {
         let megabytes = if rotation.megabytes_max == 0 { MEGABYTES_DEFAULT } else { rotation.megabytes_max };
         if let Some(folder) = path.parent() {
@@ -80,10 +80,10 @@ impl RotatingFile {
         Ok(opened)
     }
 
-    /// Begins a new file if a line of this length does not fit. Each write does so, too, but ignores errors.
+    /// Starts a new file if a line of this length does not fit. Each write also does this, but ignores errors.
     ///
     /// # Errors
-    /// Those of the system. Lines are then still written to the old file.
+    /// Returns I/O errors. Lines are then still written to the old file.
     pub fn make_room(&mut self, bytes: usize) -> io::Result<()> {
         if self.len > 0 && self.len + bytes as u64 > self.bytes_max { self.rotate() } else { Ok(()) }
     }

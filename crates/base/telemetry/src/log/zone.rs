@@ -12,7 +12,7 @@ use tz::TimeZone;
 
 use super::text::timestamp;
 
-/// Folders with time zone files.
+/// Directories with time zone files.
 const FOLDERS: [&str; 4] =
     ["/usr/share/zoneinfo", "/usr/share/lib/zoneinfo", "/usr/lib/locale/TZ", "/etc/zoneinfo"];
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 /// A fault, scheduled with [`SimDisk::fail_at`](super::SimDisk::fail_at). Each occurs once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// The power is lost. A write or a change of names is started, so a crash may keep it, but a sync is not.
+    /// The power is lost. A write or a change of names has already started, so a crash may keep it; a sync has not.
     /// This call and all later ones fail with "power lost".
     Crash,
     /// A modifying call has no effect and fails with `EIO`. A sync fails like with `SyncFails`.

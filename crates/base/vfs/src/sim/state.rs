@@ -29,7 +29,7 @@ pub(super) struct State {
     next_handle: u64,
     /// Changes of names that were not synced yet, oldest first.
     names: Vec<Ordered<NameChange>>,
-    /// The next number. All changes of files and directories are numbered in their order.
+    /// The next sequence number. All changes of files and directories are numbered in order.
     next_order: u64,
     /// Number of modifying calls so far, including failed ones.
     pub(super) calls: u64,
@@ -47,7 +47,7 @@ pub(super) struct State {
     pub(super) markers: Markers,
 }
 
-/// Bytes that writes are searched for.
+/// Byte patterns to search for in writes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Markers {
     pub(super) wanted: Vec<&'static [u8]>,

@@ -320,7 +320,7 @@ fn removed_files_exist_until_they_are_closed() {
     assert_eq!(disk.used(), 0);
 }
 
-/// The changes of a failed sync may survive a crash, but never replace newer ones.
+/// The changes of a failed sync may survive a crash, but never replace newer changes.
 #[test]
 fn changes_of_a_failed_sync_never_replace_newer_ones() {
     let (disk, file) = disk_with_file();

@@ -5,7 +5,7 @@ use tempfile::TempDir;
 
 use super::*;
 
-/// The names in the folder, sorted.
+/// The names in the directory, sorted.
 fn names(folder: &TempDir) -> Vec<String> {
     let entries = fs::read_dir(folder.path()).unwrap();
     let mut names: Vec<_> = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
@@ -39,7 +39,7 @@ fn a_full_file_is_renamed_and_a_new_one_begins() {
     let name = old[0].file_name().unwrap().to_str().unwrap();
     assert!(OldFiles::new(&path, Rotation::default()).moment(name).is_some(), "{name}");
 
-    // After a restart, the existing file is continued.
+    // After a restart, lines are appended to the existing file.
     drop(file);
     let mut file = RotatingFile::open(&path, Rotation { megabytes_max: 1, ..Rotation::default() }).unwrap();
     file.write_all(&line).unwrap();

@@ -68,7 +68,7 @@ impl State {
     }
 
     /// How many of `wanted` bytes at `offset` fit into the capacity for a file with this length, and whether
-    /// that is too few.
+    /// that is fewer than `wanted`.
     fn room(&self, len: u64, offset: u64, wanted: usize) -> (usize, bool) {
         let Some(capacity) = self.capacity else { return (wanted, false) };
         let end_max = len + capacity.saturating_sub(self.used());
@@ -169,8 +169,8 @@ impl State {
     }
 }
 
-/// Removes changes from `given_up`, the changes of a failed sync, that newer durable ones have replaced.
-/// After a crash, an old write may survive without a sync, but not instead of a newer synced one.
+/// `given_up` holds the changes of a failed sync. Removes those that newer durable changes have replaced.
+/// After a crash, an old unsynced write may survive, but never in place of a newer synced write.
 fn supersede(given_up: &mut Vec<Ordered<FileChange>>, newer: &FileChange) {
     let mut rest = Vec::with_capacity(given_up.len());
     for Ordered { order, change, given_up } in given_up.drain(..) {
@@ -201,7 +201,7 @@ fn supersede(given_up: &mut Vec<Ordered<FileChange>>, newer: &FileChange) {
     *given_up = rest;
 }
 
-/// The data of a write until it is durable.
+/// Keeps the data of a write until it is durable.
 fn kept(data: &[u8]) -> Bytes {
     if are_known_zeros(data) {
         Bytes::from_static(&ZEROS[..data.len()])

@@ -218,8 +218,8 @@ impl State {
     }
 }
 
-/// Removes abandoned changes of a failed sync that newer durable ones have replaced. After a crash, an old
-/// name does not replace a newer synced one.
+/// Removes the abandoned changes of a failed sync that newer durable changes have replaced. After a crash, an
+/// old name does not replace a newer synced name.
 fn supersede(names: &mut Vec<Ordered<NameChange>>, newer: &NameChange) {
     let settled = |place: &(Ino, String)| match newer {
         NameChange::Link { dir, name, .. } | NameChange::Unlink { dir, name } => {
@@ -257,7 +257,7 @@ fn elements(path: &Path) -> io::Result<Vec<String>> {
     names.map(|name| Ok(name?.to_string_lossy().into_owned())).collect()
 }
 
-/// The name in a part of a path, if it is one.
+/// The name in a path component, if the component is a name.
 fn element(component: Component<'_>) -> io::Result<Option<&OsStr>> {
     match component {
         Component::Normal(name) => Ok(Some(name)),
