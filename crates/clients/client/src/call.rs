@@ -1,4 +1,4 @@
-//! Sends messages of `proto` through `mainstay-client`, which chooses the endpoints and repeats calls.
+//! Sends messages of `proto` through `mainstay-client`, which chooses the endpoints and retries calls.
 
 use bytes::Bytes;
 use mainstay_client::raw::{self, Kind, Refusal};

@@ -159,7 +159,7 @@ impl Client {
         self.replies("/etcdserverpb.KV/RangeStream", request).await
     }
 
-    /// Opens a watch. [`Watch::next`] reports its end; [`crate::Watches`] continue instead.
+    /// Opens a watch. [`Watch::next`] reports when it ends, whereas [`crate::Watches`] resume.
     ///
     /// # Errors
     /// Returns `Refused` or `TimeUp` if no endpoint accepts the call.
@@ -167,8 +167,8 @@ impl Client {
         Watch::open(self, create, Demands::default()).await
     }
 
-    /// Opens a watch whose events may come together, at this interval. That costs a member of Mainstay less
-    /// when much is written. Other servers send them at once.
+    /// Opens a watch whose events may be batched at this interval. This is cheaper for a Mainstay member
+    /// under heavy writes. Other servers send events at once.
     ///
     /// # Errors
     /// Like [`Client::watch`].

@@ -37,7 +37,7 @@ impl Election {
         Ok(())
     }
 
-    /// Changes the proposal without giving up the place.
+    /// Changes the proposal without losing the candidate's place in the queue.
     ///
     /// # Errors
     /// As for a call; `Lost` when the candidate's key is gone.
@@ -84,7 +84,7 @@ impl Observer {
         Observer { client: client.clone(), prefix, watches: None, seen: VecDeque::new(), last: 0 }
     }
 
-    /// Returns the leader's key and proposal: first the current ones, then each change.
+    /// Returns the leader's key and proposal: first the current state, then each change.
     ///
     /// # Errors
     /// As for a call; `WatchCanceled`.

@@ -66,7 +66,7 @@ async fn exchange(
     let stream = connect(endpoint, settings, b"http/1.1").await?;
     let sent = timeout(settings.request_timeout.unwrap_or(Duration::MAX), send(stream, request)).await;
     let (status, body) = sent.map_err(|_| broken(&ErrorKind::TimedOut.into()))?.map_err(|failure| {
-        // The error of the socket or of TLS says more than that of HTTP.
+        // The socket or TLS error is more informative than the HTTP error.
         let mut causes = std::iter::successors(failure.source(), |cause| cause.source());
         causes
             .find_map(|cause| cause.downcast_ref())
@@ -97,7 +97,7 @@ async fn send(stream: Box<dyn raw::Io>, request: Request<String>) -> Result<(Sta
     }
 }
 
-/// Members refuse hosts that are not theirs, and the name of a socket in some directory is none.
+/// Members refuse unknown host names. A socket in some directory has no valid host name, so it uses `localhost`.
 fn host(endpoint: &Endpoint) -> &str {
     match &endpoint.socket {
         Some(path) if path.as_os_str() != endpoint.authority.as_str() => "localhost",

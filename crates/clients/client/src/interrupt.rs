@@ -1,10 +1,10 @@
-//! Signals for tools that keep something until they end: a lock, a leadership, or a cluster.
+//! Signals for tools that must release something before they exit: a lock, a leadership, or a cluster.
 
 use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Catches the interrupt and termination signals, which no longer end the process.
+/// Catches the interrupt and termination signals, so that they no longer terminate the process.
 #[derive(Debug)]
 pub struct Interrupt {
     int: Signal,

@@ -18,7 +18,7 @@ pub struct KeepAlive {
     client: Client,
     id: i64,
     talk: Option<Replies<pb::LeaseKeepAliveResponse>>,
-    /// The reference for all times.
+    /// All times are relative to this instant.
     begun: Instant,
     renewal: Renewal,
     /// The time when the unanswered request was sent, if there is one.

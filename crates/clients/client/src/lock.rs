@@ -23,7 +23,7 @@ impl Mutex {
         match standing.wait().await {
             Ok(revision) => Ok(Mutex { standing, revision: revision.0 }),
             Err(error) => {
-                // The first error is the one to report. The key ends with the session anyway.
+                // The first error is the one to report. The key is deleted when the session ends anyway.
                 let _ = standing.leave().await;
                 Err(error.into())
             }
@@ -35,8 +35,8 @@ impl Mutex {
         self.standing.key()
     }
 
-    /// The revision at which the session got the lock. Each later holder has a greater one, so it serves as a
-    /// fencing token. It is not the create revision of the key.
+    /// The revision at which the session got the lock. Each later holder has a greater revision, so it serves
+    /// as a fencing token. It is not the create revision of the key.
     pub fn revision(&self) -> i64 {
         self.revision
     }

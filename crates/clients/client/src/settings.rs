@@ -15,7 +15,7 @@ pub struct Tls {
     pub key: Option<PathBuf>,
     /// Whether to accept all certificates.
     pub skip_verify: bool,
-    /// The name that server certificates must have; `None` for that of the endpoint.
+    /// The name that server certificates must have; `None` for the endpoint's host.
     pub server_name: Option<String>,
 }
 

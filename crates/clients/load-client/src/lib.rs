@@ -1,5 +1,5 @@
-//! A gRPC client for benchmarks. It must cost less than the server that it measures, so it has its own HTTP/2, runs on
-//! one thread, and neither repeats a call nor connects again. Messages are bytes.
+//! A gRPC client for benchmarks. It must cost less than the server that it measures, so it has its own
+//! HTTP/2, runs on one thread, and neither retries calls nor reconnects. Messages are bytes.
 
 mod link;
 
@@ -37,8 +37,8 @@ pub struct Client {
 }
 
 impl Client {
-    /// Uses `socket`, which leads to `authority`. The server may send `window` bytes of each stream ahead of its
-    /// reader. Must be called in a `LocalSet`.
+    /// Uses `socket`, which is connected to `authority`. The server may send up to `window` unread bytes on
+    /// each stream. Must be called in a `LocalSet`.
     pub fn new(
         socket: impl AsyncRead + AsyncWrite + Unpin + 'static,
         authority: &'static str,
@@ -82,7 +82,7 @@ impl Client {
         Ok(len)
     }
 
-    /// Starts a call with its first message, which is the only one if it is also the `last`.
+    /// Starts a call with its first message. If `last` is set, no more messages follow.
     ///
     /// # Errors
     /// Fails if the server refuses the call, or the connection ends.

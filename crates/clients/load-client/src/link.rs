@@ -61,7 +61,7 @@ pub(super) struct Link {
     streams_max: usize,
     out: Vec<u8>,
     encoder: Encoder,
-    /// The path and the header block of the last call, if the same block is valid again.
+    /// The path and the header block of the last call, if the block can be reused.
     repeated: Option<(&'static str, [u8; FIELDS])>,
     streams: HashMap<u32, Stream, BuildHasherDefault<StreamHasher>>,
     next_stream: u32,
@@ -78,7 +78,7 @@ pub(super) struct Link {
     pub(super) gone: Option<String>,
 }
 
-/// Hashes the number of a stream. The usual function would take a twentieth of the generator's time.
+/// Hashes the number of a stream. The default hasher would take 5% of the load generator's time.
 #[derive(Default)]
 struct StreamHasher(u64);
 
@@ -175,7 +175,7 @@ impl Link {
             encoder.field(b"token", token.as_bytes(), &mut block);
         }
         self.frame(frame::HEADERS, frame::END_HEADERS, id, &block);
-        // With one byte for each field, it only refers to the table, and has not changed it.
+        // A block with one byte per field only refers to the table and has not changed it.
         self.repeated = block.try_into().ok().map(|block| (path, block));
         id
     }
@@ -424,7 +424,7 @@ fn turn(
                     return Poll::Ready(fault.to_string());
                 }
                 if read.remaining() == 0 {
-                    // The calls take their data before more is read, while it is in the processor's cache.
+                    // Lets the calls take their data while it is still in the CPU cache, before more is read.
                     cx.waker().wake_by_ref();
                     break;
                 }

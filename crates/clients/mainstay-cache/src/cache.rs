@@ -125,7 +125,7 @@ pub(crate) struct Shared {
     seen: watch::Sender<Revision>,
     /// Whether the progress that the watch's member reports is reliable, which depends on its version.
     trusted: AtomicBool,
-    /// Whether a reader has waited in vain although the store responds, and the watch has sent nothing since.
+    /// Whether a reader has timed out although the store responds, and the watch has sent nothing since.
     silent: AtomicBool,
     /// Notified when a reader needs to know up to which revision the watch is complete.
     pub(crate) ask: Notify,

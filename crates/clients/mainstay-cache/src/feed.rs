@@ -11,7 +11,7 @@ use crate::{
     snapshot::{Map, alone},
 };
 
-/// Maximum random pause before the first new list. It doubles with each failure.
+/// Maximum random pause before the first relist. It doubles with each failure.
 const RELIST_PAUSE: Duration = Duration::from_millis(500);
 const DOUBLINGS_MAX: u32 = 6;
 
@@ -51,11 +51,11 @@ pub(crate) async fn feed(client: Client, keys: Keys, mut watch: Watch, shared: A
 }
 
 /// # Errors
-/// Returns errors that another attempt would not avoid.
+/// Returns only errors that a retry would not fix.
 async fn relist(client: &Client, keys: &Keys) -> Result<(Snapshot, Watch), Error> {
     let mut failures = 0;
     loop {
-        // The random pause spreads the load, because many caches may need a new list at the same time.
+        // The random pause spreads the load, because many caches may need to relist at the same time.
         sleep(random(RELIST_PAUSE * (1 << failures))).await;
         match begin(client, keys).await {
             Err(Error::Compacted { .. } | Error::Unavailable { .. }) => {

@@ -19,7 +19,7 @@ pub struct Follower {
     reader: Arc<Reader>,
     /// The last revision that was reported without changes; `None` if the reader does not want such reports.
     progress: Option<Revision>,
-    /// Whether the differences to a new list are an error.
+    /// Whether it is an error to get only the differences after a relist.
     without_gaps: bool,
 }
 
@@ -91,8 +91,8 @@ impl Follower {
         self
     }
 
-    /// Makes [`Follower::next`] fail with `Compacted` where it would return the differences across revisions that the
-    /// cache has missed. Those are not in the order of their revisions, so a reader that passes revisions on needs this.
+    /// Makes [`Follower::next`] fail with `Compacted` instead of returning the differences across revisions that the
+    /// cache has missed. These differences are not in revision order, so a reader that forwards revisions needs this.
     #[must_use]
     pub fn without_gaps(mut self) -> Follower {
         self.without_gaps = true;

@@ -1,5 +1,5 @@
-//! The current state of the cache and earlier ones, limited by age and size. This module uses no sockets and
-//! no clock: callers pass `now` as the time since any fixed moment.
+//! The current and earlier states of the cache, limited by age and size. This module uses no sockets and no
+//! clock: callers pass `now` as the time since any fixed moment.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -98,10 +98,10 @@ impl History {
         Ok(self.steps.get(next).map(|step| Arc::clone(&step.changes)))
     }
 
-    /// Like [`History::after`], for a reader that needs each revision by itself.
+    /// Like [`History::after`], for a reader that needs each revision separately.
     ///
     /// # Errors
-    /// `Compacted` also if the changes are the differences to a new list.
+    /// `Compacted` also if the changes are the differences after a relist.
     pub(crate) fn right_after(&self, revision: Revision) -> Result<Option<Arc<Changes>>, Error> {
         let next = self.steps.partition_point(|step| step.changes.revision <= revision);
         match self.steps.get(next).filter(|step| step.gap_since.is_some()) {

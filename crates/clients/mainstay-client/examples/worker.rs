@@ -41,7 +41,7 @@ async fn work(client: &Client, leader: &Leader) -> Result<(), Error> {
     let mut last = client.get("example/step").await?.map_or(Revision(0), |entry| entry.mod_revision);
     for step in 1.. {
         // The fence ensures that this is only written while we lead, even if this process was suspended for a
-        // while. The other condition makes it safe to repeat the request after a broken connection: a delayed
+        // while. The other condition makes it safe to retry the request after a broken connection: a delayed
         // first attempt cannot replace a later step.
         let unchanged = Compare::mod_revision("example/step").equals(last);
         let put = Op::put("example/step", step.to_string());

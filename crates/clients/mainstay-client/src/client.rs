@@ -83,7 +83,7 @@ impl Client {
         Client { timeout, ..self.clone() }
     }
 
-    /// Gets a new token, unless another call has already replaced the one with this number.
+    /// Gets a new token, unless another call has already replaced token number `used`.
     pub(crate) async fn log_in(&self, used: u64) -> Result<(), Error> {
         let logged_in = timeout(self.timeout, self.inner.log_in(used)).await;
         Ok(logged_in

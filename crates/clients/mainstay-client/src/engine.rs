@@ -1,4 +1,4 @@
-//! Finds a member for each call, and repeats failed calls. This module treats messages as bytes.
+//! Finds a member for each call, and retries failed calls. This module treats messages as bytes.
 
 use std::{
     pin::Pin,
@@ -54,7 +54,7 @@ pub(crate) struct Method<'a> {
     pub(crate) class: Class,
     /// Whether members without a leader refuse the call, instead of waiting for one.
     pub(crate) needs_leader: bool,
-    /// At which interval the server may send the events of a watch; `None`: at once.
+    /// The interval at which the server may batch the events of a watch; `None` to send them at once.
     pub(crate) gather: Option<Duration>,
     /// The headers of the original caller, if a proxy forwards its call.
     pub(crate) foreign: Option<&'a HeaderMap>,
@@ -335,7 +335,7 @@ impl Engine {
         })
     }
 
-    /// Gets a new token, unless another call has already replaced the one with this number.
+    /// Gets a new token, unless another call has already replaced token number `used`.
     ///
     /// The future is boxed, because logging in is itself a call.
     pub(crate) fn log_in(&self, used: u64) -> Boxed<'_, Result<(), Failed>> {
@@ -376,7 +376,7 @@ impl Failed {
         Failed::Ended { failure: Failure::Refused { code, message: message.to_owned() }, in_doubt: false }
     }
 
-    /// Adds the doubt of an earlier attempt that may have been executed.
+    /// Records whether an earlier attempt may have been executed.
     fn after(mut self, doubt: bool) -> Failed {
         let (Failed::Ended { in_doubt, .. } | Failed::TimeUp { in_doubt, .. }) = &mut self;
         *in_doubt |= doubt;

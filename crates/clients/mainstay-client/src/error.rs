@@ -9,7 +9,7 @@ pub enum Error {
     /// Endpoints, certificates or other settings are invalid.
     #[error("{0}")]
     Settings(String),
-    /// No server replied in time. Nothing was written, so the call can be repeated.
+    /// No server replied in time. Nothing was written, so the call can be retried.
     #[error("no server answered in time: {reason}")]
     Unavailable {
         /// The last error.

@@ -85,7 +85,7 @@ impl Client {
     }
 }
 
-/// The client chooses the id, so that repeating the request cannot create a second lease.
+/// The client chooses the id, so that retrying the request cannot create a second lease.
 async fn grant(client: Client, request: wire::LeaseGrant) -> Result<(Revoker, Duration), Error> {
     let method = Method::new("/etcdserverpb.Lease/LeaseGrant", Class::Read);
     let answer = client.call::<wire::LeaseReply>(method, &request).await;
@@ -99,8 +99,8 @@ async fn grant(client: Client, request: wire::LeaseGrant) -> Result<(Revoker, Du
     }
 }
 
-/// Runs a task to completion, even if the caller stops waiting, because a sent request cannot be cancelled.
-/// In this case the result is dropped, which undoes its effect.
+/// Runs a task to completion even if the caller stops waiting, because a sent request cannot be cancelled. If
+/// the caller has stopped waiting, the result is dropped, which undoes its effect.
 pub(crate) async fn finish<T: Send + 'static>(
     work: impl Future<Output = Result<T, Error>> + Send + 'static,
 ) -> Result<T, Error> {

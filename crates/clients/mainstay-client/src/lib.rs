@@ -22,10 +22,10 @@
 //!
 //! Features:
 //! - **Endpoints**: a call goes to the endpoint that responded last. If it fails, the next one is tried. Members that are
-//!   frozen, cut off or without a leader are passed over as long as another one can serve.
+//!   frozen, partitioned or without a leader are skipped as long as another member can serve.
 //! - **Writes** are only sent again if they were certainly not executed. Otherwise the caller gets
 //!   [`Error::OutcomeUnknown`] and decides.
-//! - **Watches** deliver complete revisions, and continue automatically after a broken connection.
+//! - **Watches** deliver complete revisions, and resume automatically after a broken connection.
 //! - **Lists** of any size are read in pages of limited size, all at the same revision.
 //! - **Locks and elections** ([`Session::lock`], [`Session::campaign`]) work together with Go programs. An
 //!   owner learns of a loss before the next one takes over.

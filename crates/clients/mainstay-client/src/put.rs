@@ -46,7 +46,7 @@ impl Put {
             Tried::Written(revision) => Ok(revision),
             Tried::Changed { current, in_doubt: false } => Err(Error::Conflict { current }),
             Tried::Changed { current: Some(current), in_doubt: true } => {
-                // An earlier attempt may have written the key. It certainly has not, if the next write after
+                // An earlier attempt may have written the key. That is ruled out if the next write after
                 // `expected` is not ours.
                 let ours =
                     current.value == self.value && current.lease.map_or(0, |lease| lease.0) == self.lease;
@@ -146,7 +146,7 @@ impl Client {
         let delete = wire::DeleteRangeRequest { key: wire_key, range_end, prev_kv: false };
         match self.write_if(&key, mod_revision, Request::Delete(delete)).await? {
             Tried::Written(revision) => Ok(revision),
-            // If the key still exists since before `mod_revision`, no earlier attempt has deleted it.
+            // If the key was created no later than `mod_revision` and still exists, no earlier attempt has deleted it.
             Tried::Changed { current, in_doubt: doubt } => {
                 let lives_on = current.as_ref().is_some_and(|entry| entry.create_revision <= mod_revision);
                 Err(if !doubt || lives_on { Error::Conflict { current } } else { in_doubt() })
@@ -172,7 +172,7 @@ impl Client {
         let class = match expected {
             // After a deletion, the key is absent again. A delayed first attempt would then restore it.
             Revision(0) => Class::Write,
-            // A key has the same revision only once, so a second attempt cannot succeed.
+            // A key never returns to an earlier revision, so a second attempt cannot succeed.
             _ => Class::Repeatable,
         };
         let answered = self.open::<wire::TxnResponse>(Method::new(crate::txn::PATH, class), &request).await?;

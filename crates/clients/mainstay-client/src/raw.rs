@@ -72,8 +72,8 @@ pub enum Kind {
 pub struct Demands {
     /// Members without a leader refuse the call, instead of waiting for one.
     pub leader: bool,
-    /// The events of a watch may come together, at this interval. Only Mainstay's members know this; with
-    /// others, they come at once.
+    /// The events of a watch may be batched at this interval. Only Mainstay supports this; other servers send
+    /// events at once.
     pub gather: Option<Duration>,
 }
 
@@ -387,7 +387,7 @@ pub fn connect<'a>(
     })
 }
 
-/// Explains why a connection of [`connect`] has ended, with the same texts.
+/// Explains why a connection opened by [`connect`] has ended, with the same error texts.
 #[must_use]
 pub fn broken_by(error: &io::Error, secure: bool) -> String {
     reason_of(error, secure)

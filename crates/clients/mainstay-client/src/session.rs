@@ -20,12 +20,12 @@ use crate::{
     lease::{Revoker, renew},
 };
 
-/// The locks for the turns of one session's tasks, by key.
+/// The per-key locks with which the tasks of one session take turns.
 type Turns = std::sync::Mutex<std::collections::HashMap<Key, Arc<Mutex<()>>>>;
 
-/// A lease that is renewed as long as the session exists. Clones share it. When the last one is dropped, the
-/// lease is revoked in the background, which deletes its keys. Call [`Session::close`] before the program
-/// ends; otherwise the keys may remain until the lease expires.
+/// A lease that is renewed as long as the session exists. Clones share it. When the last clone is dropped,
+/// the lease is revoked in the background, which deletes its keys. Call [`Session::close`] before the program
+/// exits; otherwise the keys may remain until the lease expires.
 ///
 /// ```no_run
 /// # async fn example(client: mainstay_client::Client) -> Result<(), mainstay_client::Error> {
@@ -147,8 +147,8 @@ impl Session {
     pub(crate) fn turn(&self, key: &Key) -> Arc<Mutex<()>> {
         let mut turns = self.0.turns.lock().unwrap_or_else(PoisonError::into_inner);
         if turns.len() == turns.capacity() {
-            // Removes locks that no task uses. The map then has room for as many again, so that this is rare
-            // and the average call takes constant time.
+            // Removes locks that no task uses. The map then has room for twice the remaining locks, so
+            // cleanups are rare and a call takes amortized constant time.
             turns.retain(|_, turn| Arc::strong_count(turn) > 1);
             let kept = turns.len();
             turns.reserve(kept + 1);

@@ -352,9 +352,9 @@ impl Txn {
         self
     }
 
-    /// Allows the transaction to be repeated after a broken connection. This is only safe if a second
-    /// execution does no harm, even a late one, after later writes of this program. The transaction then only
-    /// fails with [`Error::OutcomeUnknown`] when the time limit is reached.
+    /// Allows the transaction to be retried after a broken connection. This is only safe if a second
+    /// execution does no harm, even if it is delayed until after later writes of this program. The
+    /// transaction then only fails with [`Error::OutcomeUnknown`] when the time limit is reached.
     pub fn idempotent(mut self) -> Txn {
         self.class = Class::Repeatable;
         self

@@ -1,4 +1,4 @@
-//! Watches that continue after a broken connection.
+//! Watches that resume after a broken connection.
 
 use futures_core::Stream;
 use tokio::{
@@ -107,7 +107,7 @@ impl IntoFuture for WatchOptions {
     }
 }
 
-/// A watch. If its connection breaks, it continues on a new one at the same revision, without missing or
+/// A watch. If its connection breaks, it resumes on a new connection at the same revision, without missing or
 /// repeating changes. Dropping it ends the watch.
 ///
 /// ```no_run

@@ -107,7 +107,7 @@ fn a_new_list_is_reported_as_differences() {
     assert_eq!(at(&history, 8), "a=1 b=1 c=1");
     assert_eq!(at(&history, 9), "Compacted { oldest: Revision(20) }");
     assert_eq!(at(&history, 20), "a=2 c=1 d=1");
-    // A reader that needs each revision gets those before and after the gap, but cannot cross it.
+    // A reader that needs each revision gets the revisions before and after the gap, but cannot cross it.
     history.apply(changes(21, "e=1"), NOW);
     let next = |revision| history.right_after(Revision(revision)).map(|changes| changes.unwrap().revision.0);
     assert_eq!((next(5).unwrap(), next(20).unwrap()), (6, 21));

@@ -1,4 +1,4 @@
-//! Combines the replies of a server into complete revisions, and determines where a watch continues after a
+//! Combines the replies of a server into complete revisions, and determines where a watch resumes after a
 //! broken stream.
 
 use std::collections::VecDeque;

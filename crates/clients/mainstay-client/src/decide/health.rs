@@ -1,10 +1,10 @@
-//! Decides which members get calls, when they are checked, and when calls are taken away from one.
+//! Decides which members get calls, when they are checked, and when calls are moved to another member.
 
 use std::time::Duration;
 
 use super::retry::{Failure, LEARNER, NO_LEADER};
 
-/// What is known about a member. The order is that of preference.
+/// What is known about a member, in order of preference.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Health {
     /// It has a leader, and reports that it can serve.
@@ -20,17 +20,17 @@ pub enum Health {
 
 /// The pause between two checks of a member that gets calls.
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// The same for a member that has only streams open.
+/// The pause between two checks of a member that has only streams open.
 const STREAM_INTERVAL: Duration = Duration::from_secs(2);
 /// How long the result of a check is valid.
 const VALIDITY: Duration = Duration::from_secs(5);
 /// How long a member is still checked after its last call.
 const IN_USE: Duration = Duration::from_secs(5);
-/// How long another member must have been better before calls are broken off. Members do not learn of a new
+/// How long another member must have been healthier before calls are aborted. Members do not learn of a new
 /// leader at the same moment.
 const GRACE: Duration = Duration::from_secs(1);
-/// How long a member may be unable to serve before its calls are broken off. An election is shorter, and the
-/// writes that wait for it would end with an unknown result.
+/// How long a member may be unable to serve before its calls are aborted. This is longer than an election,
+/// because aborting the writes that wait for one would leave their result unknown.
 const ELECTION_GRACE: Duration = Duration::from_secs(2);
 
 /// The status `SERVING` of gRPC's health service.
@@ -111,8 +111,8 @@ impl Roster {
         self.0[member].streamed = Some(now);
     }
 
-    /// Whether a member must be checked now. An idle client checks none, and a busy one only those that it
-    /// uses, until one of them is in trouble.
+    /// Whether a member must be checked now. An idle client checks no members. A busy client checks only the
+    /// members that it uses, until one of them is in trouble.
     pub(crate) fn is_due(&self, member: usize, now: Duration) -> bool {
         let needs_other = |(at, record): (usize, &Record)| {
             within(record.used.max(record.streamed), IN_USE, now) && self.health(at, now) > Health::Unknown
@@ -124,7 +124,7 @@ impl Roster {
     }
 
     /// Whether the connections to a member must be closed, so that its reads and streams continue elsewhere.
-    /// That is never so unless another member is known to be better.
+    /// Always false unless another member is known to be healthier.
     #[must_use]
     pub fn must_leave(&self, member: usize, now: Duration) -> bool {
         let own = self.health(member, now);

@@ -9,7 +9,7 @@ pub(crate) const PAGE_BYTES_MAX: usize = 8 << 20;
 const KEYS_FIRST: usize = 32;
 const KEYS_MAX: usize = 10_000;
 
-/// Computes the size of the next page from the previous ones.
+/// Computes the size of the next page from the previous pages.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pages {
     keys: usize,

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-/// The owner gives up a tenth of the TTL before the lease expires, because clocks do not run at exactly the
-/// same speed.
+/// The owner considers the lease lost a tenth of the TTL before it expires, because clocks do not run at
+/// exactly the same speed.
 const MARGIN_PART: u32 = 10;
 /// The number of renewals in a TTL.
 const RENEWALS: u32 = 3;
 /// Each attempt may take half of the remaining time. A slow server then has time to respond, and there are
 /// further attempts if members accept connections but do not respond.
 const ATTEMPT_PART: u32 = 2;
-/// An attempt may take at least a twentieth of the TTL, because a server rarely responds in less time.
+/// Each attempt gets at least a twentieth of the TTL, because a server rarely responds in less time.
 const ATTEMPT_MIN_PART: u32 = 20;
 
 /// The state of a lease that is kept alive.

@@ -133,8 +133,8 @@ impl Failure {
         }
     }
 
-    /// Whether this remains the result of a round although the remaining members cannot be reached. They are
-    /// probably the reason why there is no leader.
+    /// Whether this failure remains the result of a round even if the remaining members cannot be reached.
+    /// Their absence is probably why there is no leader.
     pub(crate) fn explains_others(&self) -> bool {
         matches!(self, Failure::Refused { message, .. } if message == NO_LEADER)
     }
@@ -210,7 +210,7 @@ pub(crate) struct Tally {
     electing: bool,
 }
 
-/// How long members of etcd hold back a write while there is no leader.
+/// How long etcd members hold back a write while there is no leader.
 const ELECTION: Duration = Duration::from_secs(7);
 
 impl Tally {
@@ -232,8 +232,8 @@ impl Tally {
         self.refusals <= AGAIN_MAX
     }
 
-    /// Whether to give up after a round. `members` is their number, and `next` the start of the next round,
-    /// relative to the start of the call.
+    /// Whether to give up after a round. `members` is the number of members, and `next` is the start of the
+    /// next round, relative to the start of the call.
     pub(crate) fn is_over(&self, members: usize, patience: Patience, next: Duration) -> bool {
         // If all members are learners, or there are no members, waiting does not help.
         self.learners == members

@@ -1,5 +1,4 @@
-//! Several watches on one stream: assigns the replies, and determines where each watch continues after a
-//! broken stream.
+//! Several watches on one stream: routes the replies, and determines where each watch resumes after a broken stream.
 
 use std::collections::VecDeque;
 
@@ -67,15 +66,15 @@ impl Together {
         self.watches.iter().all(|watch| watch.over)
     }
 
-    /// Updates the positions of the watches. Returns the numbers of those that the reply belongs to; none if
-    /// it only confirms a new watch.
+    /// Updates the positions of the watches. Returns the numbers of the watches that the reply belongs to;
+    /// none if it only confirms a new watch.
     pub fn hear(&mut self, reply: Reply) -> Vec<usize> {
         let number = if reply.created {
             let Some(number) = self.creating.pop_front() else { return Vec::new() };
             let watch = &mut self.watches[number];
             watch.id = Some(reply.id);
             if watch.next == 0 {
-                // A new stream continues from the revision of the creation, so that no change is missed.
+                // A new stream resumes from the revision at which the watch was created, so that no change is missed.
                 watch.next = reply.revision;
             }
             if !reply.canceled {
@@ -116,7 +115,7 @@ mod tests {
             [1]
         );
         assert_eq!(watches.hear(Reply { id: 12, canceled: true, revision: 22, ..Reply::default() }), [2]);
-        // Progress of one watch, and of all remaining ones.
+        // Progress of one watch, and of all remaining watches.
         assert_eq!(watches.hear(Reply { id: 11, revision: 30, ..Reply::default() }), [1]);
         assert_eq!(watches.hear(Reply { id: NO_WATCH, revision: 31, ..Reply::default() }), [0, 1]);
         assert!(watches.hear(Reply { id: 12, revision: 31, ..Reply::default() }).is_empty(), "it is over");

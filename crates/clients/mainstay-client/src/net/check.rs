@@ -1,5 +1,4 @@
-//! Asks a member whether it can serve. The question needs no token, and servers do not limit its rate as they
-//! do with pings.
+//! Asks a member whether it can serve. The check needs no token and, unlike pings, is not rate-limited by servers.
 
 use std::{sync::OnceLock, time::Duration};
 
@@ -47,7 +46,7 @@ pub(super) async fn check(member: &Member) -> Result<Health, String> {
 }
 
 async fn ask(member: &Member, connection: &Connection) -> Health {
-    // The question would wait for a free stream.
+    // The check would have to wait for a free stream.
     if connection.is_full() {
         return Health::Unknown;
     }

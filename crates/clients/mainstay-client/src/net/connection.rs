@@ -134,14 +134,14 @@ impl Connection {
         connected.map_err(|reason| format!("cannot connect to {endpoint}: {reason}"))
     }
 
-    /// Whether the next call should use another connection. Servers and proxies can limit the streams of each
-    /// one, and watches occupy theirs for a long time.
+    /// Whether the next call should use another connection. Servers and proxies can limit the streams per
+    /// connection, and watches occupy their streams for a long time.
     pub(crate) fn is_full(&self) -> bool {
         let most = self.requests.current_max_send_streams().max(1);
         self.load.calls() >= most - SPARE_STREAMS.min(most / 2)
     }
 
-    /// Closes the connection although it has owners. Their calls fail.
+    /// Closes the connection even if it is still in use. Its calls fail.
     pub(crate) fn close(&self) {
         self.driver.0.abort();
     }

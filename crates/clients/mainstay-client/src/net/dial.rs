@@ -20,12 +20,12 @@ use tokio_rustls::TlsConnector;
 
 use super::{Endpoint, connection::Load, race::first, reason};
 
-/// Time without data before the kernel checks the connection, as in Go. Without it, the loss of a machine
-/// would go unnoticed on a connection without calls, because those are not pinged.
+/// Time without data before the kernel checks the connection, as in Go. Connections without calls are not
+/// pinged, so the loss of a machine would otherwise go unnoticed.
 const KERNEL_KEEPALIVE: Duration = Duration::from_secs(15);
 
-/// How long sent data may stay unacknowledged. Otherwise the kernel would repeat it for a quarter of an hour
-/// after the loss of a machine, and calls without a time limit, such as those of a proxy, would wait as long.
+/// How long sent data may stay unacknowledged. Otherwise the kernel would retransmit it for 15 minutes after
+/// the loss of a machine, and calls without a time limit, such as a proxy's, would wait just as long.
 #[cfg(target_os = "linux")]
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(20);
 
@@ -96,7 +96,7 @@ impl AsyncRead for Heard {
                 Ok(()) => reason::of_first_bytes(said).map_or(Ok(()), |reason| Err(reason.to_owned())),
                 Err(error) => Err(reason::of(error, self.secure)),
             };
-            // An error means that the caller no longer waits, because its time was up.
+            // An error means that the caller has timed out and is no longer waiting.
             let _ = tell.send(heard);
         }
         Poll::Ready(read)

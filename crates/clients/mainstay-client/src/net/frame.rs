@@ -12,7 +12,7 @@ pub(crate) const PREFIX: usize = 5;
 pub fn frame(length: usize, write: impl FnOnce(&mut BytesMut)) -> Bytes {
     let mut frame = BytesMut::with_capacity(PREFIX + length);
     frame.put_u8(0);
-    // Servers refuse requests far below 4 GiB.
+    // Servers refuse requests long before they reach 4 GiB.
     frame.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
     write(&mut frame);
     frame.freeze()

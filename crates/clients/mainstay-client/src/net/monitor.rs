@@ -1,4 +1,4 @@
-//! Checks the members of a pool in the background. [`Roster`] decides when, and what follows.
+//! Checks the members of a pool in the background. [`Roster`] decides when, and what to do with the results.
 
 use std::{
     sync::{
@@ -16,7 +16,7 @@ use tokio::{
 use super::{check::check, pool::Member};
 use crate::decide::health::{CHECK_INTERVAL, Health, Roster};
 
-/// The health of the members, and the tasks that check it. Dropping it ends them.
+/// The health of the members, and the tasks that check it. Dropping the monitor stops the tasks.
 #[derive(Debug)]
 pub(super) struct Monitor {
     shared: Arc<Shared>,
@@ -38,7 +38,7 @@ impl Monitor {
         Monitor { shared: Arc::new(shared), tasks: Mutex::default() }
     }
 
-    /// Starts the tasks unless they run. They also end with their runtime, which a client can outlive.
+    /// Starts the tasks unless they are running. They also stop with their runtime, which a client can outlive.
     pub(super) fn start(&self, members: &[Arc<Member>]) {
         let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
         if tasks.iter().all(AbortHandle::is_finished) {
@@ -52,7 +52,7 @@ impl Monitor {
         self.shared.checks_all.store(true, Ordering::Relaxed);
     }
 
-    /// Moves the best members to the front, and returns their number. Equal ones keep their order.
+    /// Moves the best members to the front, and returns their number. The sort is stable.
     pub(super) fn sort(&self, members: &mut [usize]) -> usize {
         let (roster, now) = self.shared.roster();
         let rank = |at: &usize| roster.health(*at, now).rank();

@@ -28,8 +28,8 @@ use crate::{
     },
 };
 
-/// Maximum number of connections to a member. Another one is opened when all streams that the server allows
-/// are in use. When there are this many, calls wait for a free stream.
+/// Maximum number of connections to a member. A new connection is opened when all streams that the server
+/// allows are in use. At this limit, calls wait for a free stream instead.
 const CONNECTIONS_MAX: usize = 64;
 /// After this time without data from a member, it is checked before it gets a write.
 const IDLE: Duration = Duration::from_secs(3);
@@ -185,7 +185,7 @@ impl Pool {
         check(&self.members[member]).await
     }
 
-    /// Checks a member before a write, if it has not been heard for a while. A write to a member that has
+    /// Checks a member before a write, if it has sent nothing for a while. A write to a member that has
     /// frozen in that time would have an unknown result.
     ///
     /// # Errors
@@ -265,7 +265,7 @@ impl Member {
         (any(|load| &load.waiting), any(|load| &load.open))
     }
 
-    /// Closes all connections. Their calls fail as if the member had ended.
+    /// Closes all connections. Their calls fail as if the member had exited.
     pub(super) fn disconnect(&self) {
         self.shaken.store(true, Ordering::Relaxed);
         self.kept().drain(..).for_each(|connection| connection.close());

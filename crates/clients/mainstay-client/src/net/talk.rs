@@ -31,7 +31,7 @@ pub(crate) struct Head {
     pub(crate) shape: Shape,
 }
 
-/// The messages after the first request and the first reply.
+/// Which messages may follow the first request and the first reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shape {
     /// No further messages.

@@ -42,7 +42,7 @@ impl Barrier {
     /// As for any write.
     pub async fn release(&self) -> Result<(), Error> {
         let Some(entry) = self.client.get(&self.key).await? else { return Ok(()) };
-        // The condition prevents a delayed repetition from removing a newer barrier.
+        // The condition prevents a delayed retry from removing a newer barrier.
         let same = Compare::create_revision(&self.key).equals(entry.create_revision);
         self.client.txn().when(same).then(Op::delete(&self.key)).idempotent().commit().await.map(drop)
     }

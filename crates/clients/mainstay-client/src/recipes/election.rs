@@ -57,7 +57,7 @@ impl Leader {
     }
 
     /// The revision at which this candidate joined the election, like `Election.Rev` in Go. Each later leader
-    /// has a greater one, so it serves as a fencing token for writes to other systems.
+    /// has a greater revision, so it serves as a fencing token for writes to other systems.
     #[must_use]
     pub fn revision(&self) -> Revision {
         self.0.since
@@ -127,7 +127,7 @@ impl Observer {
             match &mut self.watch {
                 None => {
                     let list = match self.client.range(self.keys.clone()).await {
-                        // A long list has several pages. Its revision was compacted before the last one.
+                        // A long list has several pages, and its revision was compacted before the last page was read.
                         Err(Error::Compacted { .. }) => continue,
                         list => list?,
                     };

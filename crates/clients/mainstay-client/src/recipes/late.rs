@@ -37,7 +37,7 @@ pub(super) fn delete(session: &Session, key: &Key) -> impl Future<Output = ()> +
         };
         tokio::select! {
             _ = timeout(LATE_MAX, deleting) => {}
-            // The end of the session deletes its keys.
+            // The session's keys are deleted when it ends.
             () = lost => {}
         }
     }

@@ -17,7 +17,7 @@ use crate::{
 pub(crate) struct Claim {
     pub(crate) key: Key,
     pub(crate) value: Value,
-    /// The keys to wait for. Our key is at the front when all older ones among them are gone.
+    /// The keys to wait for. Our key is at the front when all older keys in this range are gone.
     pub(crate) others: Keys,
     /// The name of the lock or leadership in errors.
     pub(crate) what: &'static str,
@@ -103,7 +103,7 @@ impl Ticket {
         let put = Op::put(&place.key, value.clone()).with_lease(&place.session);
         let oldest = Op::oldest(place.others.clone());
         let txn = place.client().txn().when(Compare::absent(&place.key)).then(put).then(oldest.clone());
-        // The request may be repeated, because a key with our lease is ours, whichever attempt created it.
+        // The request may be retried, because a key with our lease is ours, whichever attempt created it.
         let sent = txn.otherwise(Op::get(&place.key)).otherwise(oldest).idempotent().send().await;
         let in_doubt = match &sent {
             Ok((_, in_doubt)) => *in_doubt,
@@ -159,7 +159,7 @@ impl Ticket {
         }
     }
 
-    /// Changes the value of the key, if it is still ours. This is not repeated after a broken connection: a
+    /// Changes the value of the key, if it is still ours. This is not retried after a broken connection: a
     /// delayed first attempt could replace a later value.
     ///
     /// # Errors
@@ -232,7 +232,7 @@ async fn delete(session: &Session, key: &Key, since: Revision) -> Result<(), Err
         },
         since => since,
     };
-    // The condition prevents a delayed repetition from deleting a newer key of this session.
+    // The condition prevents a delayed retry from deleting a newer key of this session.
     let ours = Compare::create_revision(key).equals(since);
     client.txn().when(ours).then(Op::delete(key)).idempotent().commit().await.map(drop)
 }

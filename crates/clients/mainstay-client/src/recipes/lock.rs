@@ -1,4 +1,4 @@
-//! Locks: exclusive ones, and those with shared access for readers.
+//! Exclusive locks and read-write locks.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -125,7 +125,7 @@ impl Lock {
         Ok(Lock(place))
     }
 
-    /// The fencing token: the revision at which the lock was acquired. Each later holder has a greater one.
+    /// The fencing token: the revision at which the lock was acquired. Each later holder has a greater token.
     /// Send it with each write to another system, which must refuse tokens below the greatest it has seen.
     /// Compatible with the revisions of `mainstay lock`, `etcdctl lock` and `Mutex.Header` in Go.
     #[must_use]

@@ -16,7 +16,7 @@ use crate::{
 const LISTED_MAX: i64 = 4096;
 /// Each list is longer than the previous one by this factor.
 const GROWTH: i64 = 8;
-/// Number of listed items in a row that other consumers have removed, after which the list is too old.
+/// The list counts as stale once this many items in a row were already removed by other consumers.
 const MISSES_MAX: u32 = 8;
 
 /// A queue, created by [`Client::queue`]. Compatible with `recipe.NewQueue` in Go.
@@ -141,7 +141,7 @@ impl Queue {
     }
 }
 
-/// The oldest items, as far as they were listed.
+/// The oldest items, up to the end of the last list.
 #[derive(Debug, Default)]
 struct Listed {
     /// The keys and their last revisions, oldest first.
@@ -159,7 +159,7 @@ impl Listed {
         self.limit
     }
 
-    /// Records whether we have removed the item, or another consumer.
+    /// Records whether the item was removed by us or by another consumer.
     fn removed(&mut self, by_us: bool) {
         self.misses = if by_us { 0 } else { self.misses + 1 };
         if self.misses == MISSES_MAX {
@@ -168,7 +168,7 @@ impl Listed {
     }
 }
 
-/// An item that a task removes. If the task gives up, the item returns to the list.
+/// An item that a task is removing. If the task gives up, the item returns to the list.
 struct Taken<'a> {
     queue: &'a Queue,
     key: Key,

@@ -26,8 +26,8 @@ impl Standing {
         Ticket::take_in_turn(session, claim, None).await?.map(Standing).ok_or(Error::Lost { what })
     }
 
-    /// Waits until this position is the first, and returns a revision at which it was. Each later owner gets
-    /// a greater one.
+    /// Waits until this position is the first, and returns a revision at which it was first. Each later owner
+    /// gets a greater revision.
     ///
     /// # Errors
     /// `Lost` if the key or the session has ended.
@@ -48,7 +48,7 @@ impl Standing {
         self.0.say(value).await
     }
 
-    /// Leaves the queue, so that the next one takes over.
+    /// Leaves the queue, so that the next session takes over.
     ///
     /// # Errors
     /// As for any write.
