@@ -1,4 +1,4 @@
-//! The messages of etcd that this crate uses, with the field numbers of etcd's v3 API.
+//! The etcd messages that this crate uses, with the field numbers of etcd's v3 API.
 
 use bytes::Bytes;
 use prost::{Message, Oneof};

@@ -21,7 +21,7 @@ fn owner(copy: &Object<()>) -> Option<Key> {
 }
 
 struct Copies {
-    /// A `u8` limits the damage of a typing error.
+    /// A `u8` limits the damage that a typo can do.
     wishes: Informer<u8>,
     copies: Informer<()>,
     by_owner: Index<()>,

@@ -46,7 +46,7 @@ pub trait Reconcile: Send + Sync + 'static {
 #[must_use = "`run` starts it"]
 pub struct Controller {
     pub(crate) client: Client,
-    /// The first one contains the keys to process.
+    /// The first source contains the keys to process.
     pub(crate) sources: Vec<Arc<dyn Source>>,
     pub(crate) workers: usize,
     pub(crate) resync: Duration,
@@ -67,7 +67,7 @@ impl fmt::Debug for Controller {
     }
 }
 
-/// Pause before the next attempt, if a candidacy has failed.
+/// Delay before a failed election campaign is retried.
 const AGAIN: Duration = Duration::from_millis(500);
 
 impl Controller {
@@ -147,7 +147,7 @@ impl Controller {
     /// Processes keys until `stop` completes, and then waits for the running tasks.
     ///
     /// # Errors
-    /// Fails if an informer ends, or if the store refuses an election. An unreachable store is not an error.
+    /// Fails if an informer stops, or if the store refuses an election. An unreachable store is not an error.
     pub async fn run<R: Reconcile>(
         self,
         reconciler: R,
@@ -170,7 +170,7 @@ impl Controller {
             let end = term.run(stop.as_mut(), leader.lost()).await;
             reconciler.leads(false);
             if let End::Stopped = end? {
-                // If this fails, it is repeated in the background.
+                // If this fails, it is retried in the background.
                 let _ = leader.resign().await;
                 return Ok(());
             }

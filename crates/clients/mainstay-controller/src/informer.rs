@@ -122,7 +122,7 @@ async fn follow<T>(cache: Cache, mut follower: Follower, shared: Ending<T>) {
     loop {
         match follower.next().await {
             Ok(changes) => shared.0.change(changes.revision, |store| store.apply(&changes)),
-            // The next changes are no longer in the cache, so this continues with its current state.
+            // The next changes are no longer in the cache, so resume from the cache's current state.
             Err(Error::Compacted { .. }) => {
                 let all = cache.any();
                 follower = cache.follow(all.revision()).with_progress();
@@ -151,7 +151,7 @@ struct Shared<T> {
     handlers: Mutex<BTreeMap<u64, Handle<T>>>,
     /// All changes up to this revision are in the store, and all handlers were called for them.
     seen: watch::Sender<Revision>,
-    /// The error that ended the informer.
+    /// The error that stopped the informer.
     over: watch::Sender<Option<Error>>,
 }
 
@@ -227,7 +227,7 @@ impl<T: Send + Sync + 'static> Informer<T> {
         Options::new(decode).open(client, prefix).await
     }
 
-    /// The current objects. They may be old, for example if the store cannot be reached.
+    /// The current objects. They may be stale, for example if the store cannot be reached.
     #[must_use]
     pub fn view(&self) -> View<T> {
         lock(&self.0.shared.store).view().clone()
@@ -273,8 +273,8 @@ impl<T: Send + Sync + 'static> Informer<T> {
         Handler { number, from: Arc::downgrade(&from) }
     }
 
-    /// Waits until the informer can no longer follow the store, and returns the reason. It continues if the
-    /// store is unreachable, but ends if the store refuses it.
+    /// Waits until the informer can no longer follow the store, and returns the reason. The informer keeps running
+    /// while the store is unreachable, but stops if the store refuses it.
     pub async fn ended(&self) -> Error {
         ended(self.0.shared.over.subscribe()).await
     }

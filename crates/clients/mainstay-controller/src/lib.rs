@@ -36,7 +36,7 @@
 //!
 //! Features:
 //! - **No concurrent work on a key.** If it changes in the meantime, it is processed once more afterwards.
-//! - **Failed work is repeated** after a growing pause, or immediately if the key changes.
+//! - **Failed work is retried** with exponential backoff, or immediately if the key changes.
 //! - **Changes have priority over existing keys**, so that a restart hardly delays them.
 //! - **No work with stale data**: a key is only processed again after the informers have received the
 //!   previous writes.

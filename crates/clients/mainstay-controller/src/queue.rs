@@ -32,7 +32,7 @@ impl Priority {
     }
 }
 
-/// The pauses after failures. The pause starts at `first`, and doubles with each further failure of the same
+/// Exponential backoff after failures. The pause starts at `first`, and doubles with each further failure of the same
 /// key, up to `longest`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Backoff {
@@ -131,7 +131,7 @@ impl<K: Ord + Clone> Queue<K> {
         }
         let old = self.waiting.remove(&key);
         if let Some(old) = old {
-            // It is only in one of them.
+            // The key is in only one of the two sets.
             self.ready.remove(&(old.rank(), key.clone()));
             self.later.remove(&(old.due, key.clone()));
         }

@@ -23,7 +23,7 @@ pub(crate) trait Source: Send + Sync {
     fn has(&self, key: &Key) -> bool;
     /// Waits until the informer has received these writes.
     fn sees<'a>(&'a self, own: &'a Own) -> Answer<'a, Result<(), Error>>;
-    /// Waits until the informer has ended.
+    /// Waits until the informer has stopped.
     fn ended(&self) -> Answer<'_, Error>;
 }
 

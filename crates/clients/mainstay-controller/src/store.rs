@@ -67,7 +67,7 @@ impl<T> Change<T> {
 
 type Terms<T> = dyn Fn(&Object<T>) -> Vec<Key> + Send + Sync;
 
-/// An index for finding objects by other terms than their key. A function returns the terms of an object.
+/// An index for finding objects by terms other than their key. A function returns the terms of an object.
 /// Clones refer to the same index.
 ///
 /// ```
@@ -291,7 +291,7 @@ impl<T> Store<T> {
     }
 
     fn read(&self, entry: &Entry) -> Result<Arc<Object<T>>, Arc<Undecodable>> {
-        // A panic of the decoder must not end the informer.
+        // A panic in the decoder must not stop the informer.
         let decoded = catch_unwind(AssertUnwindSafe(|| (self.decode)(entry)));
         let decoded = decoded.unwrap_or_else(|_| Err("the decoder panicked".to_owned()));
         let Entry { key, create_revision, mod_revision, lease, .. } = entry.clone();

@@ -51,7 +51,7 @@ impl Feed {
     }
 }
 
-/// Waits until one of the informers has ended.
+/// Waits until one of the informers has stopped.
 pub(crate) async fn ended(sources: &[Arc<dyn Source>]) -> Error {
     let mut ended: Vec<_> = sources.iter().map(|source| source.ended()).collect();
     std::future::poll_fn(|context| {

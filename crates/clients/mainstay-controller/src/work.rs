@@ -125,7 +125,7 @@ impl Work {
         Err(Error::Conflict { current })
     }
 
-    /// Sends a transaction. It is not repeated if the result is unknown: the second attempt would mistake the
+    /// Sends a transaction. It is not retried if the result is unknown: the second attempt would mistake the
     /// effect of the first one for a change by another process.
     async fn send(&self, txn: Txn) -> Result<TxnResult, Error> {
         let txn = match &self.fence {

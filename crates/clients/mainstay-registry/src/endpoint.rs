@@ -32,7 +32,7 @@ impl From<String> for Endpoint {
     }
 }
 
-/// The JSON object of Go's package, which has an additional field: 0 stands for an added address.
+/// The JSON object that the Go package uses. It has an extra field, `Op`, where 0 means that the address was added.
 #[derive(Serialize)]
 struct Added<'a> {
     #[serde(rename = "Op")]

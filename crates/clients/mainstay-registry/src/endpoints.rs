@@ -37,7 +37,7 @@ impl Endpoints {
         Ok(Endpoints(told))
     }
 
-    /// The next change; `None` after an error. May be dropped and called again.
+    /// The next change; `None` after an error. Cancel-safe.
     ///
     /// # Errors
     /// Fails if the store refuses the watch. An unreachable store is not an error.
@@ -95,7 +95,7 @@ impl<S, F: FnMut(&Endpoint) -> S + Unpin> Stream for Connected<F> {
     }
 }
 
-/// Sends the changes. Returns the error that ended the cache.
+/// Sends the changes. Returns the error that stopped the cache.
 async fn follow(cache: Cache, tell: &mpsc::Sender<Result<Change<Key, Endpoint>, Error>>) -> Error {
     let (mut known, mut all) = (Known::default(), cache.any());
     'anew: loop {

@@ -26,8 +26,8 @@ impl Service {
         Service { client: client.clone(), name: name.into() }
     }
 
-    /// Registers an address until the result is dropped. If the address is lost, for example because the
-    /// store was unreachable for a while, it is registered again.
+    /// Registers an address until the returned `Registration` is dropped. If the address is lost, for example because
+    /// the store was unreachable for a while, it is registered again.
     ///
     /// # Errors
     /// As for any write.
