@@ -31,9 +31,9 @@ pub enum Access {
     Authenticated,
     /// The role root. The auth revision is ignored.
     Admin,
-    /// The role root, or being this user.
+    /// The caller must have the role root, or be this user.
     AdminOrSelf(String),
-    /// The role root, or having this role.
+    /// The caller must have the role root, or this role.
     AdminOrHolder(String),
     /// A right to all keys in a range.
     Keys(Right, KeyRange),
@@ -51,7 +51,7 @@ pub enum WhichLeases {
     All,
 }
 
-/// Returns the lowest key of the selected leases that is not below the given one.
+/// Returns the lowest key of the selected leases that is at or after the given key.
 pub type LeaseKeys<'a> = dyn Fn(WhichLeases, &[u8]) -> Option<Arc<[u8]>> + 'a;
 
 /// A request that was checked and may be executed. Only [`Auth::authorize`] creates it.

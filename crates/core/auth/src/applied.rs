@@ -1,8 +1,8 @@
-//! The effects of an applied entry on the caller.
+//! What the caller must do after an entry is applied.
 
 use types::Write;
 
-/// The result of a successful entry. A repetition that changes nothing has no writes.
+/// The result of a successful entry. A repeated request that changes nothing has no writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
     /// The writes for the backend, including the auth revision if it has changed.
@@ -17,7 +17,7 @@ pub enum Tokens {
     /// None.
     #[default]
     Keep,
-    /// Those of one user.
+    /// The tokens of one user.
     DropUser(String),
     /// All, because auth was disabled.
     DropAll,

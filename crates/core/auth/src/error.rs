@@ -37,7 +37,7 @@ pub enum Rejection {
     /// The user does not exist or the password is wrong. The error does not reveal which.
     #[error("auth: authentication failed, invalid user ID or password")]
     AuthFailed,
-    /// A password is impossible, because the user logs in with a certificate, or because the hash in the
+    /// No password can be used, because the user logs in with a certificate, or because the hash in the
     /// entry is not valid base64.
     #[error("auth: authentication failed, password was given for no password user")]
     NoPasswordUser,
@@ -56,7 +56,7 @@ pub enum Rejection {
     /// The credentials were checked at an older auth revision.
     #[error("auth: revision in header is old")]
     OldRevision,
-    /// Root was to be deleted or demoted while auth is enabled, or a range cannot contain any key.
+    /// The request would delete or demote root while auth is enabled, or its range cannot contain any key.
     #[error("auth: invalid auth management")]
     InvalidAuthMgmt,
     /// An entry of etcd 3.4 or older with a password in clear text, which every member would hash

@@ -82,8 +82,8 @@ impl Needs {
         self.keys(Right::Read, &request.key, &request.range_end);
     }
 
-    /// The lease can delete its other keys together with the new one, so permissions for all of them are
-    /// required.
+    /// A put with a lease also needs permission for the lease's other keys, because the lease deletes them all
+    /// together.
     fn put(&mut self, request: &pb::PutRequest) {
         let single = bytes::Bytes::new();
         self.keys(Right::Write, &request.key, &single);
@@ -164,8 +164,9 @@ impl Guarded for pb::TxnRequest {
 }
 
 impl Guarded for pb::WatchCreateRequest {
-    /// The range must be the watched one: the caller has replaced an empty key with the lowest one, and has not
-    /// changed the range end (contract/semantics.md 5.15). etcd once checked only the first key of an open range.
+    /// The checked range must equal the watched range: the caller has replaced an empty key with the lowest key, and
+    /// left the range end unchanged (contract/semantics.md 5.15). etcd once checked only the first key of an open
+    /// range.
     fn accesses(&self) -> Vec<Access> {
         let mut needs = Needs::default();
         needs.keys(Right::Read, &self.key, &self.range_end);

@@ -10,7 +10,7 @@
 //! There is one way to check permissions. [`Guarded::accesses`] returns the permissions that a request needs,
 //! and is the only code that examines requests for that (nested transactions, previous values, leases).
 //! [`Auth::authorize`] checks them and returns the request as [`Authorized`], which no other code can create.
-//! A request type without this list cannot be authorized, which the compiler enforces. The table [`METHODS`]
+//! A request type without this list cannot be authorized, and the compiler enforces this. The table [`METHODS`]
 //! shows where each method is checked, and a test compares it with the contract.
 //!
 //! See contract/semantics.md sections 7 and 14.6, and the auth columns of contract/grpc.tsv (upstream:

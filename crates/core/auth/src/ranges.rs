@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use types::KeyRange;
 
-/// A set of keys as a union of ranges. Overlapping and adjacent ranges are merged, so that a request may need
-/// several permissions (contract/semantics.md 7.8).
+/// A set of keys as a union of ranges. Overlapping and adjacent ranges are merged, so a request may be covered by
+/// several permissions together (contract/semantics.md 7.8).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RangeSet {
     /// Sorted by start. Ranges do not overlap, are not adjacent, and are never empty.
@@ -66,8 +66,8 @@ impl RangeSet {
         self.span_of(key).is_some()
     }
 
-    /// Whether the set contains `first` and all later keys of a sorted list. `seek` returns the lowest one that is not
-    /// below its argument. It is called once for each range of the set at most, however long the list is.
+    /// Whether the set contains `first` and all later keys of a sorted list. `seek` returns the first key in the list
+    /// at or after its argument. It is called at most once per range of the set, however long the list is.
     pub fn contains_all<K: AsRef<[u8]>>(&self, first: K, seek: impl Fn(&[u8]) -> Option<K>) -> bool {
         let mut next = Some(first);
         while let Some(key) = next {
@@ -197,7 +197,7 @@ mod tests {
             prop_assert!(searches.get() <= set.spans.len());
         }
 
-        /// A range is covered exactly if each of its keys is in one of the ranges. The keys are longer and
+        /// A range is covered if and only if each of its keys is in one of the ranges. The keys are longer and
         /// higher than the boundaries, so that gaps and open ends are always noticed.
         #[test]
         fn range_checks_equal_single_key_checks(

@@ -14,7 +14,7 @@ const NAME_BYTES_MAX: usize = 32_768;
 const ON: &[u8] = &[1];
 const OFF: &[u8] = &[0];
 
-/// Checks whether a row can have this name. Members of etcd crash when they apply a longer one.
+/// Checks whether a row can have this name. etcd members crash when they apply a name that is too long.
 ///
 /// # Errors
 /// Returns `NameTooLong`.
@@ -22,7 +22,7 @@ pub fn check_name(name: &str) -> Result<(), Rejection> {
     if name.len() > NAME_BYTES_MAX { Err(Rejection::NameTooLong) } else { Ok(()) }
 }
 
-/// All rows of the three buckets at the start.
+/// All rows of the three buckets at startup.
 #[derive(Clone, Debug, Default)]
 pub struct Rows {
     /// The bucket [`bucket::AUTH`].

@@ -47,7 +47,7 @@ static NOTHING: RangeSet = RangeSet::EMPTY;
 pub struct Credential<'a> {
     /// The bcrypt hash.
     pub hash: &'a [u8],
-    /// The current auth revision. If it changes during the slow check, the check must be repeated.
+    /// The current auth revision. If it changes during the slow password check, that check must be repeated.
     pub revision: u64,
 }
 

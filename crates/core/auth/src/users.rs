@@ -149,7 +149,7 @@ impl Auth {
     }
 }
 
-/// Decodes the bcrypt hash of an entry from base64. Line ends are ignored, as in Go.
+/// Decodes the bcrypt hash of an entry from base64. Newlines are ignored, as in Go.
 fn hash_of(password: &str, hashed: &str) -> Result<Bytes, Rejection> {
     if hashed.is_empty() && !password.is_empty() {
         return Err(Rejection::ClearTextPassword);

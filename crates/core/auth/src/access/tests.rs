@@ -155,7 +155,7 @@ fn authorize_returns_the_request() {
     assert_eq!(authorized.request().key, "a");
     assert_eq!(authorized.into_request(), put("a", 0));
     assert_eq!(auth.authorize(&alice, &put("c", 0), &leases), Err(Rejection::PermissionDenied));
-    // She attaches a key to a lease that has another user's key.
+    // alice attaches a key to a lease that has another user's key.
     assert!(auth.authorize(&alice, &put("a", 1), &leases).is_ok());
     assert_eq!(auth.authorize(&alice, &put("a", 2), &leases), Err(Rejection::PermissionDenied));
     // bob may read but not delete. Returning previous values requires the permission to read.
