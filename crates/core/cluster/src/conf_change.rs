@@ -62,7 +62,7 @@ impl Change {
 pub struct ConfChange {
     /// The member for raft.
     pub node_id: MemberId,
-    /// Whether raft adds a learner, whose number is limited.
+    /// Whether raft adds a learner. The number of learners is limited.
     pub(crate) adds_learner: bool,
     /// The change of the membership. Its id may differ, see [`ConfChange::into_change`].
     pub(crate) change: Change,

@@ -15,8 +15,7 @@ pub struct Downgrade {
     pub enabled: bool,
 }
 
-/// The reason why a downgrade cannot be validated or enabled, with the texts for clients but without etcd's
-/// prefix.
+/// The reason why a downgrade cannot be validated or enabled, with the client-facing messages minus etcd's prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DowngradeRejection {
     /// The target is not a version.
@@ -59,7 +58,7 @@ impl Downgrade {
     }
 
     /// Whether the downgrade is complete and the leader should end it, because all servers have the target's
-    /// minor version. `servers` contains `None` for unreachable ones.
+    /// minor version. `servers` contains `None` for unreachable servers.
     pub fn is_finished(&self, servers: &[Option<Version>]) -> bool {
         self.target_version().is_some_and(|target| {
             servers.iter().all(|server| server.map(Version::minor_only) == Some(target.minor_only()))

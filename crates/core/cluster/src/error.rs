@@ -29,7 +29,7 @@ pub enum Rejection {
     TooManyLearners,
 }
 
-/// Errors in entries or rows. Except `Rejected`, they stop every member with this binary; etcd panics
+/// Errors in entries or rows. All but `Rejected` stop every member that runs this binary; etcd panics
 /// instead.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClusterError {

@@ -50,7 +50,7 @@ pub enum InitialClusterError {
     /// The computed id is 0, which raft reserves.
     #[error("cannot use 0 as member id")]
     IdZero,
-    /// The running cluster has another number of members.
+    /// The running cluster has a different number of members.
     #[error(
         "member count is unequal: the running cluster has {running}, --initial-cluster names {local}; it must name all members, this one included once it was added"
     )]
@@ -60,7 +60,7 @@ pub enum InitialClusterError {
         /// The members in `--initial-cluster`, with their number.
         local: String,
     },
-    /// No local member has the peer URLs of a running one.
+    /// No member in `--initial-cluster` has the peer URLs of a running member.
     #[error("PeerURLs: no match found for existing member ({id}, [{urls}]), last resolver error ({reason})")]
     NoMatch {
         /// The running member.
@@ -176,7 +176,7 @@ impl fmt::Display for InitialCluster {
     }
 }
 
-/// Sets the ids of a joining member's list to those of the running members with the same peer URLs. `same`
+/// Gives each member in a joining member's list the id of the running member with the same peer URLs. `same`
 /// compares two lists of URLs by their resolved addresses, and returns the reason if they differ.
 ///
 /// # Errors

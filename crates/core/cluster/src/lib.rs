@@ -6,10 +6,10 @@
 //! change it and return the writes for the backend. Where etcd panics, these methods return an error, and the
 //! caller stops the member with a reason.
 //!
-//! This is the only membership. The conf state for raft, the rows of the backend, the first entries of a
-//! cluster, and the v2 tree that older peers expect in snapshots are derived from it.
+//! This is the only source of truth for membership. The conf state for raft, the rows of the backend, the first entries
+//! of a cluster, and the v2 tree that older peers expect in snapshots are derived from it.
 //!
-//! Other modules contain rules without state: versions and their order ([`Version`],
+//! Other modules contain stateless rules: versions and their order ([`Version`],
 //! [`check_storage_version`]), `--initial-cluster` ([`InitialCluster`]), peer URLs ([`parse_urls`]) and ids
 //! ([`Member::new`]).
 //!

@@ -10,7 +10,7 @@ use crate::{ClusterError, Downgrade, Member, Version, member::MemberJson};
 /// The value of removed ids.
 const REMOVED: &[u8] = b"removed";
 
-/// All rows of the three buckets at the start.
+/// All rows of the three buckets at startup.
 #[derive(Clone, Debug, Default)]
 pub struct Rows {
     /// The bucket [`bucket::MEMBERS`].
@@ -67,8 +67,8 @@ pub fn reset_rows(rows: &Rows, members: &[Member]) -> Vec<Write> {
     writes
 }
 
-/// The writes, after those of [`reset_rows`], that keep all ids of the old cluster as removed ones. By these the
-/// new cluster recognizes members that return with old directories.
+/// The writes that mark all ids of the old cluster as removed, to be applied after [`reset_rows`]. They let the new
+/// cluster recognize members that return with old data directories.
 pub fn succession_rows(rows: &Rows, members: &[Member]) -> Vec<Write> {
     let old = rows.members.iter().chain(&rows.removed).map(|(key, _)| key);
     let old = old.filter(|key| members.iter().all(|member| id_key(member.id) != *key));

@@ -157,7 +157,7 @@ impl Cluster {
         Ok(Changed { change, writes })
     }
 
-    /// Records the published name and client URLs of a member. Has no effect for a removed one.
+    /// Records the published name and client URLs of a member. Has no effect for a removed member.
     ///
     /// # Errors
     /// Returns `UnknownMember` if the id never belonged to a member, and `Malformed` without attributes.
@@ -206,7 +206,7 @@ impl Cluster {
         vec![downgrade_row(&self.downgrade)]
     }
 
-    /// Changes a member and returns its row. Has no effect for an unknown one.
+    /// Changes a member and returns its row. Has no effect for an unknown member.
     fn edit(&mut self, id: MemberId, change: impl FnOnce(&mut Member)) -> Vec<Write> {
         let Some(member) = self.members.get_mut(&id) else { return Vec::new() };
         change(member);
@@ -316,7 +316,7 @@ impl Cluster {
     }
 
     /// The version that the leader should set for the cluster, given the versions of all servers (`None` for
-    /// unreachable ones). `None` if it should not change (contract/semantics.md 8.14, 9.10).
+    /// unreachable servers). `None` if it should not change (contract/semantics.md 8.14, 9.10).
     pub fn next_version(&self, servers: &[Option<Version>]) -> Option<Version> {
         let all: Option<Vec<Version>> = servers.iter().copied().collect();
         let lowest = all.and_then(|versions| versions.into_iter().min());

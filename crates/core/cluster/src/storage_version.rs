@@ -5,7 +5,7 @@ use types::{Write, bucket};
 
 use crate::{ClusterError, Version};
 
-/// Versions whose format differs from the previous one. The first is also the first that is stored in the
+/// Versions whose format differs from that of the previous version. The first of them introduced the version row in the
 /// file.
 const KNOWN_MINORS: [Version; 2] = [STORED_SINCE, Version::new(3, 7, 0)];
 /// Older files contain no version.
@@ -76,7 +76,7 @@ fn plan(from: Version, to: Version) -> Result<(), ClusterError> {
     if from.major != to.major {
         return refuse("changing major storage version is not supported".to_owned());
     }
-    // Each step needs to know the format of its higher version. The error contains the first unknown one:
+    // Each step needs to know the format of its higher version. The error names the first unknown version:
     // upgrades start with the lowest step, and downgrades with the highest.
     let unknown = if from < to {
         (from.minor + 1..=to.minor).find(|&minor| !is_known(from.major, minor))

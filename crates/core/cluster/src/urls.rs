@@ -27,7 +27,7 @@ pub enum UrlError {
 /// Checks a list of URLs. Returns them sorted, without surrounding spaces, and with schemes in lower case.
 ///
 /// # Errors
-/// Returns the first invalid one, or `Empty`.
+/// Returns the error for the first invalid URL, or `Empty`.
 pub fn parse_urls<T: AsRef<str>>(texts: &[T]) -> Result<Vec<String>, UrlError> {
     if texts.is_empty() {
         return Err(UrlError::Empty);

@@ -63,7 +63,7 @@ impl Cluster {
 /// A v2 store that only supports additions.
 struct Store {
     root: Node,
-    /// Number of puts so far. Each node contains the number of the one that created it.
+    /// Number of puts so far. Each node contains the number of the put that created it.
     index: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Versions in the part of semver that etcd uses.
+//! Versions, in the subset of semver that etcd uses.
 
 use std::{fmt, str::FromStr};
 
@@ -28,7 +28,7 @@ impl Version {
         Version { major, minor, patch }
     }
 
-    /// The version with patch 0, as cluster and storage versions always have it.
+    /// The version with its patch set to 0, the form of all cluster and storage versions.
     pub const fn minor_only(self) -> Version {
         Version::new(self.major, self.minor, 0)
     }

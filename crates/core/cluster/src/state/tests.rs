@@ -213,8 +213,8 @@ fn the_leader_decides_the_next_version() {
 
 #[test]
 fn reconfiguration_keeps_a_started_quorum() {
-    // The number of voters that have started, and of those that have not. Then whether it is allowed to add a
-    // voter, to remove one that has not started, to remove one that has, and to promote a learner.
+    // Columns: the number of started and of unstarted voters, then whether it is allowed to add a voter, to remove an
+    // unstarted voter, to remove a started voter, and to promote a learner.
     for (up, down, add, remove_down, remove_up, promote) in [
         (1, 0, true, true, false, true),
         (1, 1, false, true, false, true),

@@ -1,6 +1,6 @@
 //! Requests of the v2 API in the log. etcd 3.5 and older write two kinds of them: each member publishes its
-//! name and client URLs at its start, and the first leader sets the cluster version (contract/semantics.md
-//! 14.18). Clients of the v2 API wrote all others, below `/1`.
+//! name and client URLs at startup, and the first leader sets the cluster version (contract/semantics.md
+//! 14.18). All other requests came from v2 clients, for keys below `/1`.
 
 use bytes::Bytes;
 use prost::Message;
