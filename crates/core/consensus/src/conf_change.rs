@@ -12,14 +12,14 @@ pub use codec::CodecError;
 /// The effect of a change on a member, with the numbers of `raftpb.ConfChangeType`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ChangeKind {
-    /// Makes it a voter, also if it is a learner.
+    /// Makes it a voter, even if it is currently a learner.
     #[default]
     AddVoter = 0,
     /// Removes it.
     Remove = 1,
     /// Changes something that is opaque to raft, such as its addresses.
     Update = 2,
-    /// Makes it a learner, also if it is a voter.
+    /// Makes it a learner, even if it is currently a voter.
     AddLearner = 3,
 }
 

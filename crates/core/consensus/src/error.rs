@@ -29,7 +29,7 @@ pub enum Error {
     /// repair.
     #[error(transparent)]
     Diverged(#[from] Divergence),
-    /// A conf change that is undecodable or does not fit the configuration. Nothing has changed.
+    /// A conf change that is undecodable or is invalid for the current configuration. Nothing has changed.
     #[error(transparent)]
     ConfChange(#[from] ConfChangeError),
     /// The log store has failed. The node accepts no more inputs, and the member must stop.

@@ -32,7 +32,7 @@ impl fmt::Display for Level {
     }
 }
 
-/// A line without a time and a line end.
+/// A log line, without a timestamp or a trailing newline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogLine {
     /// The severity.

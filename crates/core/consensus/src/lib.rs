@@ -49,17 +49,17 @@
 //! Each of these was discovered by `tests/simulated`, or is checked there.
 //! - Work of one kind must be reported in the order in which it was handed out. The two kinds are
 //!   independent, with one exception: a snapshot in [`AppendWork::snapshot`] replaces the log and the state
-//!   machine, and all earlier [`ApplyWork`] becomes obsolete. Its rest must be reported without being
-//!   applied.
+//!   machine, and all earlier [`ApplyWork`] becomes obsolete. Whatever remains of that work must be reported without
+//!   being applied.
 //! - Entries are applied before the commit index that covers them is durable. Snapshots and compactions must
-//!   not exceed the durable commit index; otherwise the log may start after its commit index at the next
-//!   start. Conf changes must not be applied before either: a member that restarts with an older
-//!   configuration may wait for votes of removed members.
-//! - At the start, [`Config::applied`] must be at least the index of the snapshot that the store's
+//!   not exceed the durable commit index; otherwise the log may start after its commit index at the next start. Conf
+//!   changes must also wait for the durable commit index: a member that restarts with an older configuration may wait
+//!   for votes of removed members.
+//! - At startup, [`Config::applied`] must be at least the index of the snapshot that the store's
 //!   [`types::raft::ConfState`] belongs to.
-//! - Snapshots for followers should contain the newest applied state. A follower that is not yet a member in
-//!   the configuration of an older one would refuse it repeatedly. Each snapshot must be reported, whether it
-//!   was delivered or not.
+//! - Snapshots for followers should contain the newest applied state. A follower that is not yet a member in an older
+//!   snapshot's configuration would refuse that snapshot repeatedly. Each snapshot must be reported, whether it was
+//!   delivered or not.
 //! - After [`Error::Diverged`] or [`Error::Store`], the member must stop.
 //!
 //! # Modules
@@ -78,7 +78,7 @@
 //! is the only voter also commits an entry of its term before it answers reads, because its commit index may
 //! be older than its last crash. Waiting reads are dropped when the leader steps down; readers retry anyway.
 //! A candidate that is removed while votes are counted does not become leader. The driver may bind proposals to
-//! a term ([`RawNode::propose_in_term`]), and apply entries before its own write has ended
+//! a term ([`RawNode::propose_in_term`]), and apply entries before its own write has completed
 //! ([`RawNode::apply_unstable`]).
 
 mod conf_change;

@@ -42,8 +42,8 @@ pub(crate) struct RaftLog<S> {
     applying_bytes: u64,
     /// Whether more entries must wait for reports, because the next one would exceed the limit.
     applying_paused: bool,
-    /// The entries after `applying` that have become durable since, without a gap; possibly empty. They are handed
-    /// out themselves, because copies from the store would change the reference count of each.
+    /// Consecutive entries after `applying` that have become durable; possibly empty. They are handed out directly,
+    /// because cloning them from the store would touch each entry's reference count.
     durable: Vec<Entry>,
 }
 
@@ -176,7 +176,7 @@ impl<S: LogStore> RaftLog<S> {
         Some(known)
     }
 
-    /// Appends entries, which replace all existing ones from their first index on. These must not be
+    /// Appends entries, replacing all existing entries from the first new index on. The replaced entries must not be
     /// committed.
     pub(crate) fn append(&mut self, entries: Vec<Entry>, journal: &mut Journal) {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
@@ -306,7 +306,7 @@ impl<S: LogStore> RaftLog<S> {
     pub(crate) fn stable_to(&mut self, id: EntryId, journal: &mut Journal) {
         let entries = self.unstable.stable_to(id, journal);
         let next = self.durable.last().map_or(self.applying, |last| last.index) + 1;
-        // While applying is paused, any number may follow. They are read from the store later, in parts.
+        // While applying is paused, any number of entries may pile up. They are read from the store later, in batches.
         if self.applying_paused || entries.first().is_none_or(|first| first.index != next) {
             return;
         }
@@ -372,7 +372,7 @@ impl<S: LogStore> RaftLog<S> {
         Some(std::mem::replace(&mut self.durable, later))
     }
 
-    /// Records that entries up to `index` are applied, which have this size.
+    /// Records that entries up to `index`, with a total size of `bytes`, are applied.
     pub(crate) fn applied_to(&mut self, index: u64, bytes: u64) {
         assert!(
             self.applied <= index && index <= self.committed,

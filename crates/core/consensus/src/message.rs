@@ -16,7 +16,8 @@ pub(crate) const RESERVED_IDS: [u64; 2] = [u64::MAX, u64::MAX - 1];
 pub(crate) const INDEX_MAX: u64 = 1 << 62;
 
 /// The kinds of messages between members, with the numbers of `raftpb.MessageType`. The missing numbers are
-/// upstream's local inputs. Here these are methods of [`crate::RawNode`], and are refused from the network.
+/// upstream's local inputs. Here those inputs are methods of [`crate::RawNode`], and are refused if they arrive over
+/// the network.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MessageKind {
     /// Forwards proposals to the leader.

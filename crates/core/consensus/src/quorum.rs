@@ -19,7 +19,7 @@ pub struct Joint {
 /// The result of a vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VoteResult {
-    /// The missing votes decide.
+    /// The result depends on the outstanding votes.
     Pending,
     /// A quorum can no longer be reached.
     Lost,

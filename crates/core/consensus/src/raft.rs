@@ -95,7 +95,7 @@ impl<S: LogStore> Raft<S> {
     pub(crate) fn step_remote(&mut self, mut message: Message) -> Result<(), Error> {
         check::remote(&message, self.core.id())?;
         if message.kind == MessageKind::Propose && message.term != 0 {
-            // Its sender proposes it again in a later term, so it must not be passed on either.
+            // The sender retries this proposal in a later term, so it must not be forwarded either.
             let is_due = message.term == self.core.term && matches!(self.role, Role::Leader(_));
             if !is_due && !mutant::is_on(Mutant::LateProposalTaken) {
                 return Err(Error::ProposalDropped);
@@ -164,10 +164,9 @@ impl<S: LogStore> Raft<S> {
         true
     }
 
-    /// Messages of lower terms are usually ignored. There are two exceptions: a leader of a lower term might
-    /// never learn about the higher term, if no member may ask it for a vote, so a response makes it step
-    /// down. And a candidate in a lower term must learn that it has lost, because otherwise a cluster that
-    /// starts to use pre-votes could block.
+    /// Messages of lower terms are usually ignored. There are two exceptions. A stale leader gets a response that makes
+    /// it step down: if no member may ask it for a vote, it might never learn of the higher term. A stale candidate is
+    /// told that it has lost, because otherwise a cluster that turns on pre-votes could get stuck.
     fn answer_lower_term(&mut self, message: &Message) {
         let core = &mut self.core;
         let Message { kind, from, term, .. } = message;

@@ -133,9 +133,9 @@ impl<S: LogStore> RawNode<S> {
         self.propose_entries(batch.into_iter().map(|data| Entry { data, ..Entry::default() }).collect(), 0)
     }
 
-    /// Like [`RawNode::propose_batch`], but the entries get the current term or are lost: no member passes
-    /// them on to a later leader. Whoever applies an entry of a later term without having seen them may
-    /// therefore propose them again. The leader must know this rule, which upstream does not have.
+    /// Like [`RawNode::propose_batch`], but the entries get the current term or are lost: no member forwards them to a
+    /// later leader. A caller that applies an entry of a later term without having seen them may therefore propose them
+    /// again. The leader must implement this rule, which upstream does not have.
     ///
     /// # Errors
     /// Returns `ProposalDropped`. Accepted proposals may still be lost.
@@ -144,7 +144,7 @@ impl<S: LogStore> RawNode<S> {
         self.propose_entries(entries, self.current_term())
     }
 
-    /// Proposes a conf change. If it does not fit, the leader replaces it with an empty entry.
+    /// Proposes a conf change. If it is not currently allowed, the leader replaces it with an empty entry.
     ///
     /// # Errors
     /// Returns `ProposalDropped`. An accepted proposal may still be lost.
@@ -162,13 +162,13 @@ impl<S: LogStore> RawNode<S> {
         })
     }
 
-    /// Applies a committed conf change and returns the new configuration, for snapshots. Must be called for
-    /// each one, in order. If the application refuses a change, it must set the member's id to 0 or omit the
-    /// call. Has no effect while a snapshot is being installed, because that includes all changes that were
-    /// handed out before it.
+    /// Applies a committed conf change and returns the new configuration, for snapshots. Must be called for every conf
+    /// change, in order. If the application refuses a change, it must set the member's id to 0 or omit the call. Has no
+    /// effect while a snapshot is being installed, because the snapshot includes all changes that were handed out
+    /// before it.
     ///
     /// # Errors
-    /// Fails and changes nothing if the change does not fit the configuration.
+    /// Fails and changes nothing if the change is invalid for the current configuration.
     pub fn apply_conf_change(
         &mut self,
         change: impl Into<ConfChangeV2>,
@@ -176,7 +176,7 @@ impl<S: LogStore> RawNode<S> {
         self.raft.apply_conf_change(&change.into())
     }
 
-    /// Starts a campaign, if this node may.
+    /// Starts a campaign, if this node is eligible.
     ///
     /// # Errors
     /// Returns `Store` if the store has failed.
@@ -220,13 +220,14 @@ impl<S: LogStore> RawNode<S> {
     }
 
     /// Makes a follower give up its leader, or a pre-candidate its campaign, so that it grants the pre-votes of
-    /// others. Its election timeout starts again. Not for lease-based reads, which rely on a follower's patience.
+    /// others. Its election timeout starts again. Not for lease-based reads, which rely on followers waiting out the
+    /// election timeout.
     pub fn stand_back(&mut self) {
         self.raft.stand_back();
     }
 
     /// Whether committed entries are handed out for applying before they are durable here. They are durable
-    /// on a quorum, so a slow disk then delays nobody. Off at first.
+    /// on a quorum, so a slow local disk need not delay them. Off by default.
     pub fn apply_unstable(&mut self, allowed: bool) {
         self.applies_unstable = allowed || !self.asynchronous;
     }
@@ -320,8 +321,8 @@ impl<S: LogStore> RawNode<S> {
         }
     }
 
-    /// Sets the number of ticks without a leader before this node campaigns. The next change of term chooses
-    /// a new random one. For drivers that determine which node campaigns first.
+    /// Sets the number of ticks without a leader before this node campaigns. The next change of term picks a new random
+    /// timeout. For drivers that determine which node campaigns first.
     pub fn set_election_timeout(&mut self, ticks: u32) {
         self.raft.core.set_election_timeout(ticks);
     }

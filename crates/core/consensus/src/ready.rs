@@ -48,7 +48,7 @@ pub struct Ready {
     pub read_states: Vec<ReadState>,
     /// Messages for other members. With asynchronous storage writes they can be sent immediately, even before
     /// the write starts, except `Vote`: if a crash made the candidate forget its campaign, it could win the
-    /// same term twice, so these must wait for `append`. Without asynchronous storage writes, all messages
+    /// same term twice, so vote requests must wait for `append`. Without asynchronous storage writes, all messages
     /// must wait until `append` is durable.
     pub messages: Vec<Message>,
     /// Data that must become durable.
@@ -68,7 +68,7 @@ pub struct AppendWork {
     /// Entries to append. Empty if there is a snapshot.
     pub entries: Vec<Entry>,
     /// A snapshot that replaces the log and the state machine. All earlier [`ApplyWork`] becomes obsolete,
-    /// and its rest must be reported without being applied.
+    /// and whatever remains of it must be reported without being applied.
     pub snapshot: Option<Snapshot>,
     /// Messages that acknowledge this write, to other members and to this node itself, for
     /// `RawNode::persisted`. Empty without asynchronous storage writes.

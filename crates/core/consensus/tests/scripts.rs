@@ -1,8 +1,8 @@
 //! Runs scripts: commands for a group of nodes, whose output must match the recorded output.
 //!
-//! The scripts of this project are in `scenarios`. The variable `RAFT_SCRIPTS` can name the folder with those
-//! of etcd-io/raft and their `SHA256SUMS`, which are not part of this project and verify it independently.
-//! Without the variable, their test is skipped, except under `CI`, where it fails.
+//! The scripts of this project are in `scenarios`. `RAFT_SCRIPTS` can name a directory with the scripts of etcd-io/raft
+//! and their `SHA256SUMS`. Those are not part of this project, and verify it independently. Without the variable, their
+//! test is skipped, except under `CI`, where it fails.
 
 mod confchange;
 mod datadriven;
@@ -85,7 +85,7 @@ fn assert_passed(results: &[(String, Result<usize, String>)]) {
     assert!(failed.is_empty(), "{} of {} scripts failed: {failed:?}", failed.len(), results.len());
 }
 
-/// Runs one script. The name of its folder selects the commands.
+/// Runs one script. The name of its directory selects the commands.
 fn compare(name: &str, text: &str) -> Result<usize, String> {
     let cases = parse(text);
     for (case, actual) in cases.iter().zip(outputs(name, &cases)) {
@@ -100,7 +100,7 @@ fn compare(name: &str, text: &str) -> Result<usize, String> {
     Ok(cases.len())
 }
 
-/// The output of each command, including line ends.
+/// The output of each command, including newlines.
 fn outputs<'a>(name: &str, cases: &'a [Case]) -> impl Iterator<Item = String> + 'a {
     let mut execute: Box<dyn FnMut(&Case) -> String> = match name.split('/').next() {
         Some("scenarios") => {

@@ -2,8 +2,8 @@
 //! determined by a seed.
 //!
 //! These invariants are always checked: there is one leader per term, each leader has all applied entries,
-//! logs that match in an entry match before it, all members apply the same entries, and reads see all earlier
-//! applied entries. After the network is repaired, a leader must be elected and all members must catch up.
+//! logs that agree on an entry agree on all earlier entries, all members apply the same entries, and reads see all
+//! earlier applied entries. After the network is repaired, a leader must be elected and all members must catch up.
 //!
 //! `CONSENSUS_SEEDS` sets the number of seeds per scenario.
 

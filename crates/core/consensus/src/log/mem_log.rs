@@ -10,7 +10,7 @@ use types::raft::{ConfState, Entry, HardState, Snapshot, SnapshotMeta, data_len}
 use super::{LogStore, StoreError, size};
 use crate::EntryId;
 
-/// Number of entries for which room is kept. Under full load, about so many come and go with each compaction.
+/// Capacity to retain, in entries. Under full load, about this many are added and removed per compaction.
 const ROOM_KEPT: usize = 16 << 10;
 
 /// The entries in memory, the hard state, and the last snapshot.
@@ -95,7 +95,7 @@ impl MemLog {
         self.bytes -= data_len(self.entries.range(forgotten));
         self.entries.drain(forgotten);
         self.base = EntryId { term, index };
-        // Releases memory after a temporary growth.
+        // Releases memory after a spike.
         if self.entries.capacity() / 4 > self.entries.len() {
             self.entries.shrink_to(ROOM_KEPT.max(self.entries.len() * 2));
         }
@@ -128,7 +128,7 @@ impl MemLog {
     /// Replaces the whole log with a snapshot from the leader.
     ///
     /// # Errors
-    /// Returns `SnapshotOutOfDate` if the last snapshot is as new.
+    /// Returns `SnapshotOutOfDate` if the last snapshot is at least as new.
     pub fn apply_snapshot(&mut self, snapshot: Snapshot) -> Result<(), StoreError> {
         let kept = self.snapshot.meta.index;
         if kept != 0 && kept >= snapshot.meta.index {

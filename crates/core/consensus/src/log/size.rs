@@ -31,7 +31,7 @@ pub(crate) fn count_within<'a>(
     entries: impl ExactSizeIterator<Item = &'a Entry> + Clone,
     bytes_max: u64,
 ) -> usize {
-    // Nearly always all fit, which is known without their exact sizes.
+    // Fast path: all entries nearly always fit, and an upper bound on their size is enough to tell.
     let framed = data_len(entries.clone()).saturating_add(entries.len() as u64 * FRAME_MAX);
     if framed <= bytes_max {
         return entries.len();

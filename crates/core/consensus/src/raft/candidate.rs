@@ -11,7 +11,7 @@ impl Candidate {
     pub(super) fn step<S: LogStore>(&mut self, core: &mut Core<S>, message: Message) -> Result<Next, Error> {
         let (id, term) = (core.id(), core.term);
         match message.kind {
-            // Responses to an earlier pre-vote in this term may still arrive. Only those to the current one
+            // Responses to an earlier pre-vote in this term may still arrive. Only responses to the current campaign
             // count.
             MessageKind::PreVoteResp if self.pre_vote => return Ok(self.count(core, &message)),
             MessageKind::VoteResp if !self.pre_vote => return Ok(self.count(core, &message)),

@@ -77,7 +77,7 @@ fn entries_fit(message: &Message) -> bool {
             .is_some_and(|(term, _)| term <= message.term)
 }
 
-/// An empty snapshot is harmless. Any other must have an index and a term that are possible for the leader.
+/// An empty snapshot is harmless. Any other snapshot must have an index and a term that are possible for the leader.
 fn snapshot_fits(message: &Message) -> bool {
     let Some(snapshot) = &message.snapshot else { return true };
     let (index, term) = (snapshot.meta.index, snapshot.meta.term);

@@ -60,8 +60,8 @@ impl<S: LogStore> Core<S> {
     }
 
     /// Queues a message. Messages that acknowledge durable state wait for it. Campaign messages and votes
-    /// have their own term, as do proposals that are bound to one. Reads have none, and all others get the
-    /// current term.
+    /// have their own term, as do proposals that are bound to a term. Reads have no term, and all other messages get
+    /// the current term.
     pub(super) fn send(&mut self, mut message: Message) {
         use MessageKind::{PreVote, PreVoteResp, Vote, VoteResp};
         if message.from == NO_NODE {

@@ -87,7 +87,7 @@ impl<S: LogStore> Raft<S> {
         let (kind, response, term) = match campaign {
             Campaign::PreVote => {
                 self.become_candidate(true);
-                // It asks about the next term without entering it.
+                // A pre-vote asks about the next term without entering it.
                 (MessageKind::PreVote, MessageKind::PreVoteResp, self.core.term + 1)
             }
             Campaign::Election | Campaign::Transfer => {
@@ -103,7 +103,7 @@ impl<S: LogStore> Raft<S> {
         let (id, last) = (core.id(), core.log.last());
         for voter in core.tracker.config.voters.ids() {
             if voter == id {
-                // Its own vote counts after it is durable, like all others.
+                // The candidate's own vote, like any other, counts only once it is durable.
                 core.send(Message { term, ..Message::new(response, id) });
                 continue;
             }

@@ -95,7 +95,7 @@ impl Follower {
     /// Forgets the leader without a new term, so that this node may vote for another member.
     pub(crate) fn forget_leader<S: LogStore>(&mut self, core: &mut Core<S>) {
         if core.config.read_mode == ReadMode::LeaseBased {
-            // A leader with lease-based reads relies on its followers not to elect another one.
+            // A leader with lease-based reads relies on its followers not to elect another leader.
             note!(core.journal, Error, "ignoring MsgForgetLeader due to ReadOnlyLeaseBased");
         } else if self.leader != NO_NODE {
             note!(

@@ -21,7 +21,7 @@ pub(crate) struct Leader {
     /// Whether this leader has asked another member to take over in this term. That member may then become
     /// the leader at any time, without notice.
     offered: bool,
-    /// An index at or after the last unapplied conf change. The next one may only be proposed after this
+    /// An index at or after the last unapplied conf change. The next conf change may only be proposed after this
     /// index is applied.
     pending_conf_index: u64,
     /// Payload size of proposed entries that are not applied. It may be too low, but never too high.

@@ -47,7 +47,7 @@ pub(super) enum Next {
     Follow,
     /// Start a campaign, if that is allowed.
     Hup(Campaign),
-    /// Start the election after a won pre-vote.
+    /// Start the election after winning the pre-vote.
     Campaign,
     /// Become the leader.
     Lead,

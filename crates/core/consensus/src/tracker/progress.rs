@@ -12,7 +12,7 @@ pub enum Flow {
     /// The logs match, so appends are sent without waiting, up to the limits of the window.
     Replicate,
     /// The follower needs compacted entries, and was sent a raft snapshot with the index `pending`. No
-    /// appends are sent until its log connects to this one.
+    /// appends are sent until its log connects to the leader's.
     Snapshot {
         /// The index of the sent snapshot.
         pending: u64,
@@ -90,7 +90,7 @@ impl Progress {
         self.probe_after(known);
     }
 
-    /// Starts probing again after a failed snapshot, which is ignored.
+    /// Starts probing again after a failed snapshot, ignoring the snapshot's index.
     pub(crate) fn become_probe_after_failure(&mut self) {
         self.probe_after(self.matched);
     }
@@ -129,7 +129,7 @@ impl Progress {
         }
     }
 
-    /// Whether sending `commit` could increase the follower's commit index, because none as high is in
+    /// Whether sending `commit` could increase the follower's commit index, because no commit index that high is in
     /// flight.
     pub(crate) fn can_bump_commit(&self, commit: u64) -> bool {
         commit > self.sent_commit && self.sent_commit < self.next - 1
@@ -150,7 +150,7 @@ impl Progress {
         true
     }
 
-    /// Records the rejection of the append after `rejected`, with the follower's hint where the logs may
+    /// Records the rejection of the append after `rejected`, with the follower's hint about where the logs may
     /// match. Returns `false` if it is outdated.
     pub(crate) fn retreat(&mut self, rejected: u64, hint: u64) -> bool {
         if self.flow == Flow::Replicate {

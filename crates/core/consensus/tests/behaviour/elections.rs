@@ -107,7 +107,7 @@ fn an_applied_conf_change_must_fit() {
     assert_eq!(node.apply_conf_change(void).unwrap().voters, [1]);
 }
 
-/// It may be about to learn that it is no longer a voter.
+/// The member may be about to learn that it is no longer a voter.
 #[test]
 fn a_member_with_a_conf_change_to_apply_does_not_campaign() {
     let change = Change { kind: ChangeKind::AddVoter, id: 2 };

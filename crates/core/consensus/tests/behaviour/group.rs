@@ -1,4 +1,4 @@
-//! A group of nodes with immediate disks, and a network in which tests can disconnect members.
+//! A group of nodes whose disk writes complete instantly, and a network in which tests can disconnect members.
 
 use std::collections::BTreeSet;
 

@@ -11,7 +11,7 @@ pub(crate) struct Case {
     pub(crate) args: Vec<Arg>,
     /// The lines before `----`, without white space around them.
     pub(crate) input: String,
-    /// The recorded output, including the last line end.
+    /// The recorded output, including the trailing newline.
     pub(crate) expected: String,
 }
 

@@ -72,7 +72,7 @@ fn shown(index: u64) -> String {
     if index == u64::MAX { "∞".to_string() } else { index.to_string() }
 }
 
-/// Prints the table and the index, and a line for each alternative computation with another result.
+/// Prints the table and the index, and a line for each alternative computation that gives a different result.
 fn committed(voters: &Joint, joint: bool, acked: &BTreeMap<u64, u64>) -> String {
     let lookup = |id| acked.get(&id).copied();
     let index = voters.committed_index(lookup);

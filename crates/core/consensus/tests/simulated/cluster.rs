@@ -104,7 +104,7 @@ impl Cluster {
         if self.network.is_empty() {
             return;
         }
-        // Usually the oldest one, because a network that reorders everything makes no progress.
+        // Usually the oldest message, because a network that reorders everything makes no progress.
         let oldest = self.random.percent(70);
         let at = if oldest { 0 } else { self.random.below(self.network.len() as u64) as usize };
         let message = self.network.remove(at);

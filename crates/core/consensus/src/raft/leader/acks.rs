@@ -74,8 +74,8 @@ impl Leader {
         if from == own {
             return;
         }
-        // The window has room again, possibly for several messages. The loop ends, because each message uses
-        // entries and room.
+        // The window has room again, possibly for several messages. The loop terminates, because each message consumes
+        // entries and window space.
         while core.append_to(from, Appending::OnlyEntries) {}
         if from == self.transferee && self.has_whole_log(core, from) {
             note!(core.journal, Info, "{own:x} sent MsgTimeoutNow to {from:x} after received MsgAppResp");
@@ -97,7 +97,7 @@ impl Leader {
         match progress.flow {
             Flow::Probe => progress.become_replicate(),
             Flow::Replicate => progress.free_through(index),
-            // Whichever snapshot it received: once its log connects to this one, appends can continue.
+            // Appends can resume once the follower's log connects to ours, whichever snapshot it received.
             Flow::Snapshot { .. } if progress.matched + 1 >= first_index => {
                 note!(
                     core.journal,
@@ -118,7 +118,7 @@ impl Leader {
         let Some(progress) = core.tracker.progress.get_mut(&from) else { return };
         progress.recent_active = true;
         progress.resume();
-        // An append is also sent to a follower with a full window, and to a probed one that is up to date.
+        // An append is also sent to a follower with a full window, and to an up-to-date follower that is being probed.
         // The response to an empty append ends both states.
         if progress.matched < core.log.last().index || progress.flow == Flow::Probe {
             core.append_to(from, Appending::EvenIfEmpty);

@@ -6,7 +6,7 @@ use super::Leader;
 use crate::{Error, LogStore, conf_change::ConfChangeV2, journal::note, message::NO_NODE, raft::core::Core};
 
 impl Leader {
-    /// Appends proposed entries and replicates them. A conf change that does not fit is replaced with an
+    /// Appends proposed entries and replicates them. A conf change that is not currently allowed is replaced with an
     /// empty entry.
     ///
     /// # Errors
@@ -41,7 +41,7 @@ impl Leader {
         Ok(())
     }
 
-    /// Accepts conf changes that fit the active configuration, and remembers the index of the last one.
+    /// Accepts conf changes that are valid for the active configuration, and remembers the index of the last one.
     fn admit_conf_changes<S: LogStore>(
         &mut self,
         core: &mut Core<S>,
@@ -67,7 +67,7 @@ impl Leader {
         Ok(())
     }
 
-    /// The reason why a conf change does not fit, according to the applied entries of this node.
+    /// The reason why a conf change is not currently allowed, according to the applied entries of this node.
     fn misfit<S: LogStore>(&self, core: &Core<S>, change: &ConfChangeV2) -> Option<String> {
         let applied = core.log.applied();
         let joint = core.tracker.config.voters.is_joint();
@@ -85,7 +85,7 @@ impl Leader {
     }
 
     /// Appends entries to the leader's own log. Returns `false` if too much would be uncommitted. Entries
-    /// without a payload are always accepted: the first one of a new leader, and the one that ends a joint
+    /// without a payload are always accepted: a new leader's first entry, and the entry that ends a joint
     /// configuration.
     pub(super) fn append<S: LogStore>(&mut self, core: &mut Core<S>, mut entries: Vec<Entry>) -> bool {
         let payload = data_len(&entries);
@@ -111,7 +111,7 @@ impl Leader {
     }
 
     /// Proposes the empty change that ends a joint configuration. If it is dropped because of a leadership
-    /// transfer, this is repeated when the next entry is applied.
+    /// transfer, it is retried when the next entry is applied.
     pub(super) fn leave_joint<S: LogStore>(&mut self, core: &mut Core<S>) {
         let leave = Entry { kind: EntryKind::ConfChangeV2, ..Entry::default() };
         match self.propose(core, vec![leave]) {

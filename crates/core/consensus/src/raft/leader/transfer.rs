@@ -9,8 +9,8 @@ use crate::{
 };
 
 impl Leader {
-    /// Starts a transfer to a voter. When it has the whole log, it is asked to campaign. The transfer fails
-    /// after an election timeout, and a new one replaces the previous one.
+    /// Starts a transfer to a voter. Once the voter has the whole log, it is asked to campaign. The transfer fails
+    /// after an election timeout. A new transfer replaces any that is in progress.
     pub(super) fn transfer_to<S: LogStore>(&mut self, core: &mut Core<S>, to: u64) {
         let (id, term) = (core.id(), core.term);
         if !core.tracker.may_lead(to) {
