@@ -8,12 +8,12 @@ pub const TTL_SECS_MAX: i64 = 9_000_000_000;
 /// Settings that are fixed when the member starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// The minimum TTL in seconds, which replaces lower ones; see [`ttl_min_secs`].
+    /// The minimum TTL in seconds, to which lower TTLs are raised; see [`ttl_min_secs`].
     pub ttl_secs_min: i64,
     /// The time until [`crate::Leases::expired`] returns an expired lease again. Its revocation should be
     /// applied by then (in etcd: the request timeout, by default 7 s).
     pub revoke_retry: Duration,
-    /// The interval of checkpoints for leases with more remaining time.
+    /// The checkpoint interval. Only leases with more time left than this are checkpointed.
     pub checkpoint_interval: Duration,
 }
 
@@ -29,7 +29,7 @@ impl Default for Config {
 }
 
 /// The shortest TTL that survives a change of leader: one and a half election timeouts, rounded up to
-/// seconds. A half tick is dropped before that, as in etcd (server/etcdserver/server.go).
+/// seconds. Any half tick is truncated first, as in etcd (server/etcdserver/server.go).
 pub fn ttl_min_secs(election_ticks: u32, tick: Duration) -> i64 {
     let ticks = election_ticks.saturating_mul(3) / 2;
     let span = tick.saturating_mul(ticks);

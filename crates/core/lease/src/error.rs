@@ -24,7 +24,7 @@ pub enum LeaseError {
     NotPrimary,
     /// The lease has expired, but its revocation is not applied yet. The caller should wait until the lease
     /// is gone (then the result is `NotFound`), or until this member is no longer the leader (then it should
-    /// ask the new one).
+    /// ask the new leader).
     #[error("lease {0} has expired and is being revoked")]
     Expired(LeaseId),
     /// A row of the lease bucket is invalid.

@@ -20,7 +20,7 @@ pub struct Leases {
     pub(crate) config: Config,
     /// Leases that are not revoked.
     pub(crate) by_id: BTreeMap<LeaseId, Lease>,
-    /// Invariant: `by_key[k] = id` exactly if `by_id[id].keys` contains `k`, so a key has at most one lease.
+    /// Invariant: `by_key[k] = id` if and only if `by_id[id].keys` contains `k`, so a key has at most one lease.
     by_key: BTreeMap<Key, LeaseId>,
     /// The deadlines. Exist between `promote` and `demote`.
     pub(crate) primary: Option<Primary>,
@@ -92,7 +92,7 @@ impl Leases {
     /// while it reads the bucket `key`. TTLs below the minimum are increased.
     ///
     /// # Errors
-    /// Returns `Corrupt` if a row is invalid or has another key than its lease id.
+    /// Returns `Corrupt` if a row is invalid, or if its key differs from its lease id.
     pub fn restore<K, V>(config: Config, rows: impl IntoIterator<Item = (K, V)>) -> Result<Leases, LeaseError>
     where
         K: AsRef<[u8]>,
@@ -106,8 +106,8 @@ impl Leases {
         Ok(leases)
     }
 
-    /// Grants the lease `id`. A lower `ttl_secs` than the minimum, including 0 and negative ones, is replaced
-    /// by it.
+    /// Grants the lease `id`. A `ttl_secs` below the minimum, including 0 and negative values, is raised to the
+    /// minimum.
     ///
     /// # Errors
     /// Returns `NotFound` for id 0 (the proposer must choose an id), `TtlTooLarge` or `Exists`, and changes
@@ -150,7 +150,7 @@ impl Leases {
     }
 
     /// Records the remaining time at a checkpoint. Unknown leases are ignored. The current deadline does not
-    /// change, because only the next leader uses this. `persist` determines whether it is also written (with
+    /// change, because only the next leader uses checkpoints. `persist` determines whether it is also written (with
     /// cluster version 3.6 or the feature gate).
     pub fn checkpoint(&mut self, id: LeaseId, remaining_secs: i64, persist: bool) -> Option<Write> {
         let lease = self.by_id.get_mut(&id)?;
@@ -158,7 +158,7 @@ impl Leases {
         persist.then(|| lease.row(id))
     }
 
-    /// Attaches `key` to the lease `id` and detaches it from its previous one.
+    /// Attaches `key` to the lease `id` and detaches it from its previous lease.
     ///
     /// # Errors
     /// Returns `NotFound`. The key then keeps its previous lease.
@@ -197,17 +197,18 @@ impl Leases {
         self.by_key.get(key).copied()
     }
 
-    /// The keys of the lease `id` in byte order. Empty for an unknown one.
+    /// The keys of the lease `id` in byte order. Empty for an unknown lease.
     pub fn keys(&self, id: LeaseId) -> impl Iterator<Item = &Key> {
         self.by_id.get(&id).into_iter().flat_map(|lease| lease.keys.iter())
     }
 
-    /// The number of keys of the lease `id`; 0 for an unknown one.
+    /// The number of keys of the lease `id`; 0 for an unknown lease.
     pub fn key_count(&self, id: LeaseId) -> usize {
         self.by_id.get(&id).map_or(0, |lease| lease.keys.len())
     }
 
-    /// The current keys of the lease `id` for another thread, without a copy; `None` if it has never had several.
+    /// The current keys of the lease `id`, shared with another thread without copying; `None` if the lease has never
+    /// had more than one key.
     pub fn shared_keys(&self, id: LeaseId) -> Option<Arc<BTreeSet<Key>>> {
         match &self.by_id.get(&id)?.keys {
             Keys::Many(set) => Some(Arc::clone(set)),
@@ -249,7 +250,7 @@ impl Leases {
         })
     }
 
-    /// Whether a checkpoint of 0 must be logged before a renewal, so that no later leader uses the old one.
+    /// Whether a checkpoint of 0 must be logged before a renewal, so that no later leader uses the old checkpoint.
     /// That is also necessary if checkpoints are disabled here, because another leader may have created one.
     pub fn has_checkpoint(&self, id: LeaseId) -> bool {
         self.by_id.get(&id).is_some_and(|lease| lease.remaining_secs > 0)

@@ -10,8 +10,8 @@
 //!   [`Leases::promote`] and [`Leases::demote`], is never stored, and its methods receive the current time. A
 //!   new leader restarts all leases, so a change of leader may extend a lease but never shortens it.
 //!
-//! Expiry itself changes nothing: the leader's driver calls [`Leases::expired`] and proposes to revoke each
-//! lease, which ends when that entry is applied. Followers never expire leases.
+//! Expiry itself changes nothing: the leader's driver calls [`Leases::expired`] and proposes to revoke each expired
+//! lease. The lease exists until that entry is applied. Followers never expire leases.
 //!
 //! See contract/semantics.md sections 6 and 14.5 (upstream: server/lease/lessor.go).
 

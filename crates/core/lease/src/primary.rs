@@ -14,15 +14,14 @@ use crate::{Checkpoint, LeaseError, Leases, leases::secs, promotion::spread, tim
 pub(crate) struct Primary {
     /// Invariant: each id of `by_id` is either here or in `fresh`.
     pub(crate) timers: Timers,
-    /// Leases that were granted by an entry, which contains no time. Their TTL starts with the next call that
-    /// has one.
+    /// Newly granted leases. Entries carry no timestamp, so the TTL starts with the next call that passes the time.
     pub(crate) fresh: BTreeSet<LeaseId>,
-    /// The total of [`Leases::leave_out`]. The clock of the deadlines is behind by this.
+    /// The total time passed to [`Leases::leave_out`]. The deadline clock lags by this much.
     left_out: Duration,
 }
 
 impl Primary {
-    /// A moment on the clock of the deadlines.
+    /// Converts `now` to the deadline clock.
     fn own_time(&self, now: Moment) -> Moment {
         Moment(0) + now.since(Moment(0) + self.left_out)
     }
@@ -70,7 +69,7 @@ impl Leases {
     }
 
     /// Starts the TTL of leases that were granted since the last call. Must be called after each batch of
-    /// entries; [`Leases::expired`] includes it. The delay can only extend a lease.
+    /// entries; [`Leases::expired`] also calls it. The delay can only extend a lease.
     pub fn arm(&mut self, now: Moment) {
         let Some(primary) = &mut self.primary else { return };
         let (now, fresh) = (primary.own_time(now), std::mem::take(&mut primary.fresh));
@@ -79,8 +78,8 @@ impl Leases {
         }
     }
 
-    /// Extends all leases by `span`, the time in which this member could not handle renewals. Moments that
-    /// are passed to other methods must not be before its end.
+    /// Extends all leases by `span`, the time in which this member could not handle renewals. Times passed to other
+    /// methods afterwards must not precede the end of that span.
     pub fn leave_out(&mut self, span: Duration) {
         if let Some(primary) = &mut self.primary {
             primary.left_out += span;
@@ -90,8 +89,8 @@ impl Leases {
     /// Restarts the TTL of a lease and returns it in seconds. See [`Leases::has_checkpoint`].
     ///
     /// # Errors
-    /// Returns `NotPrimary` on a follower, `NotFound` (clients then receive TTL 0), and `Expired` if only the
-    /// revocation is missing.
+    /// Returns `NotPrimary` on a follower, `NotFound` (clients then receive TTL 0), and `Expired` if the lease has
+    /// expired but is not revoked yet.
     pub fn renew(&mut self, id: LeaseId, now: Moment) -> Result<i64, LeaseError> {
         let primary = self.primary.as_mut().ok_or(LeaseError::NotPrimary)?;
         let ttl_secs = self.by_id.get(&id).ok_or(LeaseError::NotFound(id))?.ttl_secs;
@@ -149,7 +148,7 @@ impl Leases {
         primary.timers.take_checkpoints(now, interval, limit, |id| by_id[&id].ttl_secs)
     }
 
-    /// Starts the full TTL of `id` at `now`, a moment on the clock of the deadlines.
+    /// Starts the full TTL of `id` at `now`, a moment on the deadline clock.
     fn arm_one(&mut self, id: LeaseId, now: Moment) {
         let span = secs(self.by_id[&id].ttl_secs);
         let checkpoint = self.checkpoint_time(now, span);

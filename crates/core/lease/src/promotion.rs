@@ -1,13 +1,13 @@
-//! Distributes the deadlines after a change of leader, so that leases do not all expire at the same time.
+//! Spreads out the deadlines after a change of leader, so that leases do not all expire at the same time.
 
 use std::time::Duration;
 
 use types::{LeaseId, Moment};
 
-/// With at least this many leases, deadlines are distributed (in etcd: the number of revocations per second).
+/// With at least this many leases, deadlines are spread out (in etcd: the number of revocations per second).
 const SPREAD_LEASES_MIN: usize = 1000;
-/// Maximum number of leases that may expire in the same second: three quarters of the possible revocations,
-/// so that there is capacity for others.
+/// Maximum number of leases that may expire in the same second: three quarters of the revocation rate, which leaves
+/// capacity for other revocations.
 const EXPIRES_PER_SEC_MAX: u32 = 750;
 
 /// Sorts by deadline. If there are many, delays deadlines until they are at least 1/[`EXPIRES_PER_SEC_MAX`] s
