@@ -54,8 +54,8 @@ pub struct Change {
     pub row: Bytes,
     /// Whether a put created the key.
     pub create: bool,
-    /// The pair that this change replaced or deleted, possibly one of the same transaction. Without its key,
-    /// which is the same.
+    /// The pair that this change replaced or deleted, possibly written by the same transaction. Its key is omitted,
+    /// because it is the same.
     pub prev: Option<RowRef>,
 }
 

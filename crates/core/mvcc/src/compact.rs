@@ -47,7 +47,7 @@ impl Store {
     /// The rows are deleted by [`compact_step`](Store::compact_step).
     ///
     /// # Errors
-    /// `Compacted` at or below the last one, `FutureRevision` above the newest revision.
+    /// `Compacted` at or below the last compaction, `FutureRevision` above the newest revision.
     pub fn compact(&mut self, revision: i64) -> Result<(), MvccError> {
         if revision <= self.compacted {
             return Err(MvccError::Compacted { compacted: self.compacted });
@@ -117,9 +117,9 @@ impl Store {
         let Some(mut target) = self.compaction.queued else { return CompactStep::Idle };
         match self.pins.get_mut().oldest().filter(|oldest| *oldest < target.revision) {
             None => self.compaction.queued = None,
-            // The owner of the pin may be waiting for the compaction to that revision, which a later one has
-            // replaced in the queue. So this compacts as far as the pin allows. No hash is needed for that
-            // part. If one is wanted for the target, nothing may be deleted before it is computed.
+            // The owner of the pin may be waiting for the compaction to that revision, which a later compaction has
+            // replaced in the queue. So this compacts as far as the pin allows. No hash is needed for that part. If the
+            // target needs a hash, nothing may be deleted before that hash is computed.
             Some(oldest) if !target.hash && self.compaction.finished < oldest => {
                 target = Target { revision: oldest, previous: self.compaction.finished, hash: false };
             }
@@ -163,8 +163,8 @@ impl Store {
     /// target before the compaction (contract/semantics.md 9.7).
     fn compaction_job(&mut self, running: &Running, survivors: bool) -> HashJob {
         let Target { revision, previous, .. } = running.target;
-        // Rows up to the previous compaction that this one deletes are not hashed, unless nothing survives
-        // this one. Then all rows are hashed.
+        // Rows that this compaction deletes are not hashed if they are at or below the previous compaction. If no row
+        // survives, all rows are hashed.
         let excluded = if survivors { running.victims.up_to(previous) } else { RevisionSet::default() };
         self.compaction.hashing = true;
         HashJob::new(self.history_of_everything(revision), revision, previous, excluded)

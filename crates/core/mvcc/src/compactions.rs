@@ -1,4 +1,4 @@
-//! What a store knows of its compactions: the running one, and the hashes of the last ones. `compact` does the work.
+//! Compaction state: the running compaction, and the hashes of recent compactions. `compact` does the work.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::{limits::COMPACTION_HASHES_MAX, revision_set::RevisionSet};
 /// The state of compaction.
 pub(crate) struct Compaction {
     pub(crate) running: Option<Running>,
-    /// The next compaction. A later one replaces it.
+    /// The next compaction. A later request replaces it.
     pub(crate) queued: Option<Target>,
     /// The last finished compaction; -1 before the first.
     pub(crate) finished: i64,

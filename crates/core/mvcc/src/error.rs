@@ -19,7 +19,7 @@ pub enum MvccError {
         current: i64,
     },
     /// More than [`limits::PINNED_REVISIONS_MAX`](crate::limits::PINNED_REVISIONS_MAX) revisions are pinned.
-    /// The request that needs another one must be refused.
+    /// A request that needs another pin must be refused.
     #[error("too many revisions are pinned by running reads")]
     TooManyPins,
     /// The content of the file is invalid. It must not be used any longer.

@@ -1,7 +1,7 @@
 //! Hashes with which members compare their contents (contract/semantics.md 9.7).
 //!
 //! `HashKV` must return the same value as etcd, so its peculiarities are kept. Rows up to the compacted
-//! revision count only if each is the newest of an existing key. If no key exists, all of them count.
+//! revision count only if they are the newest row of an existing key. If no key exists, all of them count.
 //! Tombstones at the compacted revision never count. To find the rows that count, etcd walks over its whole
 //! index under a lock. Here a bounded walk finds the few rows that do *not* count ([`HashPlan`]), and the
 //! rows are then read elsewhere ([`HashJob`]).
@@ -244,7 +244,7 @@ impl HashJob {
 /// on any thread. Changes that should be included must be committed before.
 pub struct HashAll {
     snapshot: Snapshot,
-    /// The remaining buckets; the next one is the last.
+    /// The remaining buckets; they are taken from the end.
     buckets: Vec<String>,
     /// The current bucket.
     current: Option<(String, Cursor)>,

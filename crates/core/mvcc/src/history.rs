@@ -44,8 +44,7 @@ impl Store {
     /// are never split). So [`History::to`] may be lower than requested; another `History` can continue from
     /// there.
     ///
-    /// If `from` is the compacted revision, changes that a later one of the same revision has replaced may be
-    /// missing.
+    /// If `from` is the compacted revision, changes that were superseded within that revision may be missing.
     ///
     /// # Errors
     /// `Compacted` when `from` is below the compacted revision.
@@ -54,7 +53,8 @@ impl Store {
     }
 
     /// Like [`Store::history`], but it may begin within a revision, and if a single revision exceeds the limit, only its
-    /// first `rows_max` changes are certain to be there. The time then does not depend on the size of revisions.
+    /// first `rows_max` changes are guaranteed to be included. The running time is thus independent of the size of
+    /// revisions.
     ///
     /// # Errors
     /// As [`Store::history`].
@@ -90,8 +90,8 @@ impl Store {
     }
 }
 
-/// Shortens a list of pending rows, which is one longer than allowed, so that it contains only whole
-/// revisions. Returns the last of them. A single revision is kept even if it exceeds the limit.
+/// Truncates a list of pending rows that is one row over the limit, so that it contains only whole revisions. Returns
+/// the last revision kept. A single revision is kept even if it exceeds the limit.
 fn whole_revisions<'a>(pending: &mut VecDeque<PendingRow>, all: impl Iterator<Item = &'a PendingRow>) -> i64 {
     let first = pending.front().map_or(0, |row| row.revision.main);
     let cut = pending.back().map_or(0, |row| row.revision.main);

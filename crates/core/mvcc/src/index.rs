@@ -156,7 +156,7 @@ impl KeyIndex {
         pushed.expect("`upsert` calls back once")
     }
 
-    /// Loads what changes of `keys` will need into the processor's cache.
+    /// Prefetches the data needed to change `keys` into the CPU cache.
     pub(crate) fn prefetch(&self, keys: &[&[u8]]) {
         let mut slots: SmallVec<[u32; EXPECTED_KEYS_MAX]> = SmallVec::new();
         self.tree.prefetch(keys, |head| slots.extend(head.older.inspect(|slot| self.older.prefetch(*slot))));
@@ -166,7 +166,7 @@ impl KeyIndex {
     /// Calls `each` for the keys of `range` that exist at `at`, in key order, until it breaks or `max`
     /// entries were visited. In the latter case, returns the key to continue with.
     ///
-    /// At an older revision, a visited entry may not exist. That is why `max` counts visits.
+    /// At an older revision, a visited key may not exist. That is why `max` counts visits.
     pub(crate) fn visit(
         &self,
         range: &KeyRange,
@@ -177,7 +177,7 @@ impl KeyIndex {
         let at = at.into();
         let mut looked_at = 0;
         let mut next = None;
-        // A subtree without existing keys may have had some at `at` if it has changed since.
+        // A subtree with no live keys may still have had some at `at`, if it has changed since then.
         let dead = &mut |stats: &tree::Stats| stats.live == 0 && stats.newest <= at.whole;
         let _ = self.walk(range, dead, &mut |entry| {
             let key = Key { index: self, entry: &entry };
@@ -231,8 +231,8 @@ impl KeyIndex {
         (whole + single, next)
     }
 
-    /// One slice of a compaction to `target`: visits up to `max` changes of keys from `from` on that have
-    /// superseded changes, and removes these.
+    /// One slice of a compaction to `target`: removes superseded changes. Starts at the key `from`, and visits up to
+    /// `max` changes, only of keys that have superseded changes.
     ///
     /// Of the changes with main revision `<= target`, the newest remains, and so do tombstones exactly at
     /// `target`. If the newest is a tombstone below `target`, it is removed too, and also the key if it has
@@ -382,7 +382,7 @@ impl KeyIndex {
     }
 }
 
-/// The entry of a key after the change `record`. The change that was the newest moves to `older`.
+/// The entry of a key after the change `record`. The previous newest change moves to `older`.
 #[inline]
 fn follow(head: Option<Head>, record: Record, older: &mut OlderSlots) -> Head {
     let slot = head.map(|head| {

@@ -8,7 +8,7 @@
 //! It does not write to disk itself. Changes, and the deletes of compaction, become *ops*
 //! ([`Store::take_ops`]), which another thread applies to the backend. Until that thread reports that they
 //! are in a snapshot ([`Store::committed`]), the rows are read from memory. Changes that are lost in a crash
-//! are repeated from the log. So the content of a store depends only on the requests applied to it, and is
+//! are replayed from the log. So the content of a store depends only on the requests applied to it, and is
 //! equal on every member.
 //!
 //! Because rows never change, a range at a fixed revision does not change either, until it is compacted. So

@@ -19,12 +19,12 @@ pub(crate) struct PendingRow {
     pub(crate) row: Bytes,
 }
 
-/// Rows that are not needed any more. They are so many that a thread with deadlines should not free them.
+/// Rows that are no longer needed. There are too many to free on a latency-sensitive thread.
 pub struct Released {
     _rows: VecDeque<PendingRow>,
 }
 
-/// Maximum number of operations for which there is room in advance. A backend batch has usually at most 10,000.
+/// Maximum number of operations to preallocate for. A backend batch usually has at most 10,000.
 const ROOM_MAX: usize = 16 << 10;
 
 /// Queues operations for the backend.
@@ -76,8 +76,8 @@ impl Outbox {
 
     /// The operations since the last call, in order.
     pub(crate) fn take(&mut self) -> Vec<Op> {
-        // The next ones are probably about as many, and the caller adds a few. A list that grows step by step
-        // is copied each time.
+        // The next batch is probably about the same size, and the caller adds a few operations. Preallocating avoids
+        // copying the list as it grows.
         let room = self.ops.len() + self.ops.len() / 4 + 4;
         let room = room.min(ROOM_MAX);
         let mut next = std::mem::take(&mut self.spare);
@@ -87,7 +87,7 @@ impl Outbox {
         std::mem::replace(&mut self.ops, next)
     }
 
-    /// Takes back a list of [`Outbox::take`].
+    /// Recycles a list returned by [`Outbox::take`].
     pub(crate) fn reuse(&mut self, mut ops: Vec<Op>) {
         if ops.capacity() <= ROOM_MAX {
             ops.clear();
@@ -95,7 +95,7 @@ impl Outbox {
         }
     }
 
-    /// The operations not taken yet, without the first `emitted` of all.
+    /// The operations not taken yet, excluding the first `emitted` operations since the store was opened.
     pub(crate) fn after(&self, emitted: u64) -> &[Op] {
         let taken = self.emitted - self.ops.len() as u64;
         let skipped = (emitted.saturating_sub(taken) as usize).min(self.ops.len());
@@ -112,8 +112,8 @@ impl Outbox {
         self.committed
     }
 
-    /// Drops the rows of the first `count` operations, because the snapshot now contains them. If they are very many,
-    /// they are returned instead.
+    /// Drops the rows of the first `count` operations, because the snapshot now contains them. If there are very many
+    /// rows, they are returned instead.
     pub(crate) fn commit(&mut self, count: u64) -> Option<Released> {
         assert!(
             self.committed <= count && count <= self.emitted,
@@ -140,7 +140,7 @@ impl Outbox {
         if revision < first {
             return None;
         }
-        // There is mostly one row for each revision.
+        // There is usually one row per revision.
         let near = self.rows.get((revision.main - first.main) as usize);
         if let Some(found) = near.filter(|row| row.revision == revision) {
             return Some(&found.row);

@@ -1,7 +1,7 @@
 //! Write transactions in parts, with other work in between.
 //!
 //! All changes of a transaction have the next main revision, but while it is paused, the store has its old revision.
-//! So reads, hashes and history do not see the changes, just as they do not see those after an older revision.
+//! So reads, hashes and history do not see the changes, just as a read at an older revision does not see later changes.
 
 use crate::{
     Store,

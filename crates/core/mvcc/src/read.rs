@@ -13,8 +13,8 @@ use crate::{
     stored::{fetch_stored, stored_at_hand, stored_cached},
 };
 
-/// Whether a listing includes the keys. They are not needed if the rows will be read, because these contain
-/// them.
+/// Whether a listing includes the keys. Keys are not needed if the rows will be read, because each row contains its
+/// key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keys {
     /// [`RowRef::key`] is the key.
@@ -292,7 +292,7 @@ impl Store {
     ///
     /// # Errors
     /// `Compacted` when the row may have been deleted since it was listed. `Corrupt` when a row that must
-    /// exist is missing, or has another length. `Backend`. A row that was listed without its key must exist.
+    /// exist is missing, or has the wrong length. `Backend`. A row that was listed without its key must exist.
     pub fn fetch(&self, row: &RowRef) -> Result<Bytes, MvccError> {
         if let Some(bytes) = self.outbox.row(row.rev) {
             return Ok(bytes.clone());
@@ -305,8 +305,8 @@ impl Store {
         }
     }
 
-    /// Like [`Store::fetch`], but `None` instead of waiting for the disk. A row that a compaction is about to delete
-    /// counts as compacted then.
+    /// Like [`Store::fetch`], but `None` instead of waiting for the disk. In that case, a row that a compaction is
+    /// about to delete is reported as compacted.
     ///
     /// # Errors
     /// As [`Store::fetch`].
@@ -327,7 +327,7 @@ impl Store {
     /// Like [`Store::fetch`] for the row of an existing key, but `None` if it would have to be read from the disk.
     ///
     /// # Errors
-    /// `Corrupt` when the row has another length, `Backend`.
+    /// `Corrupt` when the row has the wrong length, `Backend`.
     pub fn fetch_at_hand(&self, row: &RowRef) -> Result<Option<Bytes>, MvccError> {
         match self.outbox.row(row.rev) {
             Some(bytes) => Ok(Some(bytes.clone())),

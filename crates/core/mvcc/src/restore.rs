@@ -93,7 +93,7 @@ fn read_rows(snapshot: &Snapshot) -> Result<Restored, MvccError> {
     Ok(restored)
 }
 
-/// Reads a row. Returns its fields, and the record as it is if the row begins a life of the key; see
+/// Reads a row. Returns its fields, and a record that assumes the row starts a generation of its key; see
 /// [`continued`].
 pub(crate) fn read_row(
     rev: Revision,
@@ -106,10 +106,10 @@ pub(crate) fn read_row(
     Ok((fields, Record { rev, create_revision, version, row_len: row.len() as u32, tombstone }))
 }
 
-/// The record of a row after the newest change of its key.
+/// The record of a row that follows `newest`, the newest change of its key so far.
 pub(crate) fn continued(record: Record, newest: Option<&Record>) -> Record {
     match newest.filter(|newest| !newest.tombstone && !record.tombstone) {
-        // The first remaining row of a life contains the create revision and version. Later versions are counted
+        // The first remaining row of a generation contains the create revision and version. Later versions are counted
         // from it.
         None => record,
         Some(newest) => Record {

@@ -1,5 +1,5 @@
-//! A set of rows for many millions of elements. It is filled in any order and read in revision order, without
-//! sorting everything at once.
+//! A set of rows that scales to many millions of elements. It is filled in any order and read in revision order,
+//! without sorting everything at once.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,8 @@ use types::Revision;
 const CHUNK_BITS: u32 = 12;
 const CHUNK_MASK: i64 = (1 << CHUNK_BITS) - 1;
 
-/// Revisions, each with the information whether it is a tombstone, in 8 bytes. Sub revisions are less than
-/// 2^32, which is checked when a row is added to the store.
+/// Revisions, each packed with its tombstone flag into 8 bytes. Sub revisions are less than 2^32, which is checked when
+/// a row is added to the store.
 #[derive(Debug, Default)]
 pub(crate) struct RevisionSet {
     /// By `main >> CHUNK_BITS`. No chunk is empty.

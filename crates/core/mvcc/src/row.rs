@@ -94,7 +94,7 @@ pub(crate) struct RowBuffer {
     free: BytesMut,
 }
 
-/// Size of a shared buffer. A single row that is kept for longer keeps this much memory.
+/// Size of a shared buffer. A single long-lived row keeps this much memory alive.
 const BUFFER_BYTES: usize = 16 << 10;
 /// Larger rows have a buffer of their own.
 const SHARED_ROW_MAX: usize = BUFFER_BYTES / 8;
@@ -198,8 +198,8 @@ fn take_bytes<'a>(row: &mut &'a [u8]) -> Option<&'a [u8]> {
     Some(bytes)
 }
 
-/// Skips an unknown field. It is an error if a known field (1 to 6) has the wrong type, and also for field
-/// number 0 and the deprecated groups, which are never written.
+/// Skips an unknown field. Fails for a known field (1 to 6) with the wrong type, for field number 0, and for the
+/// deprecated groups, which are never written.
 fn skip_unknown(tag: u64, row: &mut &[u8]) -> Option<()> {
     if tag >> 3 <= 6 || tag > u64::from(u32::MAX) {
         return None;

@@ -76,7 +76,7 @@ impl Rows {
     /// Row `i`: exactly [`row_len`](Rows::row_len) bytes.
     ///
     /// # Errors
-    /// `Corrupt` when the row is missing or has another length, `Backend`.
+    /// `Corrupt` when the row is missing or has the wrong length, `Backend`.
     ///
     /// # Panics
     /// When `i` is not below [`len`](Rows::len).
@@ -113,7 +113,7 @@ impl Rows {
     }
 }
 
-/// Number of rows that a reader skips instead of searching from the root, which costs about as much.
+/// Maximum number of rows that a reader steps over. A search from the root costs about as much as this many steps.
 const SKIPPED_ROWS_MAX: usize = 8;
 
 impl Rows {
@@ -134,11 +134,11 @@ impl Rows {
         Ok(row.into())
     }
 
-    /// Appends the rows at `positions` to `out`, each after what `begin` writes for its length. This is the cheapest
-    /// way to send many rows.
+    /// Appends the rows at `positions` to `out`, each preceded by the header that `begin` writes for its length. This
+    /// is the cheapest way to send many rows.
     ///
     /// # Errors
-    /// As [`fetch`](Rows::fetch). A part is appended then.
+    /// As [`fetch`](Rows::fetch). Some rows may already have been appended.
     ///
     /// # Panics
     /// As [`fetch`](Rows::fetch).
@@ -192,7 +192,7 @@ impl Rows {
             Source::Stored(rev, row_len) => (*rev, *row_len),
         };
         if self.sources.len() == 1 {
-            // There is no next row, for which a cursor would be worth its cost.
+            // A cursor is not worth its cost for a single row.
             let append = |row: &[u8]| check_len(rev, row_len, row).map(|row| out.extend_from_slice(row));
             self.snapshot.read(bucket::KEY, &rev.encode(), append)?.ok_or(Corruption::Missing(rev))??;
         } else if !self.append_near(rev, row_len, out)?
@@ -207,7 +207,7 @@ impl Rows {
     /// Appends the row at `rev` if it is on the same page as the one read before. Returns whether it is.
     fn append_near(&mut self, rev: Revision, row_len: u32, out: &mut Vec<u8>) -> Result<bool, MvccError> {
         let Some((cursor, last)) = self.cursor.as_deref_mut() else { return Ok(false) };
-        // There is mostly one row for each revision.
+        // There is usually one row per revision.
         let Some(row) = cursor.value_near(rev.main.wrapping_sub(last.main), &rev.encode()) else {
             return Ok(false);
         };
@@ -219,7 +219,7 @@ impl Rows {
     /// Appends the row at `rev` if it comes soon after the cursor. Returns whether it does.
     fn append_ahead(&mut self, rev: Revision, row_len: u32, out: &mut Vec<u8>) -> Result<bool, MvccError> {
         // Without compactions, there is a row for each revision in between, so skipping to a distant one is
-        // not worth it. Keys written by many concurrent requests are in no order.
+        // not worth it. Keys written by many concurrent requests are in no particular order.
         let is_near = |last: Revision| last < rev && rev.main - last.main <= SKIPPED_ROWS_MAX as i64;
         let Some((cursor, last)) = self.cursor.as_deref_mut().filter(|(_, last)| is_near(*last)) else {
             return Ok(false);
@@ -239,7 +239,7 @@ impl Rows {
         Ok(false)
     }
 
-    /// Appends the row at `rev`, searched from the root. The cursor is then behind it. Returns whether it
+    /// Appends the row at `rev`, searched from the root. Leaves the cursor just after it. Returns whether it
     /// exists.
     fn append_sought(&mut self, rev: Revision, row_len: u32, out: &mut Vec<u8>) -> Result<bool, MvccError> {
         let mut position = match self.cursor.take() {
@@ -276,7 +276,7 @@ impl Store {
     /// The rows must come from this store, at revisions that are still readable or pinned.
     pub fn detach(&self, rows: &[RowRef]) -> Rows {
         if let [row] = rows {
-            // Most reads need no growing list.
+            // Most reads are of a single row, and need no growable list.
             let source = self.source(row.rev, row.row_len);
             let framed_bytes = source.framed_len();
             let sources = SmallVec::from_buf([source]);

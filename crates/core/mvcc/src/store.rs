@@ -35,7 +35,7 @@ pub struct Store {
     pub(crate) pins: RefCell<Pins>,
     pub(crate) compaction: Compaction,
     pub(crate) hashes: CompactionHashes,
-    /// Empty. Its memory is for the changes of the next transaction.
+    /// Always empty. The next transaction reuses its allocation for its changes.
     pub(crate) spare_changes: Vec<Change>,
 }
 
@@ -79,7 +79,7 @@ impl Store {
         self.outbox.pending()
     }
 
-    /// Says that these keys will be changed next, which is then faster. Only the first
+    /// Hints that these keys will be changed next, so that their index entries can be prefetched. Only the first
     /// [`EXPECTED_KEYS_MAX`] count.
     pub fn expect<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
         if self.index.live() > CACHED_KEYS_MAX {
@@ -88,8 +88,8 @@ impl Store {
         }
     }
 
-    /// Takes back the changes of a transaction. The next one uses the memory of the list, because an allocation
-    /// takes longer than to add a change.
+    /// Recycles a transaction's list of changes for the next transaction, because an allocation takes longer than
+    /// adding a change.
     pub fn reuse(&mut self, mut changes: Vec<Change>) {
         changes.clear();
         if (1..=SPARE_CHANGES_MAX).contains(&changes.capacity()) {
@@ -102,13 +102,13 @@ impl Store {
         self.outbox.take()
     }
 
-    /// Takes back a list of [`Store::take_ops`] that was applied. With a new one for each batch, the system would
-    /// provide its pages again and again.
+    /// Recycles a list from [`Store::take_ops`] after it was applied. With a new list for each batch, the OS would have
+    /// to fault in fresh pages every time.
     pub fn reuse_ops(&mut self, ops: Vec<Op>) {
         self.outbox.reuse(ops);
     }
 
-    /// The operations not taken yet, without the first `emitted` of all.
+    /// The operations not taken yet, excluding the first `emitted` operations since the store was opened.
     pub fn ops_after(&self, emitted: u64) -> &[Op] {
         self.outbox.after(emitted)
     }

@@ -29,7 +29,7 @@ pub(crate) fn stored_at_hand(
     snapshot.get_at_hand(bucket::KEY, &rev.encode())?.map(|row| check_len(rev, row_len, row)).transpose()
 }
 
-/// Like [`stored_at_hand`], but also looks into the system's cache.
+/// Like [`stored_at_hand`], but also checks the operating system's cache.
 pub(crate) fn stored_cached(
     snapshot: &Snapshot,
     rev: Revision,

@@ -1,4 +1,4 @@
-//! Compares the store with a simple model, and tests single rules.
+//! Compares the store with a simple model, and tests individual rules.
 
 mod cases;
 mod fixtures;

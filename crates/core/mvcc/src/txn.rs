@@ -118,7 +118,7 @@ impl<'a> WriteTxn<'a> {
         (rows, next.map(|key| KeyRange::new(key, range.end.clone())))
     }
 
-    /// The state with the changes so far. It can still be read after later ones.
+    /// The state with the changes so far. It stays readable after later changes.
     pub fn position(&self) -> At {
         At { whole: self.main - 1, part: self.changes.len() as i64 }
     }
@@ -162,7 +162,7 @@ impl<'a> WriteTxn<'a> {
             StoredRow::new(&mut outbox.buffer, storage_key, fields, record.row_len as usize);
         outbox.put_row(record.rev, record.tombstone, storage_key, &row);
         if self.changes.is_empty() {
-            // Most transactions have one change, and a list that grows by itself starts with room for four.
+            // Most transactions have one change, but a `Vec` would allocate room for four by default.
             self.changes.reserve_exact(1);
         }
         self.changes.push(Change {

@@ -40,7 +40,7 @@ pub(crate) fn take(bytes: &mut &[u8]) -> Option<u64> {
     }
 }
 
-/// For values of several bytes, which are too rare to be compiled into each caller.
+/// Slow path for multi-byte values, which are too rare to inline into each caller.
 fn take_long(bytes: &mut &[u8]) -> Option<u64> {
     let mut value = 0;
     for (position, byte) in bytes.iter().enumerate().take(10) {

@@ -1,7 +1,7 @@
 //! Changes that are sorted by key before they are added to the index.
 //!
-//! In the order of revisions, each change belongs to another part of a large index, and to add it mostly means to
-//! wait for memory. Neighbours in key order are in the same leaf, which is then in the processor's cache.
+//! In revision order, each change hits a different part of a large index, so adding it mostly means waiting for cache
+//! misses. Neighbours in key order are in the same leaf, which is then in the CPU cache.
 
 use super::{
     KeyIndex, follow,
@@ -20,7 +20,7 @@ pub(crate) struct Batch {
 
 /// Where a change is in the bytes of its batch.
 struct Location {
-    /// A part of the key as a number, by which places are sorted.
+    /// A part of the key as a number, by which locations are sorted.
     part: u64,
     /// Greater for later changes.
     start: u32,
@@ -69,9 +69,9 @@ impl Batch {
     }
 }
 
-/// How often changes are sorted by another part of their keys.
+/// Maximum number of sorting rounds, each on a further part of the keys.
 const ROUNDS: u32 = 4;
-/// So few changes with equal parts are close enough to each other.
+/// Up to this many changes with equal parts are close enough together, and are not sorted further.
 const NEIGHBOURS_MAX: usize = 8;
 
 /// Sorts changes roughly by key: each round compares eight bytes after the common prefix. The changes of one key
@@ -81,7 +81,7 @@ fn sort(bytes: &[u8], places: &mut [Location], rounds: u32) {
     for place in &mut *places {
         place.part = first_word(&place.key(bytes)[common..]);
     }
-    // One number is compared without branches.
+    // A single integer can be compared without branches.
     places.sort_unstable_by_key(|place| u128::from(place.part) << 32 | u128::from(place.start));
     if rounds > 1 {
         let equal = places.chunk_by_mut(|a, b| a.part == b.part);

@@ -40,7 +40,7 @@ impl Past {
 pub(super) struct Older {
     /// A deque, so that compaction can remove a long history in slices.
     past: VecDeque<Past>,
-    /// The `create_revision` for `past[0]`, which is needed once the first put of that life is compacted.
+    /// The `create_revision` for `past[0]`, which is needed once the first put of that generation is compacted.
     first_create: i64,
 }
 
@@ -57,8 +57,8 @@ impl Older {
 
     /// The change at `position`; 0 is the oldest.
     ///
-    /// Within one life of a key, versions are consecutive, so the first put of the life is `version - 1`
-    /// positions earlier. If that one was compacted, this is the oldest life in the list.
+    /// Within one generation of a key, versions are consecutive, so the generation's first put is `version - 1`
+    /// positions earlier. If that put was compacted, this is the oldest generation in the list.
     pub(super) fn record(&self, position: usize) -> Record {
         let past = &self.past[position];
         let create_revision = if past.tombstone() {
@@ -86,7 +86,7 @@ impl Older {
     /// Of the first `keep.len()` changes, keeps those whose flag is set. Also keeps all later ones. Returns
     /// how many remain.
     ///
-    /// The removed changes must not leave a gap within a life. This holds because compaction keeps at most
+    /// The removed changes must not leave a gap within a generation. This holds because compaction keeps at most
     /// the newest of the covered changes, and tombstones.
     fn retain(&mut self, keep: &[bool]) -> usize {
         let first = keep.iter().position(|kept| *kept).unwrap_or(keep.len());
@@ -178,12 +178,12 @@ impl OlderSlots {
         u32::try_from(self.slots.len() - 1).expect("fewer keys than 2^32 fit into memory")
     }
 
-    /// Loads what [`OlderSlots::prefetch_end`] reads into the processor's cache.
+    /// Prefetches the data that [`OlderSlots::prefetch_end`] reads into the CPU cache.
     pub(super) fn prefetch(&self, slot: u32) {
         prefetch::value(&self.slots[slot as usize]);
     }
 
-    /// Loads the place of the next change in `slot`.
+    /// Prefetches the memory where the next change in `slot` will be stored.
     pub(super) fn prefetch_end(&self, slot: u32) {
         if let Some(last) = self.older(slot).past.back() {
             prefetch::line(std::ptr::from_ref(last).wrapping_add(1));

@@ -3,7 +3,7 @@
 //! The keys of one node mostly have a long common prefix (`/registry/pods/...`), which is stored once. The rest
 //! of a key is its suffix. A slot contains the first bytes of the suffix and the end of the entry, so that a
 //! search touches only a few cache lines. An entry is `suffix_len (varint) | rest of the suffix | payload`.
-//! Buffers have the sizes of the allocator's blocks instead of doubling: with millions of keys, unused capacity
+//! Buffers grow by allocator size class instead of doubling: with millions of keys, unused capacity
 //! is the largest cost after the keys themselves.
 
 use std::{cmp::Ordering, ops::Range};
@@ -44,7 +44,7 @@ impl Slot {
         self.0 as u32 as usize
     }
 
-    /// The same entry after its end has moved by so many bytes.
+    /// The same entry after its end has moved by the given number of bytes.
     #[inline]
     fn moved(self, bytes: isize) -> Slot {
         Slot(self.0.wrapping_add(bytes as u64))
@@ -68,7 +68,7 @@ const LINE: usize = 64 / size_of::<Slot>();
 
 /// The number of slots whose beginning is less than `begins`.
 ///
-/// The slots of a leaf are rarely in the processor's cache. A binary search would wait for three or four lines one
+/// The slots of a leaf are rarely in the CPU cache. A binary search would wait for three or four lines one
 /// after the other. Here, no load depends on the one before, so that the lines arrive together.
 fn count_below(slots: &[Slot], begins: u32) -> usize {
     let (pages, slots) = skip_below::<{ LINE * LINE }>(slots, begins);
@@ -166,14 +166,14 @@ impl Packed {
         low..high
     }
 
-    /// Loads what [`Packed::prefetch_entries`] reads into the processor's cache.
+    /// Prefetches the data that [`Packed::prefetch_entries`] reads into the CPU cache.
     pub(super) fn prefetch_slots(&self) {
         prefetch::value(&*self.prefix);
         prefetch::value(&*self.slots);
     }
 
-    /// Loads the entries that a search for `key` compares, or that its insert moves. Returns the positions of the
-    /// former.
+    /// Prefetches the entries that a search for `key` would compare, or that inserting it would move. Returns the
+    /// positions of the compared entries.
     pub(super) fn prefetch_entries(&self, key: &[u8]) -> Range<usize> {
         let Some(suffix) = key.get(self.prefix.len()..) else { return 0..0 };
         let candidates = self.beginning_with(beginning(suffix));
@@ -190,7 +190,7 @@ impl Packed {
     }
 
     /// Whether the last entry is less than the one with this suffix, which has the beginning `begins`. New keys often
-    /// come in ascending order, and their place is then known without a search.
+    /// come in ascending order, and their position is then known without a search.
     #[inline]
     fn ends_before(&self, suffix: &[u8], begins: u32) -> bool {
         let Some(last) = self.slots.last() else { return false };
@@ -333,7 +333,7 @@ impl Packed {
         Packed { prefix, slots, data: Vec::with_capacity(block_len(data_len)) }
     }
 
-    /// Copies some entries. Their prefix gets `prefix_len` bytes, which they must have in common.
+    /// Copies some entries, with a prefix of `prefix_len` bytes that they must all share.
     fn copy(&self, range: Range<usize>, prefix_len: usize) -> Packed {
         let data_len = self.end(range.end - 1) - self.start(range.start);
         let longer = self.prefix.len().saturating_sub(prefix_len) * range.len();
@@ -343,7 +343,7 @@ impl Packed {
             self.read_key(position, &mut key);
             copy.push(&key[prefix_len..], self.entry(position).payload);
         }
-        // The difference is due to the beginnings, which are in the slots.
+        // The size estimate can be off, because the beginnings of suffixes are stored in the slots.
         copy.data.shrink_to(block_len(copy.data.len()));
         copy
     }
@@ -373,7 +373,7 @@ impl Packed {
 
     /// Adjusts the ends from `first` on after an entry has changed from `old_len` to `new_len` bytes.
     fn shift_ends(&mut self, first: usize, new_len: usize, old_len: usize) {
-        // `resize` has checked that the last end still has 32 bits.
+        // `resize` has checked that the last end still fits in 32 bits.
         let more = new_len as isize - old_len as isize;
         for slot in &mut self.slots[first..] {
             *slot = slot.moved(more);
@@ -382,7 +382,7 @@ impl Packed {
 }
 
 /// The length of the prefix for a list with these keys. The last common byte is not part of it, so that
-/// neighbours can often be added without a change of all entries.
+/// neighbours can often be added without rewriting all entries.
 fn prefix_len(a: &[u8], b: &[u8]) -> usize {
     common_len(a, b).saturating_sub(1)
 }
@@ -392,7 +392,7 @@ pub(super) fn common_len(a: &[u8], b: &[u8]) -> usize {
     a.iter().zip(b).take_while(|(x, y)| x == y).count()
 }
 
-/// Inserts an element. The list does not double when it grows, but only fills the next larger block.
+/// Inserts an element. The list does not double when it grows, but moves up to the allocator's next size class.
 pub(super) fn insert_tight<T>(list: &mut Vec<T>, position: usize, element: T) {
     if list.len() == list.capacity() {
         list.reserve_exact(tight(list.len() + 1, size_of::<T>()) - list.len());
@@ -400,7 +400,7 @@ pub(super) fn insert_tight<T>(list: &mut Vec<T>, position: usize, element: T) {
     list.insert(position, element);
 }
 
-/// How many elements of a size fit into the smallest block for `len` of them.
+/// The capacity, in elements, of the smallest block that holds `len` elements of `element` bytes each.
 fn tight(len: usize, element: usize) -> usize {
     block_len(len * element) / element
 }

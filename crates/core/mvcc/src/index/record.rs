@@ -1,4 +1,4 @@
-//! The facts about one change of a key, and how those of the newest one are packed into its leaf.
+//! The metadata of one change of a key, and how a key's newest change is packed into its leaf.
 
 use std::ops::Deref;
 
@@ -82,11 +82,12 @@ const HAS_OLDER: u64 = 1 << 1;
 const HAS_SUB: u64 = 1 << 2;
 /// `row_len` takes four bytes instead of two.
 const LONG_ROW: u64 = 1 << 3;
-/// Position of the width of the main revision.
+/// Bit offset of the field with the width of the main revision.
 const MAIN: u32 = 4;
-/// Position of the width of the difference to the create revision.
+/// Bit offset of the field with the width of the age: the main revision minus the create revision.
 const AGE: u32 = 8;
-/// Position of the version if it is at most [`VERSION_MAX`], and otherwise of that plus its width.
+/// Bit offset of the version field. It holds a version up to [`VERSION_MAX`] directly, and otherwise that limit plus
+/// the version's width.
 const VERSION: u32 = 12;
 const VERSION_MAX: u64 = 7;
 const FIELD_MASK: u64 = 15;

@@ -42,7 +42,7 @@ impl Stats {
         }
     }
 
-    /// What replacing an entry adds to the totals. The differences may be negative, so they wrap around.
+    /// The change in the totals when an entry is replaced. The differences may be negative, so they wrap around.
     #[inline]
     fn change(old: &Stats, new: &Stats) -> Stats {
         Stats {
@@ -84,7 +84,7 @@ impl Entry<'_> {
     }
 }
 
-/// See the module.
+/// The B+tree; see the module documentation.
 #[derive(Default)]
 pub(super) struct Tree {
     root: Node,
@@ -137,7 +137,7 @@ impl Tree {
         self.changed(&change, key);
     }
 
-    /// Counts a change below the root. Splits the root if it has become too large with `key`.
+    /// Adds a change below the root to the totals. Splits the root if inserting `key` has made it too large.
     #[inline]
     fn changed(&mut self, change: &Stats, key: &[u8]) {
         self.total.add(change);
@@ -311,7 +311,7 @@ impl Inner {
         }
     }
 
-    /// Counts a change in a child. Splits the child if it has become too large with `key`.
+    /// Adds a change to a child's totals. Splits the child if inserting `key` has made it too large.
     #[inline]
     fn changed(&mut self, child: usize, change: &Stats, key: &[u8]) {
         self.stats[child].add(change);
@@ -412,7 +412,8 @@ fn upsert_leaf(leaf: &mut Packed, key: &[u8], update: impl FnOnce(Option<Head>) 
 }
 
 fn split_leaf(leaf: &mut Packed, key: &[u8]) -> (Vec<u8>, Node) {
-    // After the last key, more in ascending order usually follow. They would leave half of each leaf empty.
+    // An insert at the end is usually followed by more ascending keys. Splitting in the middle would then leave each
+    // leaf half empty.
     let last = leaf.len() - 1;
     let at = if leaf.search(key) == Ok(last) { last } else { leaf.middle() };
     let right = leaf.split_off(at);

@@ -1,4 +1,4 @@
-//! Single rules of the contract, by example. Numbers in comments refer to contract/semantics.md.
+//! Individual rules of the contract, by example. Numbers in comments refer to contract/semantics.md.
 
 use std::collections::BTreeMap;
 
@@ -129,7 +129,7 @@ fn one_key_changed_several_times_in_one_revision() {
     }
 }
 
-/// A bug of etcd (4.3) that is not copied: if the compacted revision has a tombstone and a later put, the put
+/// An etcd bug (4.3) that is not reproduced: if the compacted revision has a tombstone and a later put, the put
 /// remains.
 #[test]
 fn compaction_keeps_a_put_after_a_tombstone_of_the_same_revision() {
@@ -374,7 +374,7 @@ fn the_last_ten_compaction_hashes_are_kept() {
     assert!(matches!(harness.store.hash_kv(1000), Err(MvccError::FutureRevision { .. })));
 }
 
-/// Clients may request the hash at any revision. Before the first one there are no rows.
+/// Clients may request the hash at any revision. Before the first revision there are no rows.
 #[test]
 fn a_hash_at_a_negative_revision_covers_no_rows() {
     let mut harness = Harness::new();
@@ -434,7 +434,7 @@ fn damaged_rows_are_refused() {
     assert_eq!(open(&[(&good, b""), (&huge_sub, b"")]), Some(Corruption::RowKey { after: revision }));
     let twice = revision.encode_tombstone();
     assert_eq!(open(&[(&good, b""), (&twice, b""), (&other, b"")]), Some(Corruption::RowOrder(revision)));
-    // Unusual but readable: tombstones without a preceding life, and repeated ones.
+    // Unusual but readable: tombstones without a preceding put, and repeated tombstones.
     let tombstones = [Revision::new(5, 0).encode_tombstone(), Revision::new(6, 0).encode_tombstone()];
     assert_eq!(open(&[(&tombstones[0], b"\x0a\x01k"), (&tombstones[1], b"\x0a\x01k")]), None);
     let mut db = open_db(&SimDisk::new());

@@ -1,6 +1,6 @@
 //! Reads databases written by real etcd. Contents and hashes must be equal.
 //!
-//! `MAINSTAY_FIXTURES` names a folder. For each data directory `NAME`, it contains a description `NAME.json`
+//! `MAINSTAY_FIXTURES` names a directory. For each data directory `NAME`, it contains a description `NAME.json`
 //! (revision, `compact_revision`, number of `keys`, `hashes` at several revisions) and `NAME.keys.tsv`
 //! (hexadecimal key, create, mod, version, lease, length of the value), both obtained from etcd running on a
 //! copy.

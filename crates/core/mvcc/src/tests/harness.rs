@@ -170,7 +170,7 @@ impl Harness {
         self.store.committed(reported, self.db.snapshot());
     }
 
-    /// Runs compaction to its end. This is impossible while there are pins.
+    /// Runs compaction to completion. This is impossible while there are pins.
     pub(super) fn settle(&mut self) {
         for _ in 0..10_000 {
             match self.step(3) {

@@ -134,7 +134,7 @@ impl Model {
 }
 
 /// The rows that etcd would keep in a compaction to `at`. For each key, this is the newest change up to `at`
-/// of the first life whose tombstone is not before `at`, or else of the last life. `HashKV` excludes
+/// in the first generation whose tombstone is not before `at`, or else in the last generation. `HashKV` excludes
 /// tombstones, compaction does not.
 fn kept(rows: &RowsByRevision, at: i64, with_tombstones: bool) -> Vec<Revision> {
     let mut lives: BTreeMap<Vec<u8>, Vec<Vec<(Revision, bool)>>> = BTreeMap::new();

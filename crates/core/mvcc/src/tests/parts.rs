@@ -1,4 +1,4 @@
-//! A transaction in parts has the same result as one in a single step, and is invisible until its end.
+//! A transaction has the same result in parts as in a single step, and is invisible until it finishes.
 
 use types::{KeyRange, LeaseId};
 

@@ -1,5 +1,4 @@
-//! Compares the index after a restart, to which rows are added in batches by key, with one that gets them one by
-//! one.
+//! Compares the index after a restart, which is built in batches sorted by key, with an index built row by row.
 
 use bolt::Snapshot;
 use proptest::prelude::*;

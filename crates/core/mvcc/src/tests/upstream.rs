@@ -1,8 +1,8 @@
-//! Compares hashes with those of etcd's own code: recorded ones of compactions, and those of databases
-//! written by this store.
+//! Compares our hashes with etcd's: recorded compaction hashes, and the hashes that etcd computes for databases written
+//! by this store.
 //!
 //! For the latter, `MAINSTAY_ETCDUTL` names an `etcdutl` binary of etcd 3.7, and `MAINSTAY_CASES` the number
-//! of databases (default 20). They are skipped without the first variable.
+//! of databases (default 20). These tests are skipped if `MAINSTAY_ETCDUTL` is not set.
 
 use std::{fs, path::Path, process::Command};
 

@@ -1,4 +1,4 @@
-//! Loads the parts of the tree that the next changes need into the processor's cache.
+//! Prefetches the parts of the tree that the next changes need into the CPU cache.
 //!
 //! A change waits for memory four times in a row: for the node of its leaf, the leaf's slots, its entry, and its older
 //! changes. Here, each of these steps is taken for a group of keys together, so that their loads overlap.
@@ -9,8 +9,8 @@ use super::{Head, Node, Tree};
 use crate::limits::EXPECTED_KEYS_MAX;
 
 impl Tree {
-    /// Loads the entries of the first [`EXPECTED_KEYS_MAX`] of `keys`. Calls `found` with those that exist, and
-    /// perhaps with neighbours of others.
+    /// Prefetches the entries of the first [`EXPECTED_KEYS_MAX`] of `keys`. Calls `found` with the entries that exist,
+    /// and possibly with neighbours of missing keys.
     pub(in crate::index) fn prefetch(&self, keys: &[&[u8]], mut found: impl FnMut(Head)) {
         let mut nodes = [&self.root; EXPECTED_KEYS_MAX];
         let nodes = &mut nodes[..keys.len().min(EXPECTED_KEYS_MAX)];

@@ -4,12 +4,12 @@ use std::iter::Peekable;
 
 use super::{Head, Node, Packed, Stats, Tree, upsert_leaf};
 
-/// The separator after a subtree, as a position among those of an inner node; `None` at the end of the tree.
+/// The separator after a subtree, as an inner node's separators and a position in them; `None` at the end of the tree.
 type End<'a> = Option<(&'a Packed, usize)>;
 
 impl Tree {
-    /// Like [`Tree::upsert`] for each key in turn, but faster if they are mostly sorted. `update` also gets what comes
-    /// with the key.
+    /// Like [`Tree::upsert`] for each key in turn, but faster if they are mostly sorted. `update` also receives the
+    /// item paired with the key.
     pub(in crate::index) fn upsert_all<'k, T>(
         &mut self,
         changes: impl Iterator<Item = (&'k [u8], T)>,
@@ -24,7 +24,7 @@ impl Tree {
 }
 
 impl Node {
-    /// Makes the change `first`, and those after it that belong to the same leaf, until that is too large. Returns the
+    /// Applies the change `first` and the following changes for the same leaf, until the leaf is too large. Returns the
     /// change of the totals, and the last key.
     fn upsert_run<'k, T>(
         &mut self,
