@@ -137,7 +137,7 @@ pub enum Effect {
         /// Whether the reply waits for the deletion.
         physical: bool,
     },
-    /// A `physical` compaction was refused because of a later one. The reply waits until that one is
+    /// A `physical` compaction was refused because of a later compaction. The reply waits until the later one is
     /// finished.
     WaitForCompaction,
     /// The cluster version was set.
@@ -148,7 +148,7 @@ pub enum Effect {
         lowered: bool,
     },
     /// The lowest and the highest changed key of an entry that was applied in parts. With them, watchers can be found
-    /// without a look at each change.
+    /// without examining each change.
     ChangedBetween(Box<(Bytes, Bytes)>),
     /// An alarm was raised or cleared.
     Alarms,

@@ -77,8 +77,8 @@ impl State {
         }
     }
 
-    /// Says which entries will be applied next, which is then faster. Returns for how many of them that was of use;
-    /// it should be called again after those.
+    /// Hints which entries will be applied next, so that their data can be prefetched. Returns how many of them the
+    /// hint covers; call it again after applying that many.
     pub fn expect(&self, entries: &[Entry]) -> usize {
         let (next, later) = entries.split_at(entries.len().min(EXPECTED_KEYS_MAX));
         if next.len() > 1 {
@@ -88,14 +88,14 @@ impl State {
         next.len()
     }
 
-    /// Applies the next committed entry, or a part of it if the whole would take long. In that case, returns `None` until
-    /// it is called for the last part. In between, reads return the state before the entry.
+    /// Applies the next committed entry, or a part of it if the whole entry would take too long. In that case, returns
+    /// `None` until it is called for the last part. In between, reads return the state before the entry.
     ///
     /// `is_awaited` returns whether a caller waits for the reply to a request id. If not, rows that only the reply
     /// contains are not read. It is only used for the first part.
     ///
     /// # Errors
-    /// Returns a text if this member cannot continue, because the entry is invalid or the backend has failed.
+    /// Returns an error message if this member cannot continue, because the entry is invalid or the backend has failed.
     /// No further entries may be applied then.
     ///
     /// # Panics
@@ -264,7 +264,7 @@ impl State {
         done(Reply::Range(pb::RangeResponse { header: header(self.store.revision()), ..Default::default() }))
     }
 
-    /// Prepares a request for being applied in parts. The result has no meaning.
+    /// Prepares a request to be applied in parts. The result is a placeholder.
     #[cold]
     fn in_parts(&mut self, request: Large, is_awaited: bool) -> Done {
         self.partial = Some(Partial::new(request, self, is_awaited));

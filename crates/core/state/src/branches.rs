@@ -28,7 +28,7 @@ pub(crate) enum Selected {
     End,
 }
 
-/// See the module. All comparisons, including nested ones, see the state before the transaction.
+/// The state of branch selection. All comparisons, including nested ones, see the state before the transaction.
 pub(crate) struct Branches {
     at: At,
     pin: Pin,
@@ -66,7 +66,7 @@ impl Branches {
         Branches { at, pin, undecided: Some(txn.into()), rest: Vec::new(), selected: Vec::new() }
     }
 
-    /// Runs a step. `finished` is the job of the last one.
+    /// Runs a step. `finished` is the previous step's job.
     pub(crate) fn step(
         &mut self,
         store: &Store,
@@ -138,7 +138,7 @@ impl Branches {
 }
 
 /// A read-only transaction whose comparisons take several steps. It prevents the compaction of the revisions that it
-/// reads, and its result is that of the state at its beginning.
+/// reads, and its result reflects the state when it began.
 pub struct Comparing {
     branches: Branches,
     /// The compacted revision at the beginning.
@@ -189,7 +189,7 @@ impl Comparing {
 }
 
 impl State {
-    /// Continues a read-only transaction by one step. `finished` is the job of the last one.
+    /// Continues a read-only transaction by one step. `finished` is the previous step's job.
     ///
     /// # Errors
     /// Like [`State::range`].

@@ -22,7 +22,7 @@ pub(crate) fn holds_at_once(
         rows => holds_in_memory(store, limits, compare, rows),
     };
     if compare.range_end.is_empty() {
-        // Nearly all comparisons, for which no list is needed.
+        // The common case: a single key, which needs no list.
         return holds(store.get(&compare.key, 0)?.as_slice());
     }
     let range = KeyRange::new(compare.key.clone(), compare.range_end.clone());
@@ -32,7 +32,7 @@ pub(crate) fn holds_at_once(
 
 /// The result for a range without keys.
 pub(crate) fn holds_without_keys(compare: &Compare) -> bool {
-    // A missing value is the same as an empty one, so comparisons of values with it are always false.
+    // A missing value is indistinguishable from an empty value, so value comparisons on a missing key are always false.
     compare.target != CompareTarget::Value as i32 && holds_for(compare, &KeyValue::default())
 }
 

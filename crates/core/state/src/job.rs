@@ -1,17 +1,18 @@
-//! Long work proceeds in steps. The parts that may wait for the disk, or need no state, are jobs for another thread.
+//! Long-running work proceeds in steps. The parts that may wait for the disk, or need no state, are jobs for another
+//! thread.
 
 use bytes::Bytes;
 use mvcc::Rows;
 
 use crate::{compare::ValueCheck, rejection::Failure, sort::Sorter};
 
-/// A step of a job ends after rows of this size, in bytes.
+/// A step of a job ends after this many bytes of rows.
 pub(crate) const STEP_BYTES: usize = 1 << 20;
 
 /// The result of a step.
 #[derive(Debug)]
 pub enum Step<T> {
-    /// After other work, the next step must follow.
+    /// More steps remain. Other work may run before the next step.
     More,
     /// The job must be finished, and then passed to the next step.
     Job(Job),
@@ -39,7 +40,7 @@ pub struct Job(pub(crate) Box<Task>);
 pub(crate) enum Task {
     Sort(Sorter),
     Compare(ValueCheck),
-    /// Reads the row of which a put keeps the value or the lease.
+    /// Reads the row whose value or lease a put keeps.
     Fetch(Rows, Option<Bytes>),
 }
 

@@ -23,7 +23,7 @@ use crate::{
     unread::{Unread, View},
 };
 
-/// A put that keeps a value counts as one more operation for so many bytes of it.
+/// A put that keeps a value costs one extra operation per this many bytes of the value.
 const KEPT_BYTES_PER_OPERATION: usize = 4 << 10;
 
 /// A write transaction for keys and their leases. All changes have the same main revision.
@@ -52,8 +52,8 @@ pub(crate) fn check_put(store: &Store, leases: &Leases, put: Put<'_>) -> Result<
     Ok(())
 }
 
-/// The cost of a put beyond that of any operation, in the unit of [`Limits::part_keys`]. `usize::MAX` if it keeps a
-/// part of a row that is not in memory.
+/// The cost of a put on top of the base cost of an operation, in units of [`Limits::part_keys`]. `usize::MAX` if it
+/// keeps a part of a row that is not in memory.
 #[inline]
 pub(crate) fn put_cost(store: &Store, limits: &Limits, put: Put<'_>) -> Result<usize, Failure> {
     let Some(row) = kept_row(store, put) else { return Ok(0) };
@@ -72,7 +72,7 @@ pub(crate) fn range_of(request: &DeleteRangeRequest) -> KeyRange {
     KeyRange::new(request.key.clone(), request.range_end.clone())
 }
 
-/// The row of which a put keeps the value or the lease.
+/// The row whose value or lease a put keeps.
 #[inline]
 fn kept_row(store: &Store, put: Put<'_>) -> Option<RowRef> {
     // `check_put` has found the key, but an earlier operation of this transaction may have deleted it
@@ -99,7 +99,7 @@ impl<'a> KvTxn<'a> {
         self.keys.revision()
     }
 
-    /// The row of which a put keeps the value or the lease.
+    /// The row whose value or lease a put keeps.
     pub(crate) fn kept_row(&self, put: Put<'_>) -> Option<RowRef> {
         kept_row(&self.keys, put)
     }
@@ -161,7 +161,7 @@ impl<'a> KvTxn<'a> {
             return Ok(());
         }
         match self.leases.attach(key, lease) {
-            // The lease may have been revoked without this key, if their connection was not restored
+            // The lease may have been revoked without this key, if the key was not reattached on restore
             // (contract/semantics.md 14.3). Like in etcd, the pair keeps the lease id.
             Ok(()) | Err(LeaseError::NotFound(_)) => Ok(()),
             Err(other) => Err(other.into()),

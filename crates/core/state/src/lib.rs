@@ -74,11 +74,11 @@ pub struct State {
     term: u64,
     /// The storage version in the file, or after the next batch.
     storage_version: Option<Version>,
-    /// Writes that are in no batch yet, except those of `store`.
+    /// Writes that are not in a batch yet, except those of `store`.
     writes: Vec<Write>,
     /// Whether an entry was applied since the last batch, which has changed the consistent index.
     touched: bool,
-    /// The part of the next entry that is already applied, if the whole would take long.
+    /// The part of the next entry that is already applied, if the whole entry would take too long.
     partial: Option<Box<partial::Partial>>,
     limits: Limits,
     /// The memory of sorted lists.
@@ -87,11 +87,11 @@ pub struct State {
     sealed: VecDeque<seal::InFlight>,
     /// Number of the store's operations that are in batches.
     store_ops_sealed: u64,
-    /// Number of those that are durable.
+    /// Number of the store's operations that are durable.
     store_ops_committed: u64,
     /// Number of the last batch.
     batch: u64,
-    /// The last requested v2 membership with its cluster, because it rarely changes.
+    /// The last requested v2 membership and its cluster. Cached, because it rarely changes.
     membership: Option<(Cluster, Bytes)>,
     counts: Counts,
 }

@@ -7,12 +7,12 @@ use std::sync::{
 
 use crate::rejection::Failure;
 
-/// Limits of one member. They never affect the result of an entry, so members may have different ones.
+/// Limits of one member. They never affect the result of an entry, so members may have different limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// Number of rows in a slice of a large read; at least 1.
     pub slice_rows: usize,
-    /// Number of operations or deleted keys in a part of an entry, each of about a microsecond; at least 1.
+    /// Number of operations or deleted keys in a part of an entry, each taking about a microsecond; at least 1.
     pub part_keys: usize,
     /// Number of rows in memory that one operation of a transaction reads without interruption.
     pub inline_rows: usize,
@@ -41,7 +41,8 @@ impl Limits {
 /// The cost of finding both ends of a range, in the unit of [`Limits::part_keys`].
 pub(crate) const RANGE_COST: usize = 16;
 
-/// Lists up to this size may use a further twelfth of the budget, so that locks work while large lists have all of it.
+/// Lists up to this size may use a further twelfth of the budget, so that locks still work when large lists have used
+/// it up.
 const SMALL_LIST_BYTES: usize = 256 << 10;
 
 /// The memory that sorted lists use.

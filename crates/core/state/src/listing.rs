@@ -17,12 +17,12 @@ use crate::{
 /// Approximate size of a slice, so that a slow client also requests the next slice from time to time.
 const SLICE_BYTES: u64 = 4 << 20;
 
-/// The beginning of the answer to a range request.
+/// The result of starting a range request.
 #[allow(clippy::large_enum_variant, reason = "nearly all are answers, for which a box would be paid")]
 pub enum Ranged {
     /// The reply. Most of its rows are not read yet.
     Answer(RangeAnswer),
-    /// After other calls, [`State::list_on`] must continue it.
+    /// Unfinished: continue it with [`State::list_on`]. Other calls may run in between.
     Listing(Box<Listing>),
 }
 
@@ -36,7 +36,7 @@ pub struct Listing {
     plan: Plan,
     /// The visited keys, and the size of the reply's rows among them.
     totals: Totals,
-    /// Number of listed rows that the filters have let pass.
+    /// Number of listed rows that have passed the filters.
     passed: usize,
     /// The revision for the header.
     revision: i64,
@@ -50,9 +50,9 @@ enum Plan {
     Count,
     /// They are visited to add up their size.
     Measure,
-    /// They are few, and are kept.
+    /// There are few keys, so they are kept.
     Keep(Vec<RowRef>),
-    /// `None` before the first slice, and while it is a job.
+    /// `None` before the first slice, and while a job holds the sorter.
     Sort(Option<Box<Sorter>>),
 }
 
@@ -90,7 +90,7 @@ impl Listing {
         !matches!(self.plan, Plan::Count) && self.passed < self.wish.passing_max()
     }
 
-    /// Counts the next keys, of which the reply needs nothing else.
+    /// Counts the next keys, when the reply needs only their totals.
     fn count(&mut self, store: &Store, limits: &Limits) -> Result<(), Failure> {
         let Totals { count, framed_bytes } = store.count_on(&mut self.walk, limits.slice_looks())?;
         self.totals.count += count;

@@ -10,7 +10,7 @@ use types::{bucket, bucket::meta};
 
 use crate::{State, alarms::Alarms};
 
-/// Settings of the operator and the binary. Those that affect replies must be equal on all members.
+/// Settings that come from the operator or the binary. Those that affect replies must be equal on all members.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
     /// The version of this binary.
@@ -119,7 +119,7 @@ fn bucket_rows(snapshot: &Snapshot, name: &'static str) -> Result<Vec<(Bytes, By
     let mut cursor = snapshot.cursor(name)?;
     let mut rows = Vec::new();
     while let Some((key, value)) = cursor.next()? {
-        // Copied, because rows of these buckets are kept for long, and a slice would keep its whole page in
+        // Copied, because rows of these buckets are long-lived, and a slice would keep its whole page in
         // memory.
         rows.push((Bytes::copy_from_slice(&key), Bytes::copy_from_slice(&value)));
     }

@@ -1,8 +1,8 @@
-//! Entries that are applied in parts, so that the caller can serve others in between: those that delete many keys,
-//! have many operations, or depend on rows that are not in memory. The result is the same as in one step.
+//! Entries that are applied in parts, so that the caller can serve other requests in between. Such entries delete many
+//! keys, have many operations, or depend on rows that are not in memory. The result is the same as in one step.
 //!
-//! Until the last part, readers see the store as it was before. Only the leases already lose and gain keys. A lease
-//! without keys still exists, and its keys are only listed after all committed entries are applied.
+//! Until the last part, readers see the store as it was before. Only the keys attached to leases change earlier. A
+//! lease without keys still exists, and its keys are only listed after all committed entries are applied.
 
 use std::vec::IntoIter;
 
@@ -25,7 +25,7 @@ use crate::{
     unread::Unread,
 };
 
-/// To write so many bytes of a row takes as long as to delete a key.
+/// Writing this many bytes of a row takes as long as deleting a key.
 const BYTES_PER_KEY: usize = 1 << 10;
 
 /// A request that cannot be executed at once.
@@ -33,7 +33,7 @@ pub(crate) enum Large {
     Txn(pb::TxnRequest),
     /// A put or a deletion.
     Single(Request),
-    /// The end of a lease with many keys.
+    /// The revocation of a lease with many keys.
     Revoke(LeaseId),
 }
 
@@ -59,7 +59,7 @@ enum Shape {
 
 enum Phase {
     Compare(Branches),
-    /// Checks the operations from `next` on. `changes` is about the number of changes of those before.
+    /// Checks the operations from `next` on. `changes` estimates the number of changes made by the earlier operations.
     Check {
         selected: Vec<Selected>,
         next: usize,
@@ -71,7 +71,7 @@ enum Phase {
 enum JobState {
     None,
     Wanted(Job),
-    /// Another thread has it.
+    /// Another thread is running the job.
     Taken,
     Finished(Job),
 }
@@ -90,7 +90,7 @@ struct Writing {
 }
 
 enum Begun {
-    /// It waits for the row of which it keeps a part.
+    /// A put that waits for the row whose value or lease it keeps.
     Put(pb::PutRequest),
     /// The remaining part of the range, and the reply so far.
     Delete(KeyRange, pb::DeleteRangeResponse),
@@ -237,7 +237,7 @@ impl Writing {
         Ok(Step::More)
     }
 
-    /// Begins the next element, and returns the cost of that.
+    /// Begins the next element, and returns its cost.
     fn begin(&mut self, txn: &mut KvTxn<'_>, selected: Selected) -> Result<usize, Failure> {
         match selected {
             Selected::Begin { succeeded } => {
@@ -304,7 +304,7 @@ impl State {
         self.partial.as_ref().is_some_and(|partial| matches!(partial.job, JobState::Taken))
     }
 
-    /// Takes back the job for the entry at `index`. It is ignored if another state has given it out.
+    /// Takes back the job for the entry at `index`. It is ignored if a different `State` handed it out.
     pub fn job_finished(&mut self, index: u64, job: Job) {
         if index == self.applied + 1
             && let Some(partial) =

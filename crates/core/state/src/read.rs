@@ -29,7 +29,7 @@ impl RangeAnswer {
 }
 
 impl State {
-    /// Reads all rows of an answer into one message, however many they are.
+    /// Reads all rows of an answer into one message, however many there are.
     pub(crate) fn whole_response(&self, mut answer: RangeAnswer) -> Result<RangeResponse, Failure> {
         let mut rest = answer.rest.take();
         let mut response = answer.into_response()?;
@@ -73,7 +73,7 @@ impl RangeRows {
         RangeRows::encoded(Vec::new())
     }
 
-    /// Uses the rows that are in memory. Returns whether these are all.
+    /// Uses the rows that are in memory. Returns whether that covers all rows.
     pub(crate) fn take_at_hand(&mut self) -> Result<bool, MvccError> {
         match &mut self.0 {
             Source::Stored(rows) => rows.take_at_hand(),
@@ -128,8 +128,8 @@ impl RangeRows {
         }
     }
 
-    /// Appends the rows at `positions` to `out`, each after what `begin` writes for its length. That costs less than
-    /// [`RangeRows::fetch`].
+    /// Appends the rows at `positions` to `out`, each preceded by the header that `begin` writes for its length. That
+    /// costs less than [`RangeRows::fetch`].
     ///
     /// # Errors
     /// Fails if the disk is unreadable.

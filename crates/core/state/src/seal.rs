@@ -1,4 +1,4 @@
-//! Batches for the backend: the changes since the last batch, with the consistent index of the last one.
+//! Batches for the backend: the changes since the last batch, with the consistent index of the last applied entry.
 
 use bolt::Snapshot;
 use bytes::Bytes;
@@ -36,7 +36,7 @@ pub(crate) struct InFlight {
     store_ops: u64,
 }
 
-/// A position in the writes that are in no batch yet.
+/// A position in the writes that are not in a batch yet.
 #[derive(Clone, Copy, Debug)]
 pub struct Mark {
     writes: usize,
@@ -68,7 +68,7 @@ impl State {
     /// Creates a batch with all changes since the last one.
     ///
     /// # Panics
-    /// Panics while [`State::is_mid_entry`]: after a crash, the entry would be applied to its own first part.
+    /// Panics while [`State::is_mid_entry`]: after a crash, the entry would be replayed on top of its own first part.
     pub fn seal(&mut self) -> Sealed {
         assert!(!self.is_mid_entry(), "a batch has the effects of whole entries");
         let mut writes = self.store.take_ops();
@@ -112,7 +112,7 @@ impl State {
         self.store.committed(oldest.store_ops, snapshot)
     }
 
-    /// Continues the numbers of batches, the counts and the limits of `old`, which is the previous state of the same
+    /// Carries over the batch numbers, the counts and the limits from `old`, the previous state of the same
     /// member.
     pub fn goes_on_from(&mut self, old: &State) {
         self.batch = old.batch;

@@ -22,14 +22,14 @@ pub(crate) struct Chosen {
 /// A sorted list.
 #[derive(Debug)]
 pub(crate) struct Sorted {
-    /// The first row of the reply is the last one here.
+    /// In reverse order: the first row of the reply comes last.
     pub(crate) rows: Vec<Chosen>,
     /// Their size in the reply.
     pub(crate) framed_bytes: u64,
     charge: Charge,
 }
 
-/// See the module.
+/// An incremental sort; see the module documentation.
 pub(crate) struct Sorter {
     wish: Wish,
     /// The best rows so far, with the worst of them on top.
@@ -46,7 +46,7 @@ pub(crate) struct Sorter {
     sorted: Sorted,
 }
 
-/// Rows that come earlier in the reply are less.
+/// Rows that come earlier in the reply compare as smaller.
 struct Candidate {
     /// [`Wish::rank`], or the lease if the rows are sorted by value.
     number: i64,

@@ -1,4 +1,4 @@
-//! Transactions: comparisons with the state before, checks, then all operations in order
+//! Transactions: first comparisons against the prior state, then checks, then all operations in order
 //! (contract/semantics.md section 3). Small ones are executed here, without interruption. Others proceed in steps
 //! (`branches`, `partial`).
 
@@ -20,11 +20,11 @@ use crate::{
     unread::{Unread, View},
 };
 
-/// The beginning of the answer to a read-only transaction.
+/// The result of starting a read-only transaction.
 pub enum ReadOnly {
     /// The reply, and the rows that it lacks.
     Reply(TxnResponse, Unread),
-    /// After other calls, [`State::compare_on`] must continue it.
+    /// Unfinished: continue it with [`State::compare_on`]. Other calls may run in between.
     Comparing(Box<Comparing>),
 }
 
@@ -64,7 +64,7 @@ impl Allowance {
 
 impl Path {
     /// Evaluates all comparisons, including nested ones, with the state before the transaction. `None` if that would
-    /// take long.
+    /// take too long.
     fn of(state: &State, txn: &TxnRequest, allowance: &mut Allowance) -> Result<Option<Path>, Failure> {
         let mut succeeded = true;
         for compare in &txn.compare {
@@ -106,7 +106,7 @@ impl State {
         let Some(path) = Path::of(self, &txn, &mut allowance)? else {
             return Ok(ReadOnly::Comparing(Comparing::new(txn, store)));
         };
-        // Ranges cost nothing there.
+        // `check` charges nothing for ranges.
         check(self, &txn, &path, &mut allowance)?;
         let view = View { store, at: store.revision().into(), limits };
         let (mut responses, mut unread) = (Vec::new(), Unread::default());
@@ -121,8 +121,8 @@ impl State {
     }
 }
 
-/// Executes a transaction that may write. If it is refused, or if it would take long and the result is `None`, nothing
-/// changes. A reply is created only if `unread` is present, which then receives the rows that it lacks.
+/// Executes a transaction that may write. Returns `None` if it would take too long. In that case, or if it is refused,
+/// nothing changes. A reply is created only if `unread` is present, which then receives the rows that it lacks.
 ///
 /// # Errors
 /// Returns `Compacted`, `FutureRevision` or `KeyNotFound`, or an error about a lease.
@@ -144,7 +144,7 @@ pub(crate) fn run(
 }
 
 /// Refuses the whole transaction if any operation in the selected branches is impossible. Returns `false` as soon as
-/// their execution would take long.
+/// their execution would take too long.
 fn check(state: &State, txn: &TxnRequest, path: &Path, allowance: &mut Allowance) -> Result<bool, Failure> {
     let State { store, leases, limits, .. } = state;
     let mut nested = path.nested.iter();

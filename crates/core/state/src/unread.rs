@@ -1,4 +1,4 @@
-//! The rows that the reply to a write or a transaction lacks, because they are many or not in memory.
+//! The rows that the reply to a write or a transaction lacks, because there are many of them or they are not in memory.
 //!
 //! Rows never change, so they can be listed and read after the entry, from the state that their operation saw. The
 //! entry and all later ones need not wait for that.
@@ -22,9 +22,9 @@ use crate::{
     wish::Wish,
 };
 
-/// So many bytes of a row take as long as another row.
+/// This many bytes of a row cost as much time as one additional row.
 const BYTES_PER_ROW: u64 = 256;
-/// Missing rows up to this number and size are read into the reply. More are sent while they are read.
+/// Missing rows up to this number and size are read into the reply. Beyond that, they are streamed as they are read.
 const FEW_ROWS: usize = 256;
 const FEW_BYTES: u64 = 256 << 10;
 
@@ -33,7 +33,7 @@ const FEW_BYTES: u64 = 256 << 10;
 pub struct Unread {
     /// Number of operations so far: puts, deletes and ranges, including nested ones.
     operations: u32,
-    /// The work for the reply so far, in rows. After that of a slice, everything else is left for later.
+    /// The work for the reply so far, in rows. Once it reaches one slice, everything else is deferred.
     spent: u32,
     /// Usually `None`. Boxed, because every applied entry has an `Unread`.
     gaps: Option<Box<Gaps>>,
@@ -43,7 +43,7 @@ pub struct Unread {
 struct Gaps {
     /// Sorted by the number of the operation.
     list: Vec<(u32, Gap)>,
-    /// Those before this position are [`Gap::Rows`].
+    /// The gaps before this position are [`Gap::Rows`].
     listed: usize,
 }
 
@@ -89,7 +89,7 @@ impl Unread {
         self.answers().count() == self.gaps.as_ref().map_or(0, |gaps| gaps.list.len())
     }
 
-    /// Whether the rows are listed, and few enough for [`Unread::fill`]. A single one always is.
+    /// Whether the rows are listed, and few enough for [`Unread::fill`]. A single row always counts as few enough.
     pub fn is_small(&self) -> bool {
         let rows: usize = self.answers().map(|answer| answer.rows.len()).sum();
         let bytes: u64 = self.answers().map(|answer| answer.rows.framed_bytes()).sum();
@@ -214,7 +214,7 @@ impl State {
         Ok(Step::Done(()))
     }
 
-    /// Inserts all missing rows into a reply without interruption, however many they are.
+    /// Inserts all missing rows into a reply without interruption, however many there are.
     ///
     /// # Errors
     /// Like [`State::range`].

@@ -26,7 +26,7 @@ pub(crate) struct Wish {
 enum Form {
     /// As stored.
     Whole,
-    /// Without the value. They have the lease only if they were read to be sorted by value.
+    /// Without the value. Rows include the lease only if they were read to be sorted by value.
     KeyOnly,
     /// The reply has no rows.
     CountOnly,
@@ -74,7 +74,7 @@ impl Wish {
         if in_order && !self.has_filters() { self.limit.saturating_add(1) } else { usize::MAX }
     }
 
-    /// Like [`Wish::rows_max`], but counts only the rows that the filters let pass.
+    /// Like [`Wish::rows_max`], but counts only the rows that pass the filters.
     pub(crate) fn passing_max(self) -> usize {
         if self.leaves_order() { self.limit.saturating_add(1) } else { self.rows_max() }
     }
@@ -93,7 +93,7 @@ impl Wish {
         self.form == Form::Whole
     }
 
-    /// Whether keys must be listed, because the reply is made without the rows, which contain them.
+    /// Whether keys must be listed, because the reply is built without reading the rows that contain them.
     pub(crate) fn keys(self) -> Keys {
         if self.form == Form::KeyOnly { Keys::Include } else { Keys::Skip }
     }

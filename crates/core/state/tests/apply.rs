@@ -146,8 +146,8 @@ fn a_put_keeps_nothing_of_a_key_deleted_in_its_transaction() {
     assert_eq!(machine.rows(), [("k".to_string(), String::new(), 1)], "created again without a value");
 }
 
-/// Every member applies a transaction, but only one sends a reply. The others must not read its ranges, and
-/// neither must a restart.
+/// Every member applies a transaction, but only one sends a reply. The others must not read its ranges, and neither may
+/// a replay after a restart.
 #[test]
 fn nothing_is_read_for_replies_without_a_caller() {
     use pb::response_op::Response;

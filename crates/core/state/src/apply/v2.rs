@@ -34,7 +34,7 @@ impl State {
     fn set_v2(&mut self, metadata: V2Metadata) -> Done {
         match metadata {
             V2Metadata::Version(version) => self.set_cluster_version(&version),
-            // Members of 3.5 may know members that are missing in its database.
+            // An etcd 3.5 member may know of members that are missing from its database.
             V2Metadata::Attributes(set) if self.is_member(MemberId(set.member_id)) => {
                 let writes = self.cluster.set_attributes(&set)?;
                 self.writes.extend(writes);

@@ -6,7 +6,7 @@ use state::{Failure, Gappy, Limits, ReadOnly, Reply, Step};
 
 use crate::support::{Machine, compact, compare_value, delete, grant, put, put_with, revoke, single, txn};
 
-/// Nothing in these tests is too large for them.
+/// Limits high enough for every request in these tests to run in one step.
 pub(crate) const AT_ONCE: Limits =
     Limits { slice_rows: 1 << 20, part_keys: 1 << 20, inline_rows: 1 << 20, sorted_bytes: 1 << 30 };
 
@@ -124,7 +124,7 @@ fn disturb(machine: &mut Machine) {
     }
 }
 
-/// Runs a read-only transaction. `between` is called once, after its beginning.
+/// Runs a read-only transaction. `between` is called once, after the transaction has begun.
 fn read(
     machine: &mut Machine,
     txn: pb::TxnRequest,
