@@ -96,7 +96,7 @@ impl HistoryQuery {
             return HistoryChunk::new(self, &history.next_rows(self.rows_max, self.bytes_max)?, self.to);
         };
         let mut rows: Vec<HistoryRow> = Vec::new();
-        // The size of all rows, and the position and size of the last revision's.
+        // The size of all rows, and the position and size of the last revision's rows.
         let (mut bytes, mut last_start, mut last_bytes) = (0, 0, 0);
         loop {
             let more = match (self.rows_max.saturating_sub(rows.len()), self.bytes_max.saturating_sub(bytes))

@@ -62,7 +62,7 @@ impl Prev {
 /// A change as watchers see it. Its main revision is that of its [`crate::slice::Batch`].
 #[derive(Clone, Debug)]
 pub(crate) struct Event {
-    /// The place of the key in `row`. A slice of its own would count another reference.
+    /// The position of the key in `row`. A separate `Bytes` slice would cost a reference count increment.
     key: Range<u32>,
     pub(crate) kind: Kind,
     /// The stored `KeyValue`. For a delete it contains only the key, and the revision is added when it is
@@ -181,9 +181,9 @@ impl Event {
     }
 }
 
-/// The place of `key` in the row that contains it.
+/// The position of `key` in the row that contains it.
 fn place_of(key: &[u8], row: &[u8]) -> Range<u32> {
-    // Rows begin with the key, after its tag and length. Those of other programs may differ.
+    // Rows begin with the key, after its tag and length. Rows written by other programs may differ.
     let usual = 1 + encoded_len_varint(key.len() as u64);
     let start = match row.get(usual..) {
         Some(rest) if rest.starts_with(key) => usual,
@@ -196,7 +196,7 @@ fn place_of(key: &[u8], row: &[u8]) -> Range<u32> {
 /// The offset of an encoded event, and the number of events before it.
 pub(crate) type Mark = (usize, u32);
 
-/// Splits encoded events into parts that are smaller than `limit` together with `head_len` bytes. Each part
+/// Splits encoded events into parts that stay below `limit` when `head_len` bytes are added. Each part
 /// contains at least one event. Returns the parts with their numbers of events.
 ///
 /// `marks`, in ascending order, only save time: a walk over a million events takes 50 ms.

@@ -57,7 +57,7 @@ impl Default for Head {
 }
 
 impl Head {
-    /// The beginning of all headers with these facts, for [`Head::at`].
+    /// The common prefix of all headers with these fields, for [`Head::at`].
     pub(crate) fn begin(facts: &HeaderFacts) -> Head {
         let mut head = Head { bytes: [0; HEAD_LEN_MAX], len: 0 };
         head.push(tag::HEADER);
@@ -99,7 +99,7 @@ impl Head {
         self
     }
 
-    /// Adds the flag for replies that are continued.
+    /// Adds the flag that says more fragments follow.
     pub(crate) fn fragment(mut self) -> Head {
         self.field(tag::FRAGMENT, 1);
         self
@@ -189,7 +189,7 @@ impl std::fmt::Debug for Frame {
     }
 }
 
-/// The same events for several watchers. The threads that send them make the frames.
+/// The same events for several watchers. The sending threads build the frames.
 #[derive(Clone, Debug)]
 pub struct FanOut {
     /// The reply without the id of a watcher.
@@ -215,7 +215,7 @@ impl FanOut {
         self.shared.charge() + id_len
     }
 
-    /// Divides the watchers by the thread of their streams, in order. Those without one are dropped.
+    /// Groups the watchers by the thread of their stream, in order. Watchers whose stream has no thread are dropped.
     pub fn split<T: PartialEq>(
         self,
         thread_of: impl Fn(StreamId) -> Option<T>,

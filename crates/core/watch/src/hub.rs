@@ -39,7 +39,7 @@ use crate::{
 pub struct Stats {
     /// Open streams.
     pub streams: usize,
-    /// Number of watchers. Those that ended because of a compaction count until the client cancels them.
+    /// Number of watchers. Watchers that a compaction has cancelled count until the client cancels them.
     pub watchers: usize,
     /// Watchers that are behind, except those that only gather events.
     pub lagging: usize,
@@ -80,7 +80,7 @@ pub struct Hub {
     job: Option<(JobId, Job)>,
     /// Number of the last read.
     last_job: JobId,
-    /// Whether the last read was for previous rows of recent changes. The next one is then for other
+    /// Whether the last read was for previous rows of recent changes. The next read is then for other
     /// watchers.
     fetched_recent: bool,
     /// Whether the last read of history was for the watcher that is furthest behind.
@@ -130,7 +130,7 @@ impl Hub {
     }
 
     /// Opens a stream. Its progress ticks follow every `progress_interval` after `now`. The caller adds the
-    /// random variation of up to 10 % (contract/semantics.md 5.12).
+    /// random jitter of up to 10 % (contract/semantics.md 5.12).
     ///
     /// # Panics
     /// Panics if the stream is already open, or if the interval is zero.
@@ -216,7 +216,7 @@ impl Hub {
         self.compacted(compacted);
     }
 
-    /// Moves a watcher to the right state after the head has jumped. A synced one has received everything
+    /// Moves a watcher to the right state after the head has jumped. A synced watcher has received everything
     /// below `next_rev`.
     fn reset_watcher(&mut self, slot: Slot, next_rev: i64) {
         let watcher = &mut self.registry.watchers[slot];
@@ -277,7 +277,7 @@ impl Hub {
         self.outbox.events_total
     }
 
-    /// Lets the watchers of a stream continue that have waited for this.
+    /// Resumes the watchers of a stream that were waiting for `awaited`.
     fn resume(&mut self, stream: Slot, awaited: Lag) {
         for &slot in self.outbox.streams[stream].watchers.values() {
             let watcher = &self.registry.watchers[slot];

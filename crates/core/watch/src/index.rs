@@ -97,7 +97,7 @@ impl Index {
         self.ranges.stab(key, &mut |group| found(group, &self.groups[group]));
     }
 
-    /// Whether any group watches a part of the keys between `first` and `last`, both inclusive.
+    /// Whether any group watches any key between `first` and `last`, both inclusive.
     pub(crate) fn touches(&self, first: &[u8], last: &[u8]) -> bool {
         let between = (Bound::Included(first), Bound::Included(last));
         self.exact.range::<[u8], _>(between).next().is_some() || self.ranges.touches(first, last)

@@ -12,14 +12,14 @@ use crate::{
 pub(crate) struct Lagging {
     /// All of them, by the next revision that they need.
     by_revision: BTreeSet<(i64, Slot)>,
-    /// Those that can be served, by turn and then by revision.
+    /// The watchers that can be served, by turn and then by revision.
     turns: BTreeSet<(u64, i64, Slot)>,
-    /// Those that wait for previous rows.
+    /// The watchers that wait for previous rows.
     needy: BTreeSet<Slot>,
-    /// Number of those that gather events.
+    /// Number of watchers that gather events.
     gathers: usize,
     /// The current turn. A watcher that was served waits for the next one, so that each receives a slice
-    /// before any receives a second one.
+    /// before any receives a second slice.
     turn: u64,
 }
 
@@ -98,7 +98,7 @@ impl Lagging {
         !self.turns.is_empty()
     }
 
-    /// Lets all watchers continue that wait for previous rows.
+    /// Wakes all watchers that are waiting for previous rows.
     pub(crate) fn wake_needy(&mut self, watchers: &mut Slab<Watcher>) {
         for slot in std::mem::take(&mut self.needy) {
             let watcher = &mut watchers[slot];

@@ -14,11 +14,11 @@
 //!   `next_rev` is in it. A watcher that reaches the head becomes synced in the same call.
 //!
 //! If too much is queued for a stream, it is *parked*: its watchers fall behind at their next event, and
-//! continue after half of the queue was sent. A slow client therefore only costs its queue, which [`Limits`]
+//! resume once half of the queue has been sent. A slow client therefore only costs its queue, which [`Limits`]
 //! restrict, and never delays applying. If the history that a watcher needs is compacted, the watcher is
 //! cancelled. Events are never skipped.
 //!
-//! A revision with very many changes is never handled at once: its replies are made a part at a time.
+//! A revision with very many changes is never handled at once: its replies are built incrementally.
 //!
 //! A stream can *gather* events: its watchers fall behind on purpose, and catch up at intervals.
 //!

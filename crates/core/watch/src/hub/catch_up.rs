@@ -48,7 +48,7 @@ impl Hub {
         }
         let history_waits = self.registry.lagging.has_ready();
         self.fetched_recent = match missing.first() {
-            // If both are needed, they alternate.
+            // If both history and previous rows are needed, the two kinds of read alternate.
             Some(first) if !history_waits || !self.fetched_recent => {
                 self.read_rows(self.recent.slice.tail(first.main), missing);
                 true
@@ -98,7 +98,7 @@ impl Hub {
         self.registry.lagging.wake_needy(&mut self.registry.watchers);
     }
 
-    /// Handles a read that failed because of a compaction. It is repeated if watchers still need it.
+    /// Handles a read that failed because of a compaction. It is retried if watchers still need it.
     pub fn read_refused(&mut self, job: JobId) {
         if self.take_job(job).is_some() {
             self.registry.lagging.wake_needy(&mut self.registry.watchers);
@@ -116,7 +116,8 @@ impl Hub {
     }
 
     /// Serves watchers that only need the revisions in memory. If few previous rows are needed, and none from the
-    /// disk, they are read immediately, so that these watchers reach the moving head. Otherwise they are returned.
+    /// disk, they are read immediately, so that these watchers reach the moving head. Otherwise the missing rows are
+    /// returned.
     pub(super) fn serve_recent(&mut self, rows: &impl PrevRows) -> Result<Vec<Missing>, MvccError> {
         if !self.registry.lagging.has_ready() {
             return Ok(Vec::new());

@@ -1,7 +1,7 @@
 //! Streams that receive their events together, at intervals.
 //!
 //! The first event makes the watchers of such a stream fall behind. Until the stream is released, further
-//! changes cost as little as those that nobody watches, and nothing is queued. Then the watchers catch up,
+//! changes cost as little as unwatched changes, and nothing is queued. Then the watchers catch up,
 //! normally from the revisions in memory. A stream that was quiet for an interval is released immediately.
 
 use std::{collections::BTreeSet, time::Duration};
@@ -24,7 +24,7 @@ use crate::{
 pub(super) struct Gathering {
     /// Times of their releases.
     pub(super) due: BTreeSet<(Moment, Slot)>,
-    /// Number of revisions since there were no such streams.
+    /// Number of revisions since the last time that no stream had gathered events.
     revisions: usize,
     /// Total size of their rows.
     bytes: usize,
@@ -67,7 +67,7 @@ impl Hub {
         self.gathering.due.first().map(|(due, _)| *due)
     }
 
-    /// Lets the streams that are due have their events with the next [`Hub::catch_up`].
+    /// Releases the streams that are due. They receive their events with the next [`Hub::catch_up`].
     pub fn release_due(&mut self, now: Moment) {
         while let Some(&(due, slot)) = self.gathering.due.first()
             && due <= now
@@ -90,7 +90,7 @@ impl Hub {
         if !self.gathering.due.is_empty() {
             self.resume_gathered();
             self.serve_recent(rows)?;
-            // Those that need previous rows first have their turn again with the next `catch_up`.
+            // Watchers that still need previous rows get another turn with the next `catch_up`.
             self.registry.lagging.wake_needy(&mut self.registry.watchers);
         }
         Ok(())

@@ -1,8 +1,8 @@
 //! Large revisions, such as the deletion of a million keys. A watcher receives all its events of a revision in one
-//! reply, or in fragments without anything between them, so that reply is made a part at a time.
+//! reply, or in fragments without anything between them, so that reply is built incrementally.
 //!
 //! The watchers of such a revision fall behind, and its changes are then read twice from the history. The first pass
-//! adds up the size of each reply, which needs no previous rows. The second one encodes the replies for which there is
+//! adds up the size of each reply, which needs no previous rows. The second pass encodes the replies for which there is
 //! memory. Watchers whose reply is too large are cancelled as if the revision was compacted, so that their clients
 //! list the keys again.
 
@@ -30,7 +30,7 @@ use crate::{
 const TOO_LARGE: &str = "mainstay: the events of a revision need more memory than is free for watchers; list the keys \
                          again, or watch without prev_kv";
 
-/// The least distance between two marks of a reply, in bytes.
+/// The minimum distance between two marks of a reply, in bytes.
 const MARK_BYTES: usize = 16 << 10;
 
 /// The replies for one large revision, for the watchers that needed it at the beginning.
@@ -94,8 +94,9 @@ impl Large {
         self.for_replies(event, |reply| reply.len += if reply.options.prev_kv() { with } else { without });
     }
 
-    /// Gives memory to the replies, smallest first. Those that only lack it because of the others are left to a later
-    /// pass. `free` counts for replies above `small`. Returns whether there is anything to encode.
+    /// Allocates memory for the replies, smallest first. A reply that would fit on its own, but not with the others, is
+    /// deferred to a later pass. For replies larger than `small`, the limit is `free` instead of `max`. Returns whether
+    /// there is anything to encode.
     fn allocate(&mut self, max: usize, free: usize, small: usize) -> bool {
         let mut replies: Vec<&mut Reply> = self.replies.values_mut().flatten().collect();
         replies.sort_by_key(|reply| reply.len);
@@ -264,7 +265,7 @@ impl Hub {
     fn read_part(&mut self, large: Box<Large>) {
         let (main, extent) = (large.main, Extent::Part { from_sub: large.next_sub });
         if self.ready_at(main).next().is_none() {
-            // Its watchers were cancelled.
+            // The watchers of this revision were cancelled.
             return self.registry.lagging.wake_needy(&mut self.registry.watchers);
         }
         let (bytes_max, rows_max) =
@@ -295,7 +296,7 @@ impl Hub {
             match group.and_then(|group| encoded.get_mut(&(*group, watcher.options))) {
                 Some(Some(reply)) => self.send_large(slot, main, reply),
                 Some(None) => self.cancel_too_large(slot, main),
-                // It is served by a later pass.
+                // A later pass serves this watcher.
                 None => {}
             }
         }
@@ -309,7 +310,7 @@ impl Hub {
     ) {
         self.registry.take_turn(slot);
         let watcher = &mut self.registry.watchers[slot];
-        // A large body takes its memory anyway, and to make it again would take long.
+        // A large body occupies its memory anyway, and rebuilding it would be slow.
         let is_large = body.len() > self.outbox.limits.stream_bytes_max;
         if *events > 0 {
             if !is_large && !self.outbox.takes_events(watcher.stream) {

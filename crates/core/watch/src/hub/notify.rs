@@ -22,7 +22,7 @@ use crate::{
     watcher::Options,
 };
 
-/// Recorded changes of which watchers were not notified yet.
+/// Recorded changes that watchers have not been notified of yet.
 #[derive(Debug, Default)]
 pub(super) struct Fresh {
     batches: Vec<Batch>,
@@ -30,9 +30,9 @@ pub(super) struct Fresh {
     replaced: Vec<SmallVec<[Option<RowRef>; 1]>>,
     /// Watched events by group.
     hits: Vec<Hit>,
-    /// Total size of the rows and of those that they replaced.
+    /// Total size of the new rows and the rows that they replaced.
     bytes: usize,
-    /// The last encoded events. Different groups often watch the same ones.
+    /// The last encoded events. Different groups often watch the same events.
     encoded: Option<(Places, bool, Bytes)>,
 }
 
@@ -76,13 +76,13 @@ impl Hub {
         assert!(main > self.head, "revision {main} after {}", self.head);
         assert!(changes.iter().all(|change| change.revision.main == main), "one revision at a time");
         if self.registry.watchers.len() == 0 {
-            // Nobody watches. Later watchers read older changes from the history.
+            // There are no watchers. Later watchers read older changes from the history.
             self.head = main;
             self.recent.skip_to(main);
             return Ok(());
         }
         let limits = self.outbox.limits;
-        // It may need more previous rows than can be read immediately.
+        // This revision may need more previous rows than can be read immediately.
         let alone = changes.len() > limits.prev_rows_inline_max;
         // Watchers may also request the previous pairs.
         let prev_len = |change: &Change| change.prev.as_ref().map_or(0, |prev| prev.row_len as usize);
@@ -290,7 +290,7 @@ impl Fresh {
         Ok(has_all)
     }
 
-    /// The pair before the revision. That is the one that the change replaced, unless it belongs to the same
+    /// The pair before the revision. This is the pair that the change replaced, unless that pair belongs to the same
     /// revision.
     fn find_prev_row(&mut self, place: Place, compacted: i64, rows: &impl PrevRows) -> Option<RowRef> {
         let main = self.main(place);

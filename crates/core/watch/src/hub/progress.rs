@@ -1,4 +1,4 @@
-//! Progress replies, which tell clients how far a watch is when there are no events.
+//! Progress replies, which tell clients how far a watch has advanced when there are no events.
 
 use types::{
     Moment,

@@ -35,7 +35,7 @@ impl Hub {
         }
     }
 
-    /// Cancels a watcher with a reason. Unknown ones are ignored.
+    /// Cancels a watcher with a reason. Unknown watchers are ignored.
     pub fn end_watcher(&mut self, stream: StreamId, watch_id: i64, reason: &str) {
         self.assert_notified();
         if let Some(&stream) = self.by_id.get(&stream) {
@@ -43,7 +43,7 @@ impl Hub {
         }
     }
 
-    /// All watchers that were not ended by a compaction: stream, id and range.
+    /// All watchers that were not cancelled by a compaction: stream, id and range.
     pub fn watchers(&self) -> impl Iterator<Item = (StreamId, i64, &KeyRange)> {
         self.registry.watchers.iter().filter(|(_, watcher)| watcher.state != State::Compacted).map(
             |(_, watcher)| {

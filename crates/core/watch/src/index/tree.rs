@@ -29,7 +29,7 @@ struct Node {
     reach: Slot,
 }
 
-/// Ranges of more than one key, each with a number.
+/// Ranges of more than one key, each mapped to a number.
 #[derive(Debug)]
 pub(crate) struct IntervalTree {
     nodes: Slab<Node>,
@@ -42,7 +42,7 @@ impl Default for IntervalTree {
     }
 }
 
-/// Compares two ends. A missing one is the largest.
+/// Compares two ends. An open end is the largest.
 fn compare_ends(a: &Option<Bytes>, b: &Option<Bytes>) -> Ordering {
     match (a, b) {
         (None, None) => Ordering::Equal,
@@ -105,7 +105,7 @@ impl IntervalTree {
         }
     }
 
-    /// Whether any range has a part between `first` and `last`, both inclusive.
+    /// Whether any range overlaps the keys between `first` and `last`, both inclusive.
     pub(crate) fn touches(&self, first: &[u8], last: &[u8]) -> bool {
         self.touches_below(self.root, first, last)
     }

@@ -147,8 +147,8 @@ impl Matches {
 }
 
 impl Reply {
-    /// Encodes complete revisions from `start` on, until a limit or an unread previous row. Contains none if
-    /// the first revision has an unread one.
+    /// Encodes complete revisions from `start` on, until a limit or an unread previous row. Contains none if the first
+    /// revision has an unread previous row.
     fn new(
         found: &[(usize, usize)],
         start: usize,

@@ -1,4 +1,4 @@
-//! Revisions whose replies are made in parts.
+//! Revisions whose replies are built in parts.
 
 use super::{
     backing::Backing,

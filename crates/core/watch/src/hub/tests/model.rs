@@ -174,7 +174,7 @@ struct Seen {
     /// The revision of the last event, or the one before the requested start.
     last: Revision,
     created: bool,
-    /// Whether it was ended by a compaction.
+    /// Whether it was cancelled by a compaction.
     compacted: bool,
     /// The revision in the header of a reply that is not complete yet.
     parts: Option<i64>,

@@ -72,7 +72,7 @@ fn r5_1_created_comes_before_events() {
     world.write(&[put("a", "2")]);
     let replies = world.drain(stream);
     assert_eq!(replies[0], created(0, 2));
-    // Nobody watched before, so the first one comes from the history.
+    // There was no watcher before, so the first event comes from the history.
     assert_eq!(summary(&replies[1..]), [row(0, 3, "a@2"), row(0, 3, "a@3")]);
 }
 
@@ -638,7 +638,7 @@ fn the_hub_can_be_sent_to_the_core_thread() {
     sendable::<HistoryChunk>();
 }
 
-/// Reading separately for each of them would read the whole history after its position.
+/// With separate reads, each watcher would read the whole history after its position.
 #[test]
 fn many_distant_watchers_are_served_in_about_two_passes() {
     const APART: i64 = 1_200;

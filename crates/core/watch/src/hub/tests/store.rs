@@ -121,8 +121,8 @@ impl Store {
         self.compactions.contains(&revision.main) && later.any(|later| later.change.key() == key)
     }
 
-    /// Whether the history on the disk still contains a change. That is the case for all changes after the
-    /// compacted revision, and before it for the newest row of each key unless it is a delete.
+    /// Whether the history on the disk still contains a change. It contains all changes after the compacted revision.
+    /// Of the older changes, it contains each key's newest row, unless that is a delete.
     fn stored(&self, made: &Made) -> bool {
         let revision = made.change.revision;
         if revision.main >= self.compacted {
