@@ -12,15 +12,15 @@ pub struct Limits {
     pub fragment_bytes: usize,
     /// A stream with this much in its queue receives no more events until half of it is sent.
     pub stream_bytes_max: usize,
-    /// The size that the queue of a stream may have even if `queued_bytes_max` is reached. An idle stream
-    /// always accepts one reply, so that fast readers never wait for slow ones.
+    /// Queue size that a stream is allowed even when `queued_bytes_max` is reached. An idle stream always accepts one
+    /// reply, so that fast readers never wait for slow readers.
     pub stream_bytes_floor: usize,
     /// Maximum for all streams together. It can be exceeded by the minimum size and one reply for each
     /// stream. Bytes that streams share count for each stream.
     pub queued_bytes_max: usize,
     /// Size of the newest revisions that stay in memory for watchers that are slightly behind.
     pub recent_bytes_max: usize,
-    /// Number of these revisions.
+    /// Number of revisions that stay in memory for such watchers.
     pub recent_revisions_max: usize,
     /// Size of one read of history. A single revision may be larger.
     pub slice_bytes_max: usize,
@@ -29,8 +29,8 @@ pub struct Limits {
     /// Number of previous rows that are read immediately for one revision, or for the revisions in memory. If
     /// more are needed, another thread reads them while the watchers wait.
     pub prev_rows_inline_max: usize,
-    /// Size of the previous rows that are read for a slice, for one revision, or for the revisions in memory.
-    /// On another thread, those of a single revision may be larger.
+    /// Size of the previous rows that are read for a slice, for one revision, or for the revisions in memory. On
+    /// another thread, a single revision may exceed it.
     pub prev_bytes_max: usize,
     /// Size of one reply to a watcher that is behind. A single revision may be larger.
     pub reply_bytes_max: usize,
@@ -40,12 +40,11 @@ pub struct Limits {
     pub large_rows: usize,
     /// A revision is also large if its rows, or the previous rows that watchers need, exceed this size.
     pub large_bytes: usize,
-    /// Size of all replies for large revisions that are being made or sent. Streams that share one count once.
+    /// Total size of the replies for large revisions that are being built or sent. A shared reply counts once.
     pub large_replies_bytes_max: usize,
 }
 
-/// How many revisions before the next watcher's position a read of history may start, to serve others as
-/// well.
+/// How many revisions before the next watcher's position a history read may start, to serve other watchers too.
 pub(crate) const LOOK_BACK_REVISIONS: i64 = 1000;
 /// Up to this number of ranges, each change of a slice is compared with all of them. With more, the index of
 /// all ranges is used.

@@ -1,5 +1,5 @@
-//! All watchers, and the transitions between their states. Each transition also updates the index and the
-//! order for catching up.
+//! All watchers, and the transitions between their states. Each transition also updates the index and the catch-up
+//! queue.
 
 use types::KeyRange;
 
@@ -41,13 +41,12 @@ impl Registry {
         self.owe(slot, next_rev, wait);
     }
 
-    /// Removes a lagging watcher from the order for catching up while it is served. `owe` or `sync` must
-    /// follow.
+    /// Removes a lagging watcher from the catch-up queue while it is served. `owe` or `sync` must follow.
     pub(crate) fn take_turn(&mut self, slot: Slot) {
         self.lagging.remove(slot, &self.watchers[slot]);
     }
 
-    /// Returns a watcher to the order. It needs `next_rev` next.
+    /// Puts a watcher back in the catch-up queue, to resume at `next_rev`.
     pub(crate) fn owe(&mut self, slot: Slot, next_rev: i64, wait: Wait) {
         let watcher = &mut self.watchers[slot];
         assert!(next_rev >= watcher.next_rev, "watcher {} would go back in time", watcher.id);
@@ -71,7 +70,7 @@ impl Registry {
         self.watchers[slot].state = State::Compacted;
     }
 
-    /// Removes a watcher from the index and from the order for catching up.
+    /// Removes a watcher from the index and from the catch-up queue.
     fn unlist(&mut self, slot: Slot) {
         let watcher = &self.watchers[slot];
         let group = watcher.group;

@@ -3,13 +3,13 @@
 use bytes::Bytes;
 use mvcc::{MvccError, RowRef, Store};
 
-/// The part of the store that the hub uses directly: pairs before a change. Tests use a naive one.
+/// The part of the store that the hub uses directly: pairs before a change. Tests use a naive implementation.
 pub trait PrevRows {
     /// The position of the last pair of `key` before revision `before_main`. Uses only memory.
     fn prev(&self, key: &[u8], before_main: i64) -> Option<RowRef>;
 
     /// Reads the encoded `KeyValue` of such a pair, or returns `None` instead of waiting for the disk. The hub uses it
-    /// for few rows ([`crate::Limits::prev_rows_inline_max`]), and has all others read by another thread.
+    /// for only a few rows ([`crate::Limits::prev_rows_inline_max`]); another thread reads the rest.
     ///
     /// # Errors
     /// Returns `Compacted` if the pair no longer exists. After other errors, the store can no longer be

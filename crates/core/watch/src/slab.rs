@@ -1,5 +1,5 @@
-//! A vector with stable indexes. They are reused, starting with the last one that was freed, so that the same
-//! calls always produce the same indexes.
+//! A vector with stable indexes. Freed indexes are reused in LIFO order, so that the same calls always produce the same
+//! indexes.
 
 use std::ops::{Index, IndexMut};
 

@@ -23,7 +23,7 @@ pub(crate) struct Batch {
 
 impl Batch {
     fn footprint(&self) -> usize {
-        // A batch has room for one event, which must not count twice.
+        // A batch stores one event inline, which must not be counted twice.
         size_of::<Batch>() - size_of::<Event>() + self.events.iter().map(Event::footprint).sum::<usize>()
     }
 
@@ -166,12 +166,12 @@ pub(crate) struct Recent {
 }
 
 impl Recent {
-    /// Creates an empty one for this head.
+    /// Creates an empty history at this head.
     pub(crate) fn new(head: i64) -> Recent {
         Recent { slice: Slice::empty(head + 1), bytes: 0 }
     }
 
-    /// Continues after `head`, without the revisions up to there.
+    /// Skips ahead to `head`, dropping all revisions up to it.
     pub(crate) fn skip_to(&mut self, head: i64) {
         if self.slice.batches.capacity() > 0 {
             self.slice.batches = VecDeque::new();

@@ -22,7 +22,7 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct Stream {
     pub(crate) id: StreamId,
-    /// The watchers by id. Those that ended because of a compaction stay until the client cancels them.
+    /// The watchers by id. Watchers that a compaction has ended stay until the client cancels them.
     pub(crate) watchers: BTreeMap<i64, Slot>,
     /// Where the search for a free id continues.
     pub(crate) next_auto_id: i64,
@@ -30,8 +30,7 @@ pub(crate) struct Stream {
     pub(crate) frames: VecDeque<(usize, usize)>,
     /// The sum of these sizes.
     pub(crate) queued: usize,
-    /// Whether too much was queued when there were events. Its watchers fall behind until the queue has
-    /// shrunk.
+    /// Whether the queue was full when events arrived. The stream's watchers fall behind until the queue has shrunk.
     pub(crate) parked: bool,
     /// The interval of progress ticks.
     pub(crate) progress_interval: Duration,
@@ -58,7 +57,7 @@ pub(crate) struct Outbox {
     pub(crate) streams: Slab<Stream>,
     pub(crate) effects: Vec<Effect>,
     pub(crate) facts: HeaderFacts,
-    /// The same for all headers with these facts.
+    /// The part that all headers with these facts share.
     pub(crate) begun: Head,
     pub(crate) limits: Limits,
     /// The sum of `queued` of all streams.
@@ -128,7 +127,7 @@ impl Outbox {
         self.events_total += events as u64;
     }
 
-    /// Queues events in one frame. If the last watcher got the same, this one is only added to a list.
+    /// Queues events in one frame. If the previous watcher got the same events, this watcher is only added to a list.
     fn fan_out(&mut self, watcher: &Watcher, header: Head, body: &Bytes, count: u32) {
         if !matches!(self.effects.last(), Some(Effect::FanOut(last)) if last.has(&header, body)) {
             self.effects.push(Effect::FanOut(FanOut::new(header, body.clone(), count)));
