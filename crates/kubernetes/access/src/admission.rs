@@ -40,7 +40,7 @@ const VALIDATING_WEBHOOKS: &str = "ValidatingAdmissionWebhook";
 /// The plugins that run only if `--enable-admission-plugins` names them.
 pub const OPTIONAL: [&str; 1] = ["NodeRestriction"];
 
-/// Whether a plugin is supported. The server itself has `NamespaceLifecycle`, and charges quotas.
+/// Whether a plugin is supported. The server itself implements `NamespaceLifecycle` and charges quotas.
 pub fn is_known(name: &str) -> bool {
     let others = [
         "NamespaceLifecycle",
@@ -87,8 +87,8 @@ impl Admission {
     }
 
     /// Runs the mutating plugins, policies and webhooks, in this order. `object` is null for a deletion, which they can
-    /// only refuse. `old` is the stored object. If policies or webhooks change the object, returns what the first of
-    /// them was given.
+    /// only refuse. `old` is the stored object. If policies or webhooks change the object, returns the object as it was
+    /// before their first change.
     ///
     /// # Errors
     /// When one of them refuses the write, or a required webhook fails.
@@ -101,7 +101,7 @@ impl Admission {
         let attributes = &Attributes::new(request, Some(&*object), self.settings, &self.classes);
         timed(attributes, StepKind::Phase, true, async {
             // After a policy or a webhook has changed the object, there is a second round for the plugins, and for
-            // those with `reinvocationPolicy: IfNeeded`.
+            // policies and webhooks with `reinvocationPolicy: IfNeeded`.
             let (mut policies, mut hooks) = (Rounds::default(), Rounds::default());
             for _ in 0..2 {
                 for (name, mutate) in
@@ -130,7 +130,7 @@ impl Admission {
         .await
     }
 
-    /// Runs the validating plugins, policies and webhooks on the final object, in this order. A deletion has none.
+    /// Runs the validating plugins, policies and webhooks on the final object, in this order. A deletion has no object.
     ///
     /// # Errors
     /// When one of them refuses the write, or a required webhook fails.
@@ -178,7 +178,8 @@ impl Admission {
         })
     }
 
-    /// Webhooks do not apply to webhooks and policies. Otherwise, one that refuses everything could not be deleted.
+    /// Webhooks do not apply to webhook configurations and policies. Otherwise, a webhook that rejects everything could
+    /// not be deleted.
     fn has_webhooks(&self, name: &str, attributes: &Attributes<'_>) -> bool {
         self.is_on(name) && attributes.resource.group != GROUP
     }

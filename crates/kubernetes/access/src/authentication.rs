@@ -1,4 +1,5 @@
-//! Authentication: the user of a request, by a trusted proxy, by client certificate, or by a chain of authenticators of tokens.
+//! Authentication: identifies the user of a request through a trusted proxy, a client certificate, or a chain of token
+//! authenticators.
 
 mod bootstrap;
 mod claims;
@@ -35,27 +36,27 @@ use crate::{
     words::owned,
 };
 
-/// Tells audits which credential a user has shown.
+/// Tells the audit log which credential a user presented.
 const CREDENTIAL: &str = "authentication.kubernetes.io/credential-id";
 
-/// What a connection has shown in its handshake.
+/// The certificate that a client presented in the TLS handshake.
 #[derive(Clone, Copy, Debug)]
 pub enum ClientCertificate<'a> {
     /// No certificate.
     Absent,
-    /// One that has expired, or is of another authority.
+    /// A certificate that has expired or was issued by another CA.
     Invalid,
-    /// One that is valid now, with its names.
+    /// A currently valid certificate, with its names.
     Valid(&'a Names),
 }
 
-/// The user of a token, and those of the requested audiences that the token is valid for.
+/// The user of a token, and the requested audiences for which the token is valid.
 struct Identity {
     user: User,
     audiences: Vec<String>,
 }
 
-/// Knows one kind of bearer tokens.
+/// Authenticates one kind of bearer token.
 trait TokenAuthenticator: Send + Sync {
     /// `None` for a token that it does not know, or that is valid for none of the audiences.
     fn identify<'a>(
@@ -68,7 +69,7 @@ trait TokenAuthenticator: Send + Sync {
 
 /// The authenticators of a server.
 pub struct Authenticators {
-    /// In the order in which they are asked.
+    /// In the order in which they are tried.
     of_tokens: Vec<Arc<dyn TokenAuthenticator>>,
     allows_anonymous: bool,
     /// The only paths for anonymous requests; empty for all.
@@ -107,7 +108,7 @@ impl Authenticators {
         self.of_tokens.push(Arc::new(config.into_issuers(self.accounts.audiences().to_vec())));
     }
 
-    /// Asks a webhook about the tokens that nobody before it knows.
+    /// Asks a webhook about tokens that no earlier authenticator recognizes.
     ///
     /// # Errors
     /// When its file cannot be used.
@@ -117,12 +118,13 @@ impl Authenticators {
         Ok(())
     }
 
-    /// Believes the headers of these proxies.
+    /// Trusts the headers of these proxies.
     pub fn trust(&mut self, front_proxy: FrontProxy) {
         self.front_proxy = front_proxy;
     }
 
-    /// The user that a proxy names, if it may. Its certificate must have been verified with the authorities of proxies.
+    /// The user that a proxy names, if the proxy is allowed to. Its certificate must have been verified against the
+    /// proxy CAs.
     pub fn named_by(&self, proxy: &Names, headers: &HeaderMap) -> Option<User> {
         self.front_proxy.user(proxy, headers).map(authenticated)
     }
@@ -210,7 +212,7 @@ fn bearer(headers: &HeaderMap) -> Option<&str> {
     scheme.eq_ignore_ascii_case("bearer").then_some(token.trim()).filter(|token| !token.is_empty())
 }
 
-/// Secrets are compared by their hashes, so that the response time does not show how much of one was correct.
+/// Secrets are compared by hash, so that response times do not reveal how much of a guess was correct.
 fn hash(secret: &[u8]) -> Vec<u8> {
     ring::digest::digest(&ring::digest::SHA256, secret).as_ref().to_vec()
 }

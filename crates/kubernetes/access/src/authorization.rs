@@ -57,7 +57,7 @@ struct Held {
     roles: Vec<Arc<[Rule]>>,
     /// Roles that the user is bound to, but that do not exist.
     missing: Vec<RoleName>,
-    /// What the authorizers say that cannot list their rights.
+    /// Messages from the authorizers that cannot list their permissions.
     unlisted: Vec<&'static str>,
 }
 
@@ -113,7 +113,7 @@ pub enum Mode {
 }
 
 impl Mode {
-    /// What its reasons begin with.
+    /// The prefix of this authorizer's reasons.
     fn name(&self) -> &'static str {
         match self {
             Mode::Rbac => "rbac",
@@ -127,13 +127,13 @@ impl Mode {
 
 /// The authorizers of a server, in the order in which they are asked.
 pub struct Authorizers {
-    /// With the names that their reasons begin with.
+    /// Each authorizer with the name that prefixes its reasons.
     chain: Vec<(String, Arc<dyn Authorizer>)>,
     /// The roles and bindings. The server reports each of their changes here.
     pub rbac: Arc<Rbac>,
-    /// The same for what nodes need, if the mode `Node` is on.
+    /// The same for the objects that nodes need, if the `Node` mode is enabled.
     pub nodes: Option<Arc<Nodes>>,
-    /// Whether a decision without a limit of effort can block its thread, for a webhook.
+    /// Whether a decision with unlimited effort can block its thread while it waits for a webhook.
     pub may_block: bool,
 }
 
@@ -150,7 +150,7 @@ impl Authorizers {
         Ok(all)
     }
 
-    /// The same from the file of `--authorization-config`.
+    /// Creates the authorizers from the `--authorization-config` file.
     ///
     /// # Errors
     /// Names the field that is wrong.
@@ -197,7 +197,7 @@ impl Authorizers {
         self.decide_within(user, target, &Effort::unlimited())
     }
 
-    /// The same with bounded work. The result counts only if the effort is not spent afterwards.
+    /// Like `decide`, but with bounded work. The result is valid only if `effort` has not run out.
     pub fn decide_within(&self, user: &User, target: &Target, effort: &Effort) -> Decision {
         let (mut reasons, mut failure) = (Vec::new(), None);
         for (name, authorizer) in &self.chain {

@@ -28,7 +28,7 @@ const SERVICE_NAMES: [&str; 5] = [
     "kubernetes.default.svc.cluster.local",
 ];
 
-/// Why there is no certificate.
+/// Why a certificate could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
     /// A file cannot be read or written.
@@ -92,7 +92,7 @@ impl Authority {
     /// Creates a client certificate for a user who belongs to a group.
     ///
     /// # Errors
-    /// When the system has no random numbers.
+    /// When the system's random number generator fails.
     pub fn for_user(&self, name: &str, group: &str) -> Result<Pair, CertificateError> {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::OrganizationName, group);
@@ -110,7 +110,7 @@ impl Authority {
     }
 }
 
-/// The validity period. It starts five minutes ago, since clocks differ.
+/// The validity period. It starts five minutes ago, to allow for clock skew.
 fn validity<T: From<SystemTime>>(years: u32) -> (T, T) {
     let now = SystemTime::now();
     ((now - Duration::from_secs(300)).into(), (now + YEAR * years).into())
@@ -128,7 +128,7 @@ fn params() -> CertificateParams {
     params
 }
 
-/// The paths of the server's certificate and key in `dir`. With an authority, creates new ones.
+/// The paths of the server's certificate and key in `dir`. If an authority is given, creates both files anew.
 ///
 /// # Errors
 /// When they cannot be written.

@@ -1,4 +1,4 @@
-//! What this crate needs from the server: the objects of the cluster, and a place to report measured times.
+//! What this crate needs from the server: the objects of the cluster, and a sink for timings.
 
 use std::{future::Future, pin::Pin, sync::Arc, time::Duration};
 
@@ -17,9 +17,9 @@ pub(crate) const METADATA: &[&str] = &["metadata"];
 
 /// The objects of the cluster. A namespace is empty for cluster-scoped objects, and for all namespaces.
 ///
-/// The cache can be a little behind. Its objects lack `managedFields`, and unreadable ones are left out.
+/// The cache can be a little behind. Its objects lack `managedFields`, and unreadable objects are left out.
 pub trait Cluster: Sync {
-    /// All resources, also those that are not served.
+    /// All resources, including those that are not served.
     fn catalog(&self) -> Arc<Catalog>;
 
     /// An object from the cache.
@@ -27,17 +27,17 @@ pub trait Cluster: Sync {
         self.cached_parts(resource, namespace, name, WHOLE)
     }
 
-    /// The same if only these top-level fields are needed. Others may be left out.
+    /// Like `cached`, for callers that need only these top-level fields. Other fields may be omitted.
     fn cached_parts(&self, resource: &Resource, namespace: &str, name: &str, parts: &[&str])
     -> Option<Value>;
 
     /// At most `limit` objects from the cache, sorted by namespace and name.
     fn cached_list(&self, resource: &Resource, namespace: &str, limit: usize) -> Vec<Value>;
 
-    /// The sorted names of the objects in the cache, each with a number that differs after each change of the object.
+    /// The sorted names of the cached objects, each with a number that changes whenever the object does.
     fn versions(&self, resource: &Resource, namespace: &str) -> Vec<(String, i64)>;
 
-    /// A number that differs after each change of an object of the resource. It takes constant time.
+    /// A number that changes whenever an object of the resource does. Takes constant time.
     fn last_change(&self, resource: &Resource) -> i64;
 
     /// The current state of these parts of an object.
@@ -80,7 +80,7 @@ pub enum StepKind<'a> {
     Webhook(&'a str, u16),
 }
 
-/// A built-in resource that decisions depend on: its group and its name, in the version `v1`.
+/// A built-in resource that decisions depend on: its group and name, at version `v1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct BuiltIn(pub(crate) &'static str, pub(crate) &'static str);
 
@@ -119,7 +119,7 @@ impl BuiltIn {
         resource.map(|resource| cluster.cached_list(resource, namespace, usize::MAX)).unwrap_or_default()
     }
 
-    /// An object that `fits`. If the cache has none, it may be behind, so the current state decides.
+    /// Finds an object for which `fits` holds. The cache may be stale, so a miss is checked against the current state.
     pub(crate) async fn find(
         self,
         cluster: &dyn Cluster,

@@ -1,4 +1,4 @@
-//! The files that configure access, as people save them.
+//! Reads and writes the files that configure access.
 
 use std::{
     fmt,
@@ -44,7 +44,7 @@ pub fn text(path: &Path) -> Result<String, FileError> {
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
-/// Checks the names in a part of a file. With a misspelled one, a restriction or a key would be left out.
+/// Checks the field names in a part of a file. A misspelled name would silently drop a restriction or a key.
 ///
 /// # Errors
 /// When it is not a map, or has a field other than `known`.
@@ -75,7 +75,7 @@ pub fn write(path: &Path, text: &str, mode: u32) -> Result<(), FileError> {
         }
         let mut part = path.as_os_str().to_owned();
         part.push(".part");
-        // A file that was left by a crash can have other permissions.
+        // A file left behind by a crash may have different permissions.
         let _ = fs::remove_file(&part);
         let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&part)?;
         file.write_all(text.as_bytes())?;

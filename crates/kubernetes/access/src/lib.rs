@@ -29,13 +29,13 @@ pub use subjects::{MASTERS, node_of};
 
 /// Everything that a server needs to decide about requests.
 pub struct Access {
-    /// Who makes a request.
+    /// Identify the user of a request.
     pub authenticators: authentication::Authenticators,
-    /// Whether that user may make it.
+    /// Decide whether that user may make the request.
     pub authorizers: authorization::Authorizers,
-    /// Whether a write may have its content.
+    /// Decides whether the content of a write is acceptable.
     pub admission: admission::Admission,
-    /// Calls webhooks, also those that convert custom resources.
+    /// Calls webhooks, including conversion webhooks for custom resources.
     pub outbound: Arc<outbound::Outbound>,
     /// `None` if the audit log is disabled.
     pub audit: Option<Arc<audit::Audit>>,

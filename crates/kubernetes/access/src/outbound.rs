@@ -30,8 +30,8 @@ const AGENT: &str = "kube-apiserver-admission";
 /// Opens connections to webhooks.
 #[derive(Debug, Default)]
 pub struct Outbound {
-    /// TLS configurations by certificate authorities (PEM). They are cached because it takes a while to read
-    /// the system's authorities, and so that TLS sessions can be resumed.
+    /// TLS configurations, keyed by CA bundle (PEM). They are cached because reading the system's CAs is slow, and so
+    /// that TLS sessions can be resumed.
     trusted: Mutex<BTreeMap<Vec<u8>, Arc<ClientConfig>>>,
 }
 
@@ -39,7 +39,7 @@ impl Outbound {
     /// Sends a review to a webhook, and returns the response.
     ///
     /// # Errors
-    /// Why there is no response. Errors that clients know have the text of Kubernetes.
+    /// Says why the call failed. Errors that clients recognize use the same text as Kubernetes.
     pub async fn ask(
         &self,
         cluster: &dyn Cluster,
@@ -68,7 +68,7 @@ impl Outbound {
         serde_json::from_slice(&bytes).map_err(|error| format!("the response is not JSON: {error}"))
     }
 
-    /// The TLS configuration that trusts these authorities, or those of the system if there are none.
+    /// The TLS configuration that trusts these CAs, or the system's CAs if none are given.
     fn config(&self, authorities: &[u8]) -> Result<Arc<ClientConfig>, String> {
         let known = || self.trusted.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(config) = known().get(authorities) {

@@ -49,7 +49,7 @@ impl fmt::Display for Standard {
 }
 
 impl Standard {
-    /// Describes all violations by a pod or a pod template; `None` without any.
+    /// Describes all violations by a pod or a pod template; `None` if there are none.
     pub(crate) fn objection(self, pod: PodTemplateSpec<'_>) -> Option<String> {
         let all: Vec<String> =
             self.violations(pod).iter().map(|one| format!("{} ({})", one.title, one.detail)).collect();
@@ -64,10 +64,10 @@ impl Standard {
         let in_user_namespace = pod.since(35) && pod.spec.host_users().opt() == Some(false);
         let on_windows = pod.since(25) && pod.spec.os().name() == "windows";
         let restricted = self.level == Level::Restricted;
-        // Where `restricted` has a stricter control of the same fields, it replaces that of `baseline`.
+        // Where `restricted` has a stricter control for the same fields, it replaces the `baseline` control.
         let [strict_capabilities, strict_proc, strict_seccomp] =
             [22, 35, 19].map(|minor| restricted && pod.since(minor));
-        // The order is that of the message.
+        // In the order in which the message lists them.
         let controls: [(bool, Control); 20] = [
             (true, baseline::app_armor),
             (!strict_capabilities, baseline::default_capabilities),

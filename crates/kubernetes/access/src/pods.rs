@@ -45,7 +45,7 @@ impl Part {
         }
     }
 
-    /// The most that a pod needs at one time, without its overhead. What the pod specifies as a whole takes precedence.
+    /// The peak that a pod needs at any one time, without its overhead. Pod-level resources take precedence.
     pub(crate) fn total(self, spec: PodSpec<'_>) -> Amounts<'_> {
         // Init containers run one at a time before the other containers, beside the sidecars that have started.
         let (mut running, mut most) = (Amounts::new(), Amounts::new());
@@ -63,7 +63,7 @@ impl Part {
         most
     }
 
-    /// Like [`Part::total`], with the overhead of the runtime. That does not limit a resource that has no limit.
+    /// Like [`Part::total`], plus the runtime's overhead. A resource without a limit stays unlimited.
     pub(crate) fn total_with_overhead(self, spec: PodSpec<'_>) -> Amounts<'_> {
         let mut total = self.total(spec);
         for (name, amount) in amounts(spec.overhead()) {

@@ -41,7 +41,7 @@ pub fn is_charged(resource: &Resource, subresource: &str) -> bool {
 /// What a write adds to the names that a quota limits. `old` is the object that it replaces.
 ///
 /// # Errors
-/// Why the quota refuses the object, whatever is used.
+/// Says why the quota rejects the object regardless of current usage.
 pub fn requested(
     quota: &Value,
     resource: &Resource,
@@ -98,7 +98,7 @@ pub fn check(quota: &Value, used: &Usage, requested: &Usage) -> Result<(), Strin
     ))
 }
 
-/// If a quota limits CPU or memory, each container must specify it, unless the pod has resources as a whole.
+/// If a quota limits CPU or memory, each container must specify it, unless the pod has pod-level resources.
 fn check_specified(quota: ResourceQuota<'_>, pod: Pod<'_>) -> Result<(), String> {
     let spec = pod.spec();
     if !spec.resources().requests().is_empty() || !spec.resources().limits().is_empty() {

@@ -7,10 +7,10 @@ use kube_model::{
 
 use crate::{cluster::BuiltIn, pods::containers};
 
-/// The annotation of a pod that only shows a static pod of a node.
+/// The annotation of a mirror pod, which only represents a static pod of a node.
 pub(crate) const MIRROR: &str = "kubernetes.io/config.mirror";
 
-/// The fields of a pod that say what it uses, and on which node. A start decodes them for all pods.
+/// The fields of a pod that say what it uses, and on which node. They are decoded for all pods at startup.
 pub(crate) const POD_PARTS: [&str; 16] = [
     "metadata.annotations",
     "metadata.name",
@@ -104,8 +104,8 @@ pub(crate) fn claim_of(pod: Pod<'_>, volume: Volume<'_>) -> String {
     }
 }
 
-/// Namespace and name of the secrets that a node needs to mount a persistent volume. Those that only controllers need
-/// are left out. Without a namespace of its own, a secret is in that of the claim.
+/// Namespace and name of the secrets that a node needs to mount a persistent volume. Secrets that only controllers need
+/// are omitted. A secret without a namespace defaults to the claim's namespace.
 pub(crate) fn of_volume(volume: PersistentVolume<'_>) -> Vec<(&str, &str)> {
     let (spec, mut secrets) = (volume.spec(), Vec::new());
     let share = spec.azure_file();
@@ -135,7 +135,7 @@ mod tests {
 
     use super::*;
 
-    /// A value with all structures, lists and texts. Each text is its own path.
+    /// A value with every struct, list and string filled in. Each string holds its own path.
     fn complete(kind: &Kind, path: &str) -> Option<Value> {
         Some(match kind {
             Kind::Text => path.into(),

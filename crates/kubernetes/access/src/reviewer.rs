@@ -1,4 +1,4 @@
-//! A webhook that reviews tokens or rights. Its answers are remembered for a while.
+//! A webhook that reviews tokens or permissions. Its responses are cached for a while.
 
 use std::{
     collections::HashMap,
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::{files::FileError, outbound::Endpoint};
 
-/// The most answers that are remembered, and the size of the largest one.
+/// Maximum number of cached responses, and maximum size of each.
 const ANSWERS_MAX: usize = 8192;
 const ANSWER_BYTES_MAX: usize = 16 << 10;
 
@@ -23,18 +23,18 @@ pub struct ReviewerSettings {
     pub config: PathBuf,
     /// The version of the reviews.
     pub version: &'static str,
-    /// How long a yes is remembered.
+    /// How long a positive response is cached.
     pub keeps_yes: Duration,
-    /// How long a no is.
+    /// How long a negative response is cached.
     pub keeps_no: Duration,
 }
 
 pub(crate) struct Reviewer {
     endpoint: Endpoint,
     pub(crate) settings: ReviewerSettings,
-    /// The group and the kind of the reviews, and the field of their status that says yes.
+    /// The group and the kind of the reviews, and the field of their status that marks a positive response.
     review: [&'static str; 3],
-    /// The statuses with their ends, by the hash of their question, which can be a token.
+    /// Statuses with their expiry times, keyed by a hash of the request, which may contain a token.
     answers: Mutex<HashMap<Vec<u8>, (Value, Instant)>>,
 }
 
@@ -51,13 +51,13 @@ impl Reviewer {
         self.answers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The status that the webhook has given recently.
+    /// The cached status for this spec, if any.
     pub(crate) fn remembered(&self, spec: &Value) -> Option<Value> {
         let key = key_of(spec);
         self.answers().get(&key).filter(|(_, end)| Instant::now() < *end).map(|(status, _)| status.clone())
     }
 
-    /// The status of a review. A failure is not remembered.
+    /// The status of a review. Failures are not cached.
     pub(crate) async fn ask(&self, spec: &Value) -> Result<Value, String> {
         if let Some(status) = self.remembered(spec) {
             return Ok(status);
@@ -70,7 +70,7 @@ impl Reviewer {
         if status.to_string().len() <= ANSWER_BYTES_MAX {
             let (key, now, mut answers) = (key_of(spec), Instant::now(), self.answers());
             if answers.len() >= ANSWERS_MAX {
-                // A flood of wrong tokens must not push out the right ones.
+                // A flood of invalid tokens must not evict the valid tokens.
                 answers.retain(|_, (status, end)| status[yes] == true && now < *end);
                 if answers.len() > ANSWERS_MAX * 3 / 4 {
                     answers.clear();

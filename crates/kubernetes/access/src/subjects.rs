@@ -8,7 +8,7 @@ pub(crate) const AUTHENTICATED: &str = "system:authenticated";
 pub(crate) const UNAUTHENTICATED: &str = "system:unauthenticated";
 pub(crate) const ANONYMOUS: &str = "system:anonymous";
 
-/// The name of a service account as a user.
+/// The user name of a service account.
 pub(crate) fn account_name(namespace: &str, name: &str) -> String {
     format!("system:serviceaccount:{namespace}:{name}")
 }
@@ -19,14 +19,14 @@ pub(crate) fn account_user(namespace: &str, name: &str) -> User {
     authenticated(User { name: account_name(namespace, name), groups, ..User::default() })
 }
 
-/// The namespace and the name of the service account that a user is. A name that no account can have is that of
-/// an ordinary user.
+/// The namespace and name of the service account behind a user name. A name that is not valid for a service account
+/// belongs to an ordinary user.
 pub(crate) fn account_of(user: &str) -> Option<(&str, &str)> {
     let account = user.strip_prefix("system:serviceaccount:")?.split_once(':');
     account.filter(|(namespace, name)| Format::DnsLabel.fits(namespace) && Format::DnsSubdomain.fits(name))
 }
 
-/// Adds the group of all authenticated users, unless the user is said to be none of them.
+/// Adds the group of all authenticated users, unless the user is marked as unauthenticated.
 pub(crate) fn authenticated(mut user: User) -> User {
     if user.name != ANONYMOUS && !user.is_in(AUTHENTICATED) && !user.is_in(UNAUTHENTICATED) {
         user.groups.push(AUTHENTICATED.to_owned());
@@ -34,7 +34,7 @@ pub(crate) fn authenticated(mut user: User) -> User {
     user
 }
 
-/// The node that a user is. Its name can be empty.
+/// The name of the node that a user represents. It can be empty.
 pub fn node_of(user: &User) -> Option<&str> {
     user.name.strip_prefix("system:node:").filter(|_| user.is_in("system:nodes"))
 }

@@ -1,4 +1,4 @@
-//! Lists of texts in rules and in messages.
+//! Lists of strings in rules and in messages.
 
 use std::collections::HashSet;
 

@@ -44,13 +44,13 @@ impl Operation {
 /// What plugins need to know about the server.
 #[derive(Clone, Copy, Debug)]
 pub struct PluginSettings {
-    /// Whether it creates the service account `default` of a namespace.
+    /// Whether the server creates the `default` service account of each namespace.
     pub has_controllers: bool,
-    /// How long a pod stays on a node that is not ready, and on one that is unreachable.
+    /// How long a pod tolerates a node that is not ready, and a node that is unreachable.
     pub toleration_seconds: [i64; 2],
 }
 
-/// Takes what admission says besides its verdict.
+/// Receives the warnings and audit annotations that admission produces.
 pub trait Notes {
     /// Adds a warning to the response.
     fn warn(&self, warning: &str);
@@ -63,7 +63,7 @@ pub trait Notes {
 pub struct Request<'a> {
     /// The objects that the verdict depends on.
     pub cluster: &'a dyn Cluster,
-    /// For plugins and expressions that check further rights.
+    /// For plugins and expressions that check additional permissions.
     pub authorizers: &'a Authorizers,
     /// Where warnings and annotations go.
     pub notes: &'a dyn Notes,
@@ -134,7 +134,7 @@ impl<'a> Attributes<'a> {
         &self.request.target.subresource
     }
 
-    /// Whether the write creates an object of the resource, rather than one of a subresource.
+    /// Whether the write creates an object of the resource itself, not of a subresource.
     pub(super) fn creates(&self) -> bool {
         self.operation == Operation::Create && self.subresource().is_empty()
     }
@@ -164,13 +164,13 @@ impl<'a> Attributes<'a> {
         loaded.as_ref().map_err(Clone::clone)
     }
 
-    /// Replaces the object by what a policy or a webhook has made of it.
+    /// Replaces the object with the result of a policy or a webhook.
     pub(super) fn replace(&self, object: &mut Value, other: Value) {
         let before = mem::replace(object, other);
         self.original.set(self.original.take().or(Some(before)));
     }
 
-    /// The object that was replaced first.
+    /// The object as it was before the first replacement.
     pub(super) fn take_original(&self) -> Option<Value> {
         self.original.take()
     }

@@ -1,4 +1,5 @@
-//! The objects that admission reads for many writes, such as policies and webhook configurations. Each is compiled once after each of its changes.
+//! The objects that admission reads for many writes, such as policies and webhook configurations. Each object is
+//! compiled once per change.
 
 use std::{
     collections::HashMap,
@@ -23,7 +24,7 @@ struct State<T> {
     change: Option<i64>,
     /// Sorted by name.
     all: Arc<[Arc<T>]>,
-    /// The same by the name and the version of their object.
+    /// The same entries, keyed by object name and version.
     known: HashMap<(String, i64), Arc<T>>,
 }
 
@@ -36,7 +37,7 @@ impl<T> Compiled<T> {
         }
     }
 
-    /// All of them, sorted by name.
+    /// All compiled objects, sorted by name.
     pub(super) fn get(&self, cluster: &dyn Cluster) -> Arc<[Arc<T>]> {
         let catalog = cluster.catalog();
         let Some(resource) = catalog.resource(self.resource.0, "v1", self.resource.1) else {

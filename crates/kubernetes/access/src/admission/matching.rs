@@ -27,7 +27,7 @@ struct Rule {
     versions: Vec<String>,
     /// Resources with their subresources, such as `pods/status`.
     resources: Vec<String>,
-    /// Whether it is only for namespaced resources, or only for the others.
+    /// Whether the rule matches only namespaced resources, or only cluster-scoped resources.
     namespaced: Option<bool>,
     names: Vec<String>,
 }
@@ -111,7 +111,7 @@ impl Matcher {
         object: Option<&Value>,
         old: Option<&Value>,
     ) -> Result<Option<Version>> {
-        // The options of a connection have no labels, so not even `DoesNotExist` selects them.
+        // The options of a CONNECT request have no labels, so not even `DoesNotExist` selects them.
         let mut labelled =
             object.filter(|_| attributes.operation != Operation::Connect).into_iter().chain(old);
         if !self.objects.is_empty() && !labelled.any(|object| self.objects.fits(object)) {
@@ -135,7 +135,7 @@ impl Matcher {
         if rules.iter().any(|rule| rule.fits(attributes, attributes.resource)) {
             return Some(None);
         }
-        // Other versions have the same name, so most rules need no search for them.
+        // Other versions have the same resource name, so most rules can be ruled out without looking them up.
         let names_it =
             |wanted: &String| wanted.starts_with('*') || wanted.starts_with(&attributes.resource.plural);
         if self.exact || !rules.iter().any(|rule| rule.resources.iter().any(names_it)) {

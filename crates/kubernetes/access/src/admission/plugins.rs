@@ -34,7 +34,7 @@ pub(super) struct Plugin {
     pub(super) validate: Option<Validate>,
     /// Whether the namespace is loaded before it validates.
     pub(super) reads_namespace: bool,
-    /// Whether it is also called for deletions and connections.
+    /// Whether it is also called for deletions and CONNECT requests.
     pub(super) sees_all: bool,
 }
 

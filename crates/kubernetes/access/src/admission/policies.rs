@@ -1,4 +1,4 @@
-//! Admission policies. This is what validating and mutating ones have in common: conditions, variables, bindings and
+//! Admission policies. This module has what validating and mutating policies share: conditions, variables, bindings and
 //! parameters. A policy takes effect through its bindings.
 
 mod binding;
@@ -27,7 +27,7 @@ use super::{
 };
 use crate::cluster::BuiltIn;
 
-/// What only validating policies have, or only mutating ones.
+/// The parts that are specific to validating or to mutating policies.
 pub(super) trait Kind: Sized {
     const POLICIES: &str;
     const BINDINGS: &str;
@@ -178,7 +178,7 @@ impl Common {
                 names.push(("variables", Val::map(values.clone())));
                 match expression.run(&names, &mut budget) {
                     Ok(value) => values.push((Val::text(name.as_str()), value)),
-                    // It is left out, so only expressions that use it fail.
+                    // The variable is left undefined, so only expressions that use it fail.
                     Err(why) => failed.push((name.as_str(), explained(&failed, expression, why))),
                 }
                 names.pop();
@@ -192,7 +192,7 @@ impl Common {
 /// The evaluation of a policy's expressions for one write.
 struct Evaluation<'n, 'v> {
     names: &'n Names<'v>,
-    /// The cost that is left.
+    /// The remaining cost budget.
     budget: u64,
     /// The variables that have no value, with the reason.
     failed: Vec<(&'v str, String)>,
@@ -207,7 +207,7 @@ impl<'v> Evaluation<'_, 'v> {
     }
 }
 
-/// Replaces the error about a missing variable by the reason why it has no value.
+/// Replaces a missing-variable error with the reason why the variable has no value.
 fn explained(failed: &[(&str, String)], expression: &Expression, why: String) -> String {
     let is_it = |name: &str| {
         why.strip_prefix("no such key: ") == Some(name)

@@ -111,7 +111,7 @@ fn kind_of(resource: &Resource, subresource: &str) -> Value {
 /// Reads the response of a webhook.
 ///
 /// # Errors
-/// Why the response is invalid, with the text of Kubernetes.
+/// Says why the response is invalid, in the same words as Kubernetes.
 pub(super) fn verdict(answer: &Value, uid: &str, review: &str, mutates: bool) -> Result<Verdict, String> {
     let response = at(answer, "response").ok_or("webhook response was absent")?;
     let is_strict = review == "v1";

@@ -76,7 +76,8 @@ impl<'a> Versioned<'a> {
         self.converted[1].as_ref().or(self.given[1])
     }
 
-    /// Fits a changed copy of the new object to the schema of its kind. Fields that it lacks go into `unknown`.
+    /// Fits a changed copy of the new object to the schema of its kind. Fields that are not in the schema go into
+    /// `unknown`.
     ///
     /// # Errors
     /// When the copy has another kind or a value of the wrong type, or has grown beyond the limits.
@@ -85,7 +86,7 @@ impl<'a> Versioned<'a> {
         copy: Value,
         unknown: &mut Vec<String>,
     ) -> std::result::Result<Value, String> {
-        // Each mutation starts from the result of the one before, so together they could grow an object without end.
+        // Each mutation starts from the previous result, so together they could grow an object without bound.
         check_depth(&copy)?;
         check_paths_at(0, &copy)?;
         if memory_of(&copy) > MEMORY_MAX {

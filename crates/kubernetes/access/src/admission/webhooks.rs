@@ -166,7 +166,7 @@ impl Webhooks {
 }
 
 impl Webhook {
-    /// A mutating webhook has all fields of a validating one.
+    /// A mutating webhook has all the fields of a validating webhook.
     fn read_all(configuration: &Value) -> Vec<Webhook> {
         let configuration = MutatingWebhookConfiguration::of(configuration);
         let read = |(index, hook): (usize, MutatingWebhook<'_>)| Webhook {
@@ -210,7 +210,7 @@ impl Webhook {
         }
     }
 
-    /// The object after a patch of this webhook. The failure policy does not excuse a patch that does not fit.
+    /// The object after this webhook's patch. A patch that does not apply is an error regardless of the failure policy.
     fn patched(&self, versioned: &Versioned<'_>, patch: &Value) -> Result<Value> {
         let mut patched = versioned.object().cloned().ok_or_else(|| {
             Status::internal(format!("admission webhook {:?} attempted to modify the object, which is not supported for this operation", self.name))

@@ -34,7 +34,7 @@ pub(super) enum Stage {
     ResponseComplete,
 }
 
-/// By the number of their `Stage`. A policy may also name `Panic`, which is never logged.
+/// Indexed by `Stage`. A policy may also name `Panic`, which is never logged.
 const STAGES: [&str; 4] = ["RequestReceived", "ResponseStarted", "ResponseComplete", "Panic"];
 
 impl Stage {
@@ -125,7 +125,7 @@ impl Policy {
     }
 }
 
-/// Kubernetes starts with such a file, too, although the rule then matches more than was meant.
+/// Kubernetes also accepts such a file, although the rule then matches more than intended.
 fn warn_of_others(holder: &Value, known: &[&str]) {
     for name in holder
         .as_object()

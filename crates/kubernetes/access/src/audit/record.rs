@@ -30,13 +30,13 @@ use crate::authorization::Decision;
 const ABANDONED: u16 = 504;
 /// Longest name from a request body that is logged, in characters. The name has not been validated yet.
 const NAME_MAX: usize = 1024;
-/// A line with more bytes of bodies takes long to write.
+/// A line whose bodies exceed this many bytes is slow to write.
 const LARGE_BYTES: usize = 1 << 20;
 /// Subresources whose responses are streams.
 const STREAMS: [&str; 5] = ["attach", "exec", "log", "portforward", "proxy"];
 
-/// The record of a request. Its last line is written when its last clone is dropped. So requests are also logged
-/// if their client disconnects, perhaps after its write.
+/// The record of a request. Its last line is written when its last clone is dropped. So a request is logged even if its
+/// client disconnects, possibly after the write was stored.
 #[derive(Clone, Debug)]
 pub struct Record(Arc<Request>);
 
@@ -56,7 +56,7 @@ struct State {
     /// `None` until the request is authenticated.
     user: Option<Value>,
     impersonated: Option<Value>,
-    /// The name in the body of a creation.
+    /// The name in the body of a create request.
     name: Option<String>,
     annotations: BTreeMap<String, String>,
     /// The bodies in JSON. A tree would need far more memory, and time on the thread that writes the line.
@@ -69,7 +69,7 @@ impl Record {
     /// Starts the record of a request from the address `remote`.
     ///
     /// # Errors
-    /// When the system has no random numbers.
+    /// When the system's random number generator fails.
     pub fn begin(audit: &Arc<Audit>, parts: &Parts, remote: &str, target: &Target) -> Result<Record> {
         let (id, agent) = (new_uid()?, parts.headers.get(header::USER_AGENT));
         let common = json!({
@@ -100,8 +100,8 @@ impl Record {
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Logs the receipt of the request. This user decides the level: otherwise users could hide by impersonating one
-    /// who is not logged.
+    /// Logs the receipt of the request. The authenticated user determines the level, so that impersonating an unaudited
+    /// user hides nothing.
     ///
     /// # Errors
     /// `InternalError` in strict mode, if the line cannot be written.
@@ -115,7 +115,7 @@ impl Record {
         }
     }
 
-    /// Records the user whose rights apply instead.
+    /// Records the impersonated user.
     pub fn impersonates(&self, user: &User) {
         self.state().impersonated = Some(user_info(user));
     }
@@ -127,7 +127,7 @@ impl Record {
         self.annotate("authorization.k8s.io/reason", decision.reason());
     }
 
-    /// Adds an annotation. The first value of a key stays.
+    /// Adds an annotation. The first value for a key wins.
     pub fn annotate(&self, key: &str, value: &str) {
         let mut state = self.state();
         if state.treatment.level > Level::None {
@@ -174,7 +174,7 @@ impl Record {
         self.state().answered = Some(text);
     }
 
-    /// Whether its last line takes long to write.
+    /// Whether the record's last line is slow to write.
     pub fn is_large(&self) -> bool {
         let state = self.state();
         state.sent.iter().chain(&state.answered).map(String::len).sum::<usize>() > LARGE_BYTES
@@ -270,7 +270,7 @@ fn shown(mut body: Cow<'_, Value>, treatment: Treatment) -> String {
     body.to_string()
 }
 
-/// The addresses that proxies have reported, followed by that of the connection. Only the last one is certain.
+/// The addresses that proxies have reported, followed by the connection's peer address. Only the last can be trusted.
 fn sources(parts: &Parts, remote: &str) -> Vec<IpAddr> {
     let header =
         |name: &str| parts.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();

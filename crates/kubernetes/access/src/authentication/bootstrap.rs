@@ -1,4 +1,4 @@
-//! Bootstrap tokens, with which new nodes ask for their certificates. Each one is a secret in `kube-system`.
+//! Bootstrap tokens, which new nodes use to request their certificates. Each token is a secret in `kube-system`.
 
 use std::collections::BTreeSet;
 
@@ -59,7 +59,7 @@ fn user_of(secret: &Value, id: &str, password: &str, now: Moment) -> Option<User
     })
 }
 
-/// Whoever can write these secrets must not be able to give a token the groups of other users.
+/// Write access to these secrets must not be enough to give a token the groups of other users.
 fn is_extra_group(group: &str) -> bool {
     let rest = group.strip_prefix(GROUP).and_then(|rest| rest.strip_prefix(':')).unwrap_or_default();
     let is_plain = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();

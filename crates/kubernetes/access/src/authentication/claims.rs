@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use crate::{cluster::BuiltIn, subjects::account_name};
 
-/// How long a token is valid before and after its times, and after the deletion time of its account or bound object, in
-/// seconds. Clocks differ. The value is that of Kubernetes.
+/// Tolerance for clock skew, in seconds, as in Kubernetes. It applies to both ends of a token's validity period, and to
+/// the deletion time of its account or bound object.
 pub(super) const LEEWAY: i64 = 60;
 /// The issuer of tokens that a controller manager writes into secrets, and the prefix of their claims.
 pub(super) const LEGACY: &str = "kubernetes/serviceaccount";
@@ -70,7 +70,7 @@ fn text(claim: &Value) -> String {
     claim.as_str().unwrap_or_default().to_owned()
 }
 
-/// What a token with a valid signature says.
+/// The claims of a token with a valid signature.
 #[derive(Debug, PartialEq)]
 pub(super) struct Claims {
     pub(super) namespace: String,
@@ -79,7 +79,7 @@ pub(super) struct Claims {
     pub(super) id: String,
     /// For a token without an expiry: the secret that must still contain it.
     pub(super) secret: Option<String>,
-    /// Those of the requested audiences that the token is valid for.
+    /// The requested audiences for which the token is valid.
     pub(super) audiences: Vec<String>,
 }
 
@@ -105,7 +105,7 @@ impl Claims {
         })
     }
 
-    /// Reads a token from a secret. It names no audiences, and is valid for these.
+    /// Reads a token from a secret. Such a token names no audiences and is valid for `audiences`.
     pub(super) fn legacy(claims: &Value, audiences: Vec<String>) -> Option<Claims> {
         let claim = |name: &str| claims[format!("{LEGACY_CLAIMS}{name}")].as_str().map(str::to_owned);
         let (namespace, secret) = (claim("namespace")?, claim("secret.name")?);

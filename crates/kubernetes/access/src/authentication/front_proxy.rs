@@ -9,7 +9,7 @@ use tls::der::Names;
 /// The flags that begin with `--requestheader-`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FrontProxy {
-    /// The authorities of proxies. Without them, no proxy is trusted.
+    /// The CAs for proxy certificates. Without them, no proxy is trusted.
     pub ca: Option<PathBuf>,
     /// The common names of proxies; empty for any.
     pub allowed_names: Vec<String>,
@@ -19,12 +19,12 @@ pub struct FrontProxy {
     pub uid_headers: Vec<String>,
     /// Each value of these headers is a group.
     pub group_headers: Vec<String>,
-    /// The rest of the name of such a header is a key of the user's `extra`.
+    /// Header name prefixes. The rest of the name is a key in the user's `extra`.
     pub extra_prefixes: Vec<String>,
 }
 
 impl FrontProxy {
-    /// `proxy` has the names of a certificate that one of the authorities has signed.
+    /// `proxy` has the names from a certificate that one of the CAs has signed.
     pub(super) fn user(&self, proxy: &Names, headers: &HeaderMap) -> Option<User> {
         if !self.allowed_names.is_empty() && !self.allowed_names.contains(proxy.common_name.as_ref()?) {
             return None;
@@ -54,7 +54,8 @@ impl FrontProxy {
             .filter_map(|prefix| header.as_str().strip_prefix(&prefix.to_ascii_lowercase()))
     }
 
-    /// Whether a header can name a user, here or at a server that trusts this one. A client's own must not be passed on.
+    /// Whether a header can name a user, here or at a server that trusts this one. Such headers from a client must not
+    /// be forwarded.
     pub fn names_user(&self, header: &HeaderName) -> bool {
         let mut names = self.name_headers.iter().chain(&self.uid_headers).chain(&self.group_headers);
         header.as_str().starts_with("x-remote-")

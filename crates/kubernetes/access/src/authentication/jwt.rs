@@ -1,4 +1,4 @@
-//! Tokens of OpenID Connect, and other JSON Web Tokens whose issuer publishes its keys in that way.
+//! OpenID Connect tokens, and other JSON Web Tokens whose issuer publishes its keys the same way.
 
 mod config;
 mod keys;
@@ -46,7 +46,7 @@ impl TokenAuthenticator for Issuers {
 
 impl Issuers {
     async fn user(&self, token: &str) -> Option<User> {
-        // What the token says by itself only chooses among the configured issuers, and among their keys.
+        // The unverified contents of the token are used only to select a configured issuer and one of its keys.
         let said = insecure_decode::<Value>(token).ok()?;
         let issuer = self
             .0

@@ -45,7 +45,7 @@ impl Signer {
         Some(Signer { public: PublicKey::new(private.public())?, private })
     }
 
-    /// `None` when the system has no random numbers.
+    /// `None` when the system's random number generator fails.
     pub(super) fn sign(&self, text: &[u8]) -> Option<Vec<u8>> {
         self.private.sign(Algorithm::named(self.public.algorithm)?, text)
     }
@@ -111,7 +111,7 @@ impl PublicKey {
 /// Reads all keys in a file. It can contain public keys, certificates and private keys.
 ///
 /// # Errors
-/// When there is no key, or one that cannot be used.
+/// When the file has no key, or has an unusable key.
 pub(super) fn public_keys(path: &Path) -> Result<Vec<PublicKey>, FileError> {
     let wrong = |why: String| FileError::new(path, why);
     // Keys that were copied from a YAML file are indented.
@@ -160,7 +160,7 @@ mod tests {
             let path = dir.path().join("key");
             fs::write(&path, secret).unwrap();
             let signer = Signer::read(&path).unwrap();
-            // Some editors save files with these line ends.
+            // Some editors save files with these line endings.
             fs::write(&path, public.replace('\n', "\r\n")).unwrap();
             let keys = public_keys(&path).unwrap();
             assert_eq!(keys, std::slice::from_ref(&signer.public));

@@ -39,11 +39,11 @@ use crate::{
 const TIME: i64 = 3600;
 const TIME_MIN: i64 = 600;
 const TIME_MAX: i64 = 1 << 32;
-/// The lifetime that marks the token which admission gives to every pod, and the one to which it is extended.
+/// The lifetime that identifies the token that admission adds to every pod, and the lifetime to which it is extended.
 const TIME_OF_PODS: i64 = 3607;
 const TIME_EXTENDED: i64 = 365 * 24 * 3600;
 
-/// The label of a secret with the day on which its token was last used.
+/// The label that records the day on which a secret's token was last used.
 pub const LAST_USED: &str = "kubernetes.io/legacy-token-last-used";
 const INVALID_SINCE: &str = "kubernetes.io/legacy-token-invalid-since";
 
@@ -67,7 +67,7 @@ pub struct AccountSettings {
 /// Signs and verifies tokens.
 pub struct ServiceAccounts {
     signer: Signer,
-    /// The name of its key in tokens.
+    /// The ID of the signing key in tokens.
     signer_id: String,
     /// Keys whose signatures are accepted.
     known: Vec<PublicKey>,
@@ -104,13 +104,13 @@ impl ServiceAccounts {
         &self.settings.audiences
     }
 
-    /// The public keys, for others who verify our tokens (RFC 7517).
+    /// The public keys, for third parties that verify our tokens (RFC 7517).
     pub fn web_keys(&self) -> Value {
         let distinct = self.known.iter().enumerate().filter(|(at, key)| !self.known[..*at].contains(key));
         json!({"keys": distinct.filter_map(|(_, key)| key.web_key()).collect::<Vec<_>>()})
     }
 
-    /// The discovery document of OpenID Connect. `None` unless the issuer is a URL that it allows.
+    /// The OpenID Connect discovery document. `None` unless the issuer is a URL that the standard allows.
     pub fn discovery(&self, keys_url: &str) -> Option<Value> {
         let issuer = self
             .settings
@@ -155,7 +155,7 @@ impl ServiceAccounts {
         if is_extended {
             about["warnafter"] = (now + seconds).into();
         }
-        // The response still has the short time, so that the kubelet renews the token.
+        // The response still reports the short lifetime, so that the kubelet renews the token.
         let expires = now + if is_extended { TIME_EXTENDED } else { seconds };
         let claims = json!({
             "iss": self.settings.issuers.first(), "aud": audiences, "iat": now, "nbf": now, "exp": expires,
@@ -205,9 +205,10 @@ impl ServiceAccounts {
         Ok(BuiltIn::SECRETS.find(cluster, (&claims.namespace, name), WHOLE, &is_valid).await?.is_some())
     }
 
-    /// Waits for the use of tokens whose secrets lack today's [`LAST_USED`]. Returns their namespaces and names.
+    /// Waits until a token is used whose secret lacks today's [`LAST_USED`]. Returns the namespaces and names of such
+    /// secrets.
     pub async fn used_secrets(&self) -> BTreeSet<(String, String)> {
-        // This is the sender, so the wait cannot fail.
+        // `self` holds the sender, so the wait cannot fail.
         drop(self.used.subscribe().wait_for(|used| !used.is_empty()).await);
         self.used.send_replace(BTreeSet::new())
     }

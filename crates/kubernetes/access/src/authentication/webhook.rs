@@ -15,7 +15,7 @@ use crate::{
 
 pub(super) struct TokenWebhook {
     reviewer: Reviewer,
-    /// Those of this server. A webhook that names none means these.
+    /// This server's audiences. They apply if the webhook names none.
     audiences: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! The `matchConditions` of a webhook for rights: expressions that say which requests it is asked about.
+//! The `matchConditions` of an authorization webhook: expressions that select the requests it is asked about.
 
 use std::sync::LazyLock;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::Effort;
 
-/// What a unit of an expression's cost counts as [`Effort`].
+/// The [`Effort`] that one unit of an expression's cost counts as.
 const WORDS_OF_UNIT: usize = 10;
 
 /// The type of the variable `request`.
@@ -40,7 +40,8 @@ impl Conditions {
         Ok(())
     }
 
-    /// Whether all are true for the spec of a review. One that is false counts even if another fails.
+    /// Whether all conditions hold for the spec of a review. A false condition decides even if another fails to
+    /// evaluate.
     pub(super) fn hold(&self, spec: &Value, effort: &Effort) -> Result<bool, String> {
         let mut result = Ok(true);
         for (at, program) in self.0.iter().enumerate() {

@@ -23,7 +23,7 @@ const KEEPS_NO: Duration = Duration::from_secs(30);
 
 pub(super) enum Entry {
     Mode(Mode),
-    /// With its name.
+    /// A webhook with its name.
     Webhook(String, ReviewerSettings, Policy),
 }
 

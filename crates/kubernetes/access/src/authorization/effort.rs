@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-/// What a binding counts besides the words of its role.
+/// The fixed cost of a binding, in addition to the words of its role.
 pub(super) const BINDING_WORDS: usize = 20;
 /// About a millisecond.
 const SMALL_WORDS: usize = 100_000;
@@ -12,7 +12,7 @@ const SMALL_WORDS: usize = 100_000;
 pub struct Effort(Cell<usize>);
 
 impl Effort {
-    /// Enough for a user with hundreds of usual roles.
+    /// Enough for a user with hundreds of typical roles.
     pub fn small() -> Effort {
         Effort(Cell::new(SMALL_WORDS))
     }
@@ -27,7 +27,7 @@ impl Effort {
         self.0.get() == 0
     }
 
-    /// Returns whether the decision may wait for another server. A small effort is spent by that.
+    /// Returns whether the decision may wait for another server. This uses up a small effort.
     pub(super) fn may_wait(&self) -> bool {
         self.spend(SMALL_WORDS)
     }

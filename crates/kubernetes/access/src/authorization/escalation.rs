@@ -20,10 +20,10 @@ use super::{
 };
 use crate::words::listed;
 
-/// Maximum number of single rights that are compared with those of a user. A short role can combine its verbs,
-/// groups, resources and names to billions.
+/// Maximum number of individual rights that are compared with a user's rights. Even a short role can have billions of
+/// combinations of verbs, groups, resources and names.
 const RIGHTS_MAX: usize = 100_000;
-/// Maximum number of lacking rights in an error.
+/// Maximum number of missing rights listed in an error.
 const SHOWN_MAX: usize = 1000;
 
 impl Authorizers {
@@ -63,7 +63,8 @@ impl Authorizers {
         let held = self.held(user, &target.namespace);
         let rules: Vec<Rule> = role.rules().iter().map(Rule::read).collect();
         held.cover(&rules, user, resource).map_err(forbidden)?;
-        // An aggregated role can get the rules of any role, including future ones. Ending that takes them from its users.
+        // An aggregated role can get the rules of any role, including future roles. Ending the aggregation takes those
+        // rules from its users.
         let aggregates =
             |role: &Value| !ClusterRole::of(role).aggregation_rule().cluster_role_selectors().is_empty();
         if (aggregates(object) || old.is_some_and(aggregates))
@@ -78,7 +79,7 @@ impl Authorizers {
 }
 
 impl Held {
-    /// Checks that these rights include all of `rules`. An error says which are lacking.
+    /// Checks that these rights include all of `rules`. An error lists the missing rights.
     fn cover(&self, rules: &[Rule], user: &User, resource: Named<'_>) -> std::result::Result<(), String> {
         let lacking = if rules.iter().map(Rule::count).fold(0, usize::saturating_add) > RIGHTS_MAX {
             format!("more than {RIGHTS_MAX} single rights, which are too many to compare")
@@ -135,7 +136,8 @@ fn quoted<'a>(words: impl Iterator<Item = &'a str>) -> String {
     format!("[{}]", words.map(|word| format!("{word:?}")).collect::<Vec<_>>().join(" "))
 }
 
-/// Whether an update changes only the metadata that controllers change to have an object deleted. It grants nothing.
+/// Whether an update changes only the metadata that controllers edit to delete an object. Such an update grants
+/// nothing.
 pub(crate) fn is_cleanup(object: &Value, old: &Value) -> bool {
     let content = |object: &Value| {
         let parts = object.as_object().into_iter().flatten();

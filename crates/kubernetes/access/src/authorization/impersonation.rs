@@ -24,8 +24,8 @@ const EXTRA: &str = "impersonate-extra-";
 const AUTHENTICATION: &str = "authentication.k8s.io";
 
 impl Authorizers {
-    /// The user whose rights apply to a request instead of those of `user`. `None` without such headers. The result counts only
-    /// if the effort is not spent afterwards.
+    /// The user that `user` impersonates, or `None` without impersonation headers. The result is valid only if the
+    /// effort has not run out.
     ///
     /// # Errors
     /// `Forbidden` without the right to impersonate the user or a group.

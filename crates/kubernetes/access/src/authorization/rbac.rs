@@ -1,7 +1,7 @@
 //! RBAC: an index of roles and bindings, which is updated for each change.
 //!
-//! A change takes time for its own object only. A decision looks only at the bindings of the user and of the user's
-//! groups.
+//! The cost of a change depends only on the changed object. A decision looks only at the bindings of the user and of
+//! the user's groups.
 
 mod aggregation;
 mod rule;
@@ -42,7 +42,7 @@ pub enum RbacKind {
 impl RbacKind {
     /// The API group of these kinds.
     pub const GROUP: &str = "rbac.authorization.k8s.io";
-    /// All of them.
+    /// All RBAC kinds.
     pub const ALL: [RbacKind; 4] =
         [RbacKind::ClusterRole, RbacKind::Role, RbacKind::ClusterRoleBinding, RbacKind::RoleBinding];
 
@@ -69,7 +69,7 @@ pub struct Rbac {
     aggregation: Mutex<Aggregation>,
 }
 
-/// By namespace. The empty one has the cluster roles and their bindings.
+/// By namespace. The empty namespace holds the cluster roles and their bindings.
 type Scopes = HashMap<String, Scope>;
 
 #[derive(Debug, Default)]
@@ -86,7 +86,7 @@ struct Binding {
     namespace: String,
     name: String,
     role: RoleName,
-    /// Service accounts are among them, by their names as users.
+    /// Includes service accounts, under their user names.
     users: Vec<String>,
     groups: Vec<String>,
 }
@@ -166,7 +166,7 @@ impl Authorizer for Rbac {
     }
 }
 
-/// The bindings that apply to a user in a namespace, each once. Those of the cluster come first.
+/// The bindings that apply to a user in a namespace, each once. Cluster role bindings come first.
 fn bindings_of<'a>(
     scopes: &'a Scopes,
     user: &'a User,
@@ -234,7 +234,7 @@ impl fmt::Display for RoleName {
     }
 }
 
-/// A change in the form of the index, which is made before the index is locked.
+/// A change, converted to the form of the index before the index is locked.
 enum Change {
     Role(Option<Arc<[Rule]>>),
     Binding(Option<Arc<Binding>>),
@@ -310,7 +310,7 @@ impl Binding {
                 ("ServiceAccount", namespace) if !namespace.is_empty() => {
                     users.push(account_name(namespace, name));
                 }
-                // Earlier releases could store other subjects. They are nobody.
+                // Earlier releases could store other kinds of subject. They match no user.
                 _ => {}
             }
         }

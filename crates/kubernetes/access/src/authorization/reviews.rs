@@ -16,7 +16,7 @@ use super::{
 use crate::words::{listed, owned};
 
 impl Authorizers {
-    /// The status of an access review. It is about `user`, or else about the user in its spec.
+    /// The status of an access review. The review is for `user` if given, otherwise for the user in its spec.
     pub fn access_review(&self, user: Option<&User>, review: &Value) -> Value {
         let spec = SubjectAccessReview::of(review).spec();
         let extra = spec.extra().iter().map(|(key, values)| (key.to_owned(), owned(values))).collect();
@@ -73,7 +73,7 @@ impl Authorizers {
     }
 }
 
-/// A selector only narrows a question, so it is safe to leave out the requirements that have no form as a text.
+/// A selector only narrows a review, so it is safe to omit requirements that cannot be written as text.
 fn field_text(selector: FieldSelectorAttributes<'_>) -> String {
     let is_plain = |text: &str| !text.contains(['\\', ',', '=', '!']);
     let terms = selector.requirements().iter().filter_map(|own| {
@@ -85,7 +85,7 @@ fn field_text(selector: FieldSelectorAttributes<'_>) -> String {
     selector.raw_selector().opt().map_or_else(|| terms.collect::<Vec<_>>().join(","), str::to_owned)
 }
 
-/// Validation has checked the keys and values, so none has a symbol of the syntax.
+/// Validation has checked the keys and values, so they contain no selector syntax characters.
 fn label_text(selector: LabelSelectorAttributes<'_>) -> String {
     let known = selector
         .requirements()

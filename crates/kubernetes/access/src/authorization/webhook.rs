@@ -1,4 +1,4 @@
-//! Rights that a webhook decides about.
+//! Webhook authorization.
 
 use std::{thread, time::Duration};
 
@@ -17,7 +17,7 @@ pub(super) struct AccessWebhook {
 /// The settings that only `--authorization-config` has.
 #[derive(Default)]
 pub(super) struct Policy {
-    /// Shortens the usual limit of a call.
+    /// Shortens the default timeout of a call.
     pub(super) timeout: Option<Duration>,
     /// Whether a failure ends the chain.
     pub(super) denies_on_failure: bool,
@@ -30,8 +30,8 @@ impl AccessWebhook {
         Ok(AccessWebhook { reviewer, policy })
     }
 
-    /// Blocks the thread, because expressions ask for rights, too, and cannot wait in another way. The call has a thread
-    /// of its own, since the caller can be within a runtime.
+    /// Blocks the thread, because CEL expressions also check permissions and cannot await. The call runs on its own
+    /// thread, since the caller may be inside a runtime.
     fn ask(&self, spec: &Value) -> Result<Value, String> {
         let call = || {
             let runtime = tokio::runtime::Builder::new_current_thread()
@@ -112,7 +112,7 @@ impl Authorizer for AccessWebhook {
         let spec = spec_of(user, target);
         match self.policy.conditions.hold(&spec, effort) {
             Ok(true) => {}
-            // The cause can be that the effort is small.
+            // The error may only mean that the effort was too small.
             Err(why) if effort.may_wait() => return self.failure(&why),
             Ok(false) | Err(_) => return Decision::NoOpinion(String::new()),
         }

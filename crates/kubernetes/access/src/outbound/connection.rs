@@ -32,17 +32,17 @@ pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
-/// Which certificates a server may show.
+/// Which server certificates are accepted.
 #[derive(Clone, Copy, Debug)]
 pub enum Trust<'a> {
-    /// Those of these authorities, or of the system's if the text is empty.
+    /// Certificates issued by these CAs, or by the system's CAs if the PEM text is empty.
     Pem(&'a [u8]),
-    /// Any.
+    /// Any certificate.
     Everybody,
 }
 
 impl Trust<'_> {
-    /// `identity` has the files of the own certificate and its key. They are read again for each connection.
+    /// `identity` names the files with our client certificate and its key. They are reread for each connection.
     ///
     /// # Errors
     /// When the authorities or the files are invalid.
@@ -86,7 +86,7 @@ impl Trust<'_> {
 /// Connects to a server. `tls` has the name that its certificate must have.
 ///
 /// # Errors
-/// Why there is no connection, in the words of Kubernetes if clients know them.
+/// Says why the connection failed. Errors that clients recognize use the same text as Kubernetes.
 pub async fn connect(
     (host, port): (&str, u16),
     tls: Option<(Arc<ClientConfig>, &str)>,

@@ -1,4 +1,4 @@
-//! A URL that the operator has configured, by itself or in a kubeconfig file.
+//! A URL that the operator has configured, directly or in a kubeconfig file.
 
 use std::{
     path::{Path, PathBuf},
@@ -22,7 +22,7 @@ use tokio::time::timeout;
 use super::connection::{Trust, connect, exchange};
 use crate::files::{self, FileError};
 
-/// Limit for a call, as in Kubernetes.
+/// Timeout of a call, as in Kubernetes.
 const TIME: Duration = Duration::from_secs(30);
 
 pub(crate) struct Endpoint {
@@ -35,7 +35,7 @@ pub(crate) struct Endpoint {
 
 enum Token {
     Text(String),
-    /// It is read for each call, because such tokens are renewed.
+    /// A token file. It is read for each call, because such tokens are rotated.
     File(PathBuf),
 }
 
@@ -61,7 +61,7 @@ impl Endpoint {
             .map_err(|why| FileError::new(path, why))
     }
 
-    /// Posts a question, or gets a document.
+    /// Sends `question` with POST, or a GET if there is none.
     pub(crate) async fn call(&self, question: Option<&Value>) -> Result<Value, String> {
         let answer = timeout(TIME, self.send(question))
             .await
@@ -80,7 +80,7 @@ impl Endpoint {
             header::HOST,
             self.url.port().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}")),
         );
-        // As in Kubernetes, a token is never sent in clear.
+        // As in Kubernetes, a token is never sent in cleartext.
         if let Some(token) = self.token.as_ref().filter(|_| is_secure) {
             let token = match token {
                 Token::Text(token) => token.clone(),
@@ -116,7 +116,7 @@ fn of_kubeconfig(config: &Value, dir: &Path) -> Result<Endpoint, String> {
             ));
         }
     }
-    // The content is in the file itself, or in another one.
+    // The content is either inline or in a separate file.
     let pem =
         |holder: &Value, field: &str| match (text(holder, &format!("{field}-data")), text(holder, field)) {
             ("", "") => Ok(Vec::new()),

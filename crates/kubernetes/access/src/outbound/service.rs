@@ -19,7 +19,7 @@ const SERVICE_NAME: &str = "kubernetes.io/service-name";
 pub struct Missing {
     /// The reason in the condition of an API service.
     pub reason: &'static str,
-    /// The same in words.
+    /// The human-readable message.
     pub why: String,
 }
 

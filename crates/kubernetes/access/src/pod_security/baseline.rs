@@ -1,4 +1,4 @@
-//! The controls of the level `baseline`, which prevent known escalations of privileges.
+//! The controls of the `baseline` level, which prevent known privilege escalations.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ const CAPABILITIES: [&str; 13] = [
     "SETUID",
     "SYS_CHROOT",
 ];
-/// Allowed sysctls and types of SELinux, each with the minor version that first allows it.
+/// Allowed sysctls and SELinux types, each with the minor version that first allows it.
 const SYSCTLS: [(&str, u32); 14] = [
     ("kernel.shm_rmid_forced", 0),
     ("net.ipv4.ip_local_port_range", 0),

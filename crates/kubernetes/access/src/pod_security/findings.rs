@@ -78,7 +78,7 @@ impl<'p> Pod<'p> {
         self.contexts(&|context| is_forbidden(context).then_some(""))
     }
 
-    /// The containers that get no value for a field of the security context, neither their own nor that of the pod.
+    /// The containers for which a security context field is set neither on the container nor on the pod.
     pub(super) fn lacking(&self, has_it: fn(SecurityContext<'p>) -> bool) -> Offenders<'p> {
         let is_inherited = has_it(self.spec.security_context().cast());
         self.containers_where(&|context| !is_inherited && !has_it(context))
@@ -92,7 +92,7 @@ impl<'p> Pod<'p> {
 }
 
 impl Offenders<'_> {
-    /// Such as `pod and containers "a", "b"`; `None` without any.
+    /// Such as `pod and containers "a", "b"`; `None` if there are no offenders.
     pub(super) fn subject(&self) -> Option<String> {
         let containers = (!self.containers.is_empty()).then(|| named("container", &self.containers));
         joined([self.pod.then(|| "pod".to_owned()), containers], " and ")
@@ -107,7 +107,7 @@ impl Offenders<'_> {
     }
 }
 
-/// The parts that exist; `None` without any.
+/// Joins the parts that are present; `None` if there are none.
 pub(super) fn joined<const N: usize>(parts: [Option<String>; N], separator: &str) -> Option<String> {
     Some(parts.into_iter().flatten().collect::<Vec<_>>().join(separator)).filter(|text| !text.is_empty())
 }

@@ -41,7 +41,8 @@ fn each_control_has_its_levels_and_versions() {
         change
     };
     let (users, windows) = (spec(json!({"hostUsers": false})), spec(json!({"os": {"name": "windows"}})));
-    // A change of a restricted pod; a standard that refuses it, with the title; a standard that allows it.
+    // Each case: a change to a restricted pod, a standard that rejects it, the violation's title, and a standard that
+    // allows it.
     for (change, refusing, title, allowing) in [
         (
             annotation("container.apparmor.security.beta.kubernetes.io/c"),

@@ -1,4 +1,4 @@
-//! What one object uses, by the names that quotas have for it.
+//! What one object uses, by quota resource name.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ const PLAIN: [&str; 7] = [
 ];
 /// Resources of containers whose limits count, and whose requests also count without the prefix `requests.`.
 const BASIC: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
-/// What stands after or before the name of a class.
+/// The suffix or prefix that goes with the name of a class.
 const OF_STORAGE_CLASS: &str = ".storageclass.storage.k8s.io/";
 const DEVICES: &str = ".deviceclass.resource.k8s.io/devices";
 const DEVICES_AS_RESOURCE: &str = "requests.deviceclass.resource.kubernetes.io/";
@@ -50,7 +50,7 @@ fn has_plain_name(resource: &Resource) -> bool {
     resource.group.is_empty() && PLAIN.contains(&resource.plural.as_str())
 }
 
-/// Whether objects of a resource can use something by this name.
+/// Whether objects of a resource can count towards the quota entry with this name.
 pub fn counts(name: &str, resource: &Resource) -> bool {
     let is_amount = || {
         BASIC.contains(&name)
@@ -87,7 +87,8 @@ pub fn usage(resource: &Resource, object: &Value) -> Usage {
 }
 
 fn of_pod(pod: Pod<'_>, usage: &mut Usage) {
-    // After its grace period a deleted pod no longer counts, since a lost node never confirms the end of its pods.
+    // After its grace period a deleted pod no longer counts, since a lost node never confirms that its pods have
+    // terminated.
     let end =
         pod.metadata().deletion_timestamp().opt().zip(pod.metadata().deletion_grace_period_seconds().opt());
     let is_overdue =
@@ -123,7 +124,7 @@ fn of_service(service: Service<'_>, usage: &mut Usage) {
 }
 
 fn of_volume_claim(claim: PersistentVolumeClaim<'_>, usage: &mut Usage) {
-    // A volume that has grown keeps its size, also if less is requested afterwards.
+    // A volume that has grown keeps its size, even if less is requested later.
     let sizes = [claim.spec().resources().requests(), claim.status().allocated_resources()]
         .map(|own| own.get("storage").get());
     let size = (sizes[0].max(sizes[1]).max(0) + ONE - 1) / ONE * ONE;
@@ -135,7 +136,7 @@ fn of_volume_claim(claim: PersistentVolumeClaim<'_>, usage: &mut Usage) {
     }
 }
 
-/// The devices that a claim can get, by their class. Of alternatives, the largest counts.
+/// The devices that a claim can get, by their class. Among alternatives, the largest counts.
 fn of_devices(claim: ResourceClaim<'_>, usage: &mut Usage) {
     for request in claim.spec().devices().requests() {
         let exactly = request

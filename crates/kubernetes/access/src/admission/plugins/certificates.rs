@@ -47,7 +47,7 @@ pub(super) fn attest(attributes: &Attributes<'_>, bundle: &Value, old: Option<&V
     }
 }
 
-/// A right for `example.com/*` is one for all signers of that domain.
+/// Permission for `example.com/*` covers all signers of that domain.
 fn may(attributes: &Attributes<'_>, verb: Verb, signer: &str) -> Result<()> {
     let domain = signer.split('/').next().unwrap_or_default();
     let is_allowed = [signer.to_owned(), format!("{domain}/*")].into_iter().any(|name| {
@@ -72,7 +72,7 @@ fn may(attributes: &Attributes<'_>, verb: Verb, signer: &str) -> Result<()> {
     }
 }
 
-/// Refuses requests for client certificates with the group of administrators.
+/// Rejects requests for client certificates in the administrators' group.
 pub(super) fn restrict(attributes: &Attributes<'_>, request: &Value, _: Option<&Value>) -> Result<()> {
     let spec = CertificateSigningRequest::of(request).spec();
     if !attributes.creates() || spec.signer_name() != CLIENTS {
@@ -87,16 +87,16 @@ pub(super) fn restrict(attributes: &Attributes<'_>, request: &Value, _: Option<&
     }
 }
 
-/// Whether the subject of a request has the organization of administrators. `None` if it cannot be read.
+/// Whether the subject of a request has the administrators' group as an organization. `None` if it cannot be parsed.
 fn names_masters(pem: &[u8]) -> Option<bool> {
-    // The text can have two bytes for each character, and end with a zero.
+    // The string may use two bytes per character and may be NUL-terminated.
     let is_masters = |text: &Vec<u8>| text.iter().copied().filter(|byte| *byte != 0).eq(MASTERS.bytes());
     Some(subject_texts(pem, ORGANIZATION)?.iter().any(is_masters))
 }
 
 /// The values of an attribute in the subject of a request. `None` if it cannot be read.
 pub(super) fn subject_texts(pem: &[u8], wanted: &[u8]) -> Option<Vec<Vec<u8>>> {
-    // With several blocks, a signer could read another one than is checked here.
+    // With several PEM blocks, a signer could read a different block from the one checked here.
     if String::from_utf8_lossy(pem).matches("-----BEGIN").count() != 1 {
         return None;
     }
@@ -113,7 +113,7 @@ pub(super) fn subject_texts(pem: &[u8], wanted: &[u8]) -> Option<Vec<Vec<u8>>> {
     Some(texts)
 }
 
-/// The contents of consecutive elements of DER.
+/// The contents of consecutive DER elements.
 fn contents(mut der: &[u8]) -> Option<Vec<&[u8]>> {
     let mut all = Vec::new();
     while !der.is_empty() {

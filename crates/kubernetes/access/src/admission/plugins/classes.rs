@@ -51,7 +51,7 @@ pub(super) fn of_ingress(attributes: &Attributes<'_>, object: &mut Value, _: Opt
     Ok(())
 }
 
-/// The name of the class that has one of the annotations. Of several, the newest applies, then the first by name.
+/// The name of the class that has one of the annotations. If several do, the newest wins; ties go to the first by name.
 fn default_class(cluster: &dyn Cluster, classes: BuiltIn, marks: &[&'static str]) -> Option<String> {
     let classes = classes.all(cluster, "");
     let all = classes.iter().map(|class| PartialObjectMetadata::of(class).metadata());

@@ -1,4 +1,5 @@
-//! Administrative access to devices, which only namespaces with a label allow. This check cannot be disabled.
+//! Administrative access to devices, which is allowed only in namespaces with a specific label. This check cannot be
+//! disabled.
 
 use kube_model::{
     api::{

@@ -90,7 +90,7 @@ fn given<'a>(amounts: Map<'a, Quantity<'a>>) -> Amounts<'a> {
 
 pub(super) fn validate(attributes: &Attributes<'_>, object: &Value, old: Option<&Value>) -> Result<()> {
     let is_claim = BuiltIn::VOLUME_CLAIMS.is(attributes.resource) && attributes.subresource().is_empty();
-    // A newer range must not keep the finalizers of a claim from being removed.
+    // A LimitRange created later must not block the removal of a claim's finalizers.
     let is_ending = old.is_some_and(|old| Pod::of(old).metadata().deletion_timestamp().is_set());
     if is_ending || !(is_claim || sizes_pod(attributes)) {
         return Ok(());

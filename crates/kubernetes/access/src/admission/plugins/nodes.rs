@@ -35,7 +35,7 @@ pub(super) fn taint(attributes: &Attributes<'_>, node: &mut Value, _: Option<&Va
     Ok(())
 }
 
-/// Labels a new pod that names its node, or a binding, whose labels its pod gets.
+/// Copies the topology labels to a new pod that names its node, or to a binding, which passes them on to its pod.
 pub(super) fn copy_topology(
     attributes: &Attributes<'_>,
     object: &mut Value,

@@ -32,7 +32,7 @@ pub(super) const RESOURCES: [BuiltIn; 9] = [
     BuiltIn::POD_CERTIFICATES,
     REQUESTS,
 ];
-/// The labels of Kubernetes that a kubelet may set, besides those of two domains.
+/// The Kubernetes labels that a kubelet may set, in addition to the labels of two allowed domains.
 const KUBELET_LABELS: [&str; 10] = [
     "kubernetes.io/hostname",
     "kubernetes.io/arch",
@@ -102,7 +102,8 @@ pub(super) fn restrict(attributes: &Attributes<'_>, object: &mut Value, old: Opt
     }
 }
 
-/// Taints and most labels of Kubernetes are for administrators: with them, a node could attract pods and their secrets.
+/// Taints and most Kubernetes labels are reserved for administrators: a node could use them to attract pods and their
+/// secrets.
 fn check_node(attributes: &Attributes<'_>, node: &str, new: Node<'_>, old: Node<'_>) -> Result<()> {
     let check = |is_met: bool, what: &str| {
         attributes.demand(is_met, || format!("node {node:?} is not allowed to {what}"))
@@ -158,7 +159,7 @@ fn check_claim(attributes: &Attributes<'_>, node: &str, new: &Value, old: &Value
     })
 }
 
-/// A node must not get the certificate of another one.
+/// A node must not get another node's certificate.
 fn check_request(attributes: &Attributes<'_>, request: CertificateSigningRequest<'_>) -> Result<()> {
     let signers = ["kubernetes.io/kubelet-serving", "kubernetes.io/kube-apiserver-client-kubelet"];
     if !request.spec().signer_name().is_any(&signers) {

@@ -37,7 +37,7 @@ pub(super) fn mutate(attributes: &Attributes<'_>, pod: &mut Value, _: Option<&Va
         }
         spec.overhead().copy_from(overhead.pod_fixed());
     } else if spec.read().overhead().json().as_object().is_some_and(Map::is_empty) {
-        // Validation does not see an empty one any more.
+        // Validation would no longer see an empty overhead.
         return Err(attributes.forbidden(UNDEFINED));
     }
     let Some(scheduling) = class.scheduling().given() else { return Ok(()) };
@@ -69,7 +69,7 @@ pub(super) fn validate(attributes: &Attributes<'_>, pod: &Value, _: Option<&Valu
     }
 }
 
-/// Leaves out each toleration that another one includes. Of equal ones, the first stays.
+/// Drops each toleration that is covered by another. Of equal tolerations, the first is kept.
 fn without_redundant(all: &[Toleration<'_>]) -> Vec<Value> {
     let is_redundant = |index: usize, own: Toleration<'_>| {
         let replaces = |(at, other): (usize, &Toleration<'_>)| {
@@ -84,7 +84,7 @@ fn without_redundant(all: &[Toleration<'_>]) -> Vec<Value> {
         .collect()
 }
 
-/// Whether a toleration tolerates all taints that another one does, for at least as long.
+/// Whether `wide` tolerates every taint that `narrow` does, for at least as long.
 fn includes(wide: Toleration<'_>, narrow: Toleration<'_>) -> bool {
     let any_value = wide.operator() == "Exists";
     let seconds = |own: Toleration<'_>| own.toleration_seconds().opt().unwrap_or(i64::MAX);

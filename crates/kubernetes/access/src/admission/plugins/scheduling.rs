@@ -1,4 +1,4 @@
-//! `Priority` and `DefaultTolerationSeconds`: set the fields of pods that decide about preemption and eviction.
+//! `Priority` and `DefaultTolerationSeconds`: set the pod fields that control preemption and eviction.
 
 use kube_model::{
     api::{
@@ -56,7 +56,7 @@ pub(super) fn prioritize(attributes: &Attributes<'_>, pod: &mut Value, old: Opti
     Ok(())
 }
 
-/// Two servers can each have stored one. The lowest then applies.
+/// Two servers may each have stored a default class. The lowest priority then wins.
 fn default_class(attributes: &Attributes<'_>) -> Option<Value> {
     let classes = attributes.classes.get(attributes.cluster);
     let marked = classes.iter().filter(|class| PriorityClass::of(class).global_default().get());

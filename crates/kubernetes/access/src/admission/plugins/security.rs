@@ -22,7 +22,7 @@ use crate::{
 
 const TEMPLATES: BuiltIn = BuiltIn("", "podtemplates");
 const CRON_JOBS: BuiltIn = BuiltIn("batch", "cronjobs");
-/// Pods, and the resources with a template of pods.
+/// Pods, and the resources with a pod template.
 pub(super) const WITH_PODS: [BuiltIn; 9] = [
     BuiltIn::PODS,
     TEMPLATES,
@@ -35,9 +35,9 @@ pub(super) const WITH_PODS: [BuiltIn; 9] = [
     BuiltIn("apps", "statefulsets"),
 ];
 
-/// The beginning of the plugin's labels and audit annotations.
+/// The prefix of the plugin's labels and audit annotations.
 const PREFIX: &str = "pod-security.kubernetes.io/";
-/// Maximum number of existing pods that are checked when a namespace gets another standard, as in Kubernetes.
+/// Maximum number of existing pods that are checked when a namespace's standard changes, as in Kubernetes.
 const PODS_MAX: usize = 3000;
 
 /// The standards in the labels of a namespace.
@@ -148,7 +148,7 @@ fn warn_of_existing_pods(attributes: &Attributes<'_>, standard: Standard) -> Res
 pub(super) fn check_pod(attributes: &Attributes<'_>, object: &Value, old: Option<&Value>) -> Result<()> {
     let is_pod = BuiltIn::PODS.is(attributes.resource);
     let pod = match attributes.subresource() {
-        // A pod that is older than the labels can be changed, as long as it runs nothing new.
+        // A pod that predates the labels can be updated, as long as it runs nothing new.
         "" | "ephemeralcontainers" if is_pod && old.is_none_or(|old| images(old) != images(object)) => {
             PodTemplateSpec::of(object)
         }
@@ -156,7 +156,7 @@ pub(super) fn check_pod(attributes: &Attributes<'_>, object: &Value, old: Option
         "" if CRON_JOBS.is(attributes.resource) => {
             CronJob::of(object).spec().job_template().spec().template()
         }
-        // The other kinds have their template at the same place.
+        // The other kinds have their template at the same path.
         "" if !is_pod => Deployment::of(object).spec().template(),
         _ => return Ok(()),
     };

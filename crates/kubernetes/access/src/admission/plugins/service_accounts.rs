@@ -86,7 +86,7 @@ fn account(attributes: &Attributes<'_>, name: &str) -> Result<Value> {
     })
 }
 
-/// A kubelet may read what its pods refer to, and may create mirror pods. So these must not refer to credentials.
+/// A kubelet may read what its pods refer to, and may create mirror pods. So mirror pods must not refer to credentials.
 fn check_mirror(spec: PodSpec<'_>) -> std::result::Result<(), &'static str> {
     let projected = || spec.volumes().iter().flat_map(|volume| volume.projected().sources());
     if spec.service_account_name().is_set() {
@@ -113,7 +113,7 @@ fn variable_secrets(container: Container<'_>) -> impl Iterator<Item = (String, &
     )
 }
 
-/// With an annotation, an account limits its pods to the secrets that it lists.
+/// With an annotation, a service account restricts its pods to the secrets that it lists.
 fn check_mountable(spec: PodSpec<'_>, account: ServiceAccount<'_>) -> std::result::Result<(), String> {
     let annotation = account.metadata().annotations().get("kubernetes.io/enforce-mountable-secrets");
     if !annotation.is_any(&["1", "t", "T", "true", "TRUE", "True"]) {

@@ -71,7 +71,7 @@ impl Policies<Mutating> {
         }
         let mut is_changed = false;
         rounds.begin(object);
-        // They are chosen before the first one changes the object.
+        // The policies are selected before any of them changes the object.
         for invocation in self.invocations(attributes, Some(object), old).await? {
             let invocation = invocation?;
             let key = invocation.key();
@@ -122,7 +122,7 @@ impl Invocation<Mutating> {
                 Err(_) if common.fails_open => continue,
                 Err(why) => return Err(denial(&why)),
             };
-            // The failure policy does not excuse a result that does not fit the kind.
+            // A result that does not match the kind's schema is an error regardless of the failure policy.
             let mut unknown = Vec::new();
             let changed = versioned.completed(changed, &mut unknown).map_err(Status::internal)?;
             if !unknown.is_empty() {
@@ -167,7 +167,7 @@ impl Invocation<Mutating> {
 fn apply(versioned: &Versioned<'_>, object: &Value, mut config: Value) -> std::result::Result<Value, String> {
     let untyped = |why: String| format!("failed to convert patch object to typed object: {why}");
     let (api_version, kind) = type_of(object);
-    // As in Kubernetes, only the kinds of resources can be merged, and not those of subresources, such as `Scale`.
+    // As in Kubernetes, merging works only for the kinds of resources, not for subresource kinds such as `Scale`.
     let (catalog, (group, version)) =
         (versioned.attributes().cluster.catalog(), split_api_version(api_version));
     let mut resources = catalog.version(group, version).into_iter().flat_map(|version| &version.resources);

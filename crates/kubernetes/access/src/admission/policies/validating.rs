@@ -19,7 +19,7 @@ use crate::admission::{
 
 /// Longest value of an audit annotation, in bytes.
 const ANNOTATION_MAX: usize = 10 << 10;
-/// Maximum number of failures in the annotation for the action `Audit`, and its key.
+/// Maximum number of failures in the annotation for the `Audit` action, and the annotation's key.
 const FAILURES_MAX: usize = 50;
 const FAILURE: &str = "validation.policy.admission.k8s.io/validation_failure";
 
@@ -77,7 +77,8 @@ impl Kind for Validating {
 }
 
 impl Policies<Validating> {
-    /// Validates a write with all policies. The first refusal is the result, but all of them warn and annotate.
+    /// Validates a write with all policies. The first refusal is the result, but every policy still adds its warnings
+    /// and annotations.
     pub(in crate::admission) async fn validate(
         &self,
         attributes: &Attributes<'_>,
@@ -114,7 +115,8 @@ impl Policies<Validating> {
 }
 
 impl Invocation<Validating> {
-    /// An expression that cannot be evaluated fails by the `failurePolicy`, and does not change the verdicts of the others.
+    /// If an expression cannot be evaluated, the `failurePolicy` applies. The results of other expressions are
+    /// unaffected.
     fn judge(&self, facts: &Facts<'_>) -> Findings<'_> {
         let (common, mut findings) = (&self.policy.common, Findings::default());
         match common.conditions.hold(facts, &self.params) {

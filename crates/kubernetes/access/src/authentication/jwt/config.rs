@@ -17,7 +17,7 @@ use crate::{
 
 const KIND: &str = "AuthenticationConfiguration";
 
-/// The flags that begin with `--oidc-`, under their names.
+/// The `--oidc-*` flags. Each field is named after its flag.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs, reason = "they are named as the flags")]
 pub struct OidcFlags {
@@ -32,11 +32,11 @@ pub struct OidcFlags {
     pub signing_algs: Vec<String>,
 }
 
-/// Issuers of tokens, and who needs none.
+/// Token issuers, and the rules for anonymous access.
 #[derive(Default)]
 pub struct AuthenticationConfig {
     issuers: Vec<Issuer>,
-    /// Whether anonymous requests are allowed, and their only paths unless the list is empty.
+    /// Whether anonymous requests are allowed, and the paths they are limited to (empty for all paths).
     pub(crate) anonymous: Option<(bool, Vec<String>)>,
 }
 

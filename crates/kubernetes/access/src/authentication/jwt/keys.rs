@@ -16,7 +16,7 @@ use crate::outbound::Endpoint;
 
 /// The shortest time between two fetches. Anybody can send tokens that name unknown keys.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Older keys are fetched again, so that one which the issuer has withdrawn stops working.
+/// Keys older than this are fetched again, so that a key that the issuer has withdrawn stops working.
 const AGE_MAX: Duration = Duration::from_secs(600);
 
 pub(super) struct Keys {
@@ -32,7 +32,7 @@ pub(super) struct Keys {
 struct Known {
     /// With their IDs.
     keys: Arc<[(String, DecodingKey)]>,
-    /// When the last attempt has begun or ended.
+    /// When the last fetch began or ended.
     asked: Option<Instant>,
 }
 
@@ -77,7 +77,7 @@ impl Keys {
         };
         // Signatures are verified on a copy, outside the lock.
         let known = self.known().clone();
-        // While one request fetches old keys again, the others use them.
+        // While one request refreshes stale keys, other requests keep using them.
         if let Some(claims) = verify(&known).filter(|_| !known.is_older(AGE_MAX)) {
             return Some(claims);
         }

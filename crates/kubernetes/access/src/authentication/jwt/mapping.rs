@@ -1,4 +1,4 @@
-//! Makes a user of the claims of a verified token, if they and the user pass the rules of the configuration.
+//! Maps the claims of a verified token to a user, if both pass the configured validation rules.
 
 use kube_cel::{ANY, COST_MAX, Form, Program, Val};
 use kube_model::{
@@ -95,7 +95,7 @@ impl Mapping {
 }
 
 fn each<T>(config: &Value, path: &str, read: impl Fn(&Value) -> Result<T, String>) -> Result<Vec<T>, String> {
-    // Rules that are not a list must not be taken for none.
+    // Rules that are not a list must not be treated as no rules.
     if kube_model::object::at(config, path).is_some_and(|own| !own.is_array() && !own.is_null()) {
         return Err(format!("{path} must be a list"));
     }
@@ -176,7 +176,7 @@ impl Source {
         }
     }
 
-    /// `None` if the value is missing, or not a text.
+    /// `None` if the value is missing or not a string.
     fn text(&self, claims: &Value) -> Option<String> {
         match self {
             Source::Claim { name, prefix } => Some(format!("{prefix}{}", claims[name].as_str()?)),
@@ -184,7 +184,7 @@ impl Source {
         }
     }
 
-    /// `None` if the value is not null, a text or a list of texts.
+    /// `None` unless the value is null, a string or a list of strings.
     fn texts(&self, claims: &Value) -> Option<Vec<String>> {
         let (value, prefix) = match self {
             Source::Claim { name, prefix } => (Val::of(&claims[name], &ANY), prefix.as_str()),

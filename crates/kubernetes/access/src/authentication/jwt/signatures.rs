@@ -1,4 +1,4 @@
-//! Lets the library for tokens verify signatures with `ring`, which the server has anyway.
+//! Lets the JWT library verify signatures with `ring`, which the server already depends on.
 
 use jsonwebtoken::{
     Algorithm, DecodingKey, DecodingKeyKind,
@@ -7,7 +7,7 @@ use jsonwebtoken::{
 };
 use ring::signature::{self as known, RsaPublicKeyComponents, UnparsedPublicKey};
 
-/// None of them has a shared secret: a public key could be used as one.
+/// No algorithm here uses a shared secret: a public key could be passed off as that secret.
 pub(super) const ALGORITHMS: [Algorithm; 8] = {
     use Algorithm::*;
     [RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384]
@@ -20,7 +20,7 @@ static PROVIDER: CryptoProvider = CryptoProvider {
 };
 
 pub(super) fn install() {
-    // It fails only if this has been done before.
+    // This fails only if a provider is already installed.
     let _ = PROVIDER.install_default();
 }
 

@@ -30,7 +30,7 @@ fn tokens_are_verified() {
     assert_eq!((claims.namespace.as_str(), claims.account.name.as_str()), ("n", "a"));
     assert_eq!((claims.bound[0].0, claims.bound[0].1.uid.as_str()), (Bound::Pod, "v"));
     assert_eq!((&claims.audiences[..], claims.id.len()), (ours, 36));
-    // The key is kept. Another server has another key, but can be configured to accept this one.
+    // The key is persisted. Another server has its own key, but can be configured to accept this key too.
     assert!(open(dir.path()).read(&token, ours, now).is_some());
     assert!(open(other.path()).read(&token, ours, now).is_none());
     let trusting =

@@ -31,13 +31,13 @@ impl Object {
 /// An object, and the node or the volume claim that needs it.
 pub(super) type Relation = (Object, Object);
 
-/// For each object, who needs it, with the number of reasons. No inner map is empty.
+/// For each object, what needs it, with a reference count. No inner map is empty.
 type Needs = HashMap<Object, HashMap<Object, u32>>;
 
 #[derive(Debug, Default)]
 pub(super) struct Relations {
     by_nodes: Needs,
-    /// Whoever needs a claim also needs its volume, and the secrets of that.
+    /// A node that needs a claim also needs its volume and the volume's secrets.
     by_claims: Needs,
 }
 
@@ -61,7 +61,7 @@ impl Relations {
         if user.0 == BuiltIn::NODES { &mut self.by_nodes } else { &mut self.by_claims }
     }
 
-    /// `may_go_on` is asked before each claim that is looked at.
+    /// `may_go_on` is called before each claim is examined.
     pub(super) fn is_needed(&self, object: &Object, node: &str, may_go_on: impl Fn() -> bool) -> bool {
         let node = Object::new(BuiltIn::NODES, "", node);
         let directly =

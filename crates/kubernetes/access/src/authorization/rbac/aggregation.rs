@@ -39,7 +39,7 @@ struct Aggregated {
 }
 
 impl Aggregation {
-    /// Only new selectors take time for all cluster roles.
+    /// Scans all cluster roles only when the selectors change.
     pub(super) fn update(&mut self, name: &str, role: Option<ClusterRole<'_>>) {
         self.changes += 1;
         let labels = role.map(|role| json!({"metadata": {"labels": role.metadata().labels().json()}}));
@@ -92,7 +92,7 @@ impl Aggregation {
             .collect()
     }
 
-    /// Records that a role has got its rules. It stays out of date if something has changed meanwhile.
+    /// Records that a role's rules were updated. It stays out of date if something has changed meanwhile.
     pub fn settle(&mut self, role: &Outdated) {
         if self.outdated.get(&role.name) == Some(&role.change) {
             self.outdated.remove(&role.name);
@@ -106,7 +106,7 @@ impl Aggregation {
         rules.filter(|rule| seen.insert(*rule)).cloned().collect()
     }
 
-    /// Sets the rules of the aggregated ones among these cluster roles, which must not select each other in a cycle.
+    /// Sets the rules of the aggregated roles among these cluster roles. They must not select each other in a cycle.
     pub fn fill_in(roles: &mut [Value]) {
         let mut index = Aggregation::default();
         let mut positions = BTreeMap::new();

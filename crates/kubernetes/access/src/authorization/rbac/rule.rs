@@ -18,7 +18,7 @@ pub(crate) struct Rule {
 /// A single right.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Right<'a> {
-    /// `resource` includes the subresource. Without a name, the right is one for all objects.
+    /// `resource` includes the subresource. Without a name, the right applies to all objects.
     Resource {
         verb: &'a str,
         group: &'a str,
@@ -32,7 +32,7 @@ pub(crate) enum Right<'a> {
 }
 
 impl<'a> Right<'a> {
-    /// The right that a request needs. The name of a list or of a creation is empty.
+    /// The right that a request needs. The name is empty for list and create requests.
     pub(crate) fn of(target: &'a Target, resource: &'a str) -> Right<'a> {
         let verb = target.verb.as_str();
         match target.is_resource {

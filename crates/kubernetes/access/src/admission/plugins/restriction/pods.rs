@@ -1,4 +1,4 @@
-//! What a node may do to pods: create mirror pods, and report on, evict and delete those that it runs.
+//! What a node may do to pods: create mirror pods, and update the status of, evict and delete its own pods.
 
 use kube_model::{
     api::core_v1::{Pod, PodSpec, Volume},

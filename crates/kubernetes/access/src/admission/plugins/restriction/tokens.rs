@@ -1,4 +1,4 @@
-//! The credentials that a node may request: those that one of its pods asks for.
+//! The credentials that a node may request: only what one of its pods asks for.
 
 use kube_model::{
     api::{
