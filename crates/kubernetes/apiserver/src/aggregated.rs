@@ -1,4 +1,4 @@
-//! Aggregated API servers: the versions of groups that an `APIService` gives to another server.
+//! Aggregated API servers: the group versions that an `APIService` delegates to another server.
 
 pub(crate) mod local;
 
@@ -23,14 +23,14 @@ use crate::{
     proxy::{Backend, escaped},
 };
 
-/// One version of a group at another server.
+/// A group version that another server serves.
 #[derive(Debug)]
 pub(crate) struct Remote {
     /// The `APIService`.
     pub(crate) object: Value,
     /// An error if the authorities in the object are invalid.
     tls: Result<Arc<ClientConfig>, String>,
-    /// What the server has said when it was last asked. It is kept when the object changes.
+    /// The server's most recent discovery response. It is kept when the object changes.
     documents: Arc<Mutex<Option<Arc<Documents>>>>,
 }
 
@@ -49,7 +49,7 @@ type Remotes = BTreeMap<(String, String), Arc<Remote>>;
 #[derive(Debug, Default)]
 pub(crate) struct Aggregated {
     remotes: RwLock<Arc<Remotes>>,
-    /// Tells that the remotes have changed.
+    /// Signals that the remotes have changed.
     pub(crate) changed: Notify,
 }
 
@@ -68,7 +68,7 @@ impl Aggregated {
             .map(|(_, remote)| Arc::clone(remote))
     }
 
-    /// Replaces the API services. `identity` is this server's certificate as a proxy.
+    /// Replaces the API services. `identity` is this server's proxy client certificate.
     pub(crate) fn serve(&self, objects: Vec<Value>, identity: Option<&(PathBuf, PathBuf)>) {
         let (before, mut remotes) = (self.all(), Remotes::new());
         for object in objects.into_iter().filter(|object| wanted(object).is_some()) {
@@ -99,7 +99,7 @@ impl Remote {
         meta(&self.object).name().get()
     }
 
-    /// Whether the stored condition says so.
+    /// Whether the stored condition reports the service as available.
     pub(crate) fn is_available(&self) -> bool {
         let mut conditions = APIService::of(&self.object).status().conditions().iter();
         conditions.any(|own| own.r#type() == "Available" && own.status() == "True")
@@ -133,7 +133,7 @@ fn wanted(object: &Value) -> Option<Wanted> {
     })
 }
 
-/// The condition of an `APIService`, if it can be told without calling its server.
+/// The condition of an `APIService`, if it can be determined without calling its server.
 pub(crate) fn known_availability(cluster: &ClusterView, object: &Value) -> Option<Availability> {
     let Some(wanted) = wanted(object) else { return Some(Availability::local()) };
     let reason = service::find(cluster, &wanted).err()?.reason;
@@ -146,10 +146,10 @@ pub(crate) fn known_availability(cluster: &ClusterView, object: &Value) -> Optio
     Some(Availability { is_available: false, reason, message })
 }
 
-/// Names a user for a server that trusts this one as a proxy.
+/// Sets the headers that identify a user to a server that trusts this server as a proxy.
 ///
 /// # Errors
-/// When a part of the user cannot be in a header unchanged. The other server would see another user.
+/// When a field of the user cannot be sent in a header unchanged: the other server would see a different user.
 pub(crate) fn name_user(headers: &mut HeaderMap, user: &User) -> Result<(), String> {
     let uid = Some(&user.uid).filter(|uid| !uid.is_empty()).map(|uid| ("x-remote-uid".to_owned(), uid));
     let groups = user.groups.iter().map(|group| ("x-remote-group".to_owned(), group));

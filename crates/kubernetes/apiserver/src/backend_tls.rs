@@ -1,4 +1,4 @@
-//! TLS for the servers that requests are passed on to.
+//! TLS for the servers that requests are forwarded to.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::settings::Settings;
 
 #[derive(Debug)]
 pub(crate) struct BackendTls {
-    /// As in Kubernetes, their certificates are verified only with `--kubelet-certificate-authority`.
+    /// As in Kubernetes, kubelet certificates are verified only with `--kubelet-certificate-authority`.
     pub(crate) kubelets: Arc<ClientConfig>,
     pub(crate) unchecked_kubelets: Arc<ClientConfig>,
     pub(crate) pods: Arc<ClientConfig>,
@@ -24,7 +24,7 @@ impl BackendTls {
         let unchecked_kubelets =
             Trust::Everybody.config(identity).map_err(flagged("kubelet-client-certificate"))?;
         let kubelets = settings.kubelets.ca.as_ref().map_or(Ok(Arc::clone(&unchecked_kubelets)), |path| {
-            // An empty text would stand for the authorities of the system.
+            // An empty file would mean the system's CAs.
             Trust::Pem((files::text(path).map_err(|error| error.to_string())? + "\n").as_bytes())
                 .config(identity)
         });

@@ -67,7 +67,7 @@ async fn maintain(engine: Arc<Engine>) {
         controllers::run(&own).await;
         Ok(())
     };
-    // The cause can be a policy or a webhook. Roles must take effect meanwhile, so that somebody can remove it.
+    // The cause may be a policy or a webhook. Roles must take effect meanwhile, so that an administrator can remove it.
     let retry = async {
         let (mut is_ready, mut position) = (is_ready, position);
         while !is_ready {
@@ -92,7 +92,7 @@ async fn maintain(engine: Arc<Engine>) {
     }
 }
 
-/// Returns when a store of `--etcd-servers-overrides` is lost. Its cache would otherwise be served as it is.
+/// Returns when a store of `--etcd-servers-overrides` is lost. Its stale cache would otherwise still be served.
 async fn loss_of_other_store(engine: &Engine) {
     while engine.store.all().count() > 1 {
         match engine.store.follow_changes(&BUSY).next().await {
@@ -217,7 +217,8 @@ pub(crate) fn all(engine: &Engine, resource: &Resource, namespace: &str) -> Vec<
     summaries(engine, resource, namespace, |object| object).0
 }
 
-/// Like [`all`], but keeps only a summary of each object, since their trees are large. Also counts those that cannot be decoded.
+/// Like [`all`], but keeps only a summary of each object, since their trees are large. Also counts the objects that
+/// cannot be decoded.
 fn summaries<T>(
     engine: &Engine,
     resource: &Resource,
@@ -239,7 +240,7 @@ fn summaries<T>(
     (objects, unreadable)
 }
 
-/// The custom resources of all definitions. `resource` is that of the definitions.
+/// The custom resources of all definitions. `resource` is the CRD resource itself.
 fn custom(engine: &Engine, catalog: &Catalog, resource: &Resource) -> Vec<Resource> {
     let mut known = by_definition(catalog);
     let prefix = engine.store.prefix_of(&resource.storage, "");
@@ -259,8 +260,8 @@ fn custom(engine: &Engine, catalog: &Catalog, resource: &Resource) -> Vec<Resour
     custom
 }
 
-/// The custom resources that are served now, by the name and the revision of their definition. They are used
-/// again while their definition is unchanged, since it takes long to compile schemas.
+/// The custom resources that are served now, by the name and the revision of their definition. They are reused while
+/// their definition is unchanged, since compiling schemas is slow.
 fn by_definition(catalog: &Catalog) -> BTreeMap<&(String, i64), Vec<Resource>> {
     let mut known: BTreeMap<_, Vec<Resource>> = BTreeMap::new();
     let versions = catalog.groups.iter().flat_map(|group| &group.versions);

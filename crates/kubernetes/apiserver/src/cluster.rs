@@ -25,7 +25,7 @@ pub(crate) struct ClusterView {
     pub(crate) metrics: Arc<Metrics>,
 }
 
-/// Decodes an object without its `managedFields`. One that cannot be read is logged and counts as absent.
+/// Decodes an object without its `managedFields`. An unreadable object is logged and treated as absent.
 pub(crate) fn readable(resource: &Resource, entry: &Entry) -> Option<Value> {
     readable_parts(&Projection::new(resource, &[]), entry)
 }

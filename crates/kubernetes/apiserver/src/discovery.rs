@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::catalog::{Catalog, Encoding, Group, Resource, Subresource, Version, api_version};
 
-/// `/api`. `address` is that of this server.
+/// `/api`. `address` is this server's address.
 pub(crate) fn core_versions(address: &str) -> Value {
     json!({
         "kind": "APIVersions", "versions": ["v1"],

@@ -20,7 +20,7 @@ use providers::{Cipher, Provider};
 
 const KIND: &str = "EncryptionConfiguration";
 
-/// The encrypted resources and their providers, in the order of the file. No entry covers a later one.
+/// The encrypted resources and their providers, in the order of the file. No entry shadows a later entry.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Encryption(Vec<(Pattern, Arc<Cipher>)>);
 
@@ -92,7 +92,8 @@ impl Encryption {
         if encryption.0.is_empty() { Err("it names no resources".to_owned()) } else { Ok(encryption) }
     }
 
-    /// Adds a rule. For a resource that an earlier rule names, its providers come after those of that rule.
+    /// Adds a rule. If an earlier rule names the same resource, the new providers are appended to that rule's
+    /// providers.
     fn add(&mut self, rule: &Value) -> Result<(), String> {
         check_fields(rule, &["resources", "providers"])?;
         let names = list(rule, "resources")
@@ -129,7 +130,7 @@ impl Encryption {
         Ok(())
     }
 
-    /// The providers `kms`, sorted by name.
+    /// The `kms` providers, sorted by name.
     pub(crate) fn plugins(&self) -> Plugins {
         let providers = self.0.iter().flat_map(|(_, cipher)| &cipher.providers);
         let mut plugins: Vec<_> = providers
@@ -144,7 +145,7 @@ impl Encryption {
 
     /// Sets the encryption of a resource.
     pub(crate) fn apply(&self, resource: &mut Resource) {
-        // Compares the group of the storage: events are served in two groups, but stored in one.
+        // Compares the storage group: events are served in two groups, but stored in one.
         let rule =
             self.0.iter().find(|(pattern, _)| pattern.covers(&resource.plural, &resource.storage.group));
         resource.storage.cipher = rule.map(|(_, cipher)| Arc::clone(cipher) as _);

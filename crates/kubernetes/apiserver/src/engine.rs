@@ -81,11 +81,11 @@ pub(crate) struct Call<'a> {
     pub(crate) validation: Validation,
     /// The field manager that the write is attributed to.
     pub(crate) manager: String,
-    /// Takes the annotations of admission for the audit log.
+    /// Receives admission annotations for the audit log.
     pub(crate) record: Option<&'a Record>,
     /// Warnings for the client.
     warnings: Mutex<Vec<String>>,
-    /// The revision at which the namespace was found open, so that it is decoded only once.
+    /// The revision at which the namespace was seen to accept new objects, so that it is decoded only once.
     open_namespace: OnceLock<Revision>,
 }
 
@@ -179,7 +179,7 @@ impl<'a> Call<'a> {
         Ok(Some(object))
     }
 
-    /// `None` for a name that no object can have. One with a slash would lead to the key of another object.
+    /// `None` for a name that no object can have. A name with a slash would resolve to another object's key.
     fn checked_key(&self, name: &str) -> Option<String> {
         (!name.is_empty() && !name.contains('/') && !self.namespace().contains('/')).then(|| self.key(name))
     }

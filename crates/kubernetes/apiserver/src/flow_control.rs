@@ -31,7 +31,7 @@ const HEADERS: [HeaderName; 2] = [
     HeaderName::from_static("x-kubernetes-pf-flowschema-uid"),
     HeaderName::from_static("x-kubernetes-pf-prioritylevel-uid"),
 ];
-/// A request takes a seat for so many objects that it reads.
+/// A request takes one seat per this many objects that it reads.
 const OBJECTS_PER_SEAT: usize = 100;
 
 pub(crate) struct FlowControl {
@@ -55,7 +55,7 @@ pub(crate) struct Seat<'a> {
 }
 
 impl FlowControl {
-    /// `None` if it is turned off, or there is no limit to divide.
+    /// `None` if flow control is disabled, or there is no limit to divide.
     pub(crate) fn new(settings: &Settings, metrics: &Arc<Metrics>) -> Option<FlowControl> {
         let total = settings.reads_in_flight_max.saturating_add(settings.writes_in_flight_max);
         let total = Some(total.min(i32::MAX.unsigned_abs()))
@@ -99,7 +99,7 @@ impl FlowControl {
         Some(Class { schema: Arc::clone(schema), flow: flow.into() })
     }
 
-    /// Waits for the seats of a request that reads so many objects.
+    /// Waits for the seats of a request that reads the given number of objects.
     ///
     /// # Errors
     /// `TooManyRequests` if it may not wait, or has waited for `patience`.
@@ -140,14 +140,14 @@ impl FlowControl {
 }
 
 impl Class {
-    /// Tells the client the schema and the level. It may not be allowed to know their names.
+    /// Adds headers that identify the schema and the level. The client may not be allowed to know their names.
     pub(crate) fn name_in(&self, headers: &mut HeaderMap) {
         headers.extend(HEADERS.into_iter().zip(self.schema.uids.clone()));
     }
 }
 
 impl Seat<'_> {
-    /// Where the request waits for a worker, so that a flood does not push other flows and levels back.
+    /// The lanes in which the request waits for a worker, so that a flood does not delay other flows and levels.
     pub(crate) fn lanes(&self) -> Vec<Lane> {
         self.ticket.lanes.to_vec()
     }

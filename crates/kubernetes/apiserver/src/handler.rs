@@ -73,7 +73,8 @@ impl Api {
         }
     }
 
-    /// Waits for the seats of a request, for a quarter of its time as in Kubernetes. `None` without flow control.
+    /// Waits for a request's seats, for at most a quarter of its timeout, as in Kubernetes. `None` without flow
+    /// control.
     async fn seat<'a>(
         &'a self,
         class: Option<&'a Class>,
@@ -92,10 +93,10 @@ impl Api {
     }
 }
 
-/// What is learnt about a request while it is served, and is needed for any answer.
+/// What is learned about a request while it is served, and is needed for any response.
 #[derive(Default)]
 struct Notes {
-    /// Set once the user is known, unless the request lasts as long as its client wants.
+    /// Set once the user is known, unless the request is long-running.
     class: Option<Class>,
     /// Set once the request is authorized and its labels are known.
     measured: Option<Measured>,
@@ -108,7 +109,7 @@ pub(crate) async fn answer(api: Arc<Api>, peer: Rc<Peer>, request: Request<Reque
         peer.ask_to_reconnect();
     }
     let origin = api.browsers.allowed(request.headers());
-    // A browser asks for permission without credentials.
+    // A browser sends its preflight request without credentials.
     let mut answer = match origin.is_some() && request.method() == Method::OPTIONS {
         true => Reply::new(204, "text/plain", "").into(),
         false => relay::run(pin!(recorded(&api, &peer, request))).await,
@@ -117,7 +118,7 @@ pub(crate) async fn answer(api: Arc<Api>, peer: Rc<Peer>, request: Request<Reque
     answer
 }
 
-/// Serves a request, and tells the metrics and the audit log.
+/// Serves a request, and records it in the metrics and the audit log.
 async fn recorded(api: &Api, peer: &Peer, request: Request<RequestBody>) -> Answer {
     let (parts, body) = request.into_parts();
     let query = Query::parse(parts.uri.query().unwrap_or_default());
@@ -193,7 +194,7 @@ async fn serve(
     if resource.storage.encoding == Encoding::Nowhere && target.verb == Verb::Create {
         offer.views = &[View::Whole, View::Metadata];
     }
-    // What the client accepts is then for the other server to judge.
+    // Content negotiation is then up to the other server.
     let passed = is_passed_on(&target).then(|| parts.clone());
     let form = media::negotiate(passed.as_ref().map_or(&parts.headers, |_| &NO_HEADERS), &query, offer)?;
     let socket = if is_watch { Socket::for_watch(&parts, form.media)? } else { None };
@@ -260,7 +261,7 @@ async fn page(
         .map(Answer::from)
 }
 
-/// Serves a request other than a watch, within the limits of time and of requests in flight.
+/// Serves a request other than a watch, within the timeout and the in-flight limits.
 async fn limited(
     api: &Api,
     lanes: Vec<Lane>,
@@ -276,7 +277,7 @@ async fn limited(
     let served = timeout(time, async {
         let body = if is_read { Vec::new() } else { read_all(body).await? };
         let catalog = engine.registry.catalog();
-        // An update that creates its object asks for another right.
+        // An update that creates its object needs another permission check.
         let may_block =
             engine.access.authorizers.may_block && matches!(request.target.verb, Verb::Update | Verb::Patch);
         if !may_block && weigh(&request, &catalog).is_light(&body) {
@@ -329,7 +330,7 @@ fn labels(resource: &Arc<Resource>, target: &Target, parts: &Parts, query: &Quer
     }
 }
 
-/// The time that a request may take. Clients can specify less than `most`, which is zero for no limit.
+/// The timeout of a request. Clients can ask for less than `most`, which is zero for no limit.
 fn time_of(query: &Query, most: Duration) -> Result<Duration> {
     let most = if most.is_zero() { Duration::MAX } else { most };
     let Some(text) = query.get("timeout") else { return Ok(most) };

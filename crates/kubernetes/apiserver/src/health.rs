@@ -7,7 +7,7 @@ use serve::Answer;
 
 use crate::{engine::Engine, query::Query};
 
-/// How long the output of the log may block.
+/// How long log output may block.
 const LOG_PATIENCE: Duration = Duration::from_secs(120);
 
 /// Excluding this check excludes its other names, too.
@@ -26,7 +26,7 @@ const CHECKS: [(&str, Check, Where); 9] = [
     (START, Check::Started, Where::Everywhere),
 ];
 
-/// Probes and installers ask for the steps of kube-apiserver's start by name. Here the start is one step.
+/// Probes and installers ask for kube-apiserver's startup steps by name. Here, startup is a single step.
 const START_HOOKS: [&str; 17] = [
     "apiservice-openapi-controller",
     "apiservice-registration-controller",
@@ -51,7 +51,7 @@ const START_HOOKS: [&str; 17] = [
 enum Check {
     Ping,
     Log,
-    /// With its place among all stores.
+    /// With its index among all stores.
     Store(usize),
     StoreReady(usize),
     Plugins,
@@ -68,7 +68,7 @@ enum Where {
     WithPlugins,
 }
 
-/// All checks, with those of the stores in `--etcd-servers-overrides`.
+/// All checks, including the checks of the stores in `--etcd-servers-overrides`.
 fn checks(engine: &Engine) -> Vec<(String, Check, Where)> {
     let mut checks = Vec::from(CHECKS.map(|(name, check, place)| (name.to_owned(), check, place)));
     checks

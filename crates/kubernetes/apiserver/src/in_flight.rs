@@ -30,8 +30,8 @@ impl InFlight {
         InFlight { reads: slots(settings.reads_in_flight_max), writes: slots(settings.writes_in_flight_max) }
     }
 
-    /// Waits for a slot, for a quarter of the request's time as in Kubernetes. Administrators need none, so that they can
-    /// end an overload.
+    /// Waits for a slot, for at most a quarter of the request's timeout, as in Kubernetes. Administrators need no slot,
+    /// so that they can resolve an overload.
     ///
     /// # Errors
     /// `TooManyRequests` if no slot becomes free.

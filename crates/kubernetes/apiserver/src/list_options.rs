@@ -99,7 +99,7 @@ impl ListOptions {
         let unreadable =
             |status: Status| Status::bad_request(format!("invalid resource version: {}", status.message));
         let (at, limit) = match (state_of(query).map_err(unreadable)?, matching) {
-            // Informers ask for pages of any state, and are better served in one piece.
+            // Informers request pages at any revision, and are better served in a single response.
             (At::Any, _) => (At::Any, usize::MAX),
             (At::NotOlder(revision), Some("Exact")) => (At::Exactly(revision), limit),
             // For compatibility, a limit without `resourceVersionMatch` requests exactly this revision.

@@ -32,9 +32,9 @@ pub(crate) struct ListWriter<'r> {
     pieces: Vec<Bytes>,
     out: Vec<u8>,
     is_empty: bool,
-    /// If the audit log needs the list: how it shows an item, and the items so far.
+    /// If the audit log needs the list: the function that formats an item, and the items so far.
     kept: Option<(Shown<'r>, String)>,
-    /// The table of flow schemas is in the order of their precedence, so they wait here until the end.
+    /// The table of flow schemas is sorted by precedence, so they are buffered here until the end.
     ranked: Option<Vec<(i64, Entry)>>,
 }
 
@@ -122,7 +122,7 @@ impl<'r> ListWriter<'r> {
         Ok(())
     }
 
-    /// Returns the reply in pieces, and in JSON if it was kept.
+    /// Returns the reply in pieces, and its JSON if that was kept for the audit log.
     pub(crate) fn finish(mut self, metadata: Value) -> Result<(Vec<Bytes>, Option<String>)> {
         let mut ranked = self.ranked.take().unwrap_or_default();
         ranked.sort_by_key(|(precedence, _)| *precedence);
@@ -165,7 +165,7 @@ impl<'r> ListWriter<'r> {
         Ok((self.pieces, kept))
     }
 
-    /// The envelope and the metadata of a list in protobuf, which has its length in front.
+    /// The envelope and the metadata of a list in protobuf, which is length-prefixed.
     fn message_head(&self, list: &Value) -> Result<Vec<u8>> {
         let mut metadata = Vec::new();
         put_bytes(&mut metadata, 1, &encode(meta_type("ListMeta")?, &list["metadata"]));

@@ -39,7 +39,7 @@ pub(crate) enum View {
 pub(crate) struct Form {
     pub(crate) media: Media,
     pub(crate) view: View,
-    /// With indentation, for people.
+    /// Whether the output is indented.
     pub(crate) pretty: bool,
     /// Whether a table or metadata is in `meta.k8s.io/v1beta1`.
     pub(crate) is_beta: bool,
@@ -90,7 +90,7 @@ impl Offer {
 /// # Errors
 /// `NotAcceptable` when there is no such form.
 pub(crate) fn negotiate(headers: &HeaderMap, query: &Query, offer: Offer) -> Result<Form> {
-    // Tools for people get indented JSON.
+    // Interactive tools get indented JSON.
     let is_for_people = || ["curl/", "Wget/", "Mozilla/"].iter().any(|tool| agent(headers).starts_with(tool));
     let pretty = if query.has("pretty") { query.flag("pretty") } else { is_for_people() };
     let texts = headers.get_all(header::ACCEPT).iter().filter_map(|value| value.to_str().ok());

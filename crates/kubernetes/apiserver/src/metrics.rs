@@ -59,9 +59,9 @@ pub(crate) struct Metrics {
 /// The labels of a request.
 #[derive(Debug)]
 pub(crate) struct Labels {
-    /// `None` for other paths.
+    /// `None` for non-resource paths.
     pub(crate) resource: Option<Arc<Resource>>,
-    /// For other paths, their name.
+    /// For a non-resource path, the name of the path.
     pub(crate) subresource: String,
     pub(crate) scope: &'static str,
     pub(crate) verb: &'static str,
@@ -79,7 +79,7 @@ impl Labels {
     }
 }
 
-/// A request that is counted when this is dropped, so also if its client disconnects.
+/// A request that is counted on drop, so it is counted even if its client disconnects.
 #[derive(Debug)]
 pub(crate) struct Measured {
     metrics: Arc<Metrics>,
@@ -93,7 +93,7 @@ pub(crate) struct Measured {
     pub(crate) is_terminated: bool,
 }
 
-/// Counts in a gauge while it exists.
+/// Increments a gauge until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Counted(Arc<Series>);
 
@@ -280,13 +280,13 @@ impl Metrics {
         self.admission.write(&mut page);
         self.flows.write(&mut page);
         self.write_caches(catalog, store, &mut page);
-        // The other metrics of that page are those of a member.
+        // The other metrics on that page belong to an etcd member.
         let is_of_process = |line: &&str| line.split(' ').take(3).any(|word| word.starts_with("process_"));
         page.extend(telemetry::page().split_inclusive('\n').filter(is_of_process));
         page
     }
 
-    /// The caches count for themselves.
+    /// The caches keep their own counters.
     fn write_caches(&self, catalog: &Catalog, store: &Store, page: &mut String) {
         let mut seen = BTreeSet::new();
         let stored = catalog.preferred().map(|resource| &resource.storage);

@@ -26,9 +26,9 @@ use tokio::{
     time::timeout,
 };
 
-/// Limit for opening a connection, with its handshake.
+/// Timeout for opening a connection, including its handshake.
 const CONNECT_TIME: Duration = Duration::from_secs(30);
-/// Headers that are about one connection (RFC 9110, 7.6.1).
+/// Hop-by-hop headers (RFC 9110, 7.6.1).
 const OF_CONNECTION: [&str; 9] = [
     "connection",
     "keep-alive",
@@ -49,7 +49,7 @@ pub(crate) struct Backend {
     pub(crate) port: u16,
     /// With the name that the server's certificate must have.
     pub(crate) tls: Option<(Arc<ClientConfig>, String)>,
-    /// With the query, and escaped.
+    /// Escaped, and including the query.
     pub(crate) path: String,
 }
 
@@ -68,7 +68,7 @@ impl Backend {
     ) -> Result<Response<Incoming>, String> {
         let (mut sender, connection) =
             http1::handshake(self.open().await?).await.map_err(|error| error.to_string())?;
-        // It ends with the response, or when that is dropped. Its errors are those of the response.
+        // The task ends when the response is complete or dropped. Its errors surface through the response.
         tokio::task::spawn_local(connection.with_upgrades());
         sender.send_request(self.request(method, headers, body)?).await.map_err(|error| error.to_string())
     }
@@ -124,7 +124,7 @@ pub(crate) fn is_upgrade(headers: &HeaderMap) -> bool {
     headers.contains_key(header::UPGRADE) && connection_options(headers).iter().any(|word| word == "upgrade")
 }
 
-/// The headers that go beyond one connection, and those of an upgrade.
+/// The end-to-end headers, plus the headers of an upgrade.
 fn passed_on(headers: &HeaderMap, is_secret: impl Fn(&HeaderName) -> bool) -> HeaderMap {
     let options = connection_options(headers);
     let is_kept = |name: &HeaderName| {
@@ -144,7 +144,7 @@ fn passed_on(headers: &HeaderMap, is_secret: impl Fn(&HeaderName) -> bool) -> He
     kept
 }
 
-/// The headers of a request for the next server. Nothing in them proves or names a user.
+/// The headers of a request for the next server. They contain no credentials and name no user.
 pub(crate) fn headers_for(parts: &Parts, remote: &str, front_proxy: &FrontProxy) -> HeaderMap {
     let mut headers = passed_on(&parts.headers, |name| {
         name == header::AUTHORIZATION
@@ -196,7 +196,7 @@ pub(crate) fn relay(
         Box::pin(async move {
             let _kept = kept;
             let Ok(mut backend) = upgraded.await.map(TokioIo::new) else { return };
-            // After an error of one side, both connections are closed, which tells the other side.
+            // After an error on one side, both connections are closed, which notifies the other side.
             if backend.write_all(&early).await.is_ok() {
                 let _ = copy_bidirectional(&mut client, &mut backend).await;
             }

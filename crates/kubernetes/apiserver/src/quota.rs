@@ -1,7 +1,8 @@
 //! Charges writes to the quotas of their namespace.
 //!
-//! The usage is that of the stored objects, not what the status of a quota says. The quota is written with its new usage in
-//! the same transaction, so if two servers write at the same time, one of them fails and checks its write again.
+//! Usage is computed from the stored objects, not taken from the quota's status. The quota is written with its new
+//! usage in the same transaction, so if two servers write at the same time, one of them fails and checks its write
+//! again.
 //!
 //! If another store keeps the object, the quota is written first. Its status then counts, too, as in Kubernetes: it includes
 //! what other servers have charged and not stored yet.

@@ -11,7 +11,7 @@ use std::{
 use kube_model::net::Cidr;
 use kube_validation::kinds::service::family_of;
 
-/// `--service-cluster-ip-range`: one network, or one of each IP family. The first is the primary one.
+/// `--service-cluster-ip-range`: one network, or one of each IP family. The first is the primary network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServiceRanges(Vec<AddressRange>);
 
@@ -46,7 +46,7 @@ impl FromStr for ServiceRanges {
     }
 }
 
-/// The addresses of a network, except its own and, in IPv4, the broadcast address.
+/// The addresses of a network, except the network address and, in IPv4, the broadcast address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AddressRange(Cidr);
 
@@ -85,8 +85,8 @@ impl AddressRange {
         self.host(address).is_some()
     }
 
-    /// An address that is not taken. The search begins behind `latest`, so that it seldom passes addresses in use. It never gives
-    /// the first address, which may be that of the service `kubernetes`.
+    /// A free address. The search starts after `latest`, so that it rarely passes addresses in use. It never returns
+    /// the first address, which may belong to the service `kubernetes`.
     pub(crate) fn free(self, latest: Option<IpAddr>, is_taken: impl Fn(IpAddr) -> bool) -> Option<IpAddr> {
         let last = self.last_host();
         let chosen = (last / 16).clamp(16, 256).min(last.saturating_add(1)).max(2);

@@ -1,4 +1,4 @@
-//! How far the background tasks are: whether the system objects exist, and which writes have taken effect.
+//! The progress of the background tasks: whether the system objects exist, and which writes have taken effect.
 
 use std::{
     sync::{

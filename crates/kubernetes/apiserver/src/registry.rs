@@ -1,4 +1,4 @@
-//! The resources that exist now: the built-in ones, and those of definitions.
+//! The resources that currently exist: built-in resources and custom resources.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -18,7 +18,7 @@ pub(crate) struct Registry {
     built_in: Catalog,
     /// All resources, and those that are served.
     catalogs: RwLock<[Arc<Catalog>; 2]>,
-    /// Told when CRDs or API services have changed.
+    /// Notified when CRDs or API services have changed.
     pub(crate) changed: Notify,
 }
 
@@ -39,7 +39,7 @@ impl Registry {
         }
     }
 
-    /// All resources, with those that `--runtime-config` turns off. Stored roles and policies apply even then.
+    /// All resources, including those that `--runtime-config` turns off. Stored roles and policies apply even then.
     pub(crate) fn catalog(&self) -> Arc<Catalog> {
         Arc::clone(&self.catalogs.read().unwrap_or_else(PoisonError::into_inner)[0])
     }
@@ -60,7 +60,7 @@ impl Registry {
             .then(|| Catalog::with(&self.config.filter(&self.built_in), custom.clone()));
         let all = Arc::new(Catalog::with(&self.built_in, custom));
         let served = fewer.map_or_else(|| Arc::clone(&all), Arc::new);
-        // The old catalogs are freed after the lock.
+        // The old catalogs are freed after the lock is released.
         let _old = std::mem::replace(
             &mut *self.catalogs.write().unwrap_or_else(PoisonError::into_inner),
             [all, served],

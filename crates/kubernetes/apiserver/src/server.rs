@@ -41,9 +41,9 @@ use crate::{
 const CERT_DIR: &str = "/var/run/kubernetes";
 /// Time for running requests to finish when the server stops.
 const GRACE: Duration = Duration::from_secs(2);
-/// How often the start looks for a signal while it waits for the store.
+/// How often startup checks for a signal while it waits for the store.
 const SIGNAL_PAUSE: Duration = Duration::from_millis(100);
-/// How often the stop checks whether the background tasks have cleaned up.
+/// How often shutdown checks whether the background tasks have cleaned up.
 const STOP_PAUSE: Duration = Duration::from_millis(10);
 /// Maximum number of network threads. More do not help, since requests mostly wait for the store.
 const THREADS_MAX: usize = 4;
@@ -111,7 +111,7 @@ impl ApiServer {
         format!("https://{}", self.engine.address)
     }
 
-    /// Whether one of its threads has ended. The server then has to be restarted.
+    /// Whether one of its threads has exited. The server then has to be restarted.
     pub fn has_ended(&self) -> bool {
         self.background.as_ref().is_some_and(JoinHandle::is_finished)
             || self.network.as_ref().is_some_and(serve::Server::has_ended)
@@ -145,8 +145,8 @@ impl Drop for ApiServer {
     }
 }
 
-/// Starts the server. `endpoints` are those of the store, which can be in this process. The wait for the store ends
-/// early when `is_interrupted` returns true.
+/// Starts the server. `endpoints` point to the store, which can run in this process. The wait for the store ends early
+/// when `is_interrupted` returns true.
 ///
 /// # Errors
 /// When the certificates, the address or the store cannot be used. The server has then been stopped
@@ -202,7 +202,7 @@ pub fn start(
     Ok(server)
 }
 
-/// Reads the files about access. A key for tokens is created in `dir` if the settings name none.
+/// Reads the access configuration files. A token signing key is created in `dir` if the settings name none.
 pub(crate) fn access(settings: &Settings, dir: &Path) -> Result<Access, StartError> {
     let tokens = settings.token_file.as_deref().map(TokenFile::read).transpose();
     let tokens = tokens.map_err(|error| StartError::Tokens(error.to_string()))?.unwrap_or_default();
@@ -361,7 +361,8 @@ fn begin(
         if engine.access.authorizers.nodes.is_some() {
             let own = Arc::clone(&engine);
             let (indexed, ()) = tokio::join!(spawn_blocking(move || own.index_nodes()), index_pods(&engine));
-            // The start fails, because the server must not serve with half an index. Its thread has reported the panic.
+            // Startup fails, because the server must not serve with a partial index. The indexing thread has reported
+            // the panic.
             if indexed.is_err() {
                 return;
             }
@@ -373,7 +374,7 @@ fn begin(
                 () = background::run(&engine) => {}
             }
         }
-        // Jobs use the timers of this runtime until they end.
+        // Jobs use the timers of this runtime until they finish.
         let _ = tokio::time::timeout(GRACE, engine.workers.idle()).await;
     };
     let background =
@@ -410,7 +411,7 @@ mod tests {
         };
         for name in ["ca.crt", "apiserver.crt", "apiserver.key"] {
             fs::write(dir.path().join(name), "theirs").unwrap();
-            // The second start finds the files of the first one.
+            // The second start finds the files from the first start.
             for _ in 0..2 {
                 assert!(identity(&settings).unwrap().1.is_some());
                 assert_eq!(fs::read_to_string(dir.path().join(name)).unwrap(), "theirs");

@@ -82,7 +82,7 @@ pub struct Settings {
     pub authorization: Vec<Authorization>,
     /// `--authorization-config`.
     pub authorization_config: Option<PathBuf>,
-    /// Whose JSON Web Tokens are accepted.
+    /// The issuers whose JSON Web Tokens are accepted.
     pub issuers: Option<Issuers>,
     /// The webhook for other tokens.
     pub token_webhook: Option<kube_access::ReviewerSettings>,
@@ -90,11 +90,11 @@ pub struct Settings {
     pub bootstrap_tokens: bool,
     /// The proxies that may name users.
     pub front_proxy: FrontProxy,
-    /// `--proxy-client-cert-file` and `--proxy-client-key-file`: what this server shows to aggregated ones.
+    /// `--proxy-client-cert-file` and `--proxy-client-key-file`: the client certificate for aggregated servers.
     pub proxy_identity: Option<(PathBuf, PathBuf)>,
     /// How kubelets are reached.
     pub kubelets: Kubelets,
-    /// The TLS that this server offers.
+    /// The TLS options that this server offers.
     pub handshakes: Handshakes,
     /// For load balancers, health checks and browsers.
     pub serving: Serving,
@@ -227,7 +227,7 @@ impl Settings {
         endpoints.tls(tls)
     }
 
-    /// Applies the value of [`CONTROLLERS_VARIABLE`]. An empty one changes nothing.
+    /// Applies the value of [`CONTROLLERS_VARIABLE`]. An empty value changes nothing.
     ///
     /// # Errors
     /// When it is neither true nor false.
@@ -438,7 +438,7 @@ mod tests {
             (Some("/c/sa.key".into()), vec!["/c/sa.crt".into()])
         );
         let help = help(Program::Kubernetes);
-        // controller-runtime checks this way whether the flag exists.
+        // This is how controller-runtime checks whether the flag exists.
         assert!(!help.lines().any(|line| line.trim_start().starts_with("--insecure-port")));
     }
 

@@ -18,7 +18,7 @@ pub(crate) async fn engine(flags: &[&str]) -> Arc<Engine> {
     engine_with(flags, Options::default()).await
 }
 
-/// The same over a store with these options.
+/// Like `engine`, over a store with these options.
 pub(crate) async fn engine_with(flags: &[&str], options: Options) -> Arc<Engine> {
     let words: Vec<String> =
         ["--etcd-servers=memory"].iter().chain(flags).map(|word| (*word).to_owned()).collect();

@@ -1,7 +1,7 @@
 //! Threads for work that grows with the request, so that the network threads never compute for long.
 //!
 //! A job has a thread for itself, but computes only while it holds one of a few turns. It gives its turn back whenever
-//! it waits, so a slow webhook holds up nobody else.
+//! it waits, so a slow webhook does not block other jobs.
 
 use std::{
     future::poll_fn,
@@ -18,18 +18,18 @@ use tokio::{
 
 use crate::status::{Result, Status};
 
-/// Jobs that compute at one time, for each processor. With more than one, a short job rarely waits for long ones.
+/// Number of jobs that compute concurrently, per CPU. With more than one, a short job rarely waits for long jobs.
 const TURNS_PER_PROCESSOR: usize = 2;
 /// The total size of the large objects that are being written, in bytes. Decoded, they can be hundreds of times as large.
 const BYTES_MAX: u32 = 12 << 20;
-/// Smaller objects are not counted, and so never wait behind large ones.
+/// Smaller objects are not counted, and so never wait behind large objects.
 const COUNTED_BYTES_MIN: u32 = 64 << 10;
 
 static TURNS: LazyLock<usize> =
     LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from) * TURNS_PER_PROCESSOR);
 
-/// Of the jobs that share a lane, only as many ask for a turn as there are turns. So however many they are, other jobs wait
-/// behind few of them.
+/// Limits how many of the jobs in a lane compete for a turn: at most as many as there are turns. However many jobs the
+/// lane holds, other jobs wait behind only a few.
 #[derive(Clone, Debug)]
 pub(crate) struct Lane(Arc<Semaphore>);
 
@@ -39,14 +39,14 @@ impl Default for Lane {
     }
 }
 
-/// The one budget of all heavy work.
+/// The shared budget for all heavy work.
 #[derive(Debug)]
 pub(crate) struct Workers {
     /// Its blocking threads run the jobs, and it drives their sockets and timers.
     runtime: Handle,
     turns: Arc<Semaphore>,
     bytes: Arc<Semaphore>,
-    /// Each job holds this for reading.
+    /// Each job holds a read lock on this.
     running: Arc<RwLock<()>>,
 }
 
@@ -60,11 +60,11 @@ impl Workers {
         Workers { runtime, turns, bytes, running: Arc::default() }
     }
 
-    /// Runs a job for objects of `bytes` on another thread. If the caller stops waiting, the job is dropped
-    /// where it next waits.
+    /// Runs a job for objects of `bytes` on another thread. If the caller stops waiting, the job is dropped at its next
+    /// await point.
     ///
     /// # Errors
-    /// Those of the job, and `InternalError` if it panics.
+    /// The job's errors, and `InternalError` if it panics.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         bytes: usize,
@@ -106,7 +106,7 @@ impl Workers {
                     ended = job() => Some(ended),
                 }
             });
-            // Nobody has to wait for the result any more.
+            // The caller may have stopped waiting for the result.
             drop((ended.map(|ended| done.send(ended)), running));
         });
         result.await.map_err(|_| Status::internal("the work has failed: the log says why"))?

@@ -6,7 +6,7 @@ use crate::{catalog::Catalog, tables::rows};
 
 pub(crate) const GROUP: &str = "apiregistration.k8s.io";
 pub(crate) const PLURAL: &str = "apiservices";
-/// `onstart` for built-in versions, which are created at a start, and `true` for those that follow their CRDs.
+/// `onstart` for built-in versions, which are created at startup, and `true` for versions that follow their CRDs.
 pub(crate) const MANAGED: &str = "kube-aggregator.kubernetes.io/automanaged";
 const PRIORITIES: &str = include_str!("../../data/priorities.tsv");
 const CUSTOM_PRIORITIES: [u32; 2] = [1000, 100];
@@ -18,7 +18,7 @@ fn object(group: &str, version: &str, priorities: [u32; 2], managed: &str) -> Va
     })
 }
 
-/// Those of the built-in versions that are turned on.
+/// The `APIService` objects of the enabled built-in versions.
 pub(crate) fn built_in(served: &Catalog) -> impl Iterator<Item = Value> {
     rows(PRIORITIES).filter_map(move |row| {
         let (version, group) = row.get(0).split_once('.')?;
@@ -27,7 +27,7 @@ pub(crate) fn built_in(served: &Catalog) -> impl Iterator<Item = Value> {
     })
 }
 
-/// That of a version which CRDs define.
+/// The `APIService` of a version that CRDs define.
 pub(crate) fn custom(group: &str, version: &str) -> Value {
     object(group, version, CUSTOM_PRIORITIES, "true")
 }

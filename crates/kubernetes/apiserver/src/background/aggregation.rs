@@ -20,7 +20,7 @@ use crate::{
 
 const MANAGER: &str = "clusterrole-aggregation-controller";
 
-/// Updates the aggregated roles that are out of date. One that cannot be written does not hold up the others.
+/// Updates the aggregated roles that are out of date. A failed write does not block the other roles.
 pub(super) async fn run(engine: &Engine) -> Result<()> {
     engine.index_roles();
     let (rbac, mut result) = (&engine.access.authorizers.rbac, Ok(()));

@@ -17,11 +17,11 @@ use crate::{
 const NAMESPACE: &str = "kube-system";
 const AUTHENTICATION: &str = "extension-apiserver-authentication";
 const TRACKING: &str = "kube-apiserver-legacy-service-account-token-tracking";
-/// The pause between two looks at the files and the objects, and after a failure.
+/// The interval between checks of the files and the objects, and the delay after a failure.
 const PAUSE: Duration = Duration::from_secs(30);
 const SHORT_PAUSE: Duration = Duration::from_secs(1);
 
-/// Never returns. Does nothing unless authorities are given: then there are no other programs to tell.
+/// Never returns. Does nothing if no CAs are configured, since there are then no other programs to inform.
 pub(super) async fn run(engine: &Arc<Engine>) {
     if engine.settings.client_ca.is_none() && engine.settings.front_proxy.ca.is_none() {
         return std::future::pending().await;
@@ -60,7 +60,7 @@ async fn announce(engine: &Engine) -> Result<()> {
     cleaning::change(engine, resource, &target, &patch).await
 }
 
-/// Whom this server trusts, added to what is stored: servers differ while authorities are being replaced.
+/// Adds this server's trust settings to the stored data, since servers differ during a CA rotation.
 fn trust(engine: &Engine, old: &Value) -> Result<Value> {
     let (proxy, mut data) = (&engine.settings.front_proxy, Map::new());
     let stored = |key: &str| old[key].as_str().unwrap_or_default();
@@ -89,7 +89,8 @@ fn trust(engine: &Engine, old: &Value) -> Result<Value> {
     Ok(data.into())
 }
 
-/// Adds the certificates of a file to a text in PEM. The file may hold a key, too, which everybody could then read.
+/// Appends the certificates of a file to a PEM bundle. The file may also hold a private key, which must not be
+/// published.
 fn with_certificates(stored: &str, path: &Path) -> Result<String> {
     const LINES: [&str; 2] = ["-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----"];
     let (file, mut all) = (files::text(path).map_err(Status::internal)?, stored.to_owned());

@@ -15,7 +15,7 @@ use crate::{
     engine::{self, Engine},
 };
 
-/// The pause between rounds if all servers answer, and otherwise.
+/// The pause between rounds when all servers respond, and when some do not.
 const PAUSE: Duration = Duration::from_secs(10);
 const SHORT_PAUSE: Duration = Duration::from_secs(2);
 const ANSWER_TIME: Duration = Duration::from_secs(5);
@@ -58,7 +58,7 @@ async fn check(engine: &Engine, remote: &Remote, path: String) -> bool {
     };
     remote.learn(documents);
     let catalog = engine.registry.catalog();
-    // The verdict is not about a spec that has changed meanwhile.
+    // The result does not apply if the spec has changed meanwhile.
     let changed = |old: &Value| {
         availability.applied_to(old, Moment::now()).filter(|_| old["spec"] == remote.object["spec"])
     };

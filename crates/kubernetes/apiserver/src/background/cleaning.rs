@@ -43,7 +43,7 @@ pub(super) fn exactly(object: &Value) -> Value {
     json!({"uid": meta(object).uid().get(), "resourceVersion": meta(object).resource_version().get()})
 }
 
-/// Establishes a definition. Deletes the objects of a deleted one, and then removes its finalizer.
+/// Establishes a definition. If it is being deleted, deletes its objects and then removes its finalizer.
 pub(super) async fn definition(engine: &Engine, wanted: &str) -> Result<Next> {
     let catalog = engine.registry.catalog();
     let resource = catalog
@@ -93,7 +93,7 @@ pub(super) async fn namespace(engine: &Engine, wanted: &str) -> Result<Next> {
     for resource in stored(&catalog).filter(|resource| resource.namespaced) {
         match empty(engine, resource, wanted).await {
             Ok(count) => left += count,
-            // A webhook can refuse to delete objects of one kind, or not answer. The others are deleted anyway.
+            // A webhook can refuse to delete objects of one kind, or fail to respond. Other kinds are still deleted.
             Err(status) => refusal = refusal.or(Some(status)),
         }
     }
@@ -134,7 +134,7 @@ fn stored(catalog: &Catalog) -> impl Iterator<Item = &Arc<Resource>> {
 async fn empty(engine: &Engine, resource: &Resource, namespace: &str) -> Result<usize> {
     let prefix = engine.store.prefix_of(&resource.storage, namespace);
     if engine.store.is_elsewhere(&prefix) {
-        // That the deletion of the namespace has arrived says nothing about the cache of another store.
+        // Having seen the namespace's deletion does not mean that another store's cache is up to date.
         engine.store.of(&prefix).state(At::Latest).await?;
     }
     let (objects, unreadable) = summaries(engine, resource, namespace, |object| {
@@ -180,7 +180,7 @@ pub(super) fn target(verb: Verb, resource: &Resource, name: &str) -> Target {
     }
 }
 
-/// Patches an object in the name of this server. Succeeds if the object does not exist.
+/// Patches an object on behalf of this server. Succeeds if the object does not exist.
 pub(super) async fn change(
     engine: &Engine,
     resource: &Resource,

@@ -46,7 +46,7 @@ enum Work {
     Definition(String),
     /// A namespace. It needs a service account, and is removed after its objects.
     Namespace(String),
-    /// An object with owners, or one that waits for its dependents. Identified by its key.
+    /// An object that has owners or is waiting for its dependents. Identified by its key.
     Object(String),
     /// A volume or a volume claim that is removed when it is no longer in use. Identified by its key.
     Volume(String),
@@ -71,7 +71,7 @@ type Ended = (Work, Result<Next>);
 struct Running(Vec<Pin<Box<dyn Future<Output = Ended>>>>);
 
 impl Running {
-    /// Waits for the next work item to end. Never returns if none is running.
+    /// Waits for the next work item to finish. Never returns if none is running.
     async fn next(&mut self) -> Ended {
         poll_fn(|cx| {
             for at in 0..self.0.len() {
@@ -236,7 +236,7 @@ impl Controllers {
 
     fn changed(&mut self, events: &[Arc<Event>]) {
         for prefix in self.places.refresh(&self.engine) {
-            // Another server may have served this resource earlier. Its first objects were then skipped here.
+            // Another server may have served this resource earlier. In that case, its first objects were skipped here.
             let state = self.engine.store.cached(&prefix);
             for entry in state.prefix(&prefix) {
                 self.written(&entry.key.to_string(), entry, Priority::Normal);

@@ -22,7 +22,7 @@ use crate::{
 const KEYS: &str = "masterleases/";
 /// How long the address of a crashed server stays in the endpoints.
 const LIFE: Duration = Duration::from_secs(15);
-/// The interval at which a server writes its key. It stays in the endpoints if one write fails.
+/// The interval at which a server writes its key. The server stays in the endpoints even if one write fails.
 const PAUSE: Duration = Duration::from_secs(5);
 
 /// Never returns. Does nothing if other machines cannot reach this server's address.
@@ -33,7 +33,7 @@ pub(super) async fn run(engine: &Arc<Engine>) {
         while !*stopping.borrow_and_update() {
             report(announce(engine, own).await);
             report(show_all(engine).await);
-            // The stop only shortens the pause.
+            // Shutdown only cuts the pause short.
             let _ = timeout(PAUSE, stopping.changed()).await;
         }
         report(withdraw(engine, own).await);

@@ -1,4 +1,4 @@
-//! Keeps the default flow schemas and priority levels, and says in each schema whether its level exists.
+//! Maintains the default flow schemas and priority levels, and reports in each schema whether its level exists.
 
 use std::{sync::Arc, time::Duration};
 
@@ -51,7 +51,7 @@ pub(super) async fn run(engine: &Arc<Engine>) {
     }
 }
 
-/// After a conflict, the other write brings the next attempt.
+/// After a conflict, the conflicting write triggers the next attempt.
 fn tell(result: Result<()>) {
     if let Some(status) = result.err().filter(|status| status.code != 409) {
         log!(Warn, "cannot maintain the flow schemas and priority levels", "error" => status.message.as_str());
@@ -100,7 +100,7 @@ async fn report_levels(engine: &Engine) -> Result<()> {
             "type": "Dangling", "status": status, "lastTransitionTime": Moment::now().text(), "reason": reason,
             "message": message,
         }));
-        // A webhook that refuses one schema must not keep the others from their conditions.
+        // A webhook that rejects one schema must not block the conditions of the other schemas.
         let written =
             replace(engine, (SCHEMAS, "status"), &schema, "/status", &json!({"conditions": conditions}))
                 .await;

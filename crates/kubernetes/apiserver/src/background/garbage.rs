@@ -99,7 +99,7 @@ pub(super) async fn examine(engine: &Engine, place: &ObjectRef, known: &Known) -
     } else {
         "Background"
     };
-    // The object may have got another owner since it was read. The deletion then fails.
+    // The object may have gained another owner since it was read. The deletion then fails.
     let deletion = Deletion::exact(meta(&object).uid().get(), policy).unchanged(&object);
     delete(engine, &place.resource, &place.namespace, &place.name, &deletion).await?;
     Ok(Next::Done)
@@ -125,7 +125,7 @@ async fn state_of(
     let (group, version) = split_api_version(owner.api_version().get());
     let resources = catalog.version(group, version).map(|version| &version.resources[..]).unwrap_or_default();
     let resource = resources.iter().find(|resource| resource.kind == owner.kind().get());
-    // The object is kept if an owner is of an unknown kind, or of one that cannot own the object.
+    // The object is kept if an owner's kind is unknown, or cannot own the object.
     let Some(resource) = resource.filter(|owner| !owner.namespaced || place.resource.namespaced) else {
         return Ok(Owner::There);
     };

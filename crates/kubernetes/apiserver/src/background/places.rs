@@ -7,7 +7,8 @@ use crate::{
     engine::Engine,
 };
 
-/// The paths in the store that get most writes of a large cluster, and that few tasks need to follow. Nodes are `minions`.
+/// The store paths that get most of the writes in a large cluster, and that few tasks need to follow. Nodes are stored
+/// under `minions`.
 pub(super) const BUSY: [&str; 3] = ["leases", "minions", "pods"];
 pub(super) const HEARTBEATS: [&str; 2] = ["leases", "minions"];
 

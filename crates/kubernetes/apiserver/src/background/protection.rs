@@ -21,7 +21,7 @@ pub(super) async fn examine(engine: &Engine, place: &ObjectRef) -> Result<Next> 
     if is_deleting(&object) && garbage::has_finalizer(&object, finalizer) && !is_used(engine, place) {
         garbage::finish(engine, place, &object, finalizer).await?;
     }
-    // The object is examined again when an object that uses it ends.
+    // The object is examined again when an object that uses it terminates.
     Ok(Next::Done)
 }
 

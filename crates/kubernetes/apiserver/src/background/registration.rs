@@ -37,7 +37,7 @@ async fn follow_definitions(engine: &Engine) -> Result<()> {
         .map(|(group, version)| local::custom(group, version))
         .map(|object| (name(&object).to_owned(), object))
         .collect();
-    // One that is refused must not hold up the others.
+    // A rejected write must not block the others.
     let mut result = Ok(());
     for stored in all(engine, resource, "") {
         if missing.remove(name(&stored)).is_none() && meta(&stored).labels().get(MANAGED) == "true" {

@@ -88,8 +88,8 @@ pub(super) async fn make(engine: &Arc<Engine>) -> Result<()> {
     tokio::try_join!(all(engine, &service), range(engine)).map(drop)
 }
 
-/// Adds the rules that a default role lacks, or the subjects of a binding, unless its annotation forbids that. The
-/// controllers of a newer Kubernetes need rights that an older server has not given them.
+/// Adds the missing rules to a default role, or the missing subjects to a binding, unless its annotation forbids it.
+/// The controllers of a newer Kubernetes need permissions that an older server did not grant.
 async fn restore_rights(engine: &Engine, plural: &str, wanted: &Value) -> Result<()> {
     let catalog = engine.registry.catalog();
     let resource = catalog.resource(RBAC, "v1", plural).ok_or_else(Status::unknown_path)?;
@@ -102,7 +102,7 @@ async fn restore_rights(engine: &Engine, plural: &str, wanted: &Value) -> Result
     if all.len() == present.len()
         || meta(&stored).annotations().get(AUTO_UPDATE) == "false"
         || stored.get("aggregationRule").is_some()
-        // The subjects must not get a role that somebody else has chosen.
+        // The subjects must not be added if the binding now refers to a different role.
         || stored["roleRef"] != wanted["roleRef"]
     {
         return Ok(());
@@ -198,7 +198,7 @@ fn role(row: &mut Value) -> Value {
     row.take()
 }
 
-/// The port that this server listens at.
+/// The port that this server listens on.
 pub(super) fn port(engine: &Engine) -> u16 {
     engine.address.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or(6443)
 }
@@ -268,7 +268,7 @@ pub(super) async fn account(engine: &Engine, namespace: &str) -> Result<()> {
     }
 }
 
-/// The user for requests of this server itself.
+/// The user for this server's own requests.
 pub(super) fn itself() -> User {
     User { name: "system:apiserver".to_owned(), groups: vec![MASTERS.to_owned()], ..User::default() }
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{Function, NONE, age, condition, duration, has_condition, joined, shown};
 use crate::object::{at, is_deleting, list, number, text};
 
-/// Annotations of the class for claims that name none.
+/// Annotations that mark the default storage class.
 const DEFAULT_CLASS: [&str; 2] =
     ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"];
 

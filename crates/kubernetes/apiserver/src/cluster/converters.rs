@@ -165,7 +165,7 @@ pub(crate) async fn stored<'v>(
 /// Decodes stored objects, and converts them to the version of a resource.
 ///
 /// # Errors
-/// When one cannot be decoded, or the webhook fails.
+/// When an object cannot be decoded, or the webhook fails.
 pub(crate) async fn load(
     cluster: &ClusterView,
     resource: &Resource,
@@ -195,8 +195,8 @@ pub(crate) fn has_current_schema(cluster: &ClusterView, resource: &Resource) -> 
 }
 
 /// # Errors
-/// `Expired` when the definition has changed since a watch began: objects would be converted by its old state, so the
-/// client has to list them again.
+/// `Expired` when the definition has changed since a watch began: objects would be converted with the old definition,
+/// so the client has to list them again.
 pub(crate) fn check_current(cluster: &ClusterView, resource: &Resource) -> Result<()> {
     if resource.definition.is_some() && !is_current(&cluster.registry.catalog(), resource) {
         return Err(Status::expired("the versions of the resource have changed: list it again"));

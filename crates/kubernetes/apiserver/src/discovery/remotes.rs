@@ -1,4 +1,4 @@
-//! Adds the groups of aggregated servers to the documents of discovery.
+//! Adds the groups of aggregated servers to the discovery documents.
 
 use std::cmp::Reverse;
 
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::aggregated::{Aggregated, Remote};
 
-/// Calls `add` with group and version of each remote, those with the highest priority first.
+/// Calls `add` with the group and version of each remote, highest priority first.
 fn each(aggregated: &Aggregated, mut add: impl FnMut(&str, &str, &Remote)) {
     let all = aggregated.all();
     let mut sorted: Vec<_> = all.iter().collect();

@@ -1,8 +1,9 @@
-//! The provider `kms`, in version 2 of its protocol.
+//! The `kms` provider, with version 2 of its protocol.
 //!
-//! Each value has a key of its own, derived from a seed. A server draws one seed for each key of the plugin, which encrypts
-//! it, and each value carries its encrypted seed. Sealing and opening never call the plugin: [`Envelope::probe`] gets the
-//! seed for writing, and [`Envelope::learn`] those of stored values, before the store hands these out.
+//! Each value has a key of its own, derived from a seed. A server generates one seed per plugin key. The plugin
+//! encrypts the seed, and each value carries the encrypted seed. Sealing and opening never call the plugin:
+//! [`Envelope::probe`] gets the seed for writing, and [`Envelope::learn`] gets the seeds of stored values before the
+//! store returns them.
 
 use std::{
     collections::BTreeMap,
@@ -22,7 +23,7 @@ use serde_json::Value;
 
 use super::modes::{Mode, fill_randomly};
 
-/// How long a seed encrypts after the plugin has last confirmed its key, as in Kubernetes.
+/// How long a seed may be used for encryption after the plugin last confirmed its key, as in Kubernetes.
 const CONFIRMED_FOR: Duration = Duration::from_secs(180);
 /// Values of [`Sealed::source_type`]: the secret is the value's key, as before Kubernetes 1.29, or a seed.
 const KEY: i32 = 0;
@@ -80,11 +81,11 @@ pub(super) struct Envelope {
 
 #[derive(Default)]
 struct State {
-    /// The seed that encrypts, how values carry it, and when its key was confirmed.
+    /// The seed used for encryption, its form in stored values, and when its key was confirmed.
     writing: Option<(KeyBytes, Sealed, Instant)>,
     /// The secrets of stored values, or why the plugin refuses them.
     secrets: BTreeMap<Source, Result<KeyBytes, String>>,
-    /// Of the last probe.
+    /// The error of the last probe.
     problem: Option<String>,
 }
 
@@ -183,7 +184,7 @@ impl Envelope {
         (!self.state().secrets.contains_key(&source)).then_some(source)
     }
 
-    /// Has the plugin decrypt a secret. A refusal by a healthy plugin counts as an answer.
+    /// Asks the plugin to decrypt a secret. A refusal by a healthy plugin is a result, not an error.
     ///
     /// # Errors
     /// When the plugin is unavailable.
@@ -198,7 +199,7 @@ impl Envelope {
                 return Err(why);
             }
         };
-        // A second answer to the same question must not take a secret away.
+        // A second response for the same source must not discard a secret that is already known.
         let mut state = self.state_mut();
         if !matches!(state.secrets.get(source), Some(Ok(_))) {
             state.secrets.insert(source.clone(), secret);
@@ -206,14 +207,14 @@ impl Envelope {
         Ok(())
     }
 
-    /// Asks the plugin for its key, draws a new seed if that has changed, and offers refused secrets again.
+    /// Asks the plugin for its key, generates a new seed if the key has changed, and retries refused secrets.
     pub(super) fn probe(&self, now: Instant) {
         let problem = self.confirm(now).err();
         self.state_mut().problem.clone_from(&problem);
         let is_refused = |(source, secret): (&Source, &Result<_, _>)| secret.is_err().then(|| source.clone());
         let refused: Vec<Source> = self.state().secrets.iter().filter_map(is_refused).collect();
         if problem.is_none() {
-            // An error is kept as the problem.
+            // An error is recorded in `problem`.
             let _ = refused.iter().try_for_each(|source| self.learn(source));
         }
     }
@@ -266,7 +267,7 @@ mod tests {
 
     use super::*;
 
-    /// The ids of the keys that it has, the current one last. Without any, it is down.
+    /// The plugin's key IDs, with the current key last. Without keys, the plugin is down.
     #[derive(Clone, Default)]
     struct Fake(Arc<Mutex<Vec<&'static str>>>);
 
@@ -327,7 +328,7 @@ mod tests {
         plugin.set(&[]);
         envelope.probe(Instant::now());
         assert!(envelope.problem().is_some() && envelope.seal(b"/a", b"text").is_ok());
-        // A machine that has just started has no earlier instant.
+        // A machine that has just booted cannot represent an earlier `Instant`.
         if let Some(earlier) = Instant::now().checked_sub(CONFIRMED_FOR) {
             envelope.state_mut().writing.as_mut().unwrap().2 = earlier;
             assert!(envelope.seal(b"/a", b"text").unwrap_err().contains("down"));

@@ -1,4 +1,4 @@
-//! The ciphers of the providers. A sealed text is its random nonce, followed by what the cipher makes of the plain text.
+//! The ciphers of the providers. A sealed value is a random nonce followed by the ciphertext.
 
 use aes::{
     Aes128, Aes192, Aes256,
@@ -22,7 +22,7 @@ const CUT_OFF: &str = "it is cut off";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mode {
     Cbc,
-    /// The only one that binds a text to its place in the store.
+    /// The only mode that binds a value to its key in the store.
     Gcm,
     Secretbox,
 }
@@ -98,7 +98,7 @@ fn aead<Cipher: Aead + KeyInit>(
     }
 }
 
-/// With the padding of PKCS #7.
+/// With PKCS #7 padding.
 fn cbc<Aes>(direction: Direction, secret: &[u8], vector: &[u8], text: &[u8]) -> Result<Vec<u8>, &'static str>
 where
     Aes: BlockCipher<BlockSize = U16> + BlockEncryptMut + BlockDecryptMut + KeyInit,

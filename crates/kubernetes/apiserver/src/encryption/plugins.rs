@@ -11,11 +11,11 @@ use tokio::{task::spawn_blocking, time::sleep};
 
 use super::envelope::Envelope;
 
-/// The pause between two calls of a plugin that is healthy, and of one that is not.
+/// The interval between probes of a healthy plugin, and of an unhealthy plugin.
 const PAUSE: Duration = Duration::from_secs(20);
 const SHORT_PAUSE: Duration = Duration::from_secs(1);
 
-/// The providers `kms` of a file.
+/// The `kms` providers of a file.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Plugins(pub(super) Vec<Arc<Envelope>>);
 
@@ -24,7 +24,7 @@ impl Plugins {
         self.0.is_empty()
     }
 
-    /// Probes each plugin once, and then goes on in tasks of the current runtime.
+    /// Probes each plugin once, then keeps probing in tasks on the current runtime.
     pub(crate) async fn start(&self) {
         for envelope in self.0.clone() {
             probe(&envelope, None).await;

@@ -1,6 +1,6 @@
 //! The allocators of services: cluster IPs and node ports.
 //!
-//! The stored services show which ones are in use. Every allocation also writes one common key. If two
+//! The stored services show which addresses and ports are in use. Every allocation also writes one common key. If two
 //! servers allocate at the same time, only one of their transactions succeeds.
 
 mod cluster_ips;
@@ -28,7 +28,7 @@ use crate::engine::admission;
 /// The key in which kube-apiserver stores the allocated node ports.
 const PORTS_KEY: &str = "ranges/servicenodeports";
 
-/// The lock serializes the allocations of this server. Concurrent ones would make each other's transactions fail.
+/// The lock serializes this server's allocations. Concurrent allocations would fail each other's transactions.
 #[derive(Debug, Default)]
 pub(crate) struct Addresses(Mutex<Usage>);
 
@@ -104,8 +104,8 @@ impl Addresses {
                 usage.remember(address);
             }
         }
-        // Webhooks can take long, and can write services themselves, so the lock is released. Two requests can then allocate the
-        // same values; one of them fails its transaction and tries again.
+        // Webhooks can be slow, and can write services themselves, so the lock is released. Two requests can then
+        // allocate the same values; one of them fails its transaction and tries again.
         let turn = (!admission::may_take_long(call.engine)).then_some(usage);
         Ok(Some(Allocation { seen: (key, revision), also, _turn: turn }))
     }

@@ -82,8 +82,8 @@ fn shown<'v>(call: &Call<'_>, object: &'v Value) -> Cow<'v, Value> {
     }
 }
 
-/// Lets plugins, policies and webhooks change an object before it is completed and validated. `old` is the object that it replaces.
-/// If policies or webhooks change it, returns what the first of them was given.
+/// Lets plugins, policies and webhooks change an object before it is completed and validated. `old` is the object that
+/// it replaces. If policies or webhooks change it, returns the object as it was before their first change.
 ///
 /// # Errors
 /// When one of them refuses it, or a required webhook fails.
@@ -169,7 +169,8 @@ pub(crate) async fn part(call: &Call<'_>, object: &mut Value) -> Result<()> {
     .await
 }
 
-/// Checks a request for a connection, such as `exec`. Its object has the options in the query, or the `path` of a proxy.
+/// Checks a request for a connection, such as `exec`. The admitted object holds the options from the query, or the
+/// `path` of a proxy request.
 ///
 /// # Errors
 /// When a policy or a webhook refuses it, or a required webhook fails.

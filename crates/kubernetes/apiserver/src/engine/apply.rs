@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 
 use super::Call;
 
-/// Decodes a configuration. It gets no defaults, since its manager would then own them.
+/// Decodes a configuration. No defaults are applied, since its manager would then own them.
 pub(super) fn read(call: &Call<'_>, bytes: &[u8]) -> Result<Value> {
     // Most clients send JSON, which is valid YAML, and has a faster parser.
     let as_json = json::read(bytes).ok().filter(|read| read.duplicates.is_empty());
@@ -70,7 +70,7 @@ pub(super) async fn applied(
     Ok(object)
 }
 
-/// The fields of a value that are null, and the objects and lists on the way to them.
+/// The null fields of a value, and the objects and lists that contain them.
 fn nulls_of(value: &Value) -> Option<Value> {
     let found: Map<String, Value> = match value {
         Value::Null => return Some(Value::Null),

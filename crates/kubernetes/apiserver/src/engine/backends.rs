@@ -24,7 +24,8 @@ pub(crate) fn is_passed_on(target: &Target) -> bool {
     target.group.is_empty() && is_long_running(target)
 }
 
-/// Whether a request lasts as long as its client wants. Aggregated servers use the same names for such subresources.
+/// Whether a request can stay open as long as the client wants. Aggregated servers use the same names for such
+/// subresources.
 pub(crate) fn is_long_running(target: &Target) -> bool {
     PASSED_ON.contains(&target.subresource.as_str())
 }
@@ -33,7 +34,7 @@ pub(crate) fn is_long_running(target: &Target) -> bool {
 /// that has no node.
 pub(crate) async fn backend(call: &Call<'_>, rest: &str) -> Result<Option<Backend>> {
     let subresource = call.target.subresource.as_str();
-    // A WebSocket begins with a GET, but the right to read must not be enough to run commands.
+    // A WebSocket begins with a GET, but read permission must not be enough to run commands.
     if call.target.verb == Verb::Get && !matches!(subresource, "log" | "proxy") {
         call.engine
             .access
@@ -163,12 +164,13 @@ async fn proxied(call: &Call<'_>, rest: &str) -> Result<Backend> {
         }
         _ => endpoint(call, Service::of(&object), port).await?,
     };
-    // Pods get no certificate of this server, and are not asked for a valid one.
+    // This server sends no client certificate to pods, and does not verify theirs.
     let tls = (scheme == "https").then(|| (Arc::clone(&call.engine.backends.pods), host.clone()));
     Ok(Backend { host, port, tls, path })
 }
 
-/// An endpoint must be the address of a pod. Otherwise, whoever can write endpoints could reach any host of this server's networks.
+/// An endpoint must be the address of a pod. Otherwise, write access to endpoints would give access to any host on this
+/// server's networks.
 async fn endpoint(call: &Call<'_>, service: Service<'_>, port: &str) -> Result<(String, u16)> {
     let (namespace, name) = (call.namespace(), service.metadata().name().get());
     let port_name = match port.parse::<i64>() {
@@ -200,7 +202,7 @@ async fn endpoint(call: &Call<'_>, service: Service<'_>, port: &str) -> Result<(
     Err(Status::unavailable(format!("no endpoints available for service {:?}", call.target.name)))
 }
 
-/// The address of a host. The connection goes to this one, so that a second answer of DNS cannot lead elsewhere.
+/// Resolves a host. The connection uses this address, so that a second DNS lookup cannot redirect it.
 async fn allowed(host: &str) -> Result<String> {
     let found = tokio::net::lookup_host((host, 0))
         .await

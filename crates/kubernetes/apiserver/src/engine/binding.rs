@@ -24,7 +24,7 @@ pub(super) async fn bind(call: &Call<'_>, binding: &Value) -> Result<()> {
     let call = &Call::new(call.engine, pods, &target, call.query, call.user, "")?;
     for _ in 0..TRIES {
         let old = call.read(name).await?.ok_or_else(|| call.not_found())?;
-        // The scheduler names the pod that it has seen, and not a later one with that name.
+        // The scheduler means the pod that it saw, not a later pod with the same name.
         check_precondition(call, "UID", sent.uid().get(), meta(&old).uid().get())?;
         check_precondition(
             call,

@@ -27,7 +27,7 @@ pub(super) enum Reads {
 /// The result of an attempt to write.
 #[derive(Debug)]
 pub(super) enum Stored {
-    /// The object as clients now read it.
+    /// The object as clients will now read it.
     Written(Value),
     /// Another request has created, changed or deleted the object.
     Changed,
@@ -47,7 +47,7 @@ pub(super) struct Extras<'a> {
 /// The stored form of an object.
 pub(super) struct Encoded {
     bytes: Vec<u8>,
-    /// The object as it is read again, if conversions, pruning or defaults can make a difference.
+    /// The object as it would be read back, if conversion, pruning or defaulting can change it.
     reread: Option<Value>,
 }
 
@@ -114,8 +114,8 @@ pub(super) async fn put(
     Ok(Stored::Written(object))
 }
 
-/// Replaces an object by a change that the server has made itself, which needs neither admission nor validation.
-/// `None` if another write came first.
+/// Replaces an object with the server's own change, which needs neither admission nor validation. `None` if another
+/// write came first.
 pub(super) async fn replace(
     call: &Call<'_>,
     object: Value,
@@ -129,7 +129,7 @@ pub(super) async fn replace(
     })
 }
 
-/// Removes an object from the store, and returns the revision of that. `None` if another write came first.
+/// Removes an object from the store, and returns the revision of the deletion. `None` if another write came first.
 pub(super) async fn remove(call: &Call<'_>, old: &Value, dry_run: bool) -> Result<Option<Revision>> {
     let expected = revision_of(old)?.unwrap_or_default();
     if dry_run {
@@ -146,8 +146,8 @@ pub(super) async fn remove(call: &Call<'_>, old: &Value, dry_run: bool) -> Resul
     Ok(Some(revision))
 }
 
-/// Whether an object is stored with another key than it would be now, or a custom resource in another version or without
-/// new defaults. It is then rewritten even if an update changes nothing: users rotate keys and migrate versions this way.
+/// Whether an object is stored under an outdated encryption key, or a custom resource in another version or without new
+/// defaults. It is then rewritten even by a no-op update: this is how users rotate keys and migrate versions.
 async fn has_old_form(call: &Call<'_>, name: &str, new: &[u8]) -> Result<bool> {
     let (cipher, is_custom) = (call.resource.storage.cipher.as_ref(), call.resource.definition.is_some());
     if cipher.is_none() && !is_custom {

@@ -23,7 +23,7 @@ pub(crate) async fn create(call: &Call<'_>, body: Body) -> Result<Written> {
     options::check(call.query, "CreateOptions", Vec::new())?;
     let mut object = pipeline::decode(call, body, None)?;
     let is_stored = call.is_stored() && call.target.subresource.is_empty();
-    // Through a subresource, the UID is that of the object that has it.
+    // For a subresource, the UID refers to the parent object.
     if call.target.subresource.is_empty() {
         pipeline::clear_system_fields(&mut object);
     }
@@ -35,7 +35,7 @@ pub(crate) async fn create(call: &Call<'_>, body: Body) -> Result<Written> {
     Ok(Written::created(object))
 }
 
-/// Stores a new object that has its owners.
+/// Stores a new object whose field owners are already set.
 pub(super) async fn insert(call: &Call<'_>, mut object: Value) -> Result<Value> {
     let strategy = call.strategy()?;
     pipeline::mutate(call, &strategy, &mut object, None).await?;
@@ -51,7 +51,7 @@ pub(super) async fn insert(call: &Call<'_>, mut object: Value) -> Result<Value> 
         let name = meta(&attempt).name().get().to_owned();
         if !call.dry_run && revision_of(&attempt).is_ok_and(|revision| revision.is_some()) {
             pipeline::complete(call, &strategy, &mut attempt, None)?;
-            // In Kubernetes the store refuses it, so any other refusal comes first.
+            // In Kubernetes this error comes from the store, so any other error takes precedence.
             Box::pin(super::admission::validate(call, &attempt, None)).await?;
             return Err(Status::unclassified("resourceVersion should not be set on objects to be created"));
         }

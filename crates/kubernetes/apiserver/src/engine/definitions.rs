@@ -14,10 +14,10 @@ use serde_json::Value;
 use super::{Call, commit, owners::Owners, revision_of};
 use crate::engine::Engine;
 
-/// Attempts, if other writes come first. Each of these establishes the definition, too.
+/// Maximum attempts when other writes conflict. Each of those writes also establishes the definition.
 const TRIES: usize = 4;
 
-/// `resource` is that of the definitions.
+/// `resource` is the CRD resource itself.
 pub(crate) async fn establish(engine: &Engine, resource: &Resource, name: &str) -> Result<()> {
     let (plural, group) = name.split_once('.').unwrap_or_default();
     write_status(engine, resource, name, |old| {
@@ -28,7 +28,7 @@ pub(crate) async fn establish(engine: &Engine, resource: &Resource, name: &str) 
     .await
 }
 
-/// Establishes the definitions that have waited for the names of this one, which has changed or is gone.
+/// Establishes the definitions that were waiting for the names of this definition, which has changed or is gone.
 pub(super) async fn establish_waiting(engine: &Engine, resource: &Resource, name: &str) -> Result<()> {
     let group = name.find('.').map_or(name, |at| &name[at..]);
     let (state, prefix) =
@@ -44,7 +44,7 @@ pub(super) async fn establish_waiting(engine: &Engine, resource: &Resource, name
     Ok(())
 }
 
-/// Writes a status in the name of the server. `changed` returns `None` if the object has the right one.
+/// Writes a status on behalf of the server. `changed` returns `None` if the status is already correct.
 pub(crate) async fn write_status(
     engine: &Engine,
     resource: &Resource,

@@ -22,7 +22,7 @@ const TRIES: usize = 50;
 pub(crate) const ORPHAN: &str = "orphan";
 /// The finalizer of deletions that delete the dependents first.
 pub(crate) const FOREGROUND: &str = "foregroundDeletion";
-/// Longest grace period, in seconds. Clients could not parse the deletion time of a much longer one.
+/// Longest grace period, in seconds. Clients could not parse the deletion time of a much longer period.
 const GRACE_MAX: i64 = 1 << 32;
 
 /// Deletes the object of the request, and returns the response.
@@ -105,7 +105,7 @@ pub(super) async fn remove(call: &Call<'_>, name: &str, deletion: &Deletion) -> 
     Err(Status::stale(call.named(), name))
 }
 
-/// The writes of a deletion. An object whose grace period is over at once gets both, so that watchers see its deletion time.
+/// The writes of a deletion. With a zero grace period both are made, so that watchers see the deletion time.
 struct Plan {
     /// The state to store.
     marked: Option<Value>,
@@ -117,7 +117,7 @@ fn plan(call: &Call<'_>, strategy: &Write<'_>, deletion: &Deletion, old: &Value)
     let (now, mut marked) = (Moment::now().seconds, old.clone());
     let granted = meta(old).deletion_grace_period_seconds().get();
     let deadline = meta(old).deletion_timestamp().opt().map(|time| time.seconds);
-    // The new deadline with its grace period, if the deletion is a graceful one.
+    // The new deadline with its grace period, if the deletion is graceful.
     let graceful = match deadline {
         Some(deadline) if granted > 0 => {
             let shorter = deletion.grace().filter(|seconds| *seconds < granted)?;
@@ -132,7 +132,7 @@ fn plan(call: &Call<'_>, strategy: &Write<'_>, deletion: &Deletion, old: &Value)
             seconds.map(|seconds| (now + seconds, seconds))
         }
     };
-    // A kind that marks its objects itself contains others, and has a controller that deletes these first.
+    // A kind whose strategy marks its objects is a container, whose controller deletes the contents first.
     let is_container = marked != *old;
     if deadline.is_some() || hooks::takes_policy(call) {
         // For other kinds, and for later deletions, this old option means "in the background".
@@ -162,8 +162,8 @@ fn plan(call: &Call<'_>, strategy: &Write<'_>, deletion: &Deletion, old: &Value)
     Some(Plan { marked: Some(marked), removes })
 }
 
-/// Gives an object the finalizer by which the garbage collector knows the policy. Without a policy in the request, such a
-/// finalizer in the object counts, and then the default of its kind.
+/// Adds the finalizer that tells the garbage collector the propagation policy. If the request has no policy, an
+/// existing finalizer applies, or else the kind's default.
 fn propagate(object: &mut Value, rules: Rules, asked: Option<Propagation>) {
     if rules.ungarbaged {
         return;

@@ -53,11 +53,11 @@ pub(super) async fn evict(call: &Call<'_>, eviction: &Value) -> Result<()> {
     for _ in 0..TRIES {
         let old = call.read(name).await?.ok_or_else(|| call.not_found())?;
         options.check(call, &old)?;
-        // A pod that does not run, or is being deleted, does not count for its budget.
+        // A pod that is not running, or is being deleted, does not count towards its budget.
         let is_free =
             is_deleting(&old) || Pod::of(&old).status().phase().is_any(&["Succeeded", "Failed", "Pending"]);
         is_charged = is_charged || (!is_free && charge(call, &old, dry_run).await?);
-        // The condition tells controllers, such as that of jobs, that the pod has not failed by itself.
+        // The condition tells controllers, such as the job controller, that the pod did not fail on its own.
         let mut pod = old.clone();
         set_condition(
             PodMut::of(&mut pod),

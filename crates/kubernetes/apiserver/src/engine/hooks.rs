@@ -1,5 +1,5 @@
-//! What the server adds to writes of a few kinds, because it takes the store or the server's settings. All other rules
-//! of kinds are in their strategies. The allocators of services are in `addresses`.
+//! Extra steps for writes of a few kinds, which need the store or the server's settings. All other per-kind rules are
+//! in the strategies. The service allocators are in `addresses`.
 
 use kube_access::admission::protection_of;
 use kube_model::{
@@ -97,7 +97,7 @@ async fn definition_is_open(call: &Call<'_>, object: &str, reads: Reads) -> Resu
     Ok(Some((key, entry.mod_revision)))
 }
 
-/// Completes a write that has been stored, with the status that a controller of Kubernetes writes a moment later.
+/// Completes a stored write with the status that a Kubernetes controller would write a moment later.
 pub(super) async fn after_write(call: &Call<'_>, object: &Value) {
     let (engine, resource, name) = (call.engine, call.resource, meta(object).name().get());
     if is_definitions(resource) {
@@ -108,7 +108,7 @@ pub(super) async fn after_write(call: &Call<'_>, object: &Value) {
     }
 }
 
-/// Passes on the names of a definition that is gone.
+/// Releases the names of a removed definition to other definitions.
 pub(super) async fn after_removal(call: &Call<'_>, old: &Value) {
     if is_definitions(call.resource) {
         report(
@@ -125,7 +125,7 @@ fn report(written: Result<()>) {
     }
 }
 
-/// Reports what can be told without calling the service. `background::availability` does the rest.
+/// Reports what can be determined without calling the service. `background::availability` does the rest.
 async fn report_availability(call: &Call<'_>, object: &Value) -> Result<()> {
     let Some(availability) = aggregated::known_availability(&call.engine.cluster, object) else {
         return Ok(());
@@ -134,7 +134,7 @@ async fn report_availability(call: &Call<'_>, object: &Value) -> Result<()> {
     definitions::write_status(call.engine, call.resource, meta(object).name().get(), changed).await
 }
 
-/// The lease that an object is stored with, at each write. Only events have one.
+/// The lease that is attached to an object on each write. Only events have a lease.
 pub(super) async fn lease(call: &Call<'_>) -> Result<Option<LeaseId>> {
     let is_event = call.resource.storage.path == "events";
     Ok(if is_event { Some(call.store().shared_lease(call.engine.settings.event_ttl).await?) } else { None })

@@ -14,8 +14,8 @@ use crate::{
     status::{Result, Status},
 };
 
-/// Limits of the objects that are worked on at once: their number, and their stored size in bytes. Other work gets its
-/// turn between two batches, and a conversion webhook is called once for each.
+/// Limits for a batch of objects: their number, and their stored size in bytes. Other work can run between batches, and
+/// a conversion webhook is called once per batch.
 const BATCH_OBJECTS: usize = 500;
 const BATCH_BYTES: usize = 512 << 10;
 
@@ -25,12 +25,13 @@ pub(super) type Selected<'o> = (&'o Object, Option<Value>);
 /// Gets each object of a list, as in [`Selected`].
 pub(crate) type Take<'t> = dyn FnMut(&Object, Option<Value>) -> Result<()> + 't;
 
-/// How a list has ended.
+/// The outcome of a list.
 #[derive(Debug)]
 pub(crate) enum Listed {
-    /// With this metadata.
+    /// A page, with its list metadata.
     Page(Value),
-    /// The state that the earlier pages showed is forgotten. This `Status` has a token to continue in the current one.
+    /// The state behind the earlier pages is no longer available. This `Status` has a token to continue in the current
+    /// state.
     Expired(Value),
 }
 
@@ -164,7 +165,7 @@ pub(super) fn only_name<'s>(call: &Call<'_>, selector: &'s Selector) -> Option<&
     selector.required("metadata.name").filter(|_| !call.resource.namespaced || !call.namespace().is_empty())
 }
 
-/// Leaves out the objects of other nodes, if there are enough for an index. Such a request is never light.
+/// Filters out the objects of other nodes, if there are enough objects to use an index. Such a request is never light.
 pub(super) async fn narrow(
     store: &Store,
     resource: &Resource,

@@ -26,7 +26,7 @@ pub(super) struct WriteOptions {
 }
 
 impl WriteOptions {
-    /// Reads the options leniently. [`check`] refuses wrong ones, once it is known which the request has.
+    /// Reads the options leniently. [`check`] rejects invalid options once the kind of request is known.
     pub(super) fn read(query: &Query, agent: &str) -> WriteOptions {
         let validation = match query.get("fieldValidation") {
             Some("Strict") => Validation::Strict,
@@ -45,7 +45,8 @@ impl WriteOptions {
     }
 }
 
-/// Validates the options of a request. `kind` is such as `CreateOptions`, and `causes` has faults of that kind's own options.
+/// Validates the options of a request. `kind` is for example `CreateOptions`, and `causes` has the errors in options
+/// specific to that kind.
 pub(super) fn check(query: &Query, kind: &str, mut causes: Vec<Cause>) -> Result<()> {
     let manager = query.get("fieldManager").unwrap_or_default();
     if manager.len() > MANAGER_MAX {
@@ -81,7 +82,7 @@ fn refuse(kind: &str, causes: Vec<Cause>) -> Result<()> {
 /// What happens to the dependents of a deleted object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Propagation {
-    /// They lose their owner, and stay.
+    /// They lose their owner reference and are kept.
     Orphan,
     /// They are deleted after the object.
     Background,
@@ -129,7 +130,7 @@ impl Deletion {
             }
             None => Deletion::of_query(call)?,
         };
-        // Kubernetes ignores the query beside a body. But a request that asks for a dry run must never delete.
+        // Kubernetes ignores the query if there is a body. But a request that asks for a dry run must never delete.
         if deletion.view().dry_run().is_empty() {
             deletion.change().dry_run().set(call.query.all("dryRun"));
         }
@@ -202,7 +203,7 @@ impl Deletion {
         !self.view().dry_run().is_empty()
     }
 
-    /// The grace period that the client asks for, in seconds. A negative one counts as one second.
+    /// The grace period that the client asks for, in seconds. A negative value counts as one second.
     pub(super) fn grace(&self) -> Option<i64> {
         self.view().grace_period_seconds().opt().map(|seconds| if seconds < 0 { 1 } else { seconds })
     }
@@ -218,7 +219,7 @@ impl Deletion {
     }
 
     /// # Errors
-    /// `Conflict` when the object has another UID or revision than the client wants to delete.
+    /// `Conflict` when the object's UID or revision does not match the client's preconditions.
     pub(super) fn check(&self, call: &Call<'_>, object: &Value) -> Result<()> {
         let (wanted, stored) = (self.view().preconditions(), meta(object));
         if self.view().ignore_store_read_error_with_cluster_breaking_potential().get() {

@@ -47,7 +47,7 @@ impl<'a> Owners<'a> {
         }
     }
 
-    /// The resource in another version. As in Kubernetes, events in the other of their two groups do not count.
+    /// The resource in another version. As in Kubernetes, events in their other API group do not count as a version.
     fn resource(&self, api_version: &str) -> Option<&Resource> {
         let (own, (group, version)) = (self.call.resource, split_api_version(api_version));
         let other = self.catalog.resource(group, version, &own.plural)?;

@@ -50,7 +50,7 @@ impl PatchKind {
 pub(super) struct Patch {
     kind: PatchKind,
     change: Value,
-    /// The texts for its own duplicate and unknown fields.
+    /// Messages about duplicate and unknown fields in the patch itself.
     problems: Vec<String>,
 }
 

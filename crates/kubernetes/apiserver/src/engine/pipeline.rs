@@ -1,12 +1,12 @@
-//! The steps of every creation and update, in the order of Kubernetes:
+//! The steps of every creation and update, in the same order as Kubernetes:
 //!
 //! 1. [`decode`] and set defaults
 //! 2. the field manager (`owners`)
 //! 3. [`mutate`]: mutating admission
 //! 4. [`store`]: prepare, validate, validating admission, and the transaction
 //!
-//! Patches take the place of the first step, and server-side apply that of the first two. What a kind does in a step is
-//! in its strategy (`kube_validation`), or in `hooks` if it needs the store.
+//! A patch replaces the first step, and server-side apply replaces the first two. What a kind does in a step is in its
+//! strategy (`kube_validation`), or in `hooks` if it needs the store.
 //!
 //! The futures of admission are boxed. They are large, and would be copied into the stack frame of each caller.
 
@@ -132,7 +132,7 @@ pub(super) async fn store(
     Ok(stored)
 }
 
-/// Sets the metadata of the server, and applies the strategy.
+/// Sets the server-managed metadata, and applies the strategy.
 pub(super) fn complete(
     call: &Call<'_>,
     strategy: &Write<'_>,
@@ -149,7 +149,7 @@ pub(super) fn complete(
             meta_mut(object).creation_timestamp().set(Moment::now());
         }
     }
-    // Kubernetes drops the link only when it stores an update.
+    // Kubernetes drops the self link only when it stores an update.
     if !call.dry_run {
         meta_mut(object).self_link().clear();
     }
@@ -172,7 +172,7 @@ pub(super) fn complete(
     check_depth(object).map_err(Status::bad_request)
 }
 
-/// Clients may leave out the metadata of the server. If they send other values, validation refuses some of them.
+/// Clients may omit server-managed metadata. If they send different values, validation rejects some of them.
 fn keep_system_fields(object: &mut Value, old: &Value) {
     let (mut new, old) = (meta_mut(object), meta(old));
     new.generation().copy_from(old.generation());
@@ -186,7 +186,7 @@ fn keep_system_fields(object: &mut Value, old: &Value) {
     }
 }
 
-/// Whether an update removes the last thing that keeps a deleted object.
+/// Whether an update removes the last obstacle to removing a deleted object.
 fn is_released(strategy: &Write<'_>, object: &Value, old: &Value) -> bool {
     is_deleting(old)
         && meta(old).deletion_grace_period_seconds().get() == 0

@@ -60,7 +60,7 @@ pub(super) async fn review(call: &Call<'_>, mut review: Value) -> Result<Value> 
         errors.retain(|error| !error.is_empty());
         SubjectAccessReviewMut::of(&mut review).status().evaluation_error().set(&errors.join("; "));
     }
-    // Kubernetes does not repeat this question in its answer.
+    // Kubernetes does not echo this review's question in its response.
     if kind_of(&review) == "SelfSubjectRulesReview" {
         SelfSubjectRulesReviewMut::of(&mut review).spec().namespace().clear();
         meta_mut(&mut review).clear();
@@ -69,7 +69,7 @@ pub(super) async fn review(call: &Call<'_>, mut review: Value) -> Result<Value> 
     Ok(review)
 }
 
-/// Kubernetes leaves the fields as they were sent that its answer has no use for. `authenticated` is never one of them.
+/// Kubernetes echoes the status fields that its response does not use. `authenticated` is never echoed.
 fn with_sent_status(mut answer: Value, sent: TokenReviewStatus<'_>) -> Value {
     let mut status = TokenReviewStatusMut::of(&mut answer);
     if status.read().authenticated().get() {
@@ -105,7 +105,7 @@ fn ignored_selectors(wanted: ResourceAttributes<'_>) -> String {
         .requirements()
         .iter()
         .map(|one| one.operator().is_any(&["In", "NotIn", "Exists", "DoesNotExist"]));
-    // Whether each part of a selector is valid. A text is one part.
+    // Whether each part of a selector is valid. A raw selector string is a single part.
     let selectors: [(_, Vec<bool>); 2] = [
         (
             fields.field_path(),

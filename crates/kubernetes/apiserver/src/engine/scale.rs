@@ -57,7 +57,7 @@ pub(crate) fn scale_of(paths: &ScalePaths, object: &Value) -> Value {
     tree
 }
 
-/// A selector in the syntax of `labelSelector`. It is a text, a map of labels, or a `LabelSelector`.
+/// A selector in the syntax of `labelSelector`. The input is a string, a map of labels, or a `LabelSelector`.
 fn selector_text(selector: &Value) -> String {
     if let Some(text) = selector.as_str() {
         return text.to_owned();

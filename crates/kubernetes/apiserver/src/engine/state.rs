@@ -1,4 +1,4 @@
-//! The parts that the operations on resources use. Each of them is a module that does not know the engine.
+//! The components that resource operations use. None of these modules depends on the engine.
 
 use std::{sync::Arc, time::Instant};
 
@@ -31,7 +31,7 @@ pub(crate) struct Engine {
     pub(crate) backends: BackendTls,
     pub(crate) aggregated: Aggregated,
     pub(crate) flow_control: Option<FlowControl>,
-    /// Told when flow schemas or priority levels have changed.
+    /// Notified when flow schemas or priority levels have changed.
     pub(crate) flows_changed: Notify,
     roles: Indexed,
     nodes: NodeIndex,
@@ -85,7 +85,7 @@ impl Engine {
         }
     }
 
-    /// Tells the node authorizer, if there is one, about the pods and volumes of the cache.
+    /// Updates the node authorizer, if there is one, with the cached pods and volumes.
     pub(crate) fn index_nodes(&self) {
         self.access.authorizers.nodes.iter().for_each(|nodes| self.nodes.update(&self.cluster, nodes));
     }

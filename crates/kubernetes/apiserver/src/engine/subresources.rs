@@ -1,4 +1,4 @@
-//! Reads subresources, and answers creations that store no object: bindings, evictions, tokens and reviews.
+//! Reads subresources, and handles create requests that store no object: bindings, evictions, tokens and reviews.
 
 use kube_model::{
     api::authentication_v1::TokenRequest,
@@ -46,7 +46,7 @@ pub(super) async fn answer(call: &Call<'_>, mut request: Value) -> Result<Value>
     Ok(json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}))
 }
 
-/// Admission sees the body, so it must be about the pod that the request changes, before and afterwards.
+/// Admission sees the body, so the body must name the pod that the request changes, both before and after admission.
 async fn admit_for_pod(call: &Call<'_>, request: &mut Value) -> Result<()> {
     let name =
         if call.target.name.is_empty() { meta(request).name().get() } else { &call.target.name }.to_owned();

@@ -1,4 +1,4 @@
-//! The write path over a store in memory. The expected results are those of kube-apiserver.
+//! The write path over an in-memory store. The expected results match kube-apiserver.
 
 mod definitions;
 mod deletions;
@@ -32,7 +32,7 @@ impl Api {
         Api(crate::testing::engine(&["--disable-admission-plugins=ServiceAccount"]).await)
     }
 
-    /// `method` is that of HTTP, or for a patch `JSON`, `MERGE`, `STRATEGIC` or `APPLY`. A text is sent as it is.
+    /// `method` is an HTTP method, or `JSON`, `MERGE`, `STRATEGIC` or `APPLY` for a patch. A string body is sent as is.
     async fn ask(&self, method: &str, uri: &str, body: &Value) -> Reply {
         let kinds = [
             ("JSON", PatchKind::Json),

@@ -1,4 +1,4 @@
-//! Updates objects: reads the stored one, computes the new one from it, and repeats that if another write came first.
+//! Updates objects: reads the stored object, computes the new state from it, and retries if another write came first.
 
 use std::sync::Mutex;
 
@@ -71,8 +71,8 @@ impl Change {
         .await
     }
 
-    /// Saves the read of the store if the cache has the version that the client replaces, as for most renewals of leases.
-    /// Returns `None` if it has another one, or if that version is not the current one.
+    /// Avoids reading the store if the cache has the version that the client replaces, as for most lease renewals.
+    /// Returns `None` if the cache has a different version, or if that version is no longer current.
     async fn attempt_from_cache(&self, call: &Call<'_>) -> Result<Option<Value>> {
         let (Change::Replace(object), None) = (self, &call.resource.converter) else { return Ok(None) };
         let Some(key) = call.checked_key(&call.target.name) else { return Ok(None) };
@@ -125,7 +125,7 @@ impl Change {
     async fn attempt(&self, call: &Call<'_>, mut old: Value) -> Result<Option<Value>> {
         let scaled = scale::paths(call);
         let strategy = if scaled.is_some() { call.strategy_of("")? } else { call.strategy()? };
-        // An earlier release may have had fewer defaults. They must not look like changes of the client.
+        // An earlier release may have had fewer defaults. New defaults must not look like changes by the client.
         strategy.default(&mut old);
         let mut object = match scaled {
             Some(paths) => scale::propose(call, paths, self, &old).await?,
@@ -153,7 +153,7 @@ impl Change {
         let creates = match (self, call.target.subresource.as_str()) {
             (Change::Apply(_), "") => true,
             (Change::Apply(_), "status") if rules.status_creates => true,
-            // A kind that an update creates is also created by an update of its status.
+            // A kind that can be created by an update can also be created by a status update.
             (Change::Replace(_) | Change::Apply(_), "" | "status") => rules.upsert,
             _ => false,
         };
@@ -162,7 +162,7 @@ impl Change {
         }
         let mut object = self.propose(call, None).await?;
         if let Some(uid) = meta(&object).uid().opt() {
-            // The client means an object that has been deleted. It must not come back.
+            // The client refers to an object that has been deleted. It must not be recreated.
             let why = format!(
                 "uid mismatch: the provided object specified uid {uid}, and no existing object was found"
             );
@@ -194,7 +194,7 @@ impl Change {
     }
 }
 
-/// Checks that the `UID` or `ResourceVersion` that a client has sent, if any, is that of the stored object.
+/// Checks that the `UID` or `ResourceVersion` that a client has sent, if any, matches the stored object.
 pub(super) fn check_precondition(call: &Call<'_>, what: &str, sent: &str, stored: &str) -> Result<()> {
     if sent.is_empty() || sent == stored {
         return Ok(());

@@ -28,20 +28,20 @@ use crate::{
 
 /// The longest duration of a watch. The client then opens a new one.
 const TIME_MAX: Duration = Duration::from_secs(400 * 60);
-/// The interval of bookmarks, and the delay of one that had to wait for changes.
+/// The interval between bookmarks, and the delay of a bookmark that had to wait for changes.
 const BOOKMARKS: Duration = Duration::from_secs(60);
 const BOOKMARK_RETRY: Duration = Duration::from_millis(100);
 /// The last bookmark is sent this long before the watch ends.
 const BEFORE_END: Duration = Duration::from_secs(2);
-/// The stored size of the objects that a watch works on before it lets others run, in bytes. Larger objects are left to
-/// a worker.
+/// The stored size of the objects that a watch processes before it yields, in bytes. Larger objects are left to a
+/// worker.
 const LIGHT_BYTES: usize = 32 << 10;
 
 /// An open watch.
 pub(crate) struct Watching {
     encoder: Arc<Encoder>,
     prefix: String,
-    /// The length of the selectors, which counts like that of each object.
+    /// The length of the selectors, which is added to the size of each object.
     selector_bytes: usize,
     /// The existing objects, and the first key among them that has not been sent.
     initial: Option<(Objects, Vec<u8>)>,
@@ -53,7 +53,7 @@ pub(crate) struct Watching {
     /// The revision of the last change that was sent.
     position: Revision,
     bookmarks: bool,
-    /// Ends at the time of the next bookmark, or of the end. It is made on the thread that sends the events.
+    /// Fires at the next bookmark or at the end of the watch. It is created on the thread that sends the events.
     timer: Option<Pin<Box<Sleep>>>,
     ends: Instant,
     is_over: bool,
@@ -87,7 +87,7 @@ pub(crate) async fn watch(
         Err(status) => (Revision(0), None, Err(status)),
     };
     let selection = Selection::new(&resource, selector);
-    // Watches that have begun together, as after a restart, must not end together.
+    // Watches that started together, as after a restart, must not time out together.
     let spread = 1.0 + f64::from(random::jitter()) / f64::from(u32::MAX);
     let usual_time = engine.settings.serving.watch_time_min.mul_f64(spread);
     Ok(Watching {
@@ -106,7 +106,7 @@ pub(crate) async fn watch(
     })
 }
 
-/// Waits until the cache has read the changes that a watch has missed, if they are from before its start.
+/// Waits until the cache has read the changes that a watch has missed, if they predate the cache's start.
 pub(crate) async fn await_history(engine: &Engine, resource: &Resource, query: &Query) {
     let prefix = engine.store.prefix_of(&resource.storage, "");
     let resumes = WatchOptions::read(query).ok().and_then(|options| resumes_at(&options));
@@ -122,7 +122,7 @@ fn resumes_at(options: &WatchOptions) -> Option<i64> {
     }
 }
 
-/// The revision at which a watch begins, the objects at it if they are sent, and the later changes.
+/// The start revision of a watch, the objects at that revision if they are sent, and the later changes.
 async fn begin(
     engine: &Engine,
     prefix: &str,
@@ -152,7 +152,7 @@ fn lost(error: Error, position: Revision) -> Status {
     }
 }
 
-/// The time of the next bookmark, or the end if there is none before.
+/// The time of the next bookmark, or the end of the watch if that comes first.
 fn next_bookmark(ends: Instant) -> Instant {
     let usual = Instant::now() + BOOKMARKS;
     let last = ends.checked_sub(BEFORE_END).unwrap_or(ends);
@@ -261,8 +261,8 @@ impl Watching {
         if is_light || encoder.is_prepared(event) {
             return encoder.change(event).await;
         }
-        // The first watch has a worker do it, and the others wait without a thread. This is a task, because a watch
-        // is not polled while its client does not read, and must not hold the turn meanwhile.
+        // The first watch has a worker encode the event, and the others wait without a thread. This is a task, because
+        // a watch is not polled while its client does not read, and must not hold the turn meanwhile.
         let (encoder, event) = (Arc::clone(encoder), Arc::clone(event));
         let prepare = async move {
             let _turn = event.turn.lock().await;

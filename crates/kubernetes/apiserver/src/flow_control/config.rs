@@ -20,7 +20,7 @@ pub(crate) const SCHEMAS: &str = "flowschemas";
 pub(crate) const AUTO_UPDATE: &str = "apf.kubernetes.io/autoupdate-spec";
 /// The schemas and levels that apply even while their objects are missing.
 const MANDATORY: [&str; 2] = ["exempt", "catch-all"];
-/// The part of its level's nominal seats that one request can take, in percent, and the most in any level.
+/// The share of its level's nominal seats that one request can take, in percent, and the absolute maximum.
 const WIDTH_PERCENT: u32 = 15;
 const WIDTH_MAX: u32 = 100;
 
@@ -55,9 +55,9 @@ pub(super) struct Schema {
     pub(super) level: Arc<str>,
     pub(super) rules: Vec<Rule>,
     pub(super) distinguisher: Distinguisher,
-    /// The most seats of one request.
+    /// Maximum number of seats for one request.
     pub(super) width_max: u32,
-    /// Its own and that of its level.
+    /// The UIDs of the schema and of its level.
     pub(super) uids: [HeaderValue; 2],
     pub(super) series: FlowSeries,
 }

@@ -8,7 +8,7 @@ use kube_model::{
     view::{List, Text},
 };
 
-/// One rule of a schema: who, and what.
+/// One rule of a schema: its subjects, and the requests that it matches.
 #[derive(Debug)]
 pub(super) struct Rule {
     subjects: Vec<Who>,
@@ -21,7 +21,7 @@ pub(super) struct Rule {
 enum Who {
     Anybody,
     User(String),
-    /// The beginning of a user's name.
+    /// A user name prefix.
     Accounts(String),
     Group(String),
 }
@@ -96,7 +96,7 @@ impl Resources {
     }
 }
 
-/// Unlike in a role, a path covers those below it even without `/*`.
+/// Unlike in a role, a path covers its subpaths even without `/*`.
 fn covers(pattern: &str, path: &str) -> bool {
     let folder = pattern.strip_suffix('*').unwrap_or(pattern);
     path == pattern

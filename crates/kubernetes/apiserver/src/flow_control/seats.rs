@@ -1,8 +1,8 @@
 //! Decides which request is served next. It has no clock and no threads.
 //!
-//! A level can always use its nominal seats. Beyond them, it borrows those that others lend and do not use. Within a level,
-//! the flow that holds the fewest seats goes first, and equal ones take turns. Each flow has a queue of its own, so flows
-//! never collide as they can with shuffle sharding.
+//! A level can always use its nominal seats. Beyond them, it borrows the idle seats that other levels lend. Within a
+//! level, the flow that holds the fewest seats goes first, and tied flows take turns. Each flow has a queue of its own,
+//! so flows never collide as they can with shuffle sharding.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 use crate::workers::Lane;
 
-/// Refused requests of a level are asked to come back this far apart, but within the longest delay of Kubernetes.
+/// The spacing between the retry times of a level's rejected requests. The total delay is capped as in Kubernetes.
 const RETRY_GAP: Duration = Duration::from_millis(5);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(32);
 
@@ -27,7 +27,7 @@ pub(super) struct Limits {
     /// The nominal seats that others may use while they are free.
     pub(super) lendable: u32,
     pub(super) borrowable: u32,
-    /// The requests that may wait, in one flow and in all. Zero if they are rejected at once.
+    /// Maximum number of waiting requests, per flow and in total. Zero if requests are rejected at once.
     pub(super) flow_queue_max: usize,
     pub(super) queue_max: usize,
 }
@@ -46,7 +46,7 @@ pub(super) struct Ticket {
     flow: Arc<str>,
     number: u64,
     seats: u32,
-    /// Those of its flow and its level.
+    /// The lanes of its flow and its level.
     pub(super) lanes: [Lane; 2],
 }
 
@@ -60,31 +60,31 @@ pub(super) struct Seats {
 #[derive(Debug, Default)]
 struct Level {
     limits: Limits,
-    /// It is no longer configured, and serves its last requests.
+    /// The level is no longer configured, and is draining its last requests.
     is_retired: bool,
     used: u32,
     waiting: usize,
-    /// Those with requests.
+    /// The flows that have requests.
     flows: BTreeMap<Arc<str>, Flow>,
     /// Flows with waiting requests, by their used seats and their turn.
     order: BTreeSet<(u32, u64, Arc<str>)>,
     lane: Lane,
-    /// When the last refused request is to come back.
+    /// When the last rejected request was told to retry.
     last_retry: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
 struct Flow {
     used: u32,
-    /// When it was last served, or appeared.
+    /// When the flow was last served, or first appeared.
     turn: u64,
-    /// The seats that each ticket wants, and how it is told that it has them.
+    /// The seats that each ticket wants, and the channel that signals the grant.
     queue: BTreeMap<u64, (u32, oneshot::Sender<()>)>,
     lane: Lane,
 }
 
 impl Level {
-    /// Changes a flow, and keeps the sums and the order.
+    /// Changes a flow, and keeps the totals and the order up to date.
     fn change<T>(&mut self, name: &Arc<str>, turn: u64, change: impl FnOnce(&mut Flow) -> T) -> T {
         let flow = self.flows.entry(Arc::clone(name)).or_insert_with(|| Flow { turn, ..Flow::default() });
         self.order.remove(&(flow.used, flow.turn, Arc::clone(name)));
@@ -105,7 +105,7 @@ impl Level {
         Some(self.flows[name].queue.first_key_value()?.1.0)
     }
 
-    /// What it lends to the others, or takes from them if negative.
+    /// The seats that this level lends to other levels; negative if it borrows.
     fn lent(&self, more: u32) -> i64 {
         let used = if self.limits.is_exempt { self.used.min(self.limits.nominal) } else { self.used + more };
         (i64::from(self.limits.nominal) - i64::from(used)).min(self.limits.lendable.into())
@@ -114,7 +114,7 @@ impl Level {
     /// `spare` is what all levels lend together.
     fn has_room(&self, seats: u32, spare: i64) -> bool {
         let Limits { is_exempt, nominal, borrowable, .. } = self.limits;
-        // After a change of the limits, a request can want more than there is.
+        // After the limits change, a request may want more seats than exist.
         let wanted = if self.used == 0 { 1 } else { seats };
         is_exempt
             || self.used + wanted <= nominal
@@ -137,7 +137,7 @@ impl Seats {
         self.dispatch();
     }
 
-    /// Asks for seats. `granted` is told when the request has them, which can be at once.
+    /// Requests seats. `granted` is signalled when the request has them, possibly at once.
     pub(super) fn ask(
         &mut self,
         (level_name, flow): (&Arc<str>, Arc<str>),
@@ -146,7 +146,7 @@ impl Seats {
     ) -> Result<Ticket, Refusal> {
         self.counter += 1;
         let number = self.counter;
-        // The level can have been removed since the request was classified.
+        // The level may have been removed since the request was classified.
         let limits = Limits { nominal: 1, ..Limits::default() };
         let removed = || Level { limits, is_retired: true, ..Level::default() };
         let level = self.levels.entry(Arc::clone(level_name)).or_insert_with(removed);
@@ -169,7 +169,8 @@ impl Seats {
         Err(refusal)
     }
 
-    /// The seconds that a refused request should wait. If thousands came back each second, refusing them would take all the time.
+    /// How many seconds a rejected request should wait. If thousands retried every second, rejecting them would take
+    /// all the server's time.
     pub(super) fn retry_after(&mut self, level: &str, now: Instant) -> u8 {
         let Some(level) = self.levels.get_mut(level) else { return 1 };
         let delay =
@@ -192,7 +193,7 @@ impl Seats {
         self.dispatch();
     }
 
-    /// Serves requests while there is room. The level that uses the smallest part of its seats borrows first.
+    /// Serves requests while there is room. The level that uses the smallest share of its seats borrows first.
     fn dispatch(&mut self) {
         loop {
             let spare = self.levels.values().map(|level| level.lent(0)).sum();
@@ -207,7 +208,7 @@ impl Seats {
             level.change(&name, 0, |flow| {
                 let Some((_, (seats, granted))) = flow.queue.pop_first() else { return };
                 (flow.used, flow.turn) = (flow.used + seats, self.counter);
-                // A request that has given up still leaves, and frees the seats then.
+                // A request that has given up still calls `leave`, which frees the seats.
                 let _ = granted.send(());
             });
         }

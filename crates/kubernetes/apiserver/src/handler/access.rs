@@ -36,7 +36,7 @@ pub(super) async fn decided_user(
     record.map(|record| record.authenticated(&user)).transpose()?;
     let effort = Effort::small();
     let mut decided = decide(engine, &user, headers, target, &effort);
-    // A kubelet asks for the secrets of a pod as soon as it sees it, which can be before the index has it.
+    // A kubelet asks for a pod's secrets as soon as it sees the pod, which may be before the pod is indexed.
     let is_refused_node = |(other, decision): &(Option<User>, Decision)| {
         node_of(other.as_ref().unwrap_or(&user)).is_some() && !matches!(decision, Decision::Allow(_))
     };

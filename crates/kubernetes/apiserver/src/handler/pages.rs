@@ -17,7 +17,7 @@ use crate::{
     version,
 };
 
-/// The name of a page in metrics. `None` for those that are not counted.
+/// The name of a page in metrics. `None` for pages that are not counted.
 pub(super) fn label(path: &str) -> Option<&'static str> {
     match path.split('/').filter(|word| !word.is_empty()).take(3).collect::<Vec<_>>()[..] {
         ["healthz"] => Some("/healthz"),
@@ -37,7 +37,7 @@ pub(super) fn is_built_in(version: &Version) -> bool {
     version.resources.iter().any(|resource| matches!(resource.schema, Schema::BuiltIn(_)))
 }
 
-/// As in Kubernetes, these pages refuse all methods but `GET`. The others answer any method alike.
+/// As in Kubernetes, these pages refuse all methods but `GET`. Other pages treat all methods alike.
 fn needs_get(catalog: &Catalog, words: &[&str]) -> bool {
     match *words {
         ["version" | "api"] => true,
@@ -102,7 +102,7 @@ pub(super) fn answer(engine: &Engine, parts: &Parts, query: &Query, path: &str) 
         }
         _ => return Err(Status::nowhere()),
     };
-    // As upstream, the version is always written for people.
+    // As upstream, the version is always pretty-printed.
     let bytes = codec::write(form.media, &object, form.pretty || words == ["version"])?;
     Ok(match form.view {
         View::Discovery => {
@@ -113,7 +113,7 @@ pub(super) fn answer(engine: &Engine, parts: &Parts, query: &Query, path: &str) 
     })
 }
 
-/// What others need to verify the tokens of service accounts: the discovery document, or the keys.
+/// What third parties need to verify service account tokens: the discovery document, or the keys.
 fn issuer(engine: &Engine, is_keys: bool) -> Result<Reply> {
     let (settings, accounts) = (&engine.settings, &engine.access.authenticators.accounts);
     let url = settings

@@ -34,7 +34,7 @@ pub(super) struct Original<'a> {
     pub(super) body: RequestBody,
     /// The client's address.
     pub(super) remote: &'a str,
-    /// Dropped when the exchange ends, which tells the audit log.
+    /// Dropped when the exchange ends, which completes the audit record.
     pub(super) kept: Box<dyn Any>,
 }
 
@@ -117,7 +117,7 @@ async fn exchange(
 
 /// Splits a path after the name of its subresource. The rest is passed on as it is.
 fn split_at_subresource(path: &str, is_namespaced: bool) -> (&str, &str) {
-    // The request was authorized for the decoded path, in which an escaped slash separates words.
+    // The request was authorized for the decoded path, in which an escaped slash separates segments.
     let same_length = path.replace("%2F", "///").replace("%2f", "///");
     let ends = same_length.split_inclusive('/').scan(0, |end, word| {
         *end += word.len();
@@ -126,7 +126,7 @@ fn split_at_subresource(path: &str, is_namespaced: bool) -> (&str, &str) {
     path.split_at(ends.flatten().nth(if is_namespaced { 6 } else { 4 }).unwrap_or(path.len()))
 }
 
-/// Changes a redirect and the links in a page, so that they lead through this server again.
+/// Rewrites a redirect and the links in a page, so that they point back through this server.
 async fn keep_within(engine: &Engine, mut answer: Answer, links: Links) -> Result<Answer> {
     let response = &mut answer.response;
     let text = |name| response.headers().get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
@@ -162,7 +162,7 @@ async fn log(backend: &Backend, pod: &str, kept: Box<dyn Any>) -> Result<Answer>
         backend.send(Method::GET, HeaderMap::new(), serve::whole(Bytes::new())).await.map_err(failed)?;
     let code = response.status();
     if code.is_success() {
-        // What a container writes must not become a page in a browser.
+        // A browser must not render container output as a page.
         *response.headers_mut() =
             HeaderMap::from_iter([(header::CONTENT_TYPE, HeaderValue::from_static("text/plain"))]);
         return proxy::relay(response, false, kept).map_err(failed);
@@ -176,7 +176,7 @@ async fn log(backend: &Backend, pod: &str, kept: Box<dyn Any>) -> Result<Answer>
     })
 }
 
-/// Passes a request on to an aggregated server, in the name of its user.
+/// Forwards a request to an aggregated server on behalf of its user.
 pub(super) async fn to_remote(
     engine: &Engine,
     remote: &Remote,

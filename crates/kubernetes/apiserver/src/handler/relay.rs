@@ -1,4 +1,4 @@
-//! Gives a request that another thread wakes the same rank as one that its socket wakes.
+//! Gives a request woken by another thread the same priority as a request woken by its socket.
 //!
 //! A busy `LocalSet` runs 30 tasks of its own thread for each one that another thread has woken. New connections would
 //! then crowd out the requests that the store has answered. So a task outside of the set repeats these wake-ups.
@@ -31,7 +31,7 @@ struct Relayed {
 
 impl Wake for Relayed {
     fn wake(self: Arc<Self>) {
-        // An error means that the thread has ended.
+        // An error means that the thread has exited.
         let _ = self.relay.send(Arc::clone(&self));
     }
 }
@@ -56,7 +56,7 @@ mod tests {
 
     use super::*;
 
-    /// The rounds of a hundred busy tasks until a hundred requests have seen the reply of another thread.
+    /// Counts the rounds that a hundred busy tasks run until a hundred requests have seen a reply from another thread.
     async fn rounds(is_relayed: bool) -> usize {
         let (reply, mut requests, mut busy) = (watch::Sender::new(()), JoinSet::new(), JoinSet::new());
         let turns = Rc::new(Cell::new(0));

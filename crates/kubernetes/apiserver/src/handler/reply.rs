@@ -1,4 +1,4 @@
-//! Responses: those that are made at once, perhaps by a worker, and the stream of a watch.
+//! Responses: complete replies, possibly built by a worker, and watch streams.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -21,7 +21,7 @@ use crate::{
     status::Status,
 };
 
-/// Limits of `Warning` headers: the characters of all of them, and those of one if all are too long.
+/// Limits for `Warning` headers, in characters: their total length, and the length of each if the total is exceeded.
 const WARNINGS_LENGTH_MAX: usize = 4 << 10;
 const WARNING_MAX: usize = 256;
 
@@ -56,7 +56,7 @@ impl Reply {
         reply
     }
 
-    /// The same for a request that may be audited.
+    /// Like `refusal`, for a request that may be audited.
     pub(super) fn recorded_refusal(status: &Status, record: Option<&Record>) -> Reply {
         record.inspect(|record| record.refused(status));
         Reply::refusal(status)
@@ -157,7 +157,7 @@ impl Body for Pieces {
     }
 }
 
-/// The metrics and the audit log learn of its end when it is dropped.
+/// Dropping it reports the end of the watch to the metrics and the audit log.
 type Watch = Box<(Watching, MeasuredWatch, Option<Record>)>;
 type Step = Pin<Box<dyn Future<Output = Option<(Watch, Bytes)>>>>;
 

@@ -30,7 +30,7 @@ fn unknown_resource(catalog: &Catalog, target: &Target) -> Status {
     if is_built_in { Status::unknown_path() } else { Status::nowhere() }
 }
 
-/// Whether the path fits the scope of the resource. Without this check, rights in a namespace would apply to
+/// Whether the path fits the scope of the resource. Without this check, permissions in a namespace would apply to
 /// cluster-scoped objects.
 fn is_place(resource: &Resource, target: &Target) -> bool {
     let is_namespace = resource.group.is_empty() && resource.plural == "namespaces";

@@ -38,7 +38,7 @@ const MESSAGE_TIME: Duration = Duration::from_secs(60);
 /// Moves a token from the subprotocols to `Authorization`, so that it is checked and never passed on.
 ///
 /// # Errors
-/// `Unauthorized` for a malformed token, for several, and if no subprotocol remains for the response.
+/// `Unauthorized` for a malformed token, for several tokens, and if no subprotocol remains for the response.
 pub(super) fn move_token(parts: &mut Parts) -> Result<()> {
     let (tokens, others): (Vec<&str>, Vec<&str>) =
         websocket::protocols(&parts.headers).partition(|protocol| protocol.starts_with(BEARER));
@@ -59,9 +59,9 @@ pub(super) fn move_token(parts: &mut Parts) -> Result<()> {
 enum Framing {
     Binary,
     Base64,
-    /// A text for each event in JSON.
+    /// A text message for each JSON event.
     Lines,
-    /// A message for each event in protobuf, without the length before it.
+    /// A message for each protobuf event, without the length prefix.
     Prefixed,
 }
 
@@ -96,7 +96,7 @@ impl Socket {
         Socket::accept(parts, websocket::protocols(&parts.headers).next(), framing)
     }
 
-    /// The same for a log.
+    /// Like `for_watch`, for a log.
     pub(super) fn for_log(parts: &Parts) -> Result<Option<Socket>> {
         let offered = || websocket::protocols(&parts.headers);
         match offered().find(|protocol| [BINARY, BASE64].contains(protocol)) {
@@ -135,7 +135,7 @@ async fn run(client: Rewound, early: Bytes, body: Streamed, framing: Framing) {
     let reading = async {
         loop {
             match frames.next().await {
-                // A client that pings faster than it reads gets only one answer.
+                // A client that pings faster than it reads gets only one pong.
                 Ok(Message::Ping(data)) => drop(pinged.try_send(data)),
                 Ok(Message::Data(_) | Message::Pong) => {}
                 Err(close) => break close,

@@ -1,4 +1,4 @@
-//! Decides whether a request is served on its network thread, which saves two switches of threads, or by a worker.
+//! Decides whether a request is served on its network thread, which saves two thread switches, or by a worker.
 //!
 //! A request is light only if everything that it reads is known to be small, and no expression runs for it.
 
@@ -14,14 +14,14 @@ use crate::{
 /// Limits of a light request, in bytes: its body, and each set of stored objects that it reads.
 const BODY_MAX: usize = 8 << 10;
 const STORED_MAX: usize = 16 << 10;
-/// The most that the sizes of a custom object and of its definition may give when multiplied. Each part of a schema, such
-/// as a default, can apply to each part of the object.
+/// Maximum product of the sizes of a custom object and its definition. Each part of a schema, such as a default, can
+/// apply to each part of the object.
 const SCHEMA_WORK_MAX: usize = 2 << 20;
 /// The longest selectors of a light request, in bytes. Each of their terms applies to each object.
 const SELECTORS_MAX: usize = 2 << 10;
-/// What a write counts in the budget of the workers if its size is not known in advance.
+/// What a write is charged against the workers' budget if its size is not known in advance.
 const UNKNOWN_BYTES: usize = 1 << 20;
-/// What an object counts besides its bytes.
+/// The fixed cost of an object, in addition to its bytes.
 const OBJECT_BYTES: usize = 128;
 
 const ADMISSION: &str = "admissionregistration.k8s.io";
@@ -34,9 +34,9 @@ const HEAVY_GROUPS: [&str; 6] = [
     "rbac.authorization.k8s.io",
     "resource.k8s.io",
 ];
-/// Resources and subresources whose writes read any number of other objects, or one of any size.
+/// Resources and subresources whose writes read any number of other objects, or an object of any size.
 const HEAVY_WRITES: [&str; 5] = ["eviction", "namespaces", "resize", "services", "token"];
-/// A resource, and the group and name of one whose objects the plugins read for its writes.
+/// A resource, and the group and name of another resource that the plugins read for its writes.
 const READ_BY_PLUGINS: [(&str, &str, &str); 6] = [
     ("ingresses", "networking.k8s.io", "ingressclasses"),
     ("persistentvolumeclaims", "storage.k8s.io", "storageclasses"),
@@ -45,7 +45,7 @@ const READ_BY_PLUGINS: [(&str, &str, &str); 6] = [
     ("pods", "scheduling.k8s.io", "priorityclasses"),
     ("priorityclasses", "scheduling.k8s.io", "priorityclasses"),
 ];
-/// One object of these resources makes all writes heavy: they run expressions, or read replies of any size.
+/// A single object of these resources makes all writes heavy: they then run expressions, or read replies of any size.
 const ADMISSION_RULES: [&str; 4] = [
     "mutatingadmissionpolicybindings",
     "mutatingwebhookconfigurations",
@@ -165,7 +165,7 @@ fn stored_bytes(state: &Snapshot, prefix: &str, name: &str) -> usize {
     state.get(format!("{prefix}{name}")).map_or(0, |entry| entry.value.len())
 }
 
-/// Whether the objects below a prefix are small together. Looks at few of them.
+/// Whether the objects below a prefix are small in total. Examines only a few of them.
 fn is_small(state: &Snapshot, prefix: &str) -> bool {
     let mut bytes = 0;
     state.prefix(prefix).all(|entry| {
@@ -174,7 +174,7 @@ fn is_small(state: &Snapshot, prefix: &str) -> bool {
     })
 }
 
-/// Whether a body may stand for much more than its size: YAML with aliases, or a JSON patch that copies.
+/// Whether a body may expand far beyond its size: YAML with aliases, or a JSON patch that copies.
 fn can_grow(body: &[u8]) -> bool {
     // A body in protobuf has neither, and YAML can also be in UTF-16.
     let Ok(text) = str::from_utf8(body) else { return !body.starts_with(b"k8s\0") };

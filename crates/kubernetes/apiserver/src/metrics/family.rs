@@ -1,4 +1,4 @@
-//! A metric with labels, and its form on a page for Prometheus.
+//! A metric with labels, and its Prometheus text format.
 
 use std::{
     collections::BTreeMap,
@@ -9,7 +9,7 @@ use std::{
     },
 };
 
-/// The most label sets of a metric. Further ones, as from definitions that come and go, are counted as `other`.
+/// Maximum number of label sets per metric. Further sets, such as from short-lived definitions, are counted as `other`.
 const SERIES_MAX: usize = 5000;
 
 #[derive(Clone, Copy, Debug)]
@@ -35,7 +35,7 @@ pub(super) struct Family {
 #[derive(Debug)]
 pub(crate) struct Series {
     bounds: &'static [f64],
-    /// One more than the bounds.
+    /// One more bucket than there are bounds.
     buckets: Box<[AtomicU64]>,
     /// For a histogram, the sum of its observations in millionths.
     value: AtomicI64,
@@ -84,7 +84,7 @@ impl Family {
 
     /// Writes nothing if there is no label set yet.
     pub(super) fn write(&self, page: &mut String) {
-        // Requests do not wait for the lock while the text is made.
+        // Requests do not wait for the lock while the text is formatted.
         let all = self.series.read().unwrap_or_else(PoisonError::into_inner).clone();
         let name = self.name;
         let kind = match self.kind {

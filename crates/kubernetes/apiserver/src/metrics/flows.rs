@@ -40,7 +40,7 @@ pub(crate) struct FlowSeries {
     waiting: [Arc<Series>; 2],
     executing: [Arc<Series>; 2],
     wait_times: Arc<Series>,
-    /// Of other requests, and of watches.
+    /// For non-watch requests, and for watches.
     execution_times: [Arc<Series>; 2],
 }
 

@@ -1,4 +1,4 @@
-//! Changes the links of a proxied page, so that they lead through this server again.
+//! Rewrites the links of a proxied page, so that they point back through this server.
 
 use std::{convert::Infallible, io::Read};
 
@@ -8,7 +8,7 @@ use html5gum::{
     emitters::callback::{CallbackEmitter, CallbackEvent},
 };
 
-/// The largest page, before and after it is unpacked and changed.
+/// Maximum size of a page, before and after it is decompressed and rewritten.
 pub(crate) const PAGE_BYTES_MAX: usize = 16 << 20;
 
 /// The attributes of HTML that hold one URL, each with the elements that have it.
@@ -30,7 +30,7 @@ const LINKS: [(&str, &[&str]); 15] = [
     ("usemap", &["img", "input", "object"]),
 ];
 
-/// Where the paths of a backend are at this server.
+/// Maps the paths of a backend to paths on this server.
 #[derive(Clone, Debug)]
 pub(crate) struct Links {
     /// `host:port` of the backend.
@@ -54,7 +54,7 @@ impl Links {
     /// Changes the links, and no other byte.
     ///
     /// # Errors
-    /// When the page cannot be unpacked, or is too large.
+    /// When the page cannot be decompressed, or is too large.
     pub(crate) fn page(&self, body: &[u8], is_gzip: bool) -> Result<Vec<u8>, String> {
         let mut unpacked = Vec::new();
         if is_gzip {

@@ -1,7 +1,7 @@
 //! What the objects of a namespace use of its quotas.
 //!
-//! A total is summed up once. After that only the objects that have changed are looked at, so a write under a quota costs
-//! the same beside any number of objects.
+//! A total is computed once. After that, only changed objects are examined, so the cost of a write under a quota does
+//! not depend on the number of objects.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,7 +17,7 @@ use serde_json::Value;
 #[derive(Debug, Default)]
 pub(super) struct Ledger(Mutex<BTreeMap<String, Arc<Mutex<Book>>>>);
 
-/// What a total is asked for.
+/// The parameters of a request for a total.
 pub(super) struct Question<'a> {
     pub(super) resource: &'a Resource,
     /// The key prefix of the resource, and its objects.
@@ -38,7 +38,7 @@ pub(super) struct Total {
     pub(super) unreadable: i64,
 }
 
-/// The totals of one resource. Invariant: they are those of `objects`.
+/// The totals of one resource. Invariant: they match `objects`.
 #[derive(Debug, Default)]
 struct Book {
     objects: Objects,
@@ -55,12 +55,12 @@ struct Account {
     /// What was added for objects that are being deleted, by key. It depends on the time: a pod no longer counts
     /// after its grace period.
     deleting: BTreeMap<Vec<u8>, Usage>,
-    /// When to look at those again, in seconds since 1970.
+    /// When to re-examine the objects being deleted, in seconds since 1970.
     due: BTreeSet<(i64, Vec<u8>)>,
 }
 
 impl Ledger {
-    /// Takes long at the first call for a quota, so it must not be called on a network thread.
+    /// The first call for a quota is slow, so this must not be called on a network thread.
     pub(super) fn total(&self, question: Question<'_>) -> Total {
         let book = Arc::clone(
             self.0
@@ -107,7 +107,7 @@ impl Book {
         account.total.clone()
     }
 
-    /// Applies the differences to the state of the question, which can also be an older one.
+    /// Applies the differences needed to reach the state in `question`, which may also be older.
     fn advance(&mut self, question: &Question<'_>, now: i64) {
         if self.accounts.is_empty() {
             return;
@@ -150,7 +150,7 @@ impl Account {
         for (name, amount) in &amounts {
             *self.total.usage.entry(name.clone()).or_default() += i128::from(sign) * amount;
         }
-        // All kinds have the metadata of a pod.
+        // All kinds have the same metadata as a pod.
         let metadata = Pod::of(&object).metadata();
         if let (1, Some(deletion)) = (sign, metadata.deletion_timestamp().opt()) {
             let due = deletion
@@ -213,7 +213,7 @@ mod tests {
             self.store.cache.latest().await.unwrap()
         }
 
-        /// The number of pods, and of unreadable ones.
+        /// The number of pods, and of unreadable pods.
         fn count(&mut self, state: &Snapshot, spec: &Value, now: i64) -> (i128, i64) {
             let (objects, quotas, quota) =
                 (state.objects(PODS), state.objects(QUOTA), &json!({ "spec": spec }));
@@ -272,7 +272,7 @@ mod tests {
         let state = fixture.put(QUOTA, "any".into()).await;
         assert_eq!(fixture.count(&state, &none, 0), (1, 0));
 
-        // The grace period passes without a change of the pod, within a second.
+        // The grace period expires within a second, without any change to the pod.
         let metadata = json!({"deletionTimestamp": Moment::now().text(), "deletionGracePeriodSeconds": 0});
         let state = fixture.put(&key, fixture.pod(&metadata, &none)).await;
         let released = async {

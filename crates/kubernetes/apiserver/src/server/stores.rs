@@ -1,4 +1,4 @@
-//! Opens the stores at the start.
+//! Opens the stores at startup.
 
 use std::time::{Duration, Instant};
 
@@ -8,13 +8,13 @@ use telemetry::log;
 
 use crate::{catalog::Catalog, settings::Settings};
 
-/// How long the start waits for a store that cannot be reached, as in Kubernetes, and the pause between attempts.
+/// How long startup waits for an unreachable store, as in Kubernetes, and the pause between attempts.
 const STORE_WAIT: Duration = Duration::from_secs(20);
 const STORE_PAUSE: Duration = Duration::from_millis(100);
 /// The paths of resources whose objects expire or are written again, so that they may be left behind in a store.
 const SHORT_LIVED: [&str; 2] = ["events", "leases"];
 
-/// Opens the store at `endpoints`, and those of `--etcd-servers-overrides`.
+/// Opens the store at `endpoints`, and the stores in `--etcd-servers-overrides`.
 pub(super) async fn open(
     settings: &Settings,
     endpoints: &mainstay_client::Settings,

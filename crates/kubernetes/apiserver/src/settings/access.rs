@@ -1,4 +1,4 @@
-//! The flags that say who a user is, and who decides about rights.
+//! The authentication and authorization flags.
 
 use std::path::PathBuf;
 
@@ -63,7 +63,7 @@ fn version(given: &mut Given, flag: &str) -> Result<&'static str, String> {
         .ok_or_else(|| format!("--{flag} must be v1 or v1beta1, not {text:?}"))
 }
 
-/// There are none beside `--authorization-config`.
+/// There are no modes when `--authorization-config` is given.
 pub(super) fn modes(given: &mut Given, default: &str) -> Result<Vec<Mode>, String> {
     const FILE: &str = "authorization-webhook-config-file";
     if given.0.get("authorization-config").and_then(|paths| paths.last()).is_some_and(|path| !path.is_empty())

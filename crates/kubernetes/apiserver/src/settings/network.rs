@@ -12,13 +12,13 @@ const ADDRESS_TYPES: [&str; 5] = ["Hostname", "InternalDNS", "InternalIP", "Exte
 /// The flags that begin with `--kubelet-`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Kubelets {
-    /// Their authorities; `None` for any certificate.
+    /// The CAs for kubelet certificates; `None` accepts any certificate.
     pub ca: Option<PathBuf>,
-    /// The certificate and the key that this server shows them.
+    /// The client certificate and key that this server presents to kubelets.
     pub identity: Option<(PathBuf, PathBuf)>,
-    /// The port of a node that names none.
+    /// The port for a node that reports none.
     pub port: u16,
-    /// The first of these types of addresses that a node has is used.
+    /// Address types in order of preference. The first type that a node has is used.
     pub address_types: Vec<String>,
 }
 

@@ -3,8 +3,8 @@
 use super::given::Given;
 
 const FLAG: &str = "etcd-servers-overrides";
-/// The resources that change most often, with their paths in the store. The server needs most others in one transaction or
-/// one state with each other.
+/// The resources that change most often, with their paths in the store. Most other resources must share a store,
+/// because the server uses them in one transaction or at one revision.
 const MOVABLE: [(&str, &str); 4] = [
     ("/events", "events"),
     ("coordination.k8s.io/leases", "leases"),
@@ -35,7 +35,7 @@ pub(super) fn read(given: &mut Given, ignored: &mut Vec<String>) -> Result<Vec<O
                 "--{FLAG} must be like /events#URL;URL,coordination.k8s.io/leases#URL, not {one:?}"
             ));
         };
-        // As in Kubernetes: these are the same objects as `/events`, which alone says where they are.
+        // As in Kubernetes: these are the same objects as `/events`, and only that entry determines their store.
         if resource == "events.k8s.io/events" {
             ignored.push(format!("{FLAG}={resource}"));
             continue;
@@ -44,7 +44,7 @@ pub(super) fn read(given: &mut Given, ignored: &mut Vec<String>) -> Result<Vec<O
             let names = MOVABLE.map(|(name, _)| name).join(", ");
             return Err(format!("--{FLAG}: {resource:?} cannot have a store of its own; these can: {names}"));
         };
-        // The last one counts.
+        // The last override wins.
         overrides.iter_mut().for_each(|other| other.paths.retain(|own| own != path));
         match overrides.iter_mut().find(|other| other.servers == servers) {
             Some(other) => other.paths.push((*path).to_owned()),

@@ -20,7 +20,7 @@ pub struct Serving {
     pub health_timeout: Duration,
     /// `--etcd-readycheck-timeout`.
     pub ready_timeout: Duration,
-    /// `--goaway-chance`, as a part of `u32::MAX`.
+    /// `--goaway-chance`, as a fraction of `u32::MAX`.
     pub goaway_chance: u32,
     /// `--min-request-timeout`.
     pub watch_time_min: Duration,

@@ -26,7 +26,7 @@ pub(super) fn missing(spec: ServiceSpec<'_>, old: Option<ServiceSpec<'_>>) -> Ra
     old.map_or(0, |old| old.cluster_ips().len())..spec.ip_families().len()
 }
 
-/// The networks of the flag, then those of the service CIDRs that are open to new services.
+/// The networks from the flag, followed by the service CIDRs that accept new services.
 pub(super) fn networks(call: &Call<'_>, state: &Snapshot) -> Result<Vec<AddressRange>> {
     let mut networks = call.engine.settings.addresses.networks().to_vec();
     let catalog = call.engine.registry.catalog();
@@ -64,7 +64,7 @@ pub(super) fn allocate(
         let mut networks = networks.iter().filter(|network| network.is_ipv6() == is_ipv6);
         if let Some(wanted) = parse_ip(list.get(index).get()) {
             let first = networks.clone().next().map(ToString::to_string).unwrap_or_default();
-            // The dry run of kube-apiserver does not look at the addresses in use, and has another text.
+            // In a dry run, kube-apiserver does not check the addresses in use, and its message differs.
             let why = match (networks.any(|network| network.contains(wanted)), dry_run) {
                 (false, true) => format!(
                     "the provided IP ({wanted}) is not in the valid range. The range of valid IPs is {first}"

@@ -76,7 +76,8 @@ impl<'a> NodePorts<'a> {
         if !allocates_node_ports(spec.read()) {
             return Ok(());
         }
-        // In a new service, entries for the same port share their node port, as those of DNS for TCP and UDP do.
+        // In a new service, entries for the same port share their node port, like the TCP and UDP entries of a DNS
+        // service.
         let mut shared = if old.is_none() { first_named(spec.read()) } else { BTreeMap::new() };
         for mut entry in spec.ports().into_iter().filter(|entry| !entry.read().node_port().is_set()) {
             let port = entry.read().port().get();
@@ -92,7 +93,7 @@ impl<'a> NodePorts<'a> {
         let (kept, mut seen) = (kept(old), BTreeSet::new());
         for (index, entry) in spec.ports().iter().enumerate() {
             let Some(wanted) = entry.node_port().opt() else { continue };
-            // A creation can repeat a node port only for the same port; an update can for any.
+            // A create may repeat a node port only for the same port; an update may repeat it for any port.
             let group = if old.is_none() { entry.port().get() } else { 0 };
             if !kept.contains(&wanted) && seen.insert((group, wanted)) {
                 let field = format!("spec.ports[{index}].nodePort");
@@ -111,7 +112,7 @@ impl<'a> NodePorts<'a> {
         if self.is_taken(port) {
             return Err("provided port is already allocated".to_owned());
         }
-        // The dry run of kube-apiserver does not look at the range.
+        // In a dry run, kube-apiserver does not check the range.
         if !self.range.contains(port) && !self.dry_run {
             return Err(format!(
                 "provided port is not in the valid range. The range of valid ports is {}",

@@ -20,10 +20,10 @@ use crate::engine::Call;
 pub(super) struct Usage {
     /// The services and the records that are counted below.
     counted: [Objects; 2],
-    /// The number of holders of each value. An address can have two: a service, and a record that a user has made.
+    /// The number of holders of each value. An address can have two: a service, and a user-created record.
     addresses: BTreeMap<IpAddr, isize>,
     ports: BTreeMap<i64, isize>,
-    /// The addresses that this server has allocated last, of IPv4 and of IPv6. The next search begins behind them.
+    /// The last IPv4 and IPv6 addresses that this server allocated. The next search starts after them.
     latest: [Option<IpAddr>; 2],
 }
 
@@ -48,13 +48,13 @@ impl Usage {
         self.latest[usize::from(address.is_ipv6())] = Some(address);
     }
 
-    /// Brings the counts to a state of the store.
+    /// Updates the counts to match a state of the store.
     pub(super) fn follow(&mut self, call: &Call<'_>, state: &Snapshot) -> Result<()> {
         let catalog = call.engine.registry.catalog();
         let records = records::resource(&catalog)?;
         let now = [call.resource, records]
             .map(|resource| state.objects(call.engine.store.prefix_of(&resource.storage, "")));
-        // All is decoded first, so that an unreadable object leaves the counts as they were.
+        // Everything is decoded first, so that an unreadable object leaves the counts as they were.
         let services = changes(call.resource, &now[0], &self.counted[0])?;
         let records = changes(records, &now[1], &self.counted[1])?;
         for (service, step) in &services {
@@ -80,7 +80,7 @@ impl Usage {
     }
 }
 
-/// The objects that have gone, with -1, and those that have come, with 1.
+/// Removed objects with -1, and added objects with 1.
 fn changes(resource: &Resource, now: &Objects, before: &Objects) -> Result<Vec<(Value, isize)>> {
     let mut changed = Vec::new();
     now.changes_since(before, |old, new| changed.extend([(old, -1), (new, 1)]));

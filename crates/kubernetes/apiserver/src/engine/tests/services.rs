@@ -16,7 +16,7 @@ fn networking(kind: &str, name: &str, spec: &Value) -> Value {
 
 #[tokio::test]
 async fn an_address_has_one_holder() {
-    // Beside the service `kubernetes`, this network has room for 10.0.0.2.
+    // Besides the service `kubernetes`, this network has room for 10.0.0.2.
     let api = Api(crate::testing::engine(&["--service-cluster-ip-range=10.0.0.0/30"]).await);
     let (any, named) = (json!({}), json!({"clusterIP": "10.0.0.2"}));
     assert_eq!(

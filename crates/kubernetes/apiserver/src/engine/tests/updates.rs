@@ -154,7 +154,7 @@ async fn an_apply_reads_yaml_and_is_stored_once() {
     api.refused("APPLY", &format!("{MAPS}/b?fieldManager=one"), &gone, 409, "uid mismatch").await;
 }
 
-/// Stops the cache for good at the next change that has this value.
+/// Stalls the cache permanently at the next change with this value.
 #[derive(Debug, Default)]
 struct Barrier(tokio::sync::watch::Sender<Option<Vec<u8>>>);
 

@@ -1,4 +1,4 @@
-//! Turns objects and changes into the events that a watch sends. All watches share what one has encoded.
+//! Turns objects and changes into the events that a watch sends. Encoded events are shared by all watches.
 
 use std::sync::{
     Arc,

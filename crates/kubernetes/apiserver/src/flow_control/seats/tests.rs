@@ -89,7 +89,7 @@ fn free_seats_are_lent_and_return_to_their_level() {
     hall.flood("b", "b", 10);
     hall.flood("a", "a", 10);
     assert_eq!(["a", "b"].map(|level| hall.used(level)), [5, 3]);
-    // The lender waits for nobody, and the borrowers get no more until they are back at their own seats.
+    // The lender does not wait, and the borrowers get no more seats until they are back within their own.
     hall.flood("lender", "l", 11);
     assert_eq!(hall.used("lender"), 10);
     (0..8).for_each(|_| hall.end(0));
@@ -119,7 +119,8 @@ fn a_wide_request_is_not_overtaken_for_ever() {
     assert_eq!(hall.flows(), "w");
 }
 
-/// Whatever happens, no level exceeds its limit, none waits below its nominal seats, and nothing is left at the end.
+/// Whatever happens, no level exceeds its limit, no level waits while below its nominal seats, and nothing is left at
+/// the end.
 #[test]
 fn random_requests_and_changes_keep_the_rules() {
     const NAMES: [&str; 3] = ["a", "b", "c"];
