@@ -1,4 +1,4 @@
-//! Calls functions, and has those that work on all types.
+//! Dispatches function calls, and implements the functions that work on all types.
 
 use std::rc::Rc;
 

@@ -12,7 +12,7 @@ use super::{
     types::{BINDINGS, BOOL, Form, INT, OBJECT, PATCH, STRING, Type, space_of, type_named},
 };
 
-/// Most parts of a type. A larger one counts as `dyn`.
+/// Maximum number of parts in a type. A larger type counts as `dyn`.
 const PARTS_MAX: usize = 128;
 const NO_RANGE: &str = "cannot be range of a comprehension (must be list, map, or dynamic)";
 
@@ -102,7 +102,7 @@ impl<'n, 's> Checker<'n, 's> {
         overload(node, name, &self.all(node.children())?)
     }
 
-    /// The type of a value in a literal. An optional one is written as `?x`.
+    /// The type of a value in a literal. An optional value is written as `?x`.
     fn element(&mut self, optional: bool, node: &'n Node) -> Checked<'s> {
         match self.of(node)? {
             Type::Optional(value) if optional => Ok((*value).clone()),
@@ -182,7 +182,7 @@ impl<'n, 's> Checker<'n, 's> {
         Ok(made)
     }
 
-    /// Whether a checked part is the attribute of a device, which has any type but that of a list or a map.
+    /// Whether a checked part is a device attribute, which can have any type except list or map.
     fn is_attribute(&self, node: &Node, found: &Type<'s>) -> bool {
         let (Expr::Select { of, .. } | Expr::Index { of, .. }) = &node.expr else { return false };
         let is_entry = self.kinds.get(&std::ptr::from_ref::<Node>(of).addr()) == Some(&Some("map"));
@@ -204,7 +204,7 @@ impl<'n, 's> Checker<'n, 's> {
         if kind != Each::Bind && self.is_attribute(of, &range) {
             return Err(Fault::new(of.at, format!("expression of type 'any' {NO_RANGE}")));
         }
-        // The types of two variables, and of a single one.
+        // The variable types for the two-variable form, and for the single-variable form.
         let (key, value, single) = match (kind, &range) {
             (Each::Bind, _) => (Type::Dyn, Type::Dyn, range.clone()),
             (_, Type::Dyn | Type::Open) => (Type::Dyn, Type::Dyn, Type::Dyn),

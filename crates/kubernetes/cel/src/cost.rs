@@ -87,7 +87,7 @@ fn sum(parts: &[Known<'_>]) -> u64 {
     parts.iter().fold(0, |sum, part| sum.saturating_add(part.cost))
 }
 
-/// The size of any one of the parts.
+/// A size range that covers each of the parts.
 fn any(parts: &[Known<'_>]) -> Size {
     parts.iter().map(Known::size).reduce(Size::or).unwrap_or(NONE)
 }

@@ -14,7 +14,7 @@ use super::{
 };
 
 pub(super) struct Run<'v> {
-    /// The variables. Inner ones come last.
+    /// The variables, innermost scope last.
     pub(super) names: Vec<(&'v str, Val<'v>)>,
     pub(super) meter: Meter,
 }

@@ -157,7 +157,7 @@ mod tests {
             let error = made(source, kind).unwrap_err();
             assert!(error.contains(why), "{source}: {error}");
         }
-        // The types are unknown in other expressions.
+        // These types are unknown in other expressions.
         assert!(Program::compile("Object{}", &[], "").is_err());
         assert!(Program::compile("jsonpatch.escapeKey('a')", &[], "").is_err());
     }

@@ -1,5 +1,4 @@
-//! The Common Expression Language as Kubernetes uses it: in rules of schemas, conditions of webhooks and
-//! admission policies.
+//! The Common Expression Language as Kubernetes uses it: in schema rules, webhook conditions and admission policies.
 //!
 //! Each evaluation has a budget. Every step and every value has a cost, and an expression that exceeds the
 //! budget is stopped.
@@ -42,7 +41,7 @@ use lexer::Fault;
 use serde_json::Value;
 use syntax::Node;
 
-/// Maximum cost of one expression. The value and the unit are those of Kubernetes.
+/// Maximum cost of one expression. The value and the unit match Kubernetes.
 pub const CALL_COST_MAX: u64 = 1_000_000;
 
 /// Maximum cost of all expressions of a schema or policy for one object.

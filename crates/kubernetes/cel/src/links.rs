@@ -20,7 +20,7 @@ fn link(text: &str) -> Option<Link> {
     })
 }
 
-/// A path keeps its escapes, unless it lacks some.
+/// A path keeps its original escaping, unless some characters still need escaping.
 fn escaped(path: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.~$&+,/:;=@".contains(&byte);
     if path.bytes().all(|byte| is_plain(byte) || b"%!'()*[]".contains(&byte)) {

@@ -112,7 +112,7 @@ fn flatten<'v>(items: Vec<Val<'v>>, depth: i64, flat: &mut Vec<Val<'v>>) {
 
 /// Returns the values, sorted by their keys.
 pub(super) fn sorted<'v>(mut pairs: Vec<(Val<'v>, Val<'v>)>) -> Outcome<'v> {
-    // Numbers of different types cannot be sorted reliably, since large ones are rounded.
+    // Numbers of different types cannot be sorted reliably, since large values are rounded.
     let has_order = |a: &Val<'v>, b: &Val<'v>| a.kind() == b.kind() && a.order(b).is_some();
     if !pairs.windows(2).all(|pair| has_order(&pair[0].0, &pair[1].0)) {
         return Err(no_order());

@@ -6,7 +6,7 @@ use super::{meter::Outcome, value::Val};
 
 fn address(text: &str) -> Option<IpAddr> {
     let address: IpAddr = text.parse().ok()?;
-    // IPv4 addresses in the form of IPv6 are not allowed.
+    // IPv4-mapped IPv6 addresses are not allowed.
     match address {
         IpAddr::V6(six) if six.to_ipv4_mapped().is_some() => None,
         address => Some(address),

@@ -137,8 +137,7 @@ impl Parser {
         }
     }
 
-    /// Parses binary operators with at least this precedence. Comparisons have the lowest one, then sums,
-    /// then products.
+    /// Parses binary operators with at least this precedence. Comparisons bind the loosest, then sums, then products.
     fn binary(&mut self, least: u8) -> Parsed {
         let mut left = self.unary()?;
         while let Some((operator, strength)) =

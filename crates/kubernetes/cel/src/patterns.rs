@@ -8,14 +8,14 @@ use self::alphabet::Alphabet;
 
 /// Maximum size of a compiled regular expression, in bytes.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
-/// The highest count of a repetition in Go.
+/// The highest repetition count that Go allows.
 const REPEATS_MAX: u64 = 1000;
 
 /// A compiled regular expression.
 #[derive(Debug)]
 pub struct Pattern {
     regex: Regex,
-    /// Set if `regex` is for texts in this alphabet.
+    /// Set if `regex` expects input that is translated to this alphabet.
     alphabet: Option<Alphabet>,
 }
 
@@ -32,7 +32,7 @@ impl Pattern {
         let Some(alphabet) = &self.alphabet else {
             return self.regex.find_iter(text).take(most).map(|found| found.as_str()).collect();
         };
-        // Both spellings have the same characters, with other lengths.
+        // Both spellings have the same number of characters, but their byte lengths differ.
         let spelled = alphabet.spelled(text);
         let mut places = spelled.char_indices().zip(text.char_indices()).peekable();
         let mut original = |at: usize| {
@@ -58,7 +58,7 @@ pub fn compiled(pattern: &str) -> Result<Pattern, regex::Error> {
     }
 }
 
-/// Why a pattern does not compile, in the words of Go where they are known.
+/// Why a pattern does not compile, with Go's error message where it is known.
 pub fn problem_of_pattern(pattern: &str) -> Option<String> {
     const IN_GO: [(&str, &str); 7] = [
         ("unclosed group", "missing closing )"),
@@ -84,7 +84,8 @@ pub(super) fn is_well_formed(pattern: &str) -> bool {
     only_go_refuses(pattern).is_none() && !matches!(parsed, Err(regex::Error::Syntax(_)))
 }
 
-/// What Go refuses although it compiles here, with the part of the pattern. Stored patterns may have these.
+/// A construct that compiles here but that Go rejects, with the offending part of the pattern. Stored patterns may
+/// contain such constructs.
 fn only_go_refuses(pattern: &str) -> Option<(&'static str, &str)> {
     const CLASSES: &str =
         "alnum alpha ascii blank cntrl digit graph lower print punct space upper word xdigit";
@@ -143,8 +144,8 @@ fn only_go_refuses(pattern: &str) -> Option<(&'static str, &str)> {
     None
 }
 
-/// Translates a pattern from the syntax of Go. There, `\d`, `\w`, `\s` and `\b` match ASCII only, and an
-/// opening bracket inside brackets is a plain character. So is an opening brace that begins no repetition.
+/// Translates a pattern from the syntax of Go. There, `\d`, `\w`, `\s` and `\b` match ASCII only, and an opening
+/// bracket inside brackets is a plain character. So is an opening brace that does not start a repetition.
 fn translated(pattern: &str) -> String {
     let mut out = String::with_capacity(pattern.len());
     let mut letters = pattern.chars().peekable();
@@ -169,7 +170,7 @@ fn translated(pattern: &str) -> String {
                     }
                     out.push_str(&regex::escape(&text));
                 }
-                // A single digit other than zero would be a reference to a group.
+                // A single digit other than zero would be a backreference.
                 Some(first @ '0'..='7')
                     if first == '0' || letters.peek().is_some_and(|next| next.is_digit(8)) =>
                 {
@@ -206,7 +207,7 @@ fn translated(pattern: &str) -> String {
             }
             // Two dashes would be the difference of classes.
             '-' if in_brackets && letters.next_if_eq(&'-').is_some() => out.push_str(r"-\-"),
-            // No function returns groups. Go allows more names for them, and the same name twice.
+            // No function returns capture groups. Go allows more group names than this engine, including duplicates.
             '(' if !in_brackets => {
                 let name = group_name(letters.clone());
                 out.push_str(if name > 0 { "(?:" } else { "(" });
@@ -245,7 +246,7 @@ fn group_name(behind: impl Iterator<Item = char> + Clone) -> usize {
 
 /// Whether the letters after an opening brace complete a repetition, such as `{2}`, `{2,}` or `{2,5}`.
 fn is_repetition(behind: impl Iterator<Item = char>) -> bool {
-    // The highest repetition of Go is 1000.
+    // Go allows at most 1000 repetitions.
     let text: String = behind.take("1000,1000}".len()).collect();
     let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     text.split_once('}').is_some_and(|(inner, _)| {

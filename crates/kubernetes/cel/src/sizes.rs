@@ -38,7 +38,7 @@ fn values(schema: &Value) -> Option<&Value> {
     words(schema).value_schema().map(|values| values.json())
 }
 
-/// The type that expressions see; `None` for those of several types.
+/// The type that expressions see; `None` if the schema allows several types.
 pub fn kind(schema: &Value) -> Option<&'static str> {
     Some(match (words(schema).r#type().get(), words(schema).format().get()) {
         _ if is_either(schema) => return None,

@@ -16,13 +16,13 @@ pub(super) const DURATION: &str = "google.protobuf.Duration";
 pub(super) const OBJECT: &str = "Object";
 /// The type of an operation of a JSON patch.
 pub(super) const PATCH: &str = "JSONPatch";
-/// The types without parts, apart from those of libraries.
+/// The scalar types, apart from library types.
 pub(super) const SCALARS: [&str; 8] =
     ["int", "uint", "double", "bool", "string", "bytes", DURATION, TIMESTAMP];
 
 /// Declares the types that only mutating admission policies have.
 pub const MUTATING: [(&str, Form<'static>); 2] = [(OBJECT, Form::Kind("type")), (PATCH, Form::Kind("type"))];
-/// Declares `cel.bind`, which only the selectors of devices have.
+/// Declares `cel.bind`, which only device selectors have.
 pub const BINDINGS: (&str, Form<'static>) = ("cel.bind", Form::Any);
 
 /// Namespaces of functions, such as `sets` in `sets.contains`.
@@ -80,7 +80,7 @@ pub enum Form<'s> {
 pub enum Type<'s> {
     /// Known only when the expression is evaluated.
     Dyn,
-    /// Not decided yet, as that of the elements of `[]`.
+    /// Not inferred yet, like the element type of `[]`.
     Open,
     Null,
     /// A type without parts, such as `int` or `net.IP`.
@@ -93,7 +93,7 @@ pub enum Type<'s> {
     /// An object with the properties of a schema. Equal schemas in different places are different types.
     Object(&'s Value),
     Fields(&'s Fields<'s>),
-    /// `Object` or the type of one of its fields, which have any fields.
+    /// `Object` or the type of one of its fields. These types accept any field.
     Message(Rc<str>),
 }
 
@@ -114,7 +114,7 @@ impl<'s> Form<'s> {
 }
 
 impl<'s> Type<'s> {
-    /// The type of the values of a schema. `None` if expressions cannot see them, because it names no type.
+    /// The type of the values of a schema. `None` if expressions cannot see them, because the schema names no type.
     pub fn of_schema(tree: &'s Value) -> Option<Type<'s>> {
         let schema = JSONSchemaProps::of(tree);
         let values = schema.additional_properties().json();
@@ -142,7 +142,7 @@ impl<'s> Type<'s> {
         Type::Optional(self.into())
     }
 
-    /// The type as the variable of a policy has it: only scalars, and lists and maps of them, keep theirs.
+    /// The type as a policy variable has it: only scalars, and lists and maps of scalars, keep their type.
     pub fn without_objects(&self) -> Type<'static> {
         match self {
             Type::Null => Type::Null,
@@ -153,7 +153,7 @@ impl<'s> Type<'s> {
         }
     }
 
-    /// Whether a value of any type can have this one.
+    /// Whether this type admits a value of any type.
     pub(super) fn is_unknown(&self) -> bool {
         matches!(self, Type::Dyn | Type::Open)
     }
@@ -186,7 +186,7 @@ impl<'s> Type<'s> {
         self.combine(other, false)
     }
 
-    /// Like [`Type::join`], but `dyn` and null agree only with themselves. So it is in literals of lists and maps.
+    /// Like [`Type::join`], but `dyn` and null match only themselves. This is the rule in list and map literals.
     pub(super) fn equal(&self, other: &Type<'s>) -> Option<Type<'s>> {
         self.combine(other, true)
     }
@@ -223,7 +223,7 @@ impl<'s> Type<'s> {
         }
     }
 
-    /// Whether the type has at most so many parts, which are subtracted. Each `{x: x}` doubles them.
+    /// Whether the type has at most `parts` parts, subtracting them as it counts. Each `{x: x}` doubles their number.
     pub(super) fn fits(&self, parts: &mut usize) -> bool {
         let Some(left) = parts.checked_sub(1) else { return false };
         *parts = left;
@@ -234,7 +234,7 @@ impl<'s> Type<'s> {
         }
     }
 
-    /// The name that estimates of costs know. An object counts as a map.
+    /// The type name that cost estimates use. An object counts as a map.
     pub(super) fn kind(&self) -> Option<&'static str> {
         match self {
             Type::Simple(name) => SCALARS.into_iter().find(|known| known == name),
@@ -244,7 +244,7 @@ impl<'s> Type<'s> {
         }
     }
 
-    /// The type as errors about operands write it.
+    /// The type as operand errors show it.
     pub(super) fn operand(&self) -> String {
         let text = self.to_string().replace(TIMESTAMP, "timestamp").replace(DURATION, "duration");
         text.replace("null_type", "null")

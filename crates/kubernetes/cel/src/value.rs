@@ -22,7 +22,7 @@ use super::{names::unescaped, text::Text};
 use kube_model::clock::Moment;
 
 thread_local! {
-    /// The cost of comparisons since the last payment, and its limit. Comparisons have their own counter
+    /// The cost of comparisons since the budget was last charged, and its limit. Comparisons have their own counter
     /// because they recurse into lists and maps, which can contain the same values many times.
     static COMPARED: Cell<(u64, u64)> = const { Cell::new((0, u64::MAX)) };
 }
@@ -35,14 +35,14 @@ pub(super) fn count(bytes: usize) -> bool {
     done <= most
 }
 
-/// Whether the limit for comparisons is exceeded. Their results are then wrong, but the evaluation fails at
-/// the next payment.
+/// Whether the limit for comparisons is exceeded. Their results are then wrong, but the evaluation fails when the
+/// budget is next charged.
 pub(super) fn is_spent() -> bool {
     let (done, most) = COMPARED.get();
     done > most
 }
 
-/// Returns the cost of comparisons since the last call, and sets the limit for the next ones.
+/// Returns the cost of comparisons since the last call, and sets the limit for later comparisons.
 pub(super) fn compared(most: u64) -> u64 {
     COMPARED.replace((0, most)).0
 }
@@ -273,7 +273,7 @@ impl<'v> Val<'v> {
     }
 }
 
-/// Compares numbers by value, also if they have different types.
+/// Compares numbers by value, even if they have different types.
 fn numbers(a: &Val<'_>, b: &Val<'_>) -> Option<Ordering> {
     let whole = |value: &Val<'_>| match value {
         Val::Int(number) => Some(i128::from(*number)),

@@ -1,7 +1,7 @@
 //! The types that operators and functions take and return, from `overloads.tsv`.
 //!
-//! A method begins with a dot, and its first argument is the receiver. `A` and `B` stand for any type, `C` for
-//! one that has an order, and `N` for one that can be added up. `|` separates types of which any fits.
+//! A method begins with a dot, and its first argument is the receiver. `A` and `B` stand for any type, `C` for an
+//! ordered type, and `N` for a type that can be summed. `|` separates alternatives.
 
 use std::{collections::BTreeMap, sync::LazyLock};
 

@@ -43,7 +43,7 @@ impl Size {
     }
 }
 
-/// Multiplies, and rounds up. Results that are too large become the largest number.
+/// Multiplies, and rounds up. Saturates on overflow.
 pub(super) fn scaled(number: u64, factor: f64) -> u64 {
     (number as f64 * factor).ceil() as u64
 }

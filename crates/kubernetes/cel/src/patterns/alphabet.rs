@@ -9,7 +9,7 @@ use regex_syntax::hir::{Capture, Class, ClassUnicode, ClassUnicodeRange, Hir, Hi
 
 /// The first character that is not ASCII.
 const FIRST: char = '\u{80}';
-/// Most different classes and characters beyond ASCII in a pattern. Each is a bit of a set's signature.
+/// Maximum number of distinct non-ASCII classes and characters in a pattern. Each is one bit of a set's signature.
 const CLASSES_MAX: usize = 128;
 
 /// The ranges of a class, with both ends included.
@@ -17,12 +17,13 @@ type Ranges = Vec<(char, char)>;
 
 #[derive(Debug)]
 pub(super) struct Alphabet {
-    /// The first character of each run, in order, and the one that stands for the run.
+    /// The first character of each run, in order, and the character that represents the run.
     runs: Vec<(char, char)>,
 }
 
 impl Alphabet {
-    /// The alphabet of a pattern, and the pattern for texts in it. `None` if the pattern is invalid or has too many classes.
+    /// The alphabet of a pattern, and the pattern rewritten for that alphabet. `None` if the pattern is invalid or has
+    /// too many classes.
     pub(super) fn of(pattern: &str) -> Option<(Alphabet, String)> {
         let (tree, mut classes) = (regex_syntax::parse(pattern).ok()?, BTreeSet::new());
         with_classes(&tree, &mut |ranges| {
