@@ -13,7 +13,7 @@ pub(crate) fn generate(resources: &[Vec<&str>]) -> String {
             kind = row[3];
         }
         let is_written = row[6].split(',').any(|verb| matches!(verb, "create" | "update"));
-        // Requests with options, such as `exec`, open a connection and bring no object.
+        // Requests with options, such as `exec`, open a connection and carry no object.
         if is_written && !row[3].ends_with("Options") {
             let variant = format!("{kind}{}", capitalized(subresource));
             groups.entry(row[0]).or_default().insert((plural, subresource), variant);

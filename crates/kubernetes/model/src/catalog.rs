@@ -53,8 +53,7 @@ pub struct ScalePaths {
 #[derive(Clone, Debug)]
 pub struct Subresource {
     pub name: String,
-    /// The kind of the objects that it reads and returns. Group and version are empty if they are those of
-    /// the resource.
+    /// The kind of the objects that it reads and returns. Group and version are empty if they match the resource.
     pub kind: String,
     pub group: String,
     pub version: String,
@@ -97,18 +96,18 @@ pub trait Cipher: std::fmt::Debug + Send + Sync {
     /// `key` is the object's key in the store.
     ///
     /// # Errors
-    /// When the system has no random numbers, or there is no key to encrypt with.
+    /// When the system's random number generator fails, or there is no key to encrypt with.
     fn seal(&self, key: &[u8], plain: Vec<u8>) -> Result<Vec<u8>, String>;
 
     /// # Errors
     /// When no key can decrypt it.
     fn open(&self, key: &[u8], stored: &[u8]) -> Result<Vec<u8>, String>;
 
-    /// Whether a value is encrypted as a new one would be.
+    /// Whether a value is encrypted the way a new value would be.
     fn is_current(&self, stored: &[u8]) -> bool;
 }
 
-/// A server reads its keys once, so equal ciphers are the same one.
+/// A server reads its keys once, so ciphers are equal only if they are the same instance.
 impl PartialEq for dyn Cipher {
     fn eq(&self, other: &Self) -> bool {
         std::ptr::addr_eq(self, other)

@@ -4,7 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use tz::UtcDateTime;
 
-/// A billion years. Protobuf can carry times beyond that, which no calendar can write.
+/// A billion years. Protobuf can carry later times, which cannot be formatted as dates.
 const SECONDS_MAX: i64 = 1 << 55;
 
 /// A moment, in seconds and nanoseconds since 1970.

@@ -1,4 +1,4 @@
-//! The schemas of custom resources, and how they shape objects: unknown fields go, and defaults come.
+//! The schemas of custom resources, and how they shape objects: unknown fields are pruned, and defaults are applied.
 
 mod defaults;
 mod pruning;
@@ -33,13 +33,13 @@ pub trait Validator: fmt::Debug + Send + Sync {
     /// The faults of the values of an object, or only of its `status`.
     fn values(&self, root: &Value, object: &Value, old: Option<&Value>, only_status: bool) -> Vec<Cause>;
 
-    /// The rules in CEL that an object breaks. They are not evaluated if its values are too `faulty`.
+    /// The CEL rules that an object violates. They are not evaluated if its values are too `faulty`.
     fn rules(&self, root: &Value, object: &Value, old: Option<&Value>, faulty: bool) -> Vec<Cause>;
 }
 
 impl Schema {
-    /// Shapes an object that a client has sent, and adds the paths of its unknown fields to `unknown`. It may keep the
-    /// faults of the `stored` one, which an earlier release has accepted.
+    /// Shapes an object that a client has sent, and adds the paths of its unknown fields to `unknown`. It may keep
+    /// faults of the `stored` object that an earlier release accepted.
     ///
     /// # Errors
     /// When an object within it has metadata of the wrong types, or the defaults are too large.
@@ -64,13 +64,13 @@ impl Schema {
         }
     }
 
-    /// The schema of a version. One that the definition has lost counts as this one.
+    /// The schema of a version. A version that was removed from the definition uses this schema.
     pub fn of_version(&self, api_version: &str) -> &Value {
         self.versions.get(api_version).unwrap_or(&self.root)
     }
 
-    /// Shapes an object that was stored in the version `stored`. It gets the defaults of that version only. If they
-    /// have grown too large, some are missing, but the object stays readable.
+    /// Shapes an object that was stored in the version `stored`. It gets the defaults of that version only. If the
+    /// defaults exceed their size limit, some are omitted, but the object stays readable.
     pub fn shape_stored(&self, object: &mut Value, stored: &str) {
         fill_in(self.of_version(stored), object, true);
         prune(&self.root, object);
@@ -99,7 +99,7 @@ impl<'a> JSONSchemaProps<'a> {
     }
 }
 
-/// Calls `work` with the path extended by `part`. The same string is reused: a new one for each element of a
+/// Calls `work` with the path extended by `part`. The same string is reused: allocating a string for each element of a
 /// long list would take seconds if the path is long.
 pub fn within<T>(path: &mut String, part: fmt::Arguments<'_>, work: impl FnOnce(&mut String) -> T) -> T {
     let len = path.len();

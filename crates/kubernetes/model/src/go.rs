@@ -7,7 +7,7 @@ use serde_json::Value;
 /// Longest value in an error, in bytes.
 const SHOWN_MAX: usize = 16 << 10;
 
-/// JSON as `encoding/json` writes it, which escapes the characters of HTML.
+/// JSON as `encoding/json` writes it, which escapes HTML characters.
 #[must_use]
 pub fn json(value: &Value) -> String {
     const ESCAPED: [char; 5] = ['<', '>', '&', '\u{2028}', '\u{2029}'];

@@ -10,7 +10,7 @@ use crate::object::PATH_MAX;
 /// Maximum number of duplicate and unknown fields that are reported.
 const PROBLEMS_MAX: usize = 100;
 
-/// A parsed value, with a text for each duplicate field. The last value of such a field is kept.
+/// A parsed value, with a message for each duplicate field. The last value of such a field is kept.
 #[derive(Debug, Default, PartialEq)]
 pub struct Read {
     pub value: Value,
@@ -18,12 +18,12 @@ pub struct Read {
 }
 
 /// # Errors
-/// The reason, in the words of Go. `serde_json` limits the nesting depth.
+/// The reason, worded as in Go. `serde_json` limits the nesting depth.
 pub fn read(bytes: &[u8]) -> Result<Read, String> {
     parse(bytes, Found::default())
 }
 
-/// Like [`read`], for a struct of Go: a duplicate field with an object adds to the earlier one.
+/// Like [`read`], for a Go struct: a duplicate object field is merged into its earlier occurrence.
 ///
 /// # Errors
 /// As for [`read`].
@@ -31,7 +31,7 @@ pub fn read_struct(bytes: &[u8]) -> Result<Read, String> {
     parse(bytes, Found { merges: true, ..Found::default() })
 }
 
-/// The texts for duplicate fields and for the given unknown ones, in the order of the document.
+/// The messages for duplicate fields and for the given unknown fields, in document order.
 #[must_use]
 pub fn problems(bytes: &[u8], unknown: &[String]) -> Vec<String> {
     parse(bytes, Found { unknown: unknown.to_vec(), ..Found::default() }).unwrap_or_default().duplicates
@@ -91,7 +91,7 @@ fn repaired(bytes: &[u8]) -> Cow<'_, str> {
     text
 }
 
-/// An error of syntax in the words of Go.
+/// A syntax error, worded as in Go.
 fn described(bytes: &[u8], error: &serde_json::Error) -> String {
     if error.is_eof() {
         return "unexpected end of JSON input".to_owned();

@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value};
 
-/// The entries of one node of a `BTreeMap`. A larger map is searched as a tree.
+/// The number of entries in one node of a `BTreeMap`. A larger map is searched as a tree.
 const SMALL: usize = 11;
 
 /// Like `Value::get`.
@@ -25,14 +25,14 @@ pub(crate) fn entry<'v>(map: &'v Map<String, Value>, name: &str) -> Option<&'v V
         .map(|(_, value)| value)
 }
 
-/// A cheap hash. Different names of one type seldom have the same.
+/// A cheap hash. Different field names of one type rarely collide.
 #[inline]
 pub(crate) fn mark(name: &str) -> u8 {
     let [first, last] = [name.bytes().next(), name.bytes().next_back()].map(Option::unwrap_or_default);
     (name.len() as u8).wrapping_mul(37).wrapping_add(first.wrapping_mul(11)).wrapping_add(last)
 }
 
-/// The names of a map as a filter, for callers that ask for many absent ones.
+/// A filter over the keys of a map, for callers that look up many absent keys.
 #[derive(Clone, Copy)]
 pub(crate) struct Present<'v> {
     map: &'v Map<String, Value>,

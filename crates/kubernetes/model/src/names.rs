@@ -54,7 +54,7 @@ pub enum Format {
     Cidr,
     /// An address without leading zeros, and not IPv4 written as IPv6.
     LegacyIp,
-    /// A range with such an address, which is the first one of the range.
+    /// A CIDR with such an address, which must be the first address of the range.
     LegacyCidr,
     Any,
     /// A function that returns the problems.
@@ -224,7 +224,7 @@ fn qualified_name(text: &str) -> Vec<String> {
     of_prefix.chain(of_name.all.into_iter().map(|problem| format!("name part {problem}"))).collect()
 }
 
-/// Whether a text has only letters, digits and `signs`, and at least one of them.
+/// Whether a text has only letters, digits and `signs`, and is not empty.
 fn is_made_of(text: &str, signs: &str) -> bool {
     !text.is_empty()
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || signs.as_bytes().contains(&byte))

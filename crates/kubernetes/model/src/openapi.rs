@@ -1,7 +1,7 @@
 //! The OpenAPI documents of what is served: version 3 with a document for each group and version, and version
 //! 2 with one for all. `kubectl explain`, client-side validation and client-go's typed apply read them.
 //!
-//! Only the metadata of built-in kinds has descriptions. Those of Kubernetes are its own text.
+//! Only the metadata of built-in kinds has descriptions. The descriptions in Kubernetes are that project's own text.
 
 mod built_in;
 mod custom;
@@ -41,7 +41,7 @@ impl Dialect {
         json!({"$ref": format!("#/{place}/{name}")})
     }
 
-    /// Prepares a property's schema for further keywords: version 3 ignores those beside a reference.
+    /// Prepares a property's schema for further keywords: version 3 ignores keywords next to a reference.
     fn property(self, schema: Value) -> Value {
         if self == Dialect::V3 && schema.get("$ref").is_some() { json!({"allOf": [schema]}) } else { schema }
     }

@@ -2,7 +2,7 @@
 
 /// The number one, in billionths. Quantities are calculated in billionths; smaller fractions are rounded up.
 pub const ONE: i128 = 1_000_000_000;
-/// The largest amount. Larger quantities keep their text, but count as this one.
+/// The largest amount. Larger quantities keep their text, but count as this amount.
 const MOST: i128 = i64::MAX as i128 * ONE;
 const BINARY: [&str; 7] = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 const DECIMAL: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
@@ -17,7 +17,7 @@ enum Style {
 /// A quantity as it is written. Its amount is `digits`, times 10 to the power of `exponent`, times 1024 to the power of `binary`.
 struct Parts {
     is_negative: bool,
-    /// Those of the whole part without its leading zeros, and then those of the fraction.
+    /// The digits of the integer part without leading zeros, followed by the digits of the fraction.
     digits: String,
     exponent: i64,
     binary: u32,
@@ -40,7 +40,7 @@ pub fn canonical(text: &str) -> Option<String> {
     })
 }
 
-/// Formats a quantity with the same style of unit as another one.
+/// Formats a quantity with the same unit style as `like`.
 pub fn written(billionths: i128, like: &str) -> String {
     write(billionths, Parts::read(like.trim()).map_or(Style::Decimal, |parts| parts.style))
 }
@@ -99,7 +99,7 @@ impl Parts {
         Some(Parts { is_negative, digits: [whole, fraction].concat(), exponent, binary, style })
     }
 
-    /// Kubernetes keeps such a text as it is, also `+1` and `1.500`.
+    /// Kubernetes keeps such a string unchanged, even `+1` and `1.500`.
     fn looks_canonical(&self) -> bool {
         let digits = &self.digits;
         if self.style == Style::Binary {
@@ -114,7 +114,7 @@ impl Parts {
 
     fn billionths(&self) -> i128 {
         let digits = self.digits.trim_start_matches('0');
-        // The digits are multiplied from the last one. Those below a billionth leave only a carry.
+        // The digits are multiplied from last to first. Digits below a billionth contribute only a carry.
         let (factor, shift) = (1024i128.pow(self.binary), self.exponent + 9);
         let below = usize::try_from(-shift).unwrap_or(0);
         let (high, low) = digits.split_at(digits.len().saturating_sub(below));

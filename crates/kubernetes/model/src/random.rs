@@ -13,7 +13,7 @@ const PREFIX_MAX: usize = 63 - GENERATED;
 /// Appends random letters to a prefix.
 ///
 /// # Errors
-/// When the system has no random numbers.
+/// When the system's random number generator fails.
 pub fn generated(prefix: &str) -> Result<String> {
     let letters = random::<GENERATED>()?.map(|byte| char::from(LETTERS[usize::from(byte) % LETTERS.len()]));
     Ok(prefix[..prefix.floor_char_boundary(PREFIX_MAX)].to_owned() + &String::from_iter(letters))
@@ -22,7 +22,7 @@ pub fn generated(prefix: &str) -> Result<String> {
 /// A random identifier (RFC 9562, version 4).
 ///
 /// # Errors
-/// When the system has no random numbers.
+/// When the system's random number generator fails.
 pub fn new_uid() -> Result<String> {
     let mut bytes = random::<16>()?;
     bytes[6] = bytes[6] & 0x0f | 0x40;
@@ -31,7 +31,7 @@ pub fn new_uid() -> Result<String> {
     Ok(format!("{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]))
 }
 
-/// A number that spreads load. It is not secret.
+/// A random number for spreading load. It is not secret.
 pub fn jitter() -> u32 {
     RandomState::new().hash_one(()) as u32
 }

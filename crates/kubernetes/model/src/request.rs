@@ -44,7 +44,8 @@ pub enum Verb {
     Approve,
     Sign,
     Attest,
-    /// Any other word: reviews can ask about any verb, and that of a path is its HTTP method in lower case.
+    /// Any other verb. Reviews can ask about any verb, and the verb for a non-resource path is the HTTP method in lower
+    /// case.
     Other(String),
 }
 
@@ -110,7 +111,8 @@ const OF_NAMESPACES: [&str; 2] = ["status", "finalize"];
 
 impl Target {
     pub fn read(method: &Method, path: &str, query: &Query) -> Target {
-        // As in Go, an escaped slash separates words, too. Servers that a request is passed on to read it that way.
+        // As in Go, an escaped slash also separates segments. Servers that receive a forwarded request read it that
+        // way.
         let words: Vec<String> =
             decode(path, false).split('/').filter(|word| !word.is_empty()).map(str::to_owned).collect();
         let mut target = Target { path: path.to_owned(), ..Target::default() };
@@ -160,7 +162,7 @@ impl Target {
         }
     }
 
-    /// The target that is authorized and audited. A list or a watch that selects a single name is about that object.
+    /// The target that is authorized and audited. A list or a watch that selects a single name targets that object.
     pub fn narrowed(&self, query: &Query) -> Target {
         let mut narrowed = self.clone();
         if matches!(self.verb, Verb::List | Verb::Watch | Verb::DeleteCollection) {

@@ -47,7 +47,7 @@ impl Selector {
     pub fn read(resource: &Resource, labels: Option<&str>, fields: Option<&str>) -> Result<Selector> {
         let labels = syntax::labels(labels.unwrap_or_default()).map_err(Status::bad_request)?;
         let fields = syntax::fields(fields.unwrap_or_default()).map_err(Status::bad_request)?;
-        // Built-in kinds with selectable fields of their own list all of them.
+        // A built-in kind that has its own selectable fields lists all of its selectable fields.
         let lists_all = !resource.selectable.is_empty() && matches!(resource.schema, Schema::BuiltIn(_));
         for Term { path, .. } in &fields {
             let known = path == "metadata.name" || (path == "metadata.namespace" && !lists_all);
@@ -65,12 +65,12 @@ impl Selector {
         Ok(Selector { labels, fields })
     }
 
-    /// Whether a text has the syntax of a selector of labels.
+    /// Whether a string is a syntactically valid label selector.
     pub fn is_of_labels(text: &str) -> bool {
         syntax::labels(text).is_ok()
     }
 
-    /// Whether a text has the syntax of a selector of fields.
+    /// Whether a string is a syntactically valid field selector.
     pub fn is_of_fields(text: &str) -> bool {
         syntax::fields(text).is_ok()
     }
@@ -192,7 +192,7 @@ pub fn field(object: &Value, path: &str) -> String {
     }
 }
 
-/// The only value of a field that a field selector matches, if it demands one.
+/// The single value that a field selector requires for a field, if there is one.
 pub fn only_value(text: &str, field: &str) -> Option<String> {
     Selector { labels: Vec::new(), fields: syntax::fields(text).ok()? }.required(field).map(str::to_owned)
 }

@@ -20,7 +20,7 @@ impl Cause {
         Cause { reason, field: field.into(), message: parts.join(": ") }
     }
 
-    /// Several causes as one text. Equal ones appear once.
+    /// Several causes as one message, without duplicates.
     pub fn joined(causes: &[Cause]) -> String {
         let mut seen = std::collections::HashSet::new();
         let texts = causes.iter().map(|cause| match cause.field.as_str() {
@@ -249,7 +249,7 @@ impl Status {
         Status { details, ..Status::new(500, "InternalError", format!("Internal error occurred: {why}")) }
     }
 
-    /// An error for which Kubernetes has no reason. Its code is 500, also if the request is at fault.
+    /// An error for which Kubernetes has no reason. Its code is 500, even if the request is at fault.
     pub fn unclassified(message: impl Into<String>) -> Status {
         Status::new(500, "", message)
     }

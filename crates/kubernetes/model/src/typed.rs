@@ -43,7 +43,7 @@ pub enum Source {
 /// Converts an object to a type.
 ///
 /// # Errors
-/// When a value has the wrong type, with the text of Go, or when there are too many structures.
+/// When a value has the wrong type, with Go's error message, or when there are too many structures.
 pub fn read(id: TypeId, object: Value, unknown: &mut Unknown) -> Result<Value, String> {
     read_from(Source::Text, id, object, unknown)
 }

@@ -98,7 +98,7 @@ pub struct Type {
     pub fields: Vec<Field>,
     /// The fields of the JSON object, by name.
     pub flat: Flat,
-    /// Those of them that have a default.
+    /// The JSON fields that have a default.
     pub defaulted: Vec<Field>,
     /// The fields that an object always has, with their zero values.
     pub zero: Map<String, Value>,
@@ -169,7 +169,7 @@ impl Types {
         Some(if group.is_empty() { (*version).to_owned() } else { format!("{group}/{version}") })
     }
 
-    /// A type as `fields.tsv` names it. An unknown one is any JSON.
+    /// A type as `fields.tsv` names it. An unknown type means arbitrary JSON.
     pub fn kind_named(&self, name: &str) -> &Kind {
         self.kinds.get(name).unwrap_or(&Kind::Embedded)
     }
@@ -180,7 +180,7 @@ impl Types {
         &self.all[id].fields[index]
     }
 
-    /// The value of a type that Go begins with.
+    /// The Go zero value of a type.
     pub fn zero_value(&self, kind: &Kind) -> Value {
         match kind {
             Kind::Text => "".into(),
@@ -312,7 +312,8 @@ impl Field {
         !self.omit || (is_struct && !self.pointer)
     }
 
-    /// Whether rules tell an empty list or map from an absent one. Decoding then keeps it, until the object is valid.
+    /// Whether validation distinguishes an empty list or map from an absent one. If so, decoding keeps it until the
+    /// object is validated.
     pub fn keeps_empty(&self, owner: TypeId) -> bool {
         const FIELDS: [(&str, &str); 5] = [
             ("autoscaling.v2.HPAScalingRules", "policies"),
@@ -325,7 +326,8 @@ impl Field {
             && FIELDS.contains(&(TYPES.get(owner).name, self.name))
     }
 
-    /// Whether rules tell the zero time from an absent one. Decoding then keeps it, until the object is valid.
+    /// Whether validation distinguishes the zero time from an absent time. If so, decoding keeps it until the object is
+    /// validated.
     pub fn keeps_zero_time(&self, owner: TypeId) -> bool {
         const FIELDS: [(&str, &str); 3] = [
             ("batch.v1.JobStatus", "startTime"),

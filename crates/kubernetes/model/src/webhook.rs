@@ -112,7 +112,7 @@ impl Address {
         Address::Service(wanted, config.ca_bundle().get())
     }
 
-    /// The certificate authorities to trust. Empty for those of the system.
+    /// The certificate authorities to trust. Empty for the system's CAs.
     pub fn authorities(&self) -> &[u8] {
         let (Address::Url(_, authorities) | Address::Service(_, authorities)) = self;
         authorities

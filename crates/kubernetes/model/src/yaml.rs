@@ -1,4 +1,4 @@
-//! YAML: bodies of server-side apply, files of settings, and requests that people write by hand.
+//! YAML: server-side apply bodies, configuration files, and handwritten requests.
 
 mod scalars;
 mod tree;
@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::{json::Read, object::check_paths_at};
 
-/// Parses the first document of a file of settings, in which no key may occur twice.
+/// Parses the first document of a configuration file, in which no key may occur twice.
 ///
 /// # Errors
 /// The line and the reason.
@@ -20,7 +20,7 @@ pub fn read(bytes: &[u8]) -> Result<Value, String> {
     }
 }
 
-/// Parses the first document of a request. An empty one is null. Of duplicate keys, the last one counts.
+/// Parses the first document of a request. An empty document is null. Among duplicate keys, the last wins.
 ///
 /// # Errors
 /// The line and the reason.

@@ -66,7 +66,7 @@ pub(super) fn parts_of(bytes: &[u8]) -> Result<Parts<'_>, String> {
     Ok((version, kind, message))
 }
 
-/// The version that is read in place of an old one with the same fields. Clients still send old evictions.
+/// The version that replaces an old version with the same fields. Clients still send evictions in the old version.
 pub(super) fn successor<'a>(version: &'a str, kind: &str) -> &'a str {
     if (version, kind) == ("policy/v1beta1", "Eviction") { "policy/v1" } else { version }
 }

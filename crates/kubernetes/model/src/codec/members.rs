@@ -46,7 +46,7 @@ pub(super) fn write<'a>(members: impl Iterator<Item = Member<'a>>, out: &mut Vec
     out.push(b'}');
 }
 
-/// Whether pruning and defaulting certainly leave a custom object as it is.
+/// Whether pruning and defaulting are certain to leave a custom object unchanged.
 pub(super) fn is_settled(schema: &Value, text: &[u8]) -> bool {
     Settled { schema, is_root: true }.deserialize(&mut serde_json::Deserializer::from_slice(text)).is_ok()
 }

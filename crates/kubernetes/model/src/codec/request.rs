@@ -55,9 +55,9 @@ impl Validation {
 #[derive(Clone, Debug, Default)]
 pub struct Body {
     pub object: Value,
-    /// A text for each duplicate field.
+    /// A message for each duplicate field.
     duplicates: Vec<String>,
-    /// The body, if it is JSON. Its problems are reported in the order in which it has them.
+    /// The body, if it is JSON. Its problems are reported in document order.
     json: Vec<u8>,
 }
 
@@ -190,7 +190,7 @@ pub fn shaped(
     BodyKind::of(resource, "").shaped(Source::Text, object, unknown)
 }
 
-/// The texts of duplicate fields, followed by those of unknown ones.
+/// The messages for duplicate fields, followed by the messages for unknown fields.
 #[must_use]
 pub fn problems(mut duplicates: Vec<String>, unknown: &Unknown) -> Vec<String> {
     duplicates.extend(unknown.iter().map(|path| format!("unknown field {path:?}")));
@@ -226,7 +226,7 @@ pub fn read_body(media: Media, bytes: &[u8], kind: &str, version: &str) -> Resul
     };
     let mut object = if read.value.is_null() { json!({}) } else { read.value };
     check_head(&object).map_err(not_json)?;
-    // Messages in protobuf contain JSON, and the decoder of each counts only its own levels.
+    // Protobuf messages can embed JSON, and each decoder counts only its own nesting levels.
     object::check_depth(&object)
         .and_then(|()| object::check_paths_at(0, &object))
         .map_err(Status::bad_request)?;
@@ -257,7 +257,7 @@ fn check_envelope(bytes: &[u8]) -> std::result::Result<(), String> {
     }
 }
 
-/// Checks that a body is an object, and that its version and kind are texts.
+/// Checks that a body is an object, and that its version and kind are strings.
 fn check_head(object: &Value) -> std::result::Result<(), String> {
     const HEAD: &str = r#"struct { APIVersion string "json:\"apiVersion,omitempty\""; Kind string "json:\"kind,omitempty\"" }"#;
     if !object.is_object() {

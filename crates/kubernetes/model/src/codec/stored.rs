@@ -22,7 +22,7 @@ use crate::{
 /// An object as the store has it.
 #[derive(Clone, Copy, Debug)]
 pub struct Raw<'a> {
-    /// An encrypted object can be bound to it.
+    /// The key in the store. An encrypted object can be bound to it.
     pub key: &'a [u8],
     pub bytes: &'a [u8],
     /// The resource version that the decoded object gets.
@@ -101,8 +101,8 @@ pub(super) fn current<'a>(
 const METADATA: u32 = 1;
 const RESOURCE_VERSION: u32 = 6;
 
-/// Returns a stored object as a protobuf message. Most objects are stored as one, so that only the resource
-/// version has to be added.
+/// Returns a stored object as a protobuf message. Most objects are stored in that form, so only the resource version
+/// has to be added.
 ///
 /// # Errors
 /// As for [`load`].
@@ -162,7 +162,7 @@ pub fn put_whole_json(resource: &Resource, raw: Raw<'_>, out: &mut Vec<u8>) -> R
     let mut copied = || {
         str::from_utf8(&plain).ok()?;
         let members = members(&plain).filter(|_| is_settled(&schema.root, &plain))?;
-        // The defaults are those of the version in the store.
+        // The defaults of the stored version apply.
         let (_, version) = members.iter().find(|member| is_named(member, "apiVersion"))?;
         let version: &str = serde_json::from_slice(version).ok()?;
         if version != resource.api_version() && !is_settled(schema.of_version(version), &plain) {
@@ -192,7 +192,7 @@ pub(super) const COMMON: [&str; 3] = ["apiVersion", "kind", "metadata"];
 /// Whether two stored forms of a custom resource have the same content, apart from their metadata.
 ///
 /// # Errors
-/// `InternalError` when one cannot be decoded.
+/// `InternalError` when either cannot be decoded.
 pub fn has_same_content(resource: &Resource, one: Raw<'_>, other: Raw<'_>) -> Result<bool> {
     let content = |raw| {
         let mut object: Value = serde_json::from_slice(&opened(resource, raw)?).map_err(Status::internal)?;

@@ -25,7 +25,7 @@ const CURRENT_METRICS: &str = "autoscaling.alpha.kubernetes.io/current-metrics";
 /// The annotations that only exist in `autoscaling/v1`.
 pub const ANNOTATIONS: [&str; 4] = [METRICS, BEHAVIOR, CONDITIONS, CURRENT_METRICS];
 
-/// Targets and current values have the same form, with another word at the start of each name.
+/// Targets and current values have the same form, with a different prefix on each name.
 const TARGET: &str = "target";
 const CURRENT: &str = "current";
 
@@ -256,7 +256,7 @@ fn read_metric(metric: &Value, word: &str) -> Value {
         let [mut value, average, share] =
             ["Value", "AverageValue", "AverageUtilization"].map(|name| &source[format!("{word}{name}")]);
         let average = if name == "object" { &source["averageValue"] } else { average };
-        // These zeros only stand for a value that is not set, beside the one that is.
+        // These zeros are only placeholders for an unset value, next to the value that is set.
         if name == "object" && word == TARGET && !average.is_null() && value == "0" {
             value = &Value::Null;
         }
@@ -280,7 +280,7 @@ fn read_metric(metric: &Value, word: &str) -> Value {
     read
 }
 
-/// Go reads names in either case.
+/// Go matches field names case-insensitively.
 fn with_public_names(tree: Value) -> Value {
     let public = |name: String| {
         name.split_at_checked(1).map_or(name.clone(), |(first, rest)| first.to_lowercase() + rest)
@@ -294,7 +294,7 @@ fn with_public_names(tree: Value) -> Value {
     }
 }
 
-/// A tree in the normal form of a type, if it is one of that type.
+/// The tree in the normal form of a type, if it is valid for that type.
 fn checked<'a, V: View<'a>>(tree: Value) -> Option<Value> {
     typed::read(TYPES.named(V::TYPE)?, Some(tree).filter(Value::is_object)?, &mut Vec::new()).ok()
 }

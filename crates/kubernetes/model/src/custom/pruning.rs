@@ -13,10 +13,10 @@ use crate::{
 
 /// Fields that every object has, independent of its schema.
 const OF_OBJECTS: [&str; 3] = ["apiVersion", "kind", "metadata"];
-/// Most faults that are collected.
+/// Maximum number of faults that are collected.
 pub(super) const FAULTS_MAX: usize = 100;
 
-/// Prunes a stored object. It keeps what earlier releases have kept: all below `additionalProperties: true`, and
+/// Prunes a stored object. It keeps what earlier releases have kept: everything below `additionalProperties: true`, and
 /// all metadata of the objects within it.
 pub fn prune(schema: &Value, object: &mut Value) {
     let mut pruning = Pruning { is_sent: false, dropped: &mut Vec::new(), faults: Vec::new() };
@@ -115,7 +115,7 @@ impl Pruning<'_> {
         }
     }
 
-    /// Gives the metadata of an object within another its usual form.
+    /// Normalizes the metadata of an embedded object.
     fn embedded(&mut self, object: &mut Map<String, Value>, path: &mut String) {
         for name in OF_OBJECTS {
             let Some(value) = object.get_mut(name) else { continue };

@@ -1,4 +1,4 @@
-//! Checks that a configuration fits its schema, as far as merging depends on it. The texts are those of Kubernetes.
+//! Checks that a configuration fits its schema, as far as merging depends on it. The error messages match Kubernetes.
 
 use std::collections::BTreeSet;
 

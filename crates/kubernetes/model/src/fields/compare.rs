@@ -9,7 +9,7 @@ use super::{
     set::{Set, field},
 };
 
-/// The difference between two states. A part that appears or disappears is in it with everything below it.
+/// The difference between two states. A part that appears or disappears is included with everything below it.
 #[derive(Debug, Default)]
 pub(super) struct Difference {
     /// The fields that are new or have another value.
@@ -78,7 +78,7 @@ fn elements(node: Node<'_>, old: Option<&Value>, new: Option<&Value>, found: &mu
         }
     }
     for (name, [old, new]) in by_name.iter().filter(|(_, [old, new])| old != new) {
-        // Updates can store several elements with one name. They have an owner only as a whole.
+        // Updates can store several elements with the same key. Such elements are owned only as a whole.
         let below = match (&old[..], &new[..]) {
             ([_, _, ..], [_, _, ..]) => Difference { changed: Set::MEMBER, ..Difference::default() },
             ([_, _, ..], _) => {

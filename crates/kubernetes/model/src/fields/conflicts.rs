@@ -3,7 +3,7 @@
 use super::{owners::Manager, set::Set};
 use crate::status::{Cause, Details, Status};
 
-/// Maximum number of conflicts that are listed. The message has the number of all.
+/// Maximum number of conflicts that are listed. The message gives the total count.
 const LISTED_MAX: usize = 1000;
 
 /// The error for the fields that each manager would lose.

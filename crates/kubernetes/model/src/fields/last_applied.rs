@@ -15,7 +15,7 @@ use crate::{
     object::{api_version_of, meta, meta_mut},
 };
 
-/// The manager for which all this holds.
+/// The manager that this upgrade applies to.
 pub(super) const KUBECTL: &str = "kubectl";
 const ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// Maximum size of all annotations of an object, in bytes.

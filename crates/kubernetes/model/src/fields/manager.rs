@@ -30,7 +30,7 @@ use crate::{
 /// The manager that gets the fields of an object without owners when it is first applied.
 const BEFORE_FIRST_APPLY: &str = "before-first-apply";
 
-/// Stands for all other versions that name their fields like that of the request.
+/// Represents all other versions whose field names match the request's version.
 const ALIKE: &str = "";
 
 /// The fields that identify an object or belong to the server. They have no owner.
@@ -42,14 +42,14 @@ static IDENTITY: LazyLock<Set> = LazyLock::new(|| {
     set
 });
 
-/// A version in which a manager has written, compared with that of the request.
+/// A version in which a manager has written, compared with the request's version.
 #[derive(Clone, Copy, Debug)]
 pub enum Version<'a> {
-    /// It names all fields alike.
+    /// All fields have the same names.
     Same,
     /// Objects have to be converted to it.
     Other(Node<'a>),
-    /// The resource does not have it any more. Its managers are forgotten.
+    /// The resource no longer has this version. Its managers are dropped.
     Unknown,
 }
 
@@ -58,9 +58,9 @@ pub type Conversion<'a> = Pin<Box<dyn Future<Output = Result<Value>> + Send + 'a
 
 /// The other versions of a resource.
 pub trait Versions: Sync {
-    /// Looks up an `apiVersion` other than that of the request.
+    /// Looks up an `apiVersion` other than the request's.
     fn find(&self, api_version: &str) -> Version<'_>;
-    /// The schema of a version of a custom resource, if its versions have different ones.
+    /// The schema of a version of a custom resource, if its versions have different schemas.
     fn own_schema(&self, _api_version: &str) -> Option<Node<'_>> {
         None
     }
@@ -68,7 +68,7 @@ pub trait Versions: Sync {
     fn convert<'a>(&'a self, object: Value, api_version: &'a str) -> Conversion<'a>;
 }
 
-/// The versions of a kind that has only one.
+/// The versions of a kind that has only one version.
 #[derive(Debug)]
 pub struct OneVersion;
 
@@ -110,7 +110,7 @@ impl FieldManager<'_> {
         // Tracking that was turned off for an object starts again with its first apply.
         if old.is_none() || !owners.is_empty() {
             let empty = if old.is_none() { self.empty() } else { Value::Null };
-            // An update does not fail because of its owners, such as when a conversion webhook is down.
+            // An update never fails because of ownership tracking, for example when a conversion webhook is down.
             let before = old.unwrap_or(&empty);
             if !self.fit_all_schemas([before, new], &owners)
                 || self.take_changed(before, new, &mut owners).await.is_err()
@@ -121,7 +121,7 @@ impl FieldManager<'_> {
         owners::write(new, owners);
     }
 
-    /// Kubernetes does not record an update whose objects have a field that the version of another owner lacks.
+    /// Kubernetes does not record an update if its objects have a field that is missing from another owner's version.
     fn fit_all_schemas(&self, objects: [&Value; 2], owners: &Owners) -> bool {
         let versions: BTreeSet<&str> = owners.values().map(|owned| owned.api_version.as_str()).collect();
         let alike = versions.into_iter().filter(|version| self.compared_as(version) == ALIKE);
@@ -166,7 +166,7 @@ impl FieldManager<'_> {
         owners::write(new, owners);
     }
 
-    /// Adds changed fields to those of this manager.
+    /// Adds changed fields to this manager's fields.
     fn take(&self, mut taken: Set, owners: &mut Owners) {
         taken.subtract(&IDENTITY);
         taken.member = false;
@@ -239,7 +239,7 @@ impl FieldManager<'_> {
         }
         let mut kept = by_version.remove(version).unwrap_or_default();
         kept.add(&IDENTITY);
-        // To Kubernetes, the fields that a conversion adds look like those of the owners in the other version.
+        // Kubernetes treats the fields that a conversion adds as belonging to the owners in the other version.
         for path in converted_fields(self.kind, version).iter().filter(|_| !by_version.is_empty()) {
             kept.add(&Set::of_path(path));
         }
@@ -263,7 +263,7 @@ impl FieldManager<'_> {
         }
     }
 
-    /// Takes the fields that an apply changes or removes from their owners.
+    /// Takes ownership away from the previous owners of the fields that an apply changes or removes.
     async fn take_applied(&self, old: &Value, new: &Value, owners: &mut Owners, force: bool) -> Result<()> {
         let differences = self.differences(old, new, owners).await?;
         let inherited =
@@ -282,7 +282,7 @@ impl FieldManager<'_> {
         if conflicts.is_empty() { Ok(()) } else { Err(conflicts::refusal(&conflicts)) }
     }
 
-    /// What a write changes, in the version of the request and in those of the owners.
+    /// What a write changes, in the request's version and in each owner's version.
     async fn differences(
         &self,
         old: &Value,
@@ -335,7 +335,7 @@ impl FieldManager<'_> {
         if api_version == self.api_version { Version::Same } else { self.versions.find(api_version) }
     }
 
-    /// The version of the request for all that name their fields alike.
+    /// Maps each version with the same field names to the request's version.
     fn canonical<'v>(&'v self, api_version: &'v str) -> &'v str {
         if matches!(self.version(api_version), Version::Other(_)) { api_version } else { self.api_version }
     }
@@ -352,7 +352,7 @@ impl FieldManager<'_> {
         self.versions.convert(object, api_version).await
     }
 
-    /// The object that a new one is compared with.
+    /// The object that a new object is compared with.
     fn empty(&self) -> Value {
         let mut empty = self.node.empty();
         set_type(&mut empty, self.api_version, self.kind);

@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use super::node::Node;
 
-/// Merges a configuration into an object. Null in the configuration replaces only values without parts that have
-/// owners of their own.
+/// Merges a configuration into an object. A null in the configuration replaces a value only if the value has no
+/// separately owned parts.
 pub(super) fn merge(node: Node<'_>, object: Value, config: &Value) -> Value {
     let form = node.form();
     match (object, config) {
@@ -27,8 +27,8 @@ pub(super) fn merge(node: Node<'_>, object: Value, config: &Value) -> Value {
     }
 }
 
-/// The elements of the configuration keep their order. The object's other elements are placed as early as possible,
-/// but behind the shared element that they followed.
+/// The elements of the configuration keep their order. The object's other elements are placed as early as possible, but
+/// after the shared element that they followed.
 fn merge_lists(node: Node<'_>, list: Vec<Value>, wanted: &[Value]) -> Vec<Value> {
     let keys = node.keys();
     let names: Vec<String> = wanted.iter().map(|element| keys.name_of(element)).collect();
@@ -52,7 +52,7 @@ fn merge_lists(node: Node<'_>, list: Vec<Value>, wanted: &[Value]) -> Vec<Value>
         merged
             .extend(std::iter::from_fn(|| others.next_if(|(at, _)| *at < position)).map(|(_, other)| other));
         merged.extend_from_slice(&wanted[placed..index]);
-        // The configuration replaces several elements with one name.
+        // The configuration replaces several elements that have the same name.
         let only = before.pop().filter(|_| before.is_empty()).map(|(_, element)| element);
         merged.push(merge(node.element(), only.unwrap_or_default(), &wanted[index]));
         placed = index + 1;

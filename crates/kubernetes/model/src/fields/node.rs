@@ -40,7 +40,7 @@ pub(super) enum Form {
     Text,
     Number,
     Bool,
-    /// A text, a number or a Boolean.
+    /// A string, a number or a Boolean.
     Scalar,
     /// Any value, which is replaced as a whole.
     Opaque,
@@ -119,7 +119,7 @@ impl<'a> Node<'a> {
         Node::Schema { schema, is_resource, is_open: is_open || preserves(schema) }
     }
 
-    /// The object that a new one is compared with.
+    /// The object that a new object is compared with.
     pub(super) fn empty(self) -> Value {
         match self {
             Node::Struct { id, .. } => Value::Object(TYPES.get(id).zero.clone()),
@@ -246,7 +246,7 @@ fn typed_form(kind: &Kind, merging: &Merging) -> Form {
         Kind::Embedded | Kind::SchemaOr(_) => Form::Opaque,
         Kind::Map(_) if merging.list_type == "atomic" => Form::AtomicObject,
         Kind::Map(_) | Kind::Struct(_) => Form::Object,
-        // A list without a type is merged as a strategic merge patch merges it.
+        // A list without a list type is merged the same way as in a strategic merge patch.
         Kind::List(_) => match (merging.list_type, merging.strategy.contains("merge"), merging.key) {
             ("set", ..) | ("", true, "") => Form::SetList,
             ("map", ..) | ("", true, _) => Form::KeyedList,

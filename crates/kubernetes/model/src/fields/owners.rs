@@ -11,7 +11,7 @@ use crate::{
     object::{meta, meta_mut},
 };
 
-/// Maximum number of entries for updates. The oldest ones are merged into one for each version, with this name.
+/// Maximum number of entries for updates. The oldest are merged into one entry per version, under the name below.
 const UPDATERS_MAX: usize = 10;
 const ANCIENT: &str = "ancient-changes";
 
@@ -19,7 +19,7 @@ const ANCIENT: &str = "ancient-changes";
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Manager {
     pub(super) name: String,
-    /// The version of an update. `None` for an apply: a manager has one configuration, in whichever version.
+    /// The version of an update. `None` for an apply: a manager has one configuration, regardless of version.
     pub(super) updated: Option<String>,
     pub(super) subresource: String,
 }
@@ -72,7 +72,7 @@ fn read_entry(entry: ManagedFieldsEntry<'_>) -> Result<(Manager, Owned), String>
     Ok((Manager { name, updated, subresource }, Owned { api_version, time: entry.time().opt(), fields }))
 }
 
-/// Replaces the entries of an object. Those of applies come first, then the order is by time.
+/// Replaces the entries of an object. Apply entries come first; otherwise entries are sorted by time.
 pub(super) fn write(object: &mut Value, owners: Owners) {
     let mut owners: Vec<_> = owners.into_iter().filter(|(_, owned)| !owned.fields.is_empty()).collect();
     owners.sort_by_key(|(manager, owned)| (manager.updated.is_some(), owned.time.map(|time| time.seconds)));
@@ -103,7 +103,7 @@ pub(super) fn merge_oldest(owners: &mut Owners) {
     };
     updaters.sort();
     let updaters: Vec<Manager> = updaters.into_iter().map(|(_, manager)| manager.clone()).collect();
-    // One entry alone cannot be merged. It waits for the next one of its version.
+    // A single entry cannot be merged. It waits for the next entry with the same version.
     let mut waiting = BTreeMap::new();
     for manager in &updaters {
         let ancient =

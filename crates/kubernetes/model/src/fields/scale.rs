@@ -1,5 +1,5 @@
-//! The owners of an object's replicas, as the owners of `spec.replicas` in its `Scale`. A write of the `Scale` thus
-//! has the conflicts that a write of the object would have.
+//! Maps the owners of an object's replicas to the owners of `spec.replicas` in its `Scale`. A write of the `Scale` thus
+//! has the same conflicts as a write of the object.
 
 use serde_json::Value;
 
@@ -12,12 +12,12 @@ use crate::object::api_version_of;
 const SCALE_VERSION: &str = "autoscaling/v1";
 const SCALE_PATH: &str = "spec.replicas";
 
-/// The path of the wanted replicas in an object.
+/// The path of the desired replica count in an object.
 #[derive(Clone, Copy, Debug)]
 pub struct Replicas<'a>(pub &'a str);
 
 impl Replicas<'_> {
-    /// Gives a `Scale` the owners of the replicas of its object.
+    /// Copies the owners of an object's replicas to its `Scale`.
     pub fn lend(self, object: &Value, scale: &mut Value) {
         let replicas = Set::of_path(self.0);
         let mut owners = owners::read(object).unwrap_or_default();
@@ -29,7 +29,7 @@ impl Replicas<'_> {
         owners::write(scale, renamed.collect());
     }
 
-    /// Gives an object the owners of its changed `Scale`.
+    /// Copies the owners of a changed `Scale` back to its object.
     pub fn take_back(self, scale: &Value, object: &mut Value) {
         let (replicas, of_scale) = (Set::of_path(self.0), Set::of_path(SCALE_PATH));
         let version = api_version_of(object).to_owned();

@@ -1,6 +1,6 @@
 //! Sets of fields in the format of `fieldsV1`, such as `{"f:spec": {"f:replicas": {}}}`.
 //!
-//! An operation on two sets visits the smaller one, so that many small owners are cheap beside one large change.
+//! An operation on two sets visits the smaller set, so that comparing many small owners with one large change is cheap.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::go;
 pub(super) struct Set {
     /// Whether the part itself is in the set.
     pub(super) member: bool,
-    /// By the names of the format: `f:NAME`, `k:{KEYS}` or `v:VALUE`. None of these sets is empty.
+    /// Keyed by the format's names: `f:NAME`, `k:{KEYS}` or `v:VALUE`. None of these sets is empty.
     pub(super) below: BTreeMap<String, Set>,
 }
 
@@ -115,7 +115,7 @@ impl Set {
         paths
     }
 
-    /// The members of one level come before those of deeper levels.
+    /// Members at one level come before members at deeper levels.
     fn collect(&self, path: &str, most: usize, paths: &mut Vec<String>) {
         let below = |name: &str| go::shortened(&format!("{path}{}", shown(name))).into_owned();
         let members = self.below.iter().filter(|(_, set)| set.member).take(most - paths.len());

@@ -1,4 +1,4 @@
-//! The expected owners and errors are those of kube-apiserver.
+//! The expected owners and errors match kube-apiserver.
 
 use std::task::{Context, Poll, Waker};
 

@@ -154,7 +154,7 @@ impl BuiltIn {
         schema
     }
 
-    /// The schema of a type as `fields.tsv` writes it. `choices` are those of the strings in it.
+    /// The schema of a type as `fields.tsv` writes it. `choices` are the allowed values of its strings.
     fn schema(&mut self, name: &'static str, choices: Option<Value>) -> Value {
         let name = name.trim_start_matches('?');
         if let Some(element) = name.strip_prefix("[]") {

@@ -17,7 +17,7 @@ pub(super) fn public_name(resource: &Resource, kind: &str) -> String {
 pub(super) fn schemas(resource: &Resource, types: &mut BuiltIn) -> Vec<(String, Value)> {
     let Schema::Custom(schema) = &resource.schema else { return Vec::new() };
     let mut object = json!({"type": "object"});
-    // A client of version 2 refuses every field that a schema with properties does not name.
+    // An OpenAPI v2 client rejects every field that a schema with properties does not name.
     if types.dialect == Dialect::V3 || !is_set(&schema.root, PRESERVES) {
         object = schema.root.clone();
         publish(&mut object, types);
@@ -69,7 +69,7 @@ fn publish(schema: &mut Value, types: &mut BuiltIn) {
     }
 }
 
-/// Removes what version 2 cannot express, in such a way that a client refuses no valid object.
+/// Removes what version 2 cannot express, without making a client reject any valid object.
 fn reduce(schema: &mut Map<String, Value>, is_open: bool) {
     let others = schema.get("additionalProperties").is_some_and(|others| is_set(others, "nullable"));
     if let Some(Value::Array(mut required)) = schema.remove("required") {

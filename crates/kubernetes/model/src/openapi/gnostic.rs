@@ -1,5 +1,4 @@
-//! Encodes a document of OpenAPI 2 as the message `Document` of gnostic's `OpenAPIv2.proto`, which client-go
-//! reads.
+//! Encodes an OpenAPI 2 document as the message `Document` of gnostic's `OpenAPIv2.proto`, which client-go reads.
 
 use serde_json::Value;
 
@@ -171,7 +170,7 @@ fn put_extensions(out: &mut Vec<u8>, number: u32, owner: &Value) {
     }
 }
 
-/// The message `Any` holds YAML. JSON is YAML, but for the characters that YAML allows only as escapes.
+/// The message `Any` holds YAML. JSON is YAML, except for the characters that YAML allows only as escapes.
 fn any(value: &Value) -> Vec<u8> {
     let mut yaml = String::new();
     for letter in value.to_string().chars() {

@@ -16,7 +16,7 @@ use crate::{
 pub(super) struct Operation {
     pub(super) method: &'static str,
     pub(super) id: String,
-    /// The action and the kind; `None` for a page of discovery.
+    /// The action and the kind; `None` for a discovery page.
     pub(super) subject: Option<(&'static str, Value)>,
     /// The name and the type of each query parameter.
     pub(super) parameters: Vec<(&'static str, &'static str)>,
@@ -97,7 +97,7 @@ struct Subject {
     kind: Value,
     /// The name of the built-in type; empty for a custom resource.
     type_name: &'static str,
-    /// The end of the operations' IDs: `PodStatus`.
+    /// The suffix of the operation IDs: `PodStatus`.
     title: String,
 }
 
@@ -254,7 +254,7 @@ impl Writer<'_> {
     }
 }
 
-/// The query parameters that stand for the fields of a type of options.
+/// The query parameters that correspond to the fields of an options type.
 fn parameters(options: &str) -> Vec<(&'static str, &'static str)> {
     fn simple(kind: &Kind) -> Option<&'static str> {
         match kind {

@@ -10,8 +10,8 @@ pub const OPERATIONS_MAX: usize = 10_000;
 /// Maximum number of bytes that `copy` and `move` may duplicate. Without it, a few operations could double an
 /// object again and again.
 const COPIED_MAX: usize = 3 << 20;
-/// Maximum number of list elements that all operations together may shift. Each insertion or removal shifts those
-/// behind it.
+/// Maximum number of list elements that all operations together may shift. Each insertion or removal shifts the
+/// elements after it.
 const SHIFTED_MAX: usize = 50_000_000;
 
 /// The work that a patch may still do.
@@ -71,7 +71,7 @@ pub fn patch(object: &mut Value, operations: &Value) -> Result<(), String> {
 /// Applies a patch. If a `test` operation fails, the object stays unchanged.
 ///
 /// # Errors
-/// Describes the first other operation that fails.
+/// Describes the first failing operation that is not a `test`.
 pub fn patch_if(object: &mut Value, operations: &Value) -> Result<(), String> {
     let mut patched = object.clone();
     match run(&mut patched, operations) {

@@ -25,10 +25,10 @@ const PATCH: &str = "$patch";
 const RETAIN: &str = "$retainKeys";
 const ORDER: &str = "$setElementOrder";
 const DELETE: &str = "$deleteFromPrimitiveList";
-/// Maximum number of elements in all lists that a patch merges. A list counts again each time: a patch can name one
-/// element many times, with a change of the same long list in it.
+/// Maximum number of elements in all lists that a patch merges. A list is counted each time it is merged: a patch can
+/// name one element many times, each time changing the same long list in it.
 const MERGED_MAX: usize = 500_000;
-/// So many bytes in the keys of elements count as another element.
+/// This many bytes of element keys count as one more element.
 const NAME_BYTES: usize = 256;
 
 type Fields = Map<String, Value>;
@@ -78,7 +78,7 @@ impl Merge {
         if let Some(kept) = changes.get(RETAIN) {
             retain(map, kept, changes)?;
         }
-        // Directives come before the names of fields in the order of the map.
+        // In the map's key order, directives come before field names.
         let mut ordered = BTreeSet::new();
         for (name, change) in changes.iter().filter(|(name, _)| *name != RETAIN) {
             if let Some(name) = argument(name, DELETE, "primitive list")? {

@@ -142,7 +142,7 @@ pub(super) fn entry(element: &Kind, bytes: &[u8], room: Room<'_>) -> Result<(Str
     Ok((key, value.unwrap_or_else(empty)))
 }
 
-/// Go's strings can have any bytes. It writes those that are not UTF-8 as U+FFFD in JSON.
+/// Go strings can hold any bytes. In JSON, Go writes invalid UTF-8 as U+FFFD.
 fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }

@@ -24,8 +24,8 @@ enum Keep {
 
 impl Mask {
     /// Keeps the fields of a kind at these paths, or all if there are none. A path can lead through a list, as in
-    /// `spec.containers.name`. The metadata are kept too, unless a path names a part of them. Their `managedFields`
-    /// never are, because these are often larger than the rest.
+    /// `spec.containers.name`. The metadata is kept too, unless a path names a part of it. `managedFields` is always
+    /// dropped, because it is often larger than the rest.
     pub fn new(id: TypeId, paths: &[&str]) -> Mask {
         let mut mask = Mask { named: Vec::new(), keeps_others: paths.is_empty() };
         paths.iter().for_each(|path| mask.add(id, path));

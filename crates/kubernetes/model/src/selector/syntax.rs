@@ -1,4 +1,4 @@
-//! Reads the parameters `labelSelector` and `fieldSelector`. The errors have the words of Kubernetes.
+//! Reads the parameters `labelSelector` and `fieldSelector`. The error messages match Kubernetes.
 
 use std::{iter::Peekable, vec::IntoIter};
 
@@ -7,14 +7,14 @@ use crate::names::Format;
 
 /// Maximum length of a selector, in bytes.
 const LENGTH_MAX: usize = 64 << 10;
-/// Longer symbols come before their beginnings.
+/// Longer symbols come before their prefixes.
 const SYMBOLS: [&str; 9] = ["!=", "==", "!", "=", "(", ")", ",", "<", ">"];
 
 fn check_length(text: &str) -> Result<(), String> {
     if text.len() > LENGTH_MAX { Err(format!("a selector has at most {LENGTH_MAX} bytes")) } else { Ok(()) }
 }
 
-/// The words and symbols of a label selector. After the last one comes the empty text.
+/// The words and symbols of a label selector. An empty string marks the end.
 struct Tokens<'a>(Peekable<IntoIter<&'a str>>);
 
 impl<'a> Tokens<'a> {
@@ -111,7 +111,7 @@ fn requirement(tokens: &mut Tokens<'_>) -> Result<Requirement, String> {
     done(test)
 }
 
-/// `(a, b)`. A missing value is the empty one.
+/// `(a, b)`. A missing value is the empty string.
 fn set(tokens: &mut Tokens<'_>) -> Result<Vec<String>, String> {
     if !tokens.take("(") {
         return Err(format!("found '{}' expected: '('", tokens.peek()));

@@ -1,4 +1,4 @@
-//! The texts of Go for values that do not fit their type.
+//! Go's error messages for values that do not fit their type.
 
 use serde_json::Value;
 
@@ -29,7 +29,7 @@ pub(super) fn path_of(steps: &[Step], name: &str) -> String {
     }) + name
 }
 
-/// A value has another type than its field.
+/// A value's type does not match its field.
 pub(super) fn mismatch(source: Source, path: &[Step], value: &Value, kind: &Kind) -> String {
     // These types decode themselves from JSON, whatever the source is.
     let is_own = matches!(kind, Kind::Time | Kind::MicroTime | Kind::IntOrString);
@@ -53,7 +53,7 @@ pub(super) fn mismatch(source: Source, path: &[Step], value: &Value, kind: &Kind
     format!("json: cannot unmarshal {found} into {place} of type {}", go_name(kind))
 }
 
-/// The name of a field, after those of the inlined structs that contain it.
+/// The name of a field, prefixed with the names of the inlined structs that contain it.
 fn with_inlined(id: TypeId, name: &str) -> String {
     let inlined = TYPES.get(id).fields.iter().find_map(|field| match field.kind {
         Kind::Struct(inner) if field.inline && TYPES.get(inner).flat.get(name).is_some() => Some(inner),
@@ -104,7 +104,8 @@ fn go_name(kind: &Kind) -> String {
     }
 }
 
-/// A text is not base64. The position is that of a wrong character, or else of the incomplete group at the end.
+/// A string is not valid base64. The position points to an invalid character, or else to the incomplete group at the
+/// end.
 pub(super) fn base64(source: Source, text: &str) -> String {
     let wrong = text.bytes().position(|byte| !byte.is_ascii_alphanumeric() && !b"+/=\r\n".contains(&byte));
     let at = wrong.unwrap_or(text.len() - text.len() % 4);
@@ -112,7 +113,7 @@ pub(super) fn base64(source: Source, text: &str) -> String {
     format!("{prefix}illegal base64 data at input byte {at}")
 }
 
-/// A text is not a quantity.
+/// A string is not a quantity.
 pub(super) fn quantity(text: &str) -> &'static str {
     let unit = text
         .trim()

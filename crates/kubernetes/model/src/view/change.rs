@@ -12,7 +12,7 @@ use crate::{
 pub trait ViewMut<'a>: Sized {
     /// The reading view of the same type.
     type Read<'b>: View<'b>;
-    /// This view with a shorter life.
+    /// This view with a shorter lifetime.
     type Lent<'b>: ViewMut<'b>;
 
     fn wrap(node: NodeMut<'a>) -> Self;
@@ -95,7 +95,7 @@ impl<'a> NodeMut<'a> {
         self.read().is_set()
     }
 
-    /// The value, which is created with the structs on its way if it is absent.
+    /// The value. If it is absent, it is created along with its parent structs.
     pub(super) fn into_value(self) -> &'a mut Value {
         self.missing.into_iter().chain(self.field).fold(self.holder, |holder, field| {
             let value = fields_of(holder).entry(field.name).or_insert(Value::Null);
@@ -151,7 +151,7 @@ impl<'a> NodeMut<'a> {
     }
 }
 
-/// The fields of a value, which becomes an object if it is none.
+/// The fields of a value. A value that is not an object is replaced by an object.
 pub(super) fn fields_of(value: &mut Value) -> &mut Map<String, Value> {
     match value {
         Value::Object(map) => map,

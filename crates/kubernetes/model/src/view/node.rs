@@ -49,7 +49,7 @@ pub trait View<'a>: Copy {
 pub struct Node<'a> {
     value: &'a Value,
     kind: &'static Kind,
-    /// The last field on the way.
+    /// The last field in the path.
     name: &'static str,
     /// Whether this is a field that is not a pointer, so that its zero value means that it is not set.
     is_plain: bool,
@@ -75,7 +75,7 @@ impl<'a> Node<'a> {
         Node { value, kind, name: "", is_plain, trail: Trail::default() }
     }
 
-    /// Views a tree whose type is known only when the program runs.
+    /// Views a tree whose type is known only at run time.
     pub fn of_type(id: TypeId, value: &'a Value) -> Node<'a> {
         Node::root(value, TYPES.kind_named(TYPES.get(id).name))
     }
@@ -125,7 +125,7 @@ impl<'a> Node<'a> {
         self.value
     }
 
-    /// Whether Go would see a value: a pointer is not nil, and another field is not zero.
+    /// Whether Go would see a value: a pointer is not nil, or any other field is not zero.
     pub fn is_set(&self) -> bool {
         let is_zero = || self.is_plain && same(self.kind, self.value, &NULL, &[]);
         !self.is_nil() && !is_zero()
@@ -171,7 +171,7 @@ impl<'a> Node<'a> {
         self.trail.path()
     }
 
-    /// The name of the last field on the way.
+    /// The name of the last field in the path.
     pub fn field_name(&self) -> &'static str {
         self.name
     }

@@ -56,7 +56,7 @@ const INDEX: u32 = 1 << 31;
 /// The step to the value of a map.
 const KEY: u32 = INDEX - 1;
 
-/// The way that a view has come. It is copied with each step, and allocates nothing.
+/// The steps that led to a view. They are copied with each step, and allocate nothing.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Trail<'a> {
     start: &'a str,

@@ -20,7 +20,7 @@ const COPIED_MAX: usize = 200_000;
 /// Maximum number of duplicate keys that are reported.
 const DUPLICATES_MAX: usize = 100;
 
-/// Reads the first document. With `reports_merged`, a key that `<<` has also brought is a duplicate.
+/// Reads the first document. With `reports_merged`, a key that was also merged in by `<<` is a duplicate.
 pub(super) fn build(text: &str, reports_merged: bool) -> Result<Read, String> {
     let mut builder = Builder {
         parser: Parser::new_from_str(text),
@@ -35,7 +35,7 @@ pub(super) fn build(text: &str, reports_merged: bool) -> Result<Read, String> {
         Event::StreamEnd => Value::Null,
         first => builder.value(first, 0)?,
     };
-    // The parser finds text behind the value when it looks for the end of the document.
+    // The parser finds text after the value when it looks for the end of the document.
     builder.next()?;
     Ok(Read { value, duplicates: builder.duplicates })
 }
@@ -138,7 +138,7 @@ impl<'a> Builder<'a> {
     }
 
     fn map(&mut self, depth: usize) -> Result<Value, String> {
-        // Each value says whether `<<` has brought it.
+        // Each value records whether it was merged in by `<<`.
         let mut map: BTreeMap<String, (Value, bool)> = BTreeMap::new();
         loop {
             let key = match self.next()? {
@@ -170,7 +170,7 @@ impl<'a> Builder<'a> {
     }
 }
 
-/// The entries that `<<` brings. Of several maps, the first one takes precedence.
+/// The entries that `<<` merges in. With several maps, the first takes precedence.
 fn merged(maps: Value) -> Result<Vec<(Value, Value)>, String> {
     let mut all = Map::new();
     let maps = if let Value::Array(maps) = maps { maps } else { vec![maps] };

@@ -35,7 +35,7 @@ impl<'a> List<'a> {
         List { element, key: field.key, merge }
     }
 
-    /// Merges the changes into a list, and orders it. Without an `order`, that of the changes counts.
+    /// Merges the changes into a list, and orders it. Without an `order`, the order of the changes applies.
     pub(super) fn merge(
         &mut self,
         list: &mut Vec<Value>,
@@ -110,8 +110,8 @@ impl<'a> List<'a> {
         Ok(replaces)
     }
 
-    /// Puts the elements that have a rank into that order. Each of the others goes before the first ranked element that
-    /// was behind it in the stored list, whose elements are the first `stored` ones.
+    /// Sorts the ranked elements by rank. Each unranked element goes before the first ranked element that followed it
+    /// in the stored list. The first `stored` elements come from the stored list.
     fn sort(&self, list: &mut Vec<Value>, ranks: &Indexes, indexes: &Indexes, stored: usize) -> Result<()> {
         let (mut ranked, mut others) = (Vec::new(), Vec::new());
         for (at, element) in std::mem::take(list).into_iter().enumerate() {

@@ -1,4 +1,4 @@
-//! The expected results are those of kube-apiserver.
+//! The expected results match kube-apiserver.
 
 use serde_json::json;
 
