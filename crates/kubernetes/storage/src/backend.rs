@@ -92,8 +92,8 @@ pub(crate) type Next<'a> = Pin<Box<dyn Future<Output = Result<Changes, Error>> +
 
 /// A watch of the store.
 pub(crate) trait Feed: Send {
-    /// The changes of the next revision. Without events: there were no changes up to this revision. May be dropped and
-    /// called again.
+    /// The changes of the next revision. A result without events means that nothing changed up to its revision.
+    /// Cancel-safe.
     fn next(&mut self) -> Next<'_>;
 
     /// Asks for a message that shows up to which revision all changes were sent.

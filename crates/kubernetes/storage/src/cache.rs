@@ -1,7 +1,7 @@
 //! The watch cache: a copy of all objects, with a history and watchers for each resource.
 //!
-//! One watch of the store feeds all resources. So one revision says how far all of them are, and a transaction is seen
-//! as a whole.
+//! One watch of the store feeds all resources. So a single revision describes the progress of all resources, and
+//! transactions appear atomically.
 
 mod backfill;
 mod by_node;
@@ -45,7 +45,8 @@ pub struct Cache {
 }
 
 impl Cache {
-    /// Reads the keys, at a revision or as they are, and then follows their changes in a task of this runtime.
+    /// Reads the keys, at a revision or in their current state, and then follows their changes in a task of this
+    /// runtime.
     pub(crate) async fn open(
         source: Source,
         at: Option<Revision>,
@@ -98,7 +99,7 @@ impl Cache {
         self.catch_up(self.source.backend.revision(&self.source.prefix).await?).await
     }
 
-    /// Leaves out the objects of other nodes, if a list of all namespaces selects one. The first call for a
+    /// Filters out the objects of other nodes, if a list across all namespaces selects one node. The first call for a
     /// resource decodes all its objects.
     pub async fn narrow(
         &self,
@@ -115,7 +116,7 @@ impl Cache {
         }
     }
 
-    /// The second half of [`Cache::latest`]. `revision` is the current one of the store.
+    /// The second half of [`Cache::latest`]. `revision` is the store's current revision.
     pub(crate) async fn catch_up(&self, revision: Revision) -> Result<Snapshot, Error> {
         let Source { backend, prefix, .. } = &self.source;
         let before = *self.shared().seen.borrow();
@@ -171,8 +172,8 @@ impl Cache {
         })
     }
 
-    /// Extends the history of the resource that `prefix` belongs to back to a revision, if that is from before the cache
-    /// was filled, and the store still has the changes.
+    /// Extends the history of the resource that `prefix` belongs to back to a revision, if that revision predates the
+    /// cache's initial list and the store still has the changes.
     pub async fn reach_back(&self, prefix: &str, revision: Revision) {
         Box::pin(backfill::run(&self.source, &self.running.shared, prefix, revision)).await;
     }
@@ -180,13 +181,13 @@ impl Cache {
     /// Watches the changes after a revision, below the prefix of a resource or of one of its namespaces.
     ///
     /// # Errors
-    /// `Compacted` if they are forgotten.
+    /// `Compacted` if they are no longer in the history.
     pub fn watch(&self, prefix: &str, scope: Scope, after: Revision) -> Result<Watcher, Error> {
         Watcher::new(Arc::clone(&self.running), prefix, scope, after)
     }
 
-    /// The current content, and all later changes. Those of the resources with these paths, such as `leases`, are left
-    /// out, so that they do not wake the follower's thread.
+    /// The current content, and all later changes. Changes to the resources with these paths, such as `leases`, are
+    /// skipped, so that they do not wake the follower's thread.
     pub fn follow(&self, skipped: &[&str]) -> (Snapshot, Follower) {
         let root = &self.source.prefix[..self.source.root];
         Follower::new(

@@ -76,8 +76,8 @@ async fn commit(client: Client, write: Write) -> Result<Outcome, Error> {
         write.also.iter().fold(txn, |txn, (key, value)| txn.then(Op::put(key, value.clone())))
     };
     let (done, was_repeated) = match txn().commit().await {
-        // An update can be repeated, because the compare of the revision lets it succeed at most once. A repeated
-        // creation could bring back an object that was deleted meanwhile.
+        // An update can be retried, because the revision compare lets it succeed at most once. A retried create could
+        // bring back an object that was deleted meanwhile.
         Err(doubt @ mainstay_client::Error::OutcomeUnknown { .. }) if expected != Revision(0) => {
             (txn().idempotent().commit().await.map_err(|_| doubt)?, true)
         }
@@ -90,7 +90,7 @@ async fn commit(client: Client, write: Write) -> Result<Outcome, Error> {
         entry if is_strict || entry.map_or(Revision(0), |entry| entry.mod_revision) == expected => {
             Outcome::Outdated
         }
-        // The first attempt has written the value. Without one, another client has made the same change, and has won.
+        // The first attempt wrote the value. Without a retry, another client made the same change first.
         Some(entry) if was_repeated && entry.value == write.value => Outcome::Written(entry.mod_revision),
         entry => Outcome::Changed { exists: entry.is_some() },
     })
@@ -132,7 +132,7 @@ mod tests {
 
     use super::*;
 
-    /// The first frame of each HTTP/2 server: its settings, here without any.
+    /// The first frame that every HTTP/2 server sends: a SETTINGS frame, here empty.
     const SETTINGS: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
 
     /// Whether a write is sent again if its connection breaks before the reply.

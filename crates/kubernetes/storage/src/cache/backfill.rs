@@ -1,8 +1,8 @@
 //! Reads changes from before the cache was filled.
 //!
 //! After a restart of the server, each informer resumes at a revision that the new cache has never seen. If it were
-//! refused, all of them would list all their objects at once. Instead one of them has the store replay the changes of
-//! its resource, and these are undone one by one, beginning with the listed state.
+//! refused, all of them would list all their objects at once. Instead, one watch has the store replay the changes of
+//! its resource. The changes are then undone one by one, starting from the listed state.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -19,11 +19,11 @@ use crate::{
     object::Object,
 };
 
-/// After this time a list is the quicker way.
+/// After this time, a new list is faster.
 const TIME_MAX: Duration = Duration::from_secs(10);
-/// The store reports no progress while it replays, so the question is repeated.
+/// The store reports no progress while it replays, so the progress request is repeated.
 const ASK_AGAIN: Duration = Duration::from_millis(20);
-/// The first attempt can learn where the store's history begins, and a compaction can come between two.
+/// The first attempt may only find out where the store's history begins, and a compaction can happen between attempts.
 const ATTEMPTS: usize = 3;
 
 /// The changes of a [`Gap`], or the newest of them.
@@ -45,13 +45,14 @@ pub(super) async fn run(source: &Source, shared: &Arc<Shared>, prefix: &str, rev
     else {
         return;
     };
-    // The thread of the request is very busy after a restart, and others still need the changes if its client leaves.
+    // The request's thread is very busy after a restart, and other watches still need the changes if its client
+    // disconnects.
     let filled = shared.runtime.spawn(fill(source.clone(), Arc::clone(shared), prefix.to_owned(), revision));
     // A panic was already reported by its thread.
     let _ = filled.await;
 }
 
-/// `prefix` is that of a whole resource.
+/// `prefix` is the prefix of a whole resource.
 async fn fill(source: Source, shared: Arc<Shared>, prefix: String, revision: Revision) {
     let key = prefix.as_bytes();
     let turn = Arc::clone(&shared.state().resource(key).backfill);

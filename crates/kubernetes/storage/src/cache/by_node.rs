@@ -1,6 +1,6 @@
 //! The objects of each node. Without this index, the first list of each kubelet would look at all pods.
 //!
-//! Writes do not maintain it. A list moves it to the state that it reads, by the differences between the two.
+//! Writes do not maintain it. A list updates the index to the state that it reads, by applying the differences.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -13,9 +13,9 @@ use tokio::{sync::Mutex, task::yield_now, time::Instant};
 
 use crate::{object::Object, raw, snapshot::Objects, tree::Tree, watchers::NODE};
 
-/// The changes that are applied before other work gets its turn.
+/// Maximum number of changes that are applied before yielding.
 const BATCH_MAX: usize = 200;
-/// An index keeps the objects of its state in memory, so one that is not used is dropped.
+/// An index keeps the objects of its state in memory, so an unused index is dropped.
 const UNUSED_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// By the key prefix of the resource, each with the time of its last use.
@@ -30,7 +30,8 @@ struct Index {
 }
 
 impl Indexes {
-    /// Those of `objects` that are on a node. All of them if one cannot be decoded, so that the list reports it.
+    /// The `objects` that are on a node. Returns all objects if any cannot be decoded, so that the list reports the
+    /// error.
     pub(super) async fn on_node(
         &self,
         resource: &Resource,
@@ -39,7 +40,7 @@ impl Indexes {
         node: &str,
     ) -> Objects {
         let mut indexes = self.0.lock().await;
-        // It is taken out, so that a cancelled request leaves no half-moved index behind.
+        // The index is taken out, so that a cancelled request leaves no half-updated index behind.
         let mut index = indexes.remove(prefix).map(|(index, _)| index).unwrap_or_default();
         index.move_to(resource, &objects).await;
         let tree = match index.by_node.contains_key(&None) {

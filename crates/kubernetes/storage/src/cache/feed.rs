@@ -42,7 +42,7 @@ impl Source {
     }
 
     /// # Errors
-    /// Those that another attempt would not avoid.
+    /// Only errors that a retry would not fix.
     async fn begin_again(&self) -> Result<(Snapshot, Box<dyn Feed>), Error> {
         let mut failures = 0;
         loop {

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{error::Error, event::Event, snapshot::Snapshot, watchers::Scope};
 
-/// The most events that a watcher looks at while it holds the lock.
+/// Maximum number of events that a watcher examines while it holds the lock.
 const BATCH_MAX: u64 = 128;
 
 /// A running cache. It stops when its last reader is dropped.
@@ -31,7 +31,7 @@ impl Drop for Running {
     }
 }
 
-/// Why a reader has been ended.
+/// Why a reader was terminated.
 fn reason(state: &State) -> Error {
     state.over.clone().unwrap_or(Error::Compacted { oldest: state.newest.revision })
 }
@@ -62,10 +62,11 @@ impl Watcher {
         Ok(Watcher { cache, id, prefix: prefix.to_owned(), after })
     }
 
-    /// Waits for events. The result can be empty, so that the caller can let others run. May be dropped and called again.
+    /// Waits for events. The result can be empty, so that the caller can yield. Cancel-safe.
     ///
     /// # Errors
-    /// `Compacted` if the next events are forgotten, or if the cache has missed revisions. Others if it has ended.
+    /// `Compacted` if the next events are no longer in the history, or if the cache has missed revisions. Other errors
+    /// if the cache has stopped.
     pub async fn next(&mut self) -> Result<Vec<Arc<Event>>, Error> {
         poll_fn(|context| self.poll(context)).await
     }
@@ -92,7 +93,7 @@ impl Watcher {
         Poll::Ready(Ok(batch.filter_map(|number| history.get(number)).filter(is_own).cloned().collect()))
     }
 
-    /// The revision up to which all events have been returned. `None` while there are unread ones.
+    /// The revision up to which all events have been returned. `None` while there are unread events.
     pub fn progress(&self) -> Option<Revision> {
         let mut state = self.cache.shared.state();
         let seen = state.newest.revision.max(self.after);
@@ -125,11 +126,11 @@ impl Follower {
         (snapshot, Follower { cache, id })
     }
 
-    /// Waits for the events of the next revision. There is at least one. May be dropped and called again.
+    /// Waits for the events of the next revision. Returns at least one event. Cancel-safe.
     ///
     /// # Errors
-    /// `Compacted` if the follower is too far behind, or if the cache has missed revisions: follow again. Others if the
-    /// cache has ended.
+    /// `Compacted` if the follower is too far behind, or if the cache has missed revisions: follow again. Other errors
+    /// if the cache has stopped.
     pub async fn next(&mut self) -> Result<Vec<Arc<Event>>, Error> {
         // A follower with a long backlog lets other tasks run.
         tokio::task::consume_budget().await;

@@ -22,12 +22,12 @@ pub(super) struct Shared {
     pub(super) seen: watch::Sender<Revision>,
     /// Whether the progress that the store reports is reliable, which depends on its version.
     pub(super) trusted: AtomicBool,
-    /// Whether a reader has waited in vain although the store responds, and the watch has sent nothing since.
+    /// Whether a reader has timed out although the store responds, and the watch has sent nothing since.
     pub(super) silent: AtomicBool,
     /// Notified when a reader needs to know up to which revision the watch is complete.
     pub(super) ask: Notify,
     pub(super) by_node: Indexes,
-    /// That of the task which fills the cache.
+    /// The runtime of the task that fills the cache.
     pub(super) runtime: Handle,
 }
 

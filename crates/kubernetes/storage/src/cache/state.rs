@@ -22,7 +22,7 @@ use crate::{
 
 /// How long changes are kept for watches that resume, and for further pages of lists.
 pub(super) const HISTORY_TIME: Duration = Duration::from_secs(300);
-/// The memory of each resource's history, in bytes. A follower may be behind by as much.
+/// Maximum memory of each resource's history, in bytes. A follower may lag by the same amount.
 pub(super) const HISTORY_BYTES_MAX: usize = 64 << 20;
 /// Estimated memory of an event that waits for a follower, besides its objects.
 const EVENT_BYTES: usize = 400;
@@ -31,7 +31,8 @@ const EVENT_BYTES: usize = 400;
 pub(super) struct State {
     /// All changes up to its revision have been received.
     pub(super) newest: Snapshot,
-    /// The revision of the last list or change. A store can report progress too early, so this can be less.
+    /// The revision of the last list or change. A store can report progress too early, so this can be lower than the
+    /// reported revision.
     applied: Revision,
     /// By key prefix. Invariant: has every resource of `newest`.
     pub(super) resources: BTreeMap<Key, WatchCache>,
@@ -75,9 +76,9 @@ pub struct Statistics {
     pub initializations: u64,
     /// Changes that it has received.
     pub events: u64,
-    /// How often a watcher was told of a change.
+    /// How often a watcher was notified of a change.
     pub notifications: u64,
-    /// Watchers that were ended because they read too slowly.
+    /// Watchers that were terminated because they read too slowly.
     pub terminated: u64,
     /// How often changes from before the list were read from the store.
     pub backfills: u64,
@@ -116,7 +117,7 @@ impl State {
         }
     }
 
-    /// Sorts a list by resources. This takes long, so it is done before the state is locked.
+    /// Groups a list by resource. This is slow, so it is done before the state is locked.
     pub(super) fn sort(root: usize, revision: Revision, entries: Vec<Entry>) -> Snapshot {
         let (mut resources, all) =
             (Resources::new_sync(), Vec::from_iter(entries.into_iter().map(Object::new)));
@@ -125,14 +126,14 @@ impl State {
         {
             match &mut objects_of(&mut resources, root, &run[0].key, revision).tree {
                 empty if empty.len() == 0 => *empty = Tree::from_sorted(run),
-                // Keys of no resource can lie between those of others.
+                // Keys that belong to no resource can lie between the keys of resources.
                 tree => run.iter().for_each(|object| drop(tree.insert(Arc::clone(object)))),
             }
         }
         Snapshot { revision, root, resources }
     }
 
-    /// Starts again from a list. The changes before it are unknown, so all watchers and followers are ended.
+    /// Starts again from a list. The changes before it are unknown, so all watchers and followers are terminated.
     pub(super) fn replace(&mut self, list: Snapshot) {
         self.end_readers();
         let revision = list.revision;
@@ -169,7 +170,7 @@ impl State {
     /// The objects of a resource at a revision that has been received.
     ///
     /// # Errors
-    /// `Compacted` if this state is forgotten.
+    /// `Compacted` if this state is no longer in the history.
     pub(super) fn at(&mut self, key: &[u8], revision: Revision) -> Result<Objects, Error> {
         if revision < self.expired {
             return Err(Error::Compacted { oldest: self.expired });
@@ -222,7 +223,7 @@ impl State {
         });
     }
 
-    /// Forgets what is too old, also of resources that no longer change.
+    /// Drops history that is too old, even for resources that no longer change.
     pub(super) fn tick(&mut self, now: Duration) {
         let since = now.saturating_sub(HISTORY_TIME);
         self.ticks.push_back((now, self.newest.revision));

@@ -198,7 +198,7 @@ async fn old_states_are_forgotten() {
 async fn a_new_list_ends_all_readers() {
     let fixture = Fixture::new().await;
     let (mut watcher, (_, mut follower)) = (fixture.watch("", ""), fixture.store.cache.follow(&[]));
-    // The feed does not run between these requests, since memory executes them before they are awaited.
+    // The feed does not run between these requests, since the in-memory store executes them before they are awaited.
     let backend = &fixture.store.cache.source.backend;
     for name in ["a", "b"] {
         drop(backend.commit(crate::Write::new((format!("{}n/{name}", fixture.prefix), Revision(0)), "1")));
