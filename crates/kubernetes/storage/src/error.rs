@@ -16,10 +16,10 @@ pub enum Error {
     /// The key does not have the expected revision. `current` is its entry, if it has one and that is known.
     #[error("the key has changed")]
     Conflict { current: Option<Box<Entry>> },
-    /// The requested state or changes are forgotten.
+    /// The requested state or changes have been compacted.
     #[error("the revision is compacted; the oldest that can be read is {oldest}")]
     Compacted { oldest: Revision },
-    /// The lease of a write has ended.
+    /// The lease of a write no longer exists.
     #[error("the lease does not exist: it has expired or was revoked")]
     LeaseNotFound,
     /// The request is above the limit of the store.
@@ -28,7 +28,7 @@ pub enum Error {
     /// The store lacks a feature.
     #[error("{reason}")]
     Unsupported { reason: String },
-    /// Callers can only report it.
+    /// Any other error. Callers can only report it.
     #[error("{0}")]
     Other(String),
 }

@@ -7,7 +7,7 @@ use mainstay_client::{Key, Revision};
 
 use crate::{keys::hash, object::Object};
 
-/// Encodings that an event keeps.
+/// Maximum number of encodings that an event caches.
 const ENCODINGS_MAX: usize = 8;
 
 /// Identifies the bytes that a watcher sends for an event.
@@ -15,13 +15,13 @@ const ENCODINGS_MAX: usize = 8;
 pub struct Encoding {
     /// See [`crate::Selection::version_id`].
     pub version_id: u64,
-    /// Stands for the media type and the view.
+    /// Identifies the media type and the view.
     pub form: u32,
     /// The type of the event, which depends on the selector.
     pub kind: &'static str,
 }
 
-/// A change of one object. It has an object, a previous one, or both.
+/// A change to one object. It has the new object, the previous object, or both.
 #[derive(Debug)]
 pub struct Event {
     /// The revision of the change.
@@ -34,11 +34,11 @@ pub struct Event {
     pub previous: Option<Arc<Object>>,
     /// Watchers hold this while they work on a large event, so that only the first one does the work.
     pub turn: tokio::sync::Mutex<()>,
-    /// The hashes of the nodes of its objects, once a watcher has needed them. `None` if they cannot be told.
+    /// The hashes of its objects' node names, computed on first use. `None` if they cannot be determined.
     pub(crate) nodes: OnceLock<Option<[u64; 2]>>,
     /// The hash of the object's name.
     pub(crate) name: u64,
-    /// `None` once the event is too old to keep any.
+    /// `None` once the event is too old to cache encodings.
     encodings: Mutex<Option<Vec<(Encoding, Bytes)>>>,
 }
 
@@ -62,18 +62,18 @@ impl Event {
         }
     }
 
-    /// The size of the larger one of its objects, in bytes.
+    /// The size of the larger of its objects, in bytes.
     pub fn bytes(&self) -> usize {
         self.object.iter().chain(&self.previous).map(|object| object.value.len()).max().unwrap_or_default()
     }
 
-    /// The bytes that another watcher has kept.
+    /// The bytes that another watcher has cached.
     pub fn encoded(&self, encoding: Encoding) -> Option<Bytes> {
         let encodings = self.encodings.lock().unwrap_or_else(PoisonError::into_inner);
         encodings.iter().flatten().find(|(known, _)| *known == encoding).map(|(_, bytes)| bytes.clone())
     }
 
-    /// Keeps bytes for other watchers, while the event is among the newest of its resource.
+    /// Caches bytes for other watchers, while the event is among the newest of its resource.
     pub fn keep(&self, encoding: Encoding, bytes: &Bytes) {
         let mut encodings = self.encodings.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(encodings) = encodings.as_mut().filter(|known| known.len() < ENCODINGS_MAX) {

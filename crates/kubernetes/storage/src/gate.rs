@@ -6,10 +6,10 @@ use mainstay_client::{Changes, Entry, Event, LeaseId, Revision};
 
 use crate::backend::{Answer, Backend, Feed, Next, Outcome, Span, Write};
 
-/// Ends when a value may pass.
+/// Completes when a value may pass.
 pub type Passage = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Sees each value that is read from the store before anybody else does.
+/// Inspects each value that is read from the store before any other code sees it.
 pub trait Gate: Debug + Send + Sync {
     /// `None` if the value may pass at once. Otherwise the read waits; for a watch, all later changes wait, too.
     fn hold(&self, value: &[u8]) -> Option<Passage>;
@@ -79,7 +79,7 @@ impl Backend for Gated {
 struct GatedFeed {
     feed: Box<dyn Feed>,
     gate: Arc<dyn Gate>,
-    /// Survives when the caller stops waiting.
+    /// Kept here so that it survives if the caller stops waiting.
     held: Option<Changes>,
 }
 

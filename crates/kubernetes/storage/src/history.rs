@@ -6,13 +6,13 @@ use mainstay_client::{Entry, Revision};
 
 use crate::{error::Error, event::Event, snapshot::Objects};
 
-/// Estimated memory of a step besides the replaced object, and of each node on the path to its key, in bytes.
+/// Estimated memory, in bytes, of a step (without the replaced object) and of each node on the path to its key.
 const STEP_BYTES: usize = 400;
 const NODE_BYTES: usize = 48;
-/// The newest events keep their encodings: this many, or as many as have objects of this size together.
+/// The newest events keep their encodings, up to this count and this total object size.
 const ENCODED_MAX: usize = 256;
 const ENCODED_BYTES_MAX: usize = 4 << 20;
-/// The number of the first event. It leaves room for earlier ones.
+/// The number of the first event. It leaves room to prepend earlier events.
 const FIRST: u64 = 1 << 32;
 
 /// Events have consecutive numbers.
@@ -20,9 +20,9 @@ const FIRST: u64 = 1 << 32;
 pub(crate) struct History {
     /// The revision after which all changes are known, and the state at it.
     oldest: (Revision, Objects),
-    /// The revision of the list with which it began.
+    /// The revision of the initial list.
     listed: Revision,
-    /// Changes up to this revision are gone for good: they were forgotten here, or the store does not have them.
+    /// Changes up to this revision are gone for good: they were discarded here, or the store does not have them.
     floor: Revision,
     steps: VecDeque<Step>,
     /// The number of the first step.
@@ -41,7 +41,7 @@ struct Step {
     at: Duration,
 }
 
-/// Changes from before a history, which the store may still have.
+/// Changes that precede a history, and that the store may still have.
 #[derive(Debug)]
 pub(crate) struct Gap {
     /// Exclusive.
@@ -50,7 +50,7 @@ pub(crate) struct Gap {
     pub(crate) until: Revision,
     /// The state at `until`.
     pub(crate) objects: Objects,
-    /// The memory that the history has already.
+    /// The memory that the history already uses.
     pub(crate) bytes: usize,
 }
 
@@ -87,9 +87,9 @@ impl History {
         }
     }
 
-    /// What to ask the store for, so that the history reaches back to a revision. `None` if it does, or cannot.
+    /// The changes to fetch to extend the history back to a revision. `None` if that is unnecessary or impossible.
     ///
-    /// The gap is twice as long as needed, so that ever older revisions cause only a few reads.
+    /// The gap is twice as long as needed, so that requests for older and older revisions cause only a few reads.
     pub(crate) fn gap(&self, revision: Revision) -> Option<Gap> {
         (self.floor..self.oldest()).contains(&revision).then(|| Gap {
             after: Revision(revision.0 - (self.listed.0 - revision.0)).max(self.floor),
@@ -99,7 +99,7 @@ impl History {
         })
     }
 
-    /// Records that the changes up to a revision cannot be had.
+    /// Records that the changes up to a revision are unavailable.
     pub(crate) fn raise_floor(&mut self, revision: Revision) {
         self.floor = self.floor.max(revision);
     }
@@ -132,7 +132,7 @@ impl History {
         self.first + self.steps.len() as u64
     }
 
-    /// `None` if the event is forgotten.
+    /// `None` if the event has been discarded.
     pub(crate) fn get(&self, number: u64) -> Option<&Arc<Event>> {
         let index = usize::try_from(number.checked_sub(self.first)?).ok()?;
         self.steps.get(index).map(|step| &step.event)
@@ -149,13 +149,13 @@ impl History {
     /// The number of the first event that is later than a revision.
     ///
     /// # Errors
-    /// `Compacted` if it is forgotten.
+    /// `Compacted` if it has been discarded.
     pub(crate) fn after(&self, revision: Revision) -> Result<u64, Error> {
         Ok(self.first + self.steps_until(revision)? as u64)
     }
 
     /// # Errors
-    /// `Compacted` if the state is forgotten.
+    /// `Compacted` if the state has been discarded.
     pub(crate) fn at(&self, revision: Revision) -> Result<Objects, Error> {
         let last = self.steps_until(revision)?.checked_sub(1);
         Ok(last.map_or(&self.oldest.1, |last| &self.steps[last].after).clone())
@@ -171,14 +171,15 @@ impl History {
         }
     }
 
-    /// Of the oldest event that keeps them.
+    /// Drops the encodings of the oldest event that still has them.
     fn forget_encodings(&mut self) {
         let event = &self.steps[self.steps.len() - self.encoded.0].event;
         event.forget_encodings();
         self.encoded = (self.encoded.0 - 1, self.encoded.1 - event.bytes());
     }
 
-    /// Forgets whole revisions: those from before `since`, and older ones than the last while there are too many bytes.
+    /// Discards whole revisions from before `since`, and more while over `bytes_max`. The size limit spares the last
+    /// one.
     pub(crate) fn trim(&mut self, since: Duration, bytes_max: usize) {
         let newest = self.steps.back().map(|step| step.event.revision);
         while let Some(step) = self.steps.front() {

@@ -2,7 +2,7 @@
 
 use std::hash::{DefaultHasher, Hasher};
 
-/// Stands for a name where a false match only costs time.
+/// A hash that replaces a name where a collision only costs time.
 pub(crate) fn hash(name: impl AsRef<[u8]>) -> u64 {
     let mut hasher = DefaultHasher::new();
     hasher.write(name.as_ref());
@@ -11,8 +11,8 @@ pub(crate) fn hash(name: impl AsRef<[u8]>) -> u64 {
 
 /// The part of a key that all objects of its resource share, with the trailing slash. `root` is the length of `ROOT/`.
 ///
-/// A path has two words if the first is an API group or `services`, and otherwise one. So the resource of a key is
-/// known before its definition is.
+/// A path has two segments if the first is an API group or `services`, and otherwise one. So a key's resource can be
+/// determined without its definition.
 pub(crate) fn resource_prefix(root: usize, key: &[u8]) -> &[u8] {
     let root = root.min(key.len());
     let word_end = |start: usize| key[start..].iter().position(|byte| *byte == b'/').map(|at| start + at + 1);

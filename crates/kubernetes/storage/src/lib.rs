@@ -1,8 +1,9 @@
 //! Where the objects of the Kubernetes API are kept.
 //!
-//! A [`Store`] reads and writes keys in a cluster of etcd's v3 API, or in memory for tests. Its [`Cache`] follows all
-//! of them with one watch, and keeps the objects, the history and the watchers of each resource apart. Objects stay
-//! in their stored form. Some resources can be in [other stores](Store::with_overrides). This crate knows no rules of kinds.
+//! A [`Store`] reads and writes keys in a cluster that serves etcd's v3 API, or in memory for tests. Its [`Cache`]
+//! follows all keys with one watch, and keeps separate objects, history and watchers for each resource. Objects stay in
+//! their stored form. Some resources can be in [other stores](Store::with_overrides). This crate has no kind-specific
+//! rules.
 
 mod backend;
 mod cache;
@@ -36,7 +37,7 @@ pub use snapshot::{Objects, Snapshot};
 pub use store::{At, Followers, Observer, Options, Store};
 pub use watchers::{NODE, Scope};
 
-/// An entry as the decoders take it.
+/// An entry in the form that the decoders accept.
 pub fn raw(entry: &Entry) -> kube_model::codec::Raw<'_> {
     kube_model::codec::Raw { key: &entry.key, bytes: &entry.value, revision: entry.mod_revision.0 }
 }

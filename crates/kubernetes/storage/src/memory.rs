@@ -15,7 +15,7 @@ use crate::{
     error::Error,
 };
 
-/// The default limit of a cluster for a request, in bytes.
+/// A cluster's default limit on the size of a request, in bytes.
 const REQUEST_BYTES_MAX: usize = 3 << 19;
 
 #[derive(Debug, Default)]
@@ -41,7 +41,7 @@ impl Data {
     }
 
     /// # Errors
-    /// When the state at this revision is not known, or not yet.
+    /// When the state at this revision has been compacted, or does not exist yet.
     fn check(&self, revision: Revision) -> Result<(), Error> {
         if revision < self.compacted {
             return Err(Error::Compacted { oldest: self.compacted });
@@ -127,7 +127,7 @@ impl Memory {
         let mut result = Err(Error::LeaseNotFound);
         self.0.send_modify(|data| result = change(data));
         Box::pin(async move {
-            // The caller of a cluster always has to wait, so that other requests can come between its calls.
+            // Calls to a real cluster always yield, so other requests can run between them.
             tokio::task::yield_now().await;
             result
         })

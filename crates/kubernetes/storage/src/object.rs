@@ -18,7 +18,7 @@ use kube_model::{
 use mainstay_client::Entry;
 use serde_json::Value;
 
-/// Extracts that an object keeps: labels and fields, for two versions of its resource.
+/// Maximum number of extracts that an object caches: labels and fields, for two versions of its resource.
 const EXTRACTS_MAX: usize = 4;
 
 /// An entry of the store in the cache.
@@ -29,7 +29,7 @@ pub struct Object {
     extracts: Mutex<Vec<(u64, Texts)>>,
 }
 
-/// Texts in one allocation, each after its length in four bytes.
+/// Strings in one allocation, each with a four-byte length prefix.
 #[derive(Clone, Debug, Default)]
 struct Texts(Arc<[u8]>);
 
@@ -57,7 +57,7 @@ impl Texts {
         self.iter().nth(index).and_then(|text| str::from_utf8(text).ok()).unwrap_or_default()
     }
 
-    /// The texts are keys and values in turn.
+    /// The strings alternate between keys and values.
     fn pairs(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
         let mut texts = self.iter();
         std::iter::from_fn(move || texts.next().zip(texts.next()))
@@ -103,7 +103,7 @@ enum Part {
 #[derive(Clone, Debug)]
 pub struct Selection {
     selector: Selector,
-    /// Stands for the version, and for the state of the definition. Both decide what the fields are.
+    /// Identifies the version and the state of the definition, which together determine the fields.
     id: u64,
 }
 

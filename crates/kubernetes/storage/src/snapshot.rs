@@ -18,7 +18,7 @@ pub struct Objects {
 }
 
 impl Objects {
-    /// A revision that moves with each change of these objects.
+    /// A revision that advances with each change to these objects.
     pub fn last_change(&self) -> Revision {
         self.last_change
     }
@@ -33,7 +33,7 @@ impl Objects {
         self.tree.get(key.as_ref())
     }
 
-    /// A copy without any other key.
+    /// A copy that contains only this key.
     pub fn only(&self, key: &str) -> Objects {
         let mut tree = Tree::default();
         self.get(key).and_then(|object| tree.insert(Arc::clone(object)));
@@ -54,8 +54,8 @@ impl Objects {
         self.tree.rank(&end_of(prefix)).saturating_sub(self.tree.rank(start.max(prefix)))
     }
 
-    /// Calls `changed` with the old and the new object of each key that has changed since an older state. The time
-    /// depends on the number of changes, and hardly on that of the objects.
+    /// Calls `changed` with the old and the new object of each key that has changed since an older state. The running
+    /// time depends on the number of changes, and barely on the number of objects.
     pub fn changes_since<'a>(
         &'a self,
         older: &'a Objects,
@@ -74,7 +74,7 @@ pub struct Snapshot {
     pub(crate) revision: Revision,
     /// The length of the prefix of all keys.
     pub(crate) root: usize,
-    /// Has no resource without objects for long.
+    /// A resource without objects does not stay in this map for long.
     pub(crate) resources: Resources,
 }
 

@@ -24,13 +24,13 @@ use crate::{
     snapshot::{Objects, Snapshot},
 };
 
-/// Limits of a lease that several objects share: its age, and their number. The values are those of Kubernetes.
+/// Maximum age and number of objects of a shared lease. The values are the same as in Kubernetes.
 const SHARED_LEASE_TIME: Duration = Duration::from_secs(60);
 const SHARED_LEASE_OBJECTS: usize = 1000;
 
-/// Is told of each request to the store.
+/// Is notified of each request to the store.
 pub trait Observer: Debug + Send + Sync {
-    /// `operation` is the name that Kubernetes has for it, and `path` is that of the resource.
+    /// `operation` is Kubernetes' name for the request, and `path` is the path of the resource.
     fn request(&self, operation: &'static str, path: &str, time: Duration, has_failed: bool);
 
     /// A list has waited for the cache. For a consistent list, `consistent` says whether it has succeeded.
@@ -44,7 +44,7 @@ pub struct Options {
     pub prefix: String,
     /// The paths of resources whose lists and watches are served by the store instead of the cache.
     pub uncached: Vec<String>,
-    /// Is told of each request.
+    /// Is notified of each request.
     pub observer: Option<Arc<dyn Observer>>,
     /// Can hold back values that are read.
     pub gate: Option<Arc<dyn Gate>>,
@@ -61,7 +61,7 @@ impl Default for Options {
 pub enum At {
     /// The current state, which includes all earlier writes.
     Latest,
-    /// The state of the cache, which can be a little old.
+    /// The state of the cache, which can be slightly stale.
     Any,
     /// Any state that is at least as new as this revision.
     NotOlder(i64),
@@ -96,7 +96,7 @@ impl Store {
         Store::over(Arc::new(Memory::default()), options).await.expect("memory can always be read")
     }
 
-    /// The same store with a new cache, as a server has it after a restart.
+    /// The same store with a new cache, as after a server restart.
     ///
     /// # Errors
     /// As for [`Store::open`].
@@ -164,7 +164,7 @@ impl Store {
     /// Checks that the store answers. The read is linearizable, so a quorum has to respond.
     ///
     /// # Errors
-    /// Why it does not.
+    /// The reason why it does not answer.
     pub async fn answers(&self) -> Result<(), Error> {
         self.backend.get(&self.own_key("health")).await.map(drop)
     }
@@ -190,7 +190,7 @@ impl Store {
     /// Replaces a key that was last written at `revision`.
     ///
     /// # Errors
-    /// `Conflict`, without the current entry, if it was not. Others as for [`Store::commit`].
+    /// `Conflict`, without the current entry, if the revision differs. Otherwise as for [`Store::commit`].
     pub async fn update_if(
         &self,
         key: String,
@@ -206,7 +206,7 @@ impl Store {
     /// Deletes a key that was last written at `revision`.
     ///
     /// # Errors
-    /// `Conflict` if it was not. Others as for [`Store::commit`].
+    /// `Conflict` if the revision differs. Otherwise as for [`Store::commit`].
     pub async fn delete_if(&self, key: impl AsRef<str>, revision: Revision) -> Result<Revision, Error> {
         let key = key.as_ref();
         self.observed("delete", key, self.of(key).backend.delete_if(key, revision)).await
@@ -220,7 +220,7 @@ impl Store {
         self.backend.lease(ttl).await
     }
 
-    /// A lease for one more object that lives for at least `ttl`. All callers must pass the same time.
+    /// A lease for one more object that lives for at least `ttl`. All callers must pass the same `ttl`.
     ///
     /// # Errors
     /// When the store does not answer.
@@ -258,11 +258,12 @@ impl Store {
         state.map_err(|error| self.refusal(error, at))
     }
 
-    /// The objects of a resource, with their revision. They include at least the first `limit` keys below `prefix`
-    /// that are not less than `start`. It must be [the store of that resource](Store::of). If the resource [is cached](Store::is_cached), they are complete.
+    /// The objects of a resource, with their revision. They include at least the first `limit` keys below `prefix` that
+    /// are not less than `start`, and all keys if the resource [is cached](Store::is_cached). `self` must be
+    /// [the store of that resource](Store::of).
     ///
     /// # Errors
-    /// `Expired` if the revision is forgotten, `Timeout` if the cache does not reach it in time.
+    /// `Expired` if the revision has been compacted, `Timeout` if the cache does not reach it in time.
     pub async fn list(
         &self,
         prefix: &str,
@@ -311,8 +312,8 @@ impl Store {
         listed.map_err(|error| self.refusal(error, at))
     }
 
-    /// A new cache for one watch of a resource that is not cached. It has the keys below `prefix`, and a watch of the
-    /// store for itself.
+    /// A new cache for one watch of an uncached resource. It holds the keys below `prefix`, and has its own watch on
+    /// the store.
     ///
     /// # Errors
     /// As for [`Store::list`].

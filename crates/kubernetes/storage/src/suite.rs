@@ -48,7 +48,7 @@ async fn writes_are_conditional(store: &Store) {
         (write(&a, Revision(0), "2"), Outcome::Changed { exists: true }),
         (write(&a, other, "2"), Outcome::Changed { exists: true }),
         (write(&c, first, "2"), Outcome::Changed { exists: false }),
-        // Of two clients that increment a counter, one must lose.
+        // When two clients increment a counter, one must lose.
         (write(&a, other, "1"), Outcome::Changed { exists: true }),
         (Write { others: vec![(a.clone(), other)], ..write(&a, other, "1") }, Outcome::Outdated),
         (Write { others: vec![(b.clone(), first)], ..write(&a, first, "1") }, Outcome::Outdated),

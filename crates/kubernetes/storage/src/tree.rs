@@ -1,7 +1,7 @@
 //! Objects sorted by key, in a weight-balanced tree whose copies share their unchanged parts.
 //!
-//! Unlike other persistent maps it knows the size of each subtree, so it counts the rest of a list without walking it,
-//! and it compares two of its versions without visiting what they share.
+//! Unlike other persistent maps, it stores the size of each subtree, so it can count the rest of a list without walking
+//! it. It also compares two versions without visiting their shared subtrees.
 
 use std::{cmp::Ordering, sync::Arc};
 
@@ -9,7 +9,7 @@ use crate::object::Object;
 
 /// A subtree may be this many times as heavy as its sibling.
 const SKEW_MAX: usize = 3;
-/// A rotation is done twice if the inner grandchild is this many times as heavy as the outer one.
+/// A double rotation is used if the inner grandchild is this many times as heavy as the outer grandchild.
 const INNER_SKEW: usize = 2;
 
 const LEFT: usize = 0;
@@ -144,7 +144,7 @@ enum Item<'a> {
 }
 
 impl Item<'_> {
-    /// Zero if it cannot be opened.
+    /// Zero if the item cannot be expanded.
     fn size(item: Option<Item<'_>>) -> usize {
         if let Some(Item::Subtree(node)) = item { node.size } else { 0 }
     }
@@ -159,7 +159,7 @@ fn open(items: &mut Vec<Item<'_>>) {
     }
 }
 
-/// Holds the nodes that are not yet returned, and whose left subtrees are.
+/// Holds the nodes that have not been returned yet, but whose left subtrees have.
 pub(crate) struct Iter<'a>(Vec<&'a Node>);
 
 impl<'a> Iterator for Iter<'a> {

@@ -1,7 +1,7 @@
-//! The watchers of one resource, indexed so that a change wakes only those that it can concern.
+//! The watchers of one resource, indexed so that a change wakes only the watchers that it can affect.
 //!
-//! A watcher has no queue. It has the numbers of the events in the history that it has yet to read, so an idle watcher
-//! never falls behind, and a stuck one holds no memory.
+//! A watcher has no queue, only the numbers of its unread events in the history. So an idle watcher never falls behind,
+//! and a stuck watcher holds no memory.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,8 +24,8 @@ pub const NODE: &str = "spec.nodeName";
 /// woken instead.
 const INDEXED_BYTES_MAX: usize = 64 << 10;
 
-/// The only node whose objects a selector matches. The fields of custom resources depend on their version and
-/// definition, so these are not indexed.
+/// The only node whose objects a selector matches. Custom resources are not indexed, because their fields depend on
+/// their version and definition.
 pub(crate) fn selected_node<'s>(resource: &Resource, selector: &'s Selector) -> Option<&'s str> {
     selector.required(NODE).filter(|_| resource.definition.is_none())
 }
@@ -34,7 +34,7 @@ pub(crate) fn selected_node<'s>(resource: &Resource, selector: &'s Selector) -> 
 #[derive(Clone, Debug)]
 pub struct Scope {
     index: Index,
-    /// What tells the node of an object, for watchers of a node.
+    /// Used to determine an object's node, for watchers of a node.
     resource: Option<Arc<Resource>>,
 }
 
@@ -42,7 +42,7 @@ pub struct Scope {
 enum Index {
     All,
     Namespace(Vec<u8>),
-    /// The namespace is empty if it can be any. Names are hashed, so that a search of the history reads little memory.
+    /// An empty namespace matches any. Names are hashed, so that a search of the history reads little memory.
     Name(Vec<u8>, u64),
     Node(u64),
 }
@@ -66,7 +66,7 @@ impl Scope {
 #[derive(Debug)]
 pub(crate) struct Slot {
     index: Index,
-    /// From the first to the last unread event that can concern it.
+    /// From the first to the last unread event that can affect this watcher.
     pub(crate) unread: Range<u64>,
     pub(crate) waker: Option<Waker>,
 }
@@ -109,8 +109,8 @@ impl Watchers {
         self.slots.into_values().filter_map(|slot| slot.waker).for_each(Waker::wake);
     }
 
-    /// Marks an event as unread for the watchers that it can concern. `rest` is its key after the prefix of the
-    /// resource. Returns their number.
+    /// Marks an event as unread for the watchers that it can affect, and returns how many there are. `rest` is the
+    /// event's key after the prefix of the resource.
     pub(crate) fn notify(&mut self, number: u64, event: &Event, rest: &[u8]) -> usize {
         if self.slots.is_empty() {
             return 0;
@@ -154,7 +154,8 @@ impl Watchers {
         })
     }
 
-    /// Tells cheaply whether an event can concern a watcher. After a restart, thousands of them read the same history.
+    /// A cheap test of whether an event can affect a watcher. After a restart, thousands of watchers read the same
+    /// history.
     pub(crate) fn filter(&self, id: u64) -> impl Fn(&Event) -> bool {
         let index = self.slots.get(&id).map(|slot| &slot.index);
         move |event| match index {

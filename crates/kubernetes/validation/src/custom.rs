@@ -40,7 +40,7 @@ fn entry(resource: &Resource, schema: &Arc<Schema>, rules: Rules, is_part: bool)
     Entry { type_name: "", rules, is_part, steps: Box::new(steps) }
 }
 
-/// Whether anything but the metadata differs. That raises the generation.
+/// Whether anything but the metadata differs, which increments the generation.
 pub(crate) fn has_new_content(object: &Value, old: &Value) -> bool {
     let [now, before] = [object, old]
         .map(|tree| tree.as_object().into_iter().flatten().filter(|(name, _)| *name != "metadata"));
@@ -56,7 +56,7 @@ struct Custom {
 impl Steps for Custom {
     fn validate(&self, new: &Value, old: Option<&Value>, _: &Context<'_>, e: &mut Errors) {
         let Schema { root, validator, .. } = &*self.schema;
-        // A schema has its own way to let old faults stay, and rules that compare with the old value.
+        // Schemas have their own way to tolerate existing errors, and rules that compare with the old value.
         let mut causes = validator.values(root, new, old, self.is_status);
         if let Some(old) = old.filter(|_| !causes.is_empty()) {
             // An earlier release has stored parts that a write removes. That does not count as a change.
@@ -116,7 +116,7 @@ impl Custom {
     }
 }
 
-/// The value at a path, which `read` must understand, as must the objects on the way.
+/// The value at a path. `read` must accept the value, and each step on the path must be an object.
 fn typed_at<'v, T>(
     object: &'v Value,
     path: &str,

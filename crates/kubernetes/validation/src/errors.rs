@@ -1,7 +1,7 @@
-//! Collects the errors and the warnings of a write, in the words of Kubernetes.
+//! Collects the errors and the warnings of a write, worded as in Kubernetes.
 //!
-//! The methods here add one error each. `check.rs` has the rules for one field, and the other modules the rules
-//! for parts that many kinds have.
+//! The methods here add one error each. `check.rs` has the rules for one field. The other modules have the rules for
+//! parts that many kinds share.
 
 mod check;
 mod go_values;
@@ -21,7 +21,7 @@ use kube_model::{
 pub(crate) use parts::{TEMPLATE_GENERATION, kind_problem};
 use serde_json::Value;
 
-/// Most errors in a response.
+/// Maximum number of errors in a response.
 const REPORTED_MAX: usize = 1000;
 /// Memory for the values in all errors. Many errors can show the same large value.
 const SHOWN_MAX: usize = 16 << 20;
@@ -29,7 +29,7 @@ const SHOWN_MAX: usize = 16 << 20;
 /// The errors of a write, in the order in which they were found.
 #[derive(Debug, Default)]
 pub(crate) struct Errors {
-    /// Each with whether it is firm.
+    /// Each error, and whether it is firm (counts even if the stored object has it too).
     found: Vec<(Cause, bool)>,
     is_firm: bool,
     shown_bytes: usize,
@@ -135,7 +135,7 @@ impl Errors {
         self.push(Cause { reason: "InternalError", field: at.location().into(), message });
     }
 
-    /// Drops each error that a stored object has, too. An element may have moved within its list.
+    /// Drops each error that the stored object also has. An element may have moved within its list.
     pub(crate) fn forgive(&mut self, stored: &Errors) {
         let key = |cause: &Cause| (without_indexes(&cause.field), cause.message.clone());
         let mut left: HashMap<(String, String), usize> = HashMap::new();

@@ -1,4 +1,4 @@
-//! The strategies of the built-in kinds: a module for each group, with a file or a folder for each kind.
+//! The strategies of the built-in kinds: a module for each group, with a file or a directory for each kind.
 
 mod admissionregistration;
 mod apiextensions;
@@ -34,7 +34,7 @@ use kube_model::served::Served;
 pub use self::core::{namespace::FINALIZER as NAMESPACE_FINALIZER, service};
 use crate::strategy::Entry;
 
-/// Neither this table nor that of a group has a default: a served kind without a strategy does not compile.
+/// Neither this table nor the groups' tables have a default case: a served kind without a strategy does not compile.
 pub(crate) fn strategy(served: Served) -> Entry {
     match served {
         Served::Admissionregistration(served) => admissionregistration::strategy(served),

@@ -1,7 +1,7 @@
 //! What a write may contain: a strategy for each built-in kind, and the schemas of custom resources.
 //!
-//! [`Write`] applies the strategy of a resource. The strategies are in `kinds/`, one file or folder for each
-//! kind, and are written with the rules in `errors/`.
+//! [`Write`] applies the strategy of a resource. The strategies are in `kinds/`, one file or directory for each kind,
+//! and are written with the rules in `errors/`.
 
 mod custom;
 pub mod definitions;

@@ -15,7 +15,7 @@ const STANDARD_FINALIZERS: [&str; 3] = ["kubernetes", "orphan", "foregroundDelet
 const MANAGER_MAX: usize = 128;
 const SUBRESOURCE_MAX: usize = 256;
 
-/// Validates the metadata of a new object, or of an update if there is an `old` one.
+/// Validates the metadata of a new object, or of an update if `old` is given.
 pub(crate) fn validate(metadata: ObjectMeta<'_>, old: Option<ObjectMeta<'_>>, rules: &Rules, e: &mut Errors) {
     let Some(format) = rules.name else { return };
     let is_strict = old.is_none() || !rules.loose_updates;
@@ -76,7 +76,7 @@ fn rest(metadata: ObjectMeta<'_>, e: &mut Errors) {
 }
 
 fn prefix(prefix: Text<'_>, format: Format, e: &mut Errors) {
-    // Letters will follow, so a dash may be at the end. Kubernetes then ignores the character before it, too.
+    // Characters will be appended, so a trailing dash is allowed. Kubernetes then also ignores the character before it.
     let completed = match prefix.get().strip_suffix('-') {
         Some(rest) if !rest.is_empty() && !matches!(format, Format::PathSegment) => {
             format!("{}a", &rest[..rest.floor_char_boundary(rest.len() - 1)])

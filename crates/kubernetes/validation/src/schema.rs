@@ -40,7 +40,7 @@ impl Compiled {
         Ok(Compiled { patterns, rules: Expressions::read(schema) })
     }
 
-    /// The faults of a default. `schema` is within the one that was compiled. All its defaults share `budget`.
+    /// The errors in a default value. `schema` is part of the compiled schema, all of whose defaults share `budget`.
     pub(crate) fn of_default(
         &self,
         schema: Schema<'_>,

@@ -1,4 +1,4 @@
-//! What a kind says about its writes. Nothing is accepted by default: a strategy must validate.
+//! The rules that a kind sets for its writes. Nothing is accepted by default: a strategy must validate.
 
 mod entry;
 mod rules;
@@ -18,7 +18,7 @@ use crate::errors::{Errors, Warnings};
 pub struct Context<'a> {
     /// The time of the write.
     pub now: Moment,
-    /// Who writes.
+    /// The user who makes the write.
     pub user: &'a User,
     /// The group in the request.
     pub group: &'a str,
@@ -44,7 +44,7 @@ pub(crate) trait Strategy: 'static {
 
     fn validate_create(new: Self::Object<'_>, cx: &Context<'_>, e: &mut Errors);
 
-    /// All rules of an update, including those that a creation has, too.
+    /// All rules for an update, including the rules that also apply to a creation.
     fn validate_update(new: Self::Object<'_>, old: Self::Object<'_>, cx: &Context<'_>, e: &mut Errors);
 
     /// Sets the defaults that `defaults.tsv` cannot describe. It can be called again for the same object.
@@ -67,7 +67,7 @@ pub(crate) trait Strategy: 'static {
     /// Changes a valid object before it is stored.
     fn canonicalize(_new: Self::Mut<'_>) {}
 
-    /// The seconds that an object gets to end, if the kind is deleted gracefully.
+    /// The grace period in seconds, if the kind is deleted gracefully.
     fn grace_period(_object: Self::Object<'_>, _asked: Option<i64>) -> Option<i64> {
         None
     }
@@ -87,9 +87,9 @@ pub(crate) trait Subresource: 'static {
     type Mut<'a>: ViewMut<'a>;
     /// The fields that keep their stored values.
     const RESETS: &'static [&'static str];
-    /// The fields that the writer does not come to own.
+    /// The fields of which the writer does not take ownership.
     const UNOWNED: &'static [&'static str] = Self::RESETS;
-    /// Whether a write can raise `metadata.generation`, by the rule of the kind.
+    /// Whether a write can increment `metadata.generation`, according to the kind's rule.
     const COUNTS_GENERATION: bool = false;
 
     fn validate(new: Self::Object<'_>, old: Self::Object<'_>, cx: &Context<'_>, e: &mut Errors);

@@ -14,7 +14,7 @@ use crate::{Write, prelude::*};
 
 pub(crate) static CATALOG: LazyLock<Catalog> = LazyLock::new(Catalog::built_in);
 
-/// What became of a write.
+/// The result of a write.
 #[derive(Debug)]
 pub(crate) struct Outcome {
     pub(crate) object: Value,

@@ -1,4 +1,4 @@
-//! Applies the strategy of a resource to a write, and does what is the same for all kinds.
+//! Applies the strategy of a resource to a write, and performs the steps that all kinds share.
 
 mod empty_values;
 
@@ -58,7 +58,7 @@ impl<'r> Write<'r> {
         self.kind.rules
     }
 
-    /// The paths of the fields that the writer does not come to own.
+    /// The paths of the fields of which the writer does not take ownership.
     pub fn unowned(&self) -> &'static [&'static str] {
         let rules = &self.entry().rules;
         rules.unowned.unwrap_or(rules.resets)
@@ -79,7 +79,7 @@ impl<'r> Write<'r> {
         metadata::drop_repeated_owners(PartialObjectMetadataMut::of(object).metadata())
     }
 
-    /// Restores the fields that the write cannot change, completes the object, and counts its generation.
+    /// Restores the fields that the write cannot change, completes the object, and updates its generation.
     pub fn prepare(&self, object: &mut Value, old: Option<&Value>, cx: &Context<'_>) {
         let old = old.map(|old| self.converted(old));
         let (entry, old) = (self.entry(), old.as_deref());
@@ -122,8 +122,8 @@ impl<'r> Write<'r> {
         }
     }
 
-    /// The faults of a prepared object. An earlier release may have stored an object that breaks a rule: an update
-    /// may keep such a fault. Otherwise not even its finalizers could be removed.
+    /// The errors in a prepared object. An earlier release may have stored an object that breaks a rule, so an update
+    /// may keep an existing error. Otherwise not even its finalizers could be removed.
     pub fn validate(&self, object: &Value, old: Option<&Value>, cx: &Context<'_>) -> Vec<Cause> {
         let errors_of = |new: &Value, old: Option<&Value>| {
             let mut errors = Errors::default();
@@ -140,7 +140,8 @@ impl<'r> Write<'r> {
         let (object, old) = (self.converted(object), old.map(|old| self.converted(old)));
         let mut errors = errors_of(&object, old.as_deref());
         let Some(mut old) = old.filter(|_| !errors.is_empty()) else { return errors.into_causes() };
-        // Decoding changes some values that an earlier release has stored, such as a zero time. That is no change of the client.
+        // Decoding changes some values that an earlier release stored, such as a zero time. The client did not make
+        // that change.
         let decoded =
             self.types.and_then(|(_, own)| typed::read(own, old.as_ref().clone(), &mut Vec::new()).ok());
         if let Some(decoded) = decoded.filter(|decoded| *decoded != *old) {
@@ -167,7 +168,7 @@ impl<'r> Write<'r> {
         }
     }
 
-    /// The seconds that an object gets to end. `None` if the kind is not deleted gracefully.
+    /// The grace period in seconds. `None` if the kind is not deleted gracefully.
     pub fn grace_period(&self, object: &Value, asked: Option<i64>) -> Option<i64> {
         self.kind.steps.grace_period(&self.converted(object), asked)
     }
@@ -210,13 +211,13 @@ impl<'r> Write<'r> {
 }
 
 impl Rules {
-    /// The rules of a resource. Those of one that cannot be written say nothing.
+    /// The rules of a resource. A resource that cannot be written has empty rules.
     pub fn of(resource: &Resource) -> Rules {
         Write::of(resource, "").map_or(Rules::unnamed(), |write| write.rules())
     }
 }
 
-/// Copies a field from the stored object. Of `metadata`, the fields that every write changes stay.
+/// Copies a field from the stored object. In `metadata`, the fields that every write changes are left alone.
 fn restore(old: &Value, object: &mut Value, path: &str) {
     if path != "metadata" {
         return copy(old, object, path);

@@ -111,7 +111,7 @@ fn modulus_bits(key: &[u8]) -> Option<usize> {
 pub(crate) struct Certificate {
     pub(crate) public_key: PublicKey,
     pub(crate) is_authority: bool,
-    /// The first and the last second of validity, since 1970. An earlier time is 0.
+    /// The start and the end of the validity period, in seconds since 1970. Earlier times become 0.
     pub(crate) not_before: i64,
     pub(crate) not_after: i64,
     pub(crate) dns_names: Vec<String>,

@@ -1,4 +1,5 @@
-//! Resources that other stores keep. Each store has its own revisions and its own cache, and no transaction spans two.
+//! Resources that are kept in other stores. Each store has its own revisions and cache, and no transaction spans two
+//! stores.
 
 use std::{future::poll_fn, mem::take, sync::Arc, task::Poll};
 
@@ -8,8 +9,8 @@ use super::Store;
 use crate::{Error, Event, Follower, Outcome, Snapshot, Write, keys::resource_prefix};
 
 impl Store {
-    /// Leaves resources, which are named by their paths, to other stores with the same prefix. Reads and writes of single
-    /// keys find their store by themselves.
+    /// Assigns resources, named by their paths, to other stores with the same prefix. Reads and writes of single keys
+    /// are routed to the right store automatically.
     #[must_use]
     pub fn with_overrides(self, overrides: Vec<(Vec<String>, Store)>) -> Store {
         Store { overrides: overrides.into(), ..self }
@@ -20,7 +21,7 @@ impl Store {
         std::iter::once(self).chain(self.overrides.iter().map(|(_, store)| store))
     }
 
-    /// The place of a key's store in [`Store::all`].
+    /// The position of a key's store in [`Store::all`].
     fn number_of(&self, key: &[u8]) -> usize {
         let root = self.options.prefix.len() + 1;
         let is_own = |own: &String| {
@@ -40,13 +41,13 @@ impl Store {
         self.number_of(key.as_bytes()) > 0
     }
 
-    /// The content of the cache that has a key. It can be a little old.
+    /// The content of the cache that holds a key. It can be slightly stale.
     pub fn cached(&self, key: &str) -> Snapshot {
         self.of(key).cache.any()
     }
 
-    /// Takes from a write for another store what belongs to this one, and commits that first. If the write then fails, a
-    /// quota is charged for nothing until it is counted again, as in Kubernetes. Returns whether nothing had changed.
+    /// Splits off the part of a write for another store that belongs to this store, and commits it first. If the write
+    /// then fails, a quota is overcharged until it is recounted, as in Kubernetes. Returns whether nothing had changed.
     pub(super) async fn commit_others(&self, write: &mut Write) -> Result<bool, Error> {
         let (others, mut also) = (take(&mut write.others), take(&mut write.also));
         let Some((key, value)) = also.pop() else { return Ok(true) };
@@ -83,17 +84,17 @@ impl Store {
     }
 }
 
-/// Reads the changes of all stores. Only those of one store have an order.
+/// Reads the changes of all stores. Changes are only ordered within a store.
 #[derive(Debug)]
 pub struct Followers {
     store: Store,
     all: Vec<Follower>,
-    /// The one that was read last, so that a busy store does not keep the others waiting.
+    /// The store that was read last, so that a busy store does not starve the others.
     turn: usize,
 }
 
 impl Followers {
-    /// Like [`Follower::next`], but the result can be empty: a store can hold keys that are another one's.
+    /// Like [`Follower::next`], but the result can be empty: a store can hold keys that belong to another store.
     ///
     /// # Errors
     /// As for [`Follower::next`].
@@ -122,7 +123,7 @@ mod tests {
     const POD: &str = "/registry/pods/a/web";
     const QUOTA: &str = "/registry/resourcequotas/a/q";
 
-    /// Both stores alone, and together.
+    /// Each of the two stores on its own, and both combined.
     async fn stores() -> [Store; 3] {
         let (main, other) =
             (Store::in_memory(Options::default()).await, Store::in_memory(Options::default()).await);

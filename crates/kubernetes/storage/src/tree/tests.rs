@@ -54,7 +54,7 @@ fn trees_agree_with_a_map() {
         let rest = tree.from(start.as_bytes()).map(|object| object.mod_revision.0);
         assert!(rest.eq(map.range(start..).map(|(_, revision)| *revision)));
         if dice % 8 == 0 {
-            // The differences lead from the older state to this one, and none is superfluous.
+            // The differences turn the older state into the new state, and none is redundant.
             tree.compare(&older.0, &mut |old, new| {
                 let key = old.or(new).unwrap().key.to_string();
                 let [old, new] = [old, new].map(|object| object.map(|object| object.mod_revision.0));

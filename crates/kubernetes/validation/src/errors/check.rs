@@ -10,8 +10,8 @@ use serde_json::Value;
 
 use super::Errors;
 
-/// Rules for a field. None applies to a nil pointer but `required` and `immutable`. Another field that is
-/// absent has its zero value.
+/// Rules for a field. Only `required` and `immutable` apply to a nil pointer. Any other absent field has its zero
+/// value.
 pub(crate) struct Check<'e, 'a> {
     errors: &'e mut Errors,
     field: Node<'a>,

@@ -1,4 +1,4 @@
-//! Errors that show a value as kube-apiserver holds it inside: a struct of Go with capitalized names, and with all its fields.
+//! Errors that show a value in kube-apiserver's internal form: a Go struct with capitalized names and all its fields.
 
 use kube_model::{
     go,

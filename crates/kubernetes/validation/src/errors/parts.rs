@@ -11,8 +11,8 @@ use serde_json::Value;
 
 use super::Errors;
 
-/// Counts the changes of a daemon set's template. It holds a field of the versions before `apps/v1`, so the limit of
-/// annotations does not include it.
+/// Counts the changes to a daemon set's template. It holds a field from the versions before `apps/v1`, so it does not
+/// count towards the size limit for annotations.
 pub(crate) const TEMPLATE_GENERATION: &str = "deprecated.daemonset.template.generation";
 const ANNOTATIONS_MAX: usize = 256 << 10;
 const REASON_MAX: usize = 1 << 10;
@@ -126,7 +126,7 @@ impl Errors {
         }
     }
 
-    /// The path of a file that stays within its folder.
+    /// The path of a file that stays within its directory.
     pub(crate) fn descending_path(&mut self, path: Text<'_>) {
         self.check(path).that(!path.get().starts_with('/'), "must be a relative path");
         self.no_backsteps(path);
@@ -143,7 +143,7 @@ fn is_reason(text: &str) -> bool {
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_,:".contains(&byte))
 }
 
-/// Why a text is not the name of a kind.
+/// Why a string is not a valid kind name.
 pub(crate) fn kind_problem(kind: &str) -> Option<String> {
     let problems = Format::Dns1035Label.problems(&kind.to_lowercase());
     (!problems.is_empty())

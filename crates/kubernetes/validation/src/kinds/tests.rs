@@ -1,4 +1,4 @@
-//! Rules that the judge's single mistakes seldom reach: those between fields, and those of later updates.
+//! Rules that the judge's single-field mistakes rarely trigger: rules that span fields, and rules for updates.
 
 mod certificates;
 

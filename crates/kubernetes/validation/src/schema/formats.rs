@@ -56,7 +56,7 @@ pub(crate) fn is_known(kind: &str, format: &str) -> bool {
     }
 }
 
-/// Any text fits an unknown format.
+/// Any string matches an unknown format.
 pub(super) fn fits(format: &str, text: &str) -> bool {
     named(format).is_none_or(|fits| fits(text))
 }
@@ -90,7 +90,7 @@ fn is_date_time(text: &str) -> bool {
     let (date, time) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
     let Some((clock, rest)) = time.split_at_checked("00:00:00".len()) else { return false };
     let is_zone = |zone: &str| zone == "z" || has_shape(zone, "+00:00") || has_shape(zone, "-00:00");
-    // Any character can stand before the fraction.
+    // Any character can precede the fraction.
     let mut letters = rest.chars();
     letters.next();
     let zone = letters.as_str().trim_start_matches(|letter: char| letter.is_ascii_digit());
@@ -100,7 +100,7 @@ fn is_date_time(text: &str) -> bool {
         && (is_zone(rest) || (zone.len() < letters.as_str().len() && is_zone(zone)))
 }
 
-/// A duration of Go, or any text with a number before a unit, such as `3 days`.
+/// A Go duration, or any string with a number before a unit, such as `3 days`.
 fn is_duration(text: &str) -> bool {
     const SHORT: [&str; 10] = ["ns", "us", "µs", "ms", "s", "m", "h", "hr", "d", "w"];
     const LONG: [&str; 8] = ["nano", "micro", "milli", "sec", "min", "hour", "day", "week"];
@@ -146,8 +146,8 @@ fn is_email(text: &str) -> bool {
     })
 }
 
-/// Labels of letters, digits and symbols. The last of several has only letters; a single one can have a dash only as
-/// its second character.
+/// Labels of letters, digits and symbols. With several labels, the last has only letters. A lone label can have a dash
+/// only as its second character.
 fn is_hostname(text: &str) -> bool {
     static SYMBOL: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(r"^[0-9\p{S}\p{L}]*$").ok());
     let is_plain = |text: &str| SYMBOL.as_ref().is_some_and(|symbol| symbol.is_match(text));
@@ -201,7 +201,7 @@ fn uuid(text: &str) -> Option<(u8, bool)> {
     rest.is_empty().then(|| (firsts[2], b"89abAB".contains(&firsts[3])))
 }
 
-/// The values of the digits of a book's number. `X` is 10.
+/// The digit values of an ISBN. `X` is 10.
 fn book_digits(text: &str) -> Option<Vec<u32>> {
     let letters = text.chars().filter(|letter| *letter != '-' && !letter.is_ascii_whitespace());
     letters.map(|letter| letter.to_digit(10).or((letter == 'X').then_some(10))).collect()
@@ -224,7 +224,7 @@ fn is_isbn13(text: &str) -> bool {
     })
 }
 
-/// The digits of a text begin as those of a large issuer do, and have Luhn's check digit.
+/// Whether the digits start with the prefix of a major card issuer, and pass the Luhn check.
 fn is_card(text: &str) -> bool {
     const ISSUERS: [(usize, &[&str]); 4] = [
         (13, &["4"]),

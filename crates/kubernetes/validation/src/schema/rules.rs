@@ -1,4 +1,4 @@
-//! Evaluates the rules in CEL that a schema has (`x-kubernetes-validations`).
+//! Evaluates the CEL rules of a schema (`x-kubernetes-validations`).
 
 use std::collections::BTreeMap;
 
@@ -18,14 +18,14 @@ use crate::prelude::*;
 const NO_BUDGET: &str =
     "validation failed due to running out of cost budget, no further validation rules will be run";
 
-/// The rules of a schema and of those within it.
+/// The rules of a schema and of its subschemas.
 #[derive(Debug)]
 pub(super) struct Expressions {
     own: Vec<Rule>,
     properties: BTreeMap<String, Expressions>,
     items: Option<Box<Expressions>>,
     others: Option<Box<Expressions>>,
-    /// Those in `allOf`, by index. A new definition cannot have any.
+    /// The rules in `allOf`, by index. A new definition cannot have any.
     all: Vec<Expressions>,
 }
 
@@ -94,7 +94,7 @@ impl Expressions {
             && self.all.is_empty()
     }
 
-    /// Evaluates the rules for a value. `old` is the one that it replaces. If `forgives`, a value that has not changed
+    /// Evaluates the rules for a value. `old` is the value that it replaces. If `forgives` is set, an unchanged value
     /// may break rules.
     pub(super) fn check(
         &self,
@@ -117,12 +117,12 @@ impl Expressions {
 /// The evaluation has been stopped. No further rules are evaluated.
 struct Stopped;
 
-/// A value with the one that it replaces.
+/// A new value and the old value that it replaces.
 #[derive(Clone, Copy)]
 struct Values<'v> {
     new: &'v Value,
     old: Option<&'v Value>,
-    /// Whether it is within a value that has not changed. That can be known when `old` is not.
+    /// Whether it is nested in an unchanged value. This can be known even when `old` is not.
     is_same: bool,
 }
 

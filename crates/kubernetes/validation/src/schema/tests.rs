@@ -76,7 +76,7 @@ fn invalid_values_are_reported_as_in_kubernetes() {
     }
 }
 
-/// The file has texts, and for each format those that kube-apiserver has accepted.
+/// The file lists strings and, for each format, the strings that kube-apiserver accepted.
 #[test]
 fn formats_accept_what_kubernetes_accepts() {
     let verdicts: Value = serde_json::from_str(include_str!("testdata/formats.json")).unwrap();

@@ -21,14 +21,14 @@ use crate::{errors::kind_problem, metadata, prelude::*};
 
 /// An `enum` with more values than this is searched through a set.
 const SCANNED_MAX: usize = 16;
-/// The largest number up to which a float has every whole number.
+/// The largest number up to which a float can represent every integer.
 const EXACT_MAX: f64 = ((1u64 << 53) - 1) as f64;
 
 pub(super) struct Check<'a> {
     patterns: &'a BTreeMap<String, Pattern>,
     /// The values of long enums as JSON, by the address of their list in the schema.
     enums: HashMap<*const Value, HashSet<String>>,
-    /// The beginning of paths that messages leave out.
+    /// The path prefix that messages omit.
     hidden: &'static str,
     is_default: bool,
     /// Where the keys of maps are in the current path, each with its dot.
@@ -48,7 +48,7 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// In a default, the elements of sets and the keys of lists need not be unique, and `type` counts more than
+    /// In a default, the elements of sets and the keys of lists need not be unique, and `type` takes precedence over
     /// `x-kubernetes-int-or-string`.
     pub(super) fn of_default(self) -> Check<'a> {
         Check { is_default: true, ..self }
@@ -232,7 +232,7 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Checks what makes a value an object of Kubernetes.
+    /// Checks the fields that make a value a Kubernetes object.
     pub(super) fn embedded(&mut self, object: &Value, path: &str) {
         let (path, mut e) = (Path::new(path), Errors::default());
         let object = PartialObjectMetadata::of(object).at(&path);
@@ -267,7 +267,7 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Reports only the first of the lengths and the pattern.
+    /// Reports only the first failure among the length and pattern checks.
     fn text(&mut self, schema: Schema<'_>, text: &str, value: &Value, path: &str) {
         let len = || text.chars().count() as i64;
         let differs = |pattern: &&str| self.patterns.get(*pattern).is_some_and(|regex| !regex.is_match(text));
@@ -360,7 +360,7 @@ impl<'a> Check<'a> {
         fits
     }
 
-    /// The faults of a value by each of some schemas.
+    /// The errors of a value against each of several schemas.
     fn by_each<'s>(
         &mut self,
         schemas: impl IntoIterator<Item = Schema<'s>>,
@@ -429,7 +429,7 @@ fn as_go_prints(number: f64) -> String {
     }
 }
 
-/// The errors for elements of a set, or keys of a list, that occur for the second time.
+/// The errors for duplicate set elements or list keys.
 fn repeats(schema: Schema<'_>, list: &[Value], path: &str) -> Vec<Cause> {
     let has_keys = match schema.x_kubernetes_list_type().get() {
         "map" => true,

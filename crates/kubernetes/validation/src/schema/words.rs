@@ -1,4 +1,4 @@
-//! What the words of a schema say about other schemas and about values.
+//! What the keywords of a schema say about other schemas and about values.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -93,7 +93,7 @@ pub(super) fn keys_of(list: Schema<'_>, item: &Value) -> Value {
     keys.filter_map(|key| Some((key.to_owned(), item.get(key)?.clone()))).collect::<Map<_, _>>().into()
 }
 
-/// Finds the old element that an element of a list replaces. Only those of a list of type `map` have one.
+/// Finds the old element that a list element replaces. Only lists of type `map` have such pairs.
 pub(super) struct Partners<'s, 'v>(Schema<'s>, BTreeMap<String, &'v Value>);
 
 impl<'s, 'v> Partners<'s, 'v> {

@@ -1,4 +1,4 @@
-//! Strategies without their types, so that one table can hold them all.
+//! Type-erased strategies, so that one table can hold them all.
 
 use std::marker::PhantomData;
 
@@ -13,7 +13,7 @@ pub(crate) struct Entry {
     /// The type of the objects that `steps` take, such as `apps.v1.Deployment`. Empty if they take any.
     pub(crate) type_name: &'static str,
     pub(crate) rules: Rules,
-    /// Whether it updates a part of an object. It then has only the rules about fields; the others are those of
+    /// Whether it updates a part of an object. If so, it has only the rules about fields, and the other rules come from
     /// the kind.
     pub(crate) is_part: bool,
     pub(crate) steps: Box<dyn Steps>,
@@ -89,7 +89,7 @@ impl<S: Strategy> Steps for OfObject<S> {
     }
 }
 
-/// A part is only updated. Without a stored object, the new one stands for it.
+/// A part is never created, only updated. If there is no stored object, the new object is used in its place.
 struct OfPart<S>(PhantomData<fn() -> S>);
 
 impl<S: Subresource> Steps for OfPart<S> {

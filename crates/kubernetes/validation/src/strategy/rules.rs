@@ -1,33 +1,33 @@
-//! The traits of a kind that are data.
+//! The properties of a kind that are plain data.
 
 use kube_model::names::Format;
 
-/// How writes and deletions treat the objects of a kind. Paths are such as `metadata.labels`.
+/// How writes and deletions treat the objects of a kind. Paths look like `metadata.labels`.
 #[derive(Clone, Copy, Debug)]
 pub struct Rules {
     /// `None` for kinds that are only requests: their metadata is not validated.
     pub(crate) name: Option<Format>,
     /// The fields whose change raises `metadata.generation`. `None` if the kind has no generation.
     pub(crate) generation: Option<&'static [&'static str]>,
-    /// The fields that keep their stored values in an update. A creation also clears `status`, if it is one.
+    /// The fields that keep their stored values in an update. If `status` is among them, a creation clears it.
     pub(crate) resets: &'static [&'static str],
-    /// The fields that the writer does not come to own, if they differ from `resets`.
+    /// The fields of which the writer does not take ownership, if they differ from `resets`.
     pub(crate) unowned: Option<&'static [&'static str]>,
-    /// A new object brings its status.
+    /// A new object keeps the status that it was sent with.
     pub(crate) reported: bool,
-    /// A finalizer needs a domain, unless it is one of Kubernetes.
+    /// A finalizer needs a domain, unless it is built into Kubernetes.
     pub(crate) standard_finalizers: bool,
     /// Only a creation checks the format of `generateName` and the domains of finalizers.
     pub(crate) loose_updates: bool,
     /// An update checks only that `generateName` fits into a path.
     pub(crate) loose_prefix: bool,
-    /// So does a creation. The generated name is checked like any other.
+    /// A creation also checks only that. The generated name is checked like any other name.
     pub(crate) any_prefix: bool,
     /// An update must name the revision that it is based on.
     pub conditional: bool,
     /// An update creates the object if it does not exist.
     pub upsert: bool,
-    /// An apply to the status does.
+    /// An apply to the status creates the object if it does not exist.
     pub status_creates: bool,
     /// A deletion returns the object.
     pub returned: bool,

@@ -1,5 +1,5 @@
-//! The store keeps built-in kinds in protobuf, where an empty list or the zero time is the same as none. A response shows
-//! what a later read will.
+//! The store keeps built-in kinds in protobuf, where an empty list or a zero time is the same as an absent field. A
+//! response must match what a later read returns.
 
 use kube_model::{
     clock::Moment,

@@ -43,7 +43,7 @@ fn url(text: Text<'_>, e: &mut Errors) {
 }
 
 fn service(service: ServiceReference<'_>, e: &mut Errors) {
-    // Kubernetes reports each of the two under the name of the other.
+    // Kubernetes swaps the two field names in its errors.
     for (part, other) in [(service.namespace(), service.name()), (service.name(), service.namespace())] {
         e.check(part.at(&other.field_path())).required();
     }

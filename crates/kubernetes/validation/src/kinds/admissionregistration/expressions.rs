@@ -1,4 +1,4 @@
-//! The expressions in CEL of webhooks and policies, and the variables that they can use.
+//! The CEL expressions of webhooks and policies, and the variables that they can use.
 
 use std::{collections::HashSet, sync::LazyLock};
 
@@ -23,7 +23,7 @@ const AUTHORIZER: [(&str, Form<'static>); 2] = [
 #[derive(Clone, Copy, Default)]
 pub(super) struct Scope<'s> {
     pub(super) has_params: bool,
-    /// Messages cannot ask for rights.
+    /// Message expressions cannot use the authorizer.
     pub(super) lacks_authorizer: bool,
     /// `Object` and `JSONPatch`.
     pub(super) mutates: bool,
@@ -77,7 +77,7 @@ impl<'s> Scope<'s> {
     }
 }
 
-/// Validates the variables of a policy, each of which can use those before it. Returns their types.
+/// Validates the variables of a policy, and returns their types. Each variable can use the earlier variables.
 pub(super) fn variables<'a>(
     variables: List<'a, Variable<'a>>,
     has_params: bool,

@@ -35,7 +35,7 @@ fn with_condition(expression: &str) -> Outcome {
     create(VERSION, "validatingwebhookconfigurations", json!({"metadata": {"name": "a"}, "webhooks": [hook]}))
 }
 
-/// The file has expressions with the type that kube-apiserver has found, or `-` where it has refused them.
+/// The file lists expressions with the type that kube-apiserver inferred, or `-` if it rejected them.
 #[test]
 fn types_are_those_that_kubernetes_finds() {
     let rows = kube_model::tables::rows(include_str!("testdata/types.tsv"));

@@ -17,7 +17,7 @@ use crate::prelude::*;
 const NAMES_ACCEPTED: &str = "NamesAccepted";
 const ESTABLISHED: &str = "Established";
 
-/// A definition with all its names accepted and the conditions that say so. `None` if it has them.
+/// The definition with all its names accepted, and the matching conditions. `None` if nothing changes.
 pub fn established(stored: &Value, now: Moment) -> Option<Value> {
     with_accepted_names(stored, &[], now)
 }
@@ -28,8 +28,8 @@ pub fn is_waiting_for_names(stored: &Value) -> bool {
     conditions.any(|own| own.r#type() == NAMES_ACCEPTED && own.status() == "False")
 }
 
-/// A definition with those names accepted that the `others` of its group do not have. It is established when all are,
-/// and then stays so. `None` if nothing changes.
+/// The definition after accepting the names that the `others` in its group do not use. Once all names are accepted, it
+/// is established for good. `None` if nothing changes.
 pub fn with_accepted_names(stored: &Value, others: &[&Resource], now: Moment) -> Option<Value> {
     let (old, mut conflict) = (Definition::of(stored), None);
     let resources =
@@ -83,7 +83,7 @@ pub fn with_accepted_names(stored: &Value, others: &[&Resource], now: Moment) ->
     })
 }
 
-/// A condition that is true already keeps its words, which a client may have written.
+/// A condition that is already true keeps its wording, which a client may have written.
 pub(super) fn set_condition(
     mut status: StatusMut<'_>,
     kind: &str,

@@ -11,7 +11,7 @@ pub(super) fn validate(spec: Spec<'_>, old: Option<Spec<'_>>, e: &mut Errors) {
         "must be None if spec.preserveUnknownFields is true",
     );
     e.check(strategy).required().one_of(&["None", "Webhook"]);
-    // Errors have the names of an older version of the API.
+    // Errors use the field names of an older API version.
     let (path, client_path) = (conversion.field_path(), conversion.field_path().child("webhookClientConfig"));
     let webhook = conversion.webhook().at(&path);
     let (config, versions) = (webhook.client_config().at(&client_path), webhook.conversion_review_versions());

@@ -18,7 +18,7 @@ pub(super) fn validate(root: Schema<'_>, e: &mut Errors) {
 
 struct Defaults {
     compiled: Compiled,
-    /// What the rules may still cost.
+    /// The remaining cost budget for rules.
     budget: u64,
 }
 
@@ -84,7 +84,7 @@ fn default(defaults: &mut Defaults, schema: Schema<'_>, place: Position<'_>, e: 
     }
 }
 
-/// Why an object that has only this value is invalid.
+/// Why an object that contains only this value is invalid.
 fn metadata_problem(defaults: &mut Defaults, value: &Value, way: &[Option<&str>]) -> Option<String> {
     let wrap = |inner, step: &Option<&str>| match step {
         Some(name) => Value::Object([((*name).to_owned(), inner)].into_iter().collect()),

@@ -9,7 +9,7 @@ use kube_model::api::apiextensions_v1::{
 use super::{acceptance::set_condition, conversion, keywords, versions};
 use crate::{definitions::stored_version, errors::kind_problem, prelude::*};
 
-/// Keeps a definition until its objects are gone. It gets this finalizer when it is deleted.
+/// Keeps a definition until its objects are gone. This finalizer is added when the definition is deleted.
 pub const FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";
 
 const APPROVAL: &str = "api-approved.kubernetes.io";
@@ -143,7 +143,7 @@ fn stored_versions(definition: Definition<'_>, e: &mut Errors) {
     for name in versions.iter().filter(|version| version.storage().get()).map(|version| version.name()) {
         e.check(stored).that(stored.contains(name.get()), format!("must have the storage version {name}"));
     }
-    // There can still be objects in such a version. Without it, they could not be converted.
+    // Objects may still be stored in such a version, and could not be converted if it were removed.
     for name in stored.iter().filter(|name| !names.contains(name.get())) {
         let why = format!(
             "missing from spec.versions; {name} was previously a storage version, and must remain in spec.versions until a storage migration ensures no data remains persisted in {name} and removes {name} from status.storedVersions"
@@ -156,7 +156,7 @@ fn approval(definition: Definition<'_>) -> Text<'_> {
     definition.metadata().annotations().get(APPROVAL)
 }
 
-/// The groups of the Kubernetes project need its approval, or the admission that there is none.
+/// The groups of the Kubernetes project need its approval, or an explicit statement that they are unapproved.
 fn validate_approval(definition: Definition<'_>, e: &mut Errors) {
     let group = format!(".{}", definition.spec().group());
     if !group.ends_with(".k8s.io") && !group.ends_with(".kubernetes.io") {

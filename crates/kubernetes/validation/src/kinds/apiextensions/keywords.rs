@@ -1,4 +1,4 @@
-//! The words of OpenAPI that a schema may use, and those with which Kubernetes extends them.
+//! The OpenAPI keywords that a schema may use, and Kubernetes' extensions to them.
 
 use std::collections::HashSet;
 
@@ -13,10 +13,10 @@ use crate::{
 
 const TYPES: [&str; 6] = ["array", "boolean", "integer", "number", "object", "string"];
 
-/// The addresses of the schemas that have an error, or contain one that has.
+/// The addresses of the schemas that have an error, or contain a schema with an error.
 pub(super) type Faulty = HashSet<*const Value>;
 
-/// The words of JSON Schema that no schema may have.
+/// The JSON Schema keywords that no schema may use.
 fn unsupported(schema: Schema<'_>) -> [Node<'_>; 6] {
     [
         schema.id().node(),
@@ -28,7 +28,7 @@ fn unsupported(schema: Schema<'_>) -> [Node<'_>; 6] {
     ]
 }
 
-/// The schemas within unsupported words whose errors are reported, too.
+/// The schemas nested in unsupported keywords whose errors are also reported.
 fn unsupported_children(schema: Schema<'_>) -> Vec<Schema<'_>> {
     let maps = [schema.definitions(), schema.dependencies().cast()];
     let tuple = schema.items().cast::<List<'_, Schema<'_>>>();
@@ -40,7 +40,7 @@ fn has_tuple(schema: Schema<'_>) -> bool {
     schema.items().json().is_array() && !schema.items().is_empty()
 }
 
-/// Whether a schema has only words whose structure can be checked.
+/// Whether a schema uses only keywords whose structure can be checked.
 pub(super) fn are_supported(schema: Schema<'_>) -> bool {
     !unsupported(schema).iter().any(|word| word.is_set() && *word.json() != "")
         && !schema.schema().is_set()
@@ -53,7 +53,7 @@ pub(super) fn has_defaults(schema: Schema<'_>) -> bool {
     schema.default().is_set() || children(schema).into_iter().any(has_defaults)
 }
 
-/// Adds the warnings about a schema and those within it.
+/// Adds the warnings about a schema and its subschemas.
 pub(super) fn warn(schema: Schema<'_>, found: &mut Vec<String>) {
     if let Some(format) =
         schema.format().opt().filter(|format| !is_known_format(schema.r#type().get(), format))
@@ -80,7 +80,7 @@ struct Within<'a> {
     is_root: bool,
     /// In the `apiVersion`, `kind` or `metadata` of an object.
     metadata: bool,
-    /// Completes the error for a default, where there may be none.
+    /// Where defaults are forbidden, the end of the error message for a default.
     no_default: Option<&'a str>,
 }
 
@@ -144,7 +144,7 @@ fn words(schema: Schema<'_>, within: Within<'_>, e: &mut Errors) {
     e.check(preserves).that(preserves.get(), "must be true or undefined");
 }
 
-/// A word that must have a value because of another.
+/// A keyword whose value is dictated by another keyword.
 fn needs(word: Text<'_>, wanted: &str, because: &str, e: &mut Errors) {
     let why = format!("must be {wanted} {because}");
     e.check(word).required_because(&why).that(word == wanted, &why);

@@ -1,5 +1,5 @@
-//! Checks the rules in CEL that a schema has: they compile, and cannot cost too much even for the largest objects
-//! that the schema allows.
+//! Checks the CEL rules of a schema: they must compile, and must not cost too much even for the largest objects that
+//! the schema allows.
 
 use kube_cel::{Form, Program, Type, sizes};
 use kube_model::api::apiextensions_v1::ValidationRule;
@@ -18,7 +18,7 @@ const TOLD_MAX: usize = 4;
 const REASONS: [&str; 4] =
     ["FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"];
 
-/// Validates all of a rule that needs no compiler.
+/// Validates the parts of a rule that need no compiler.
 pub(super) fn validate_words(rule: ValidationRule<'_>, schema: Schema<'_>, e: &mut Errors) {
     let is_blank = |text: Text<'_>| text.is_set() && text.get().trim().is_empty();
     let has_lines = |text: &str| text.contains(['\n', '\r']);
@@ -42,7 +42,7 @@ pub(super) fn validate_words(rule: ValidationRule<'_>, schema: Schema<'_>, e: &m
         .that(field_at(schema, path.get(), Steps::DotsAndBrackets).is_ok(), "must be a valid path");
 }
 
-/// Compiles the rules of a structural schema, apart from those of schemas with other errors.
+/// Compiles the rules of a structural schema, skipping subschemas that have other errors.
 pub(super) fn validate(root: Schema<'_>, faulty: &Faulty, e: &mut Errors) {
     let mut walk = Walk { faulty, total: 0, expensive: Vec::new(), e };
     walk.schema(root, Position { is_root: true, is_stray: false, often: Some(1), unpaired: None });
@@ -64,9 +64,9 @@ struct Position<'a> {
     is_root: bool,
     /// Whether it is the `items` of something that is not a list.
     is_stray: bool,
-    /// The most values with this schema in an object; `None` for no limit.
+    /// Maximum number of values with this schema in an object; `None` for no limit.
     often: Option<u64>,
-    /// The outermost list on the way whose elements have no keys, so that they have no old value.
+    /// The outermost enclosing list whose elements have no keys, and therefore no old value.
     unpaired: Option<&'a Path>,
 }
 

@@ -11,10 +11,10 @@ use crate::{
     schema::{PATTERNS_MAX, Schema, children},
 };
 
-/// What the root may have if there is a subresource `status`, whose schema must stand alone.
+/// The keywords allowed at the root if there is a `status` subresource, whose schema must stand alone.
 const BESIDE_STATUS: &str = "Description Type Format Title Maximum ExclusiveMaximum Minimum ExclusiveMinimum MaxLength MinLength Pattern MaxItems MinItems UniqueItems MultipleOf Required Items Properties ExternalDocs Example XPreserveUnknownFields XValidations";
 
-/// Validates the schema of a version. Defaults and rules are only looked at in a structural one.
+/// Validates the schema of a version. Defaults and rules are only checked if the schema is structural.
 pub(super) fn validate(root: Schema<'_>, has_status: bool, e: &mut Errors) {
     if !root.is_set() {
         return;
@@ -57,14 +57,14 @@ fn beside_status(root: Schema<'_>, e: &mut Errors) {
     }
 }
 
-/// The schemas that only restrict the value of another.
+/// The schemas that only restrict the value of another schema.
 fn combined(schema: Schema<'_>) -> impl Iterator<Item = Schema<'_>> {
     [schema.any_of(), schema.all_of(), schema.one_of()].into_iter().flatten().chain(schema.not().given())
 }
 
 struct Walk {
     found: Errors,
-    /// Each with why it does not compile.
+    /// Each pattern with its compile error, if any.
     patterns: HashMap<String, Option<String>>,
 }
 
@@ -183,7 +183,7 @@ fn root_metadata(metadata: Schema<'_>, e: &mut Errors) {
     }
 }
 
-/// Checks that a restriction of the root is only about fields that `schema` has.
+/// Checks that a restriction of the root only refers to fields that `schema` has.
 fn is_covered(restriction: Schema<'_>, schema: Schema<'_>, e: &mut Errors) {
     let paths = [restriction, schema].map(|schema| schema.field_path());
     let (restriction, schema) = (restriction.at(&paths[0]), schema.at(&paths[1]));

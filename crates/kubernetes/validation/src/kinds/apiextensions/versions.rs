@@ -44,7 +44,7 @@ impl Shared {
     }
 }
 
-/// A name with one error for all its problems.
+/// Validates a name, and reports all its problems in one error.
 pub(super) fn label(name: Text<'_>, e: &mut Errors) {
     let problems = Format::Dns1035Label.problems(name.get());
     e.check(name).that(problems.is_empty(), problems.join(","));
@@ -175,7 +175,8 @@ fn columns<'a>(columns: List<'a, Column<'a>>, e: &mut Errors) {
     }
 }
 
-/// Kubernetes wants the fields to be the same in all versions exactly if the schema is. Otherwise `schema` is its error.
+/// Kubernetes requires the fields to be the same in all versions if and only if the schema is. Otherwise `schema` holds
+/// the error.
 fn selectable<'a>(fields: List<'a, SelectableField<'a>>, schema: Result<Schema<'_>, &str>, e: &mut Errors) {
     let schema = match schema {
         _ if fields.is_empty() => return,

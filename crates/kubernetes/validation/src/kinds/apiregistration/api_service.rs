@@ -1,4 +1,4 @@
-//! API services, which say who serves a version of a group.
+//! API services, which specify the server for each version of a group.
 
 use kube_model::api::apiregistration_v1::{APIService, APIServiceMut};
 use serde_json::Value;
@@ -74,12 +74,12 @@ pub struct Availability {
     pub is_available: bool,
     /// One word, for programs.
     pub reason: &'static str,
-    /// The same for people.
+    /// A human-readable explanation.
     pub message: String,
 }
 
 impl Availability {
-    /// That of an API service that this server serves itself.
+    /// The condition of an API service that this server serves itself.
     pub fn local() -> Availability {
         Availability {
             is_available: true,
@@ -88,7 +88,7 @@ impl Availability {
         }
     }
 
-    /// An API service with this condition. `None` if it has it already.
+    /// The API service with this condition set. `None` if it is already set.
     pub fn applied_to(&self, stored: &Value, now: Moment) -> Option<Value> {
         let mut new = stored.clone();
         set_availability(APIServiceMut::of(&mut new), self, now);

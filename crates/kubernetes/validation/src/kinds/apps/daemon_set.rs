@@ -13,7 +13,7 @@ fn template_generation(set: DaemonSet<'_>) -> Option<i64> {
     set.metadata().annotations().get(TEMPLATE_GENERATION).opt().unwrap_or("0").parse().ok()
 }
 
-/// Leaves an annotation that is not a number, so that it is refused.
+/// Keeps an annotation that is not a number, so that validation rejects it.
 fn set_template_generation(mut set: DaemonSetMut<'_>, generation: i64) {
     if template_generation(set.read()).is_some() {
         set.metadata().annotations().insert(TEMPLATE_GENERATION, &generation.to_string());

@@ -7,7 +7,7 @@ pub(super) fn is_zero(amount: IntOrString<'_>) -> bool {
     amount.int().or(amount.percent()).or_else(|| amount.text()?.parse().ok()).unwrap_or_default() == 0
 }
 
-/// Outside of the strategy `RollingUpdate` there are no defaults, but both amounts are always written.
+/// Only the `RollingUpdate` strategy has defaults, but both amounts are always written.
 pub(super) fn default_amount(mut amount: IntOrStringMut<'_>, is_rolling: bool, default: serde_json::Value) {
     if !amount.is_set() {
         amount.set_json(if is_rolling { default } else { 0.into() });

@@ -27,7 +27,7 @@ impl Strategy for StatefulSets {
     fn defaults(mut set: StatefulSetMut<'_>) {
         let mut spec = set.spec();
         let mut strategy = spec.update_strategy();
-        // A type that is given gets no parameters.
+        // An explicit type gets no default parameters.
         if !strategy.r#type().is_set() {
             strategy.r#type().set("RollingUpdate");
             strategy.rolling_update().ensure();
@@ -112,7 +112,7 @@ fn common(spec: StatefulSetSpec<'_>, cx: &Context<'_>, e: &mut Errors) {
     workload::lasting_template(template.read().at(&path), "StatefulSet", cx, e);
 }
 
-/// The controller names each pod's host, and gives it a volume for each claim, which replaces one of the same name.
+/// The controller sets each pod's host name, and adds a volume for each claim, replacing any volume of the same name.
 fn complete_like_controller(mut template: PodTemplateSpecMut<'_>, set: StatefulSetSpec<'_>) {
     let mut pod = template.spec();
     pod.hostname().clear();

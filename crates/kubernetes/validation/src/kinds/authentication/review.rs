@@ -6,7 +6,7 @@ use kube_model::api::authentication_v1::{
 
 use crate::prelude::*;
 
-/// A review without a token is a bad request, not an invalid object. The server says so.
+/// A review without a token is a bad request, not an invalid object. The server reports that error.
 pub(super) struct TokenReviews;
 
 impl Strategy for TokenReviews {

@@ -1,4 +1,4 @@
-//! Questions whether a user may do something. They are answered and not stored.
+//! Access reviews, which ask whether a user may do something. They are answered and not stored.
 
 use kube_model::api::authorization_v1::{
     LocalSubjectAccessReview, LocalSubjectAccessReviewMut, NonResourceAttributes, ResourceAttributes,
@@ -50,7 +50,7 @@ impl Strategy for LocalAccessReviews {
     type Mut<'a> = LocalSubjectAccessReviewMut<'a>;
     const RULES: Rules = Rules::unnamed();
 
-    /// The right to create these reviews holds in one namespace, so they can ask about nothing else.
+    /// The permission to create these reviews applies to one namespace, so they can only ask about that namespace.
     fn validate_create(review: LocalSubjectAccessReview<'_>, _: &Context<'_>, e: &mut Errors) {
         let (resource, url) = (review.spec().resource_attributes(), review.spec().non_resource_attributes());
         about_user(review.spec(), e);
@@ -68,7 +68,7 @@ impl Strategy for LocalAccessReviews {
     }
 }
 
-/// The server sets the namespace and the owners of fields. Nothing else belongs there.
+/// The server sets the namespace and the field managers. No other metadata is allowed.
 fn no_metadata(meta: ObjectMeta<'_>, why: &str, e: &mut Errors) {
     let ours = [meta.namespace().field_name(), meta.managed_fields().field_name()];
     if meta.members().any(|field| !ours.contains(&field.field_name())) {

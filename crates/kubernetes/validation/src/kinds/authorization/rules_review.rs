@@ -1,10 +1,10 @@
-//! The question what the caller may do in a namespace.
+//! Rules reviews, which ask what the caller may do in a namespace.
 
 use kube_model::api::authorization_v1::{SelfSubjectRulesReview, SelfSubjectRulesReviewMut};
 
 use crate::prelude::*;
 
-/// A review without a namespace is a bad request, not an invalid object. The server says so.
+/// A review without a namespace is a bad request, not an invalid object. The server reports that error.
 pub(super) struct RulesReviews;
 
 impl Strategy for RulesReviews {

@@ -41,7 +41,7 @@ pub(super) fn validate(metric: MetricSpec<'_>, e: &mut Errors) {
     }
 }
 
-/// Of several sources, only one is validated.
+/// If several sources are set, only one is validated.
 fn first_source(metric: MetricSpec<'_>, e: &mut Errors) {
     if let Some(source) = metric.object().given() {
         reference(source.described_object(), e);
@@ -89,7 +89,7 @@ fn target_of_resource(given: MetricTarget<'_>, e: &mut Errors) {
     );
 }
 
-/// Exactly one of two targets must be set. The first is reported as missing, the second as too much.
+/// Exactly one of two targets must be set. With neither, the error names the first; with both, the second.
 fn either(first: Node<'_>, second: Node<'_>, (one, other): (&str, &str), e: &mut Errors) {
     match (first.is_set(), second.is_set()) {
         (false, false) => e.required(first, format!("must set either {one} or {other}")),

@@ -26,7 +26,7 @@ impl Strategy for Jobs {
     type Mut<'a> = JobMut<'a>;
     const RULES: Rules = workload::RULES.orphans().deletion_warning(ORPHANS_PODS).loose_prefix();
 
-    /// The template of a cron job does not get these.
+    /// The job template of a cron job does not get these defaults.
     fn defaults(mut job: JobMut<'_>) {
         let mut spec = job.spec();
         if !spec.parallelism().is_set() {
@@ -41,7 +41,7 @@ impl Strategy for Jobs {
         spec.suspend().set_default(false);
         spec.manual_selector().set_default(false);
         pod_template::defaults(spec.template());
-        // In Kubernetes a job without labels shares those of its template, so it also has the generated ones.
+        // In Kubernetes, a job without labels shares its template's labels, including the generated labels.
         if !job.metadata().labels().is_set() {
             let labels = job.spec().template().metadata().labels().json().clone();
             job.metadata().labels().set_json(labels);
@@ -148,7 +148,7 @@ fn with_selector(spec: JobSpec<'_>, cx: &Context<'_>, e: &mut Errors) {
     }
 }
 
-/// Whether a job is suspended, and none of its pods runs.
+/// Whether a job is suspended and has no running pods.
 fn is_at_rest(job: Job<'_>) -> bool {
     let status = job.status();
     job.spec().suspend().get()
@@ -156,7 +156,7 @@ fn is_at_rest(job: Job<'_>) -> bool {
         && (!status.start_time().is_set() || status::has(status, "Suspended"))
 }
 
-/// A job at rest can be given other nodes and other resources.
+/// A suspended job without running pods can be given different nodes and resources.
 fn rescheduled(spec: PodSpec<'_>, old: PodSpec<'_>, e: &mut Errors) {
     fn restore(mut container: ContainerMut<'_>, old: Container<'_>) {
         container.resources().copy_from(old.resources());

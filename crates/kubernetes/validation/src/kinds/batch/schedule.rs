@@ -1,6 +1,6 @@
 //! Validates the schedules of cron jobs, such as `0 3 * * *` or `@daily`, and their time zones.
 //!
-//! Libraries for cron have other dialects than Kubernetes: they take seconds, years, `L` or a 7 for Sunday.
+//! Cron libraries use different dialects from Kubernetes: they accept seconds, years, `L` or a 7 for Sunday.
 
 use std::num::IntErrorKind;
 

@@ -1,4 +1,4 @@
-//! Requests of kubelets for the certificates of pods.
+//! Kubelets' requests for pod certificates.
 
 mod issued;
 
@@ -22,7 +22,7 @@ const UID_BYTES_MAX: usize = 128;
 const STUB_BYTES_MAX: usize = 10 << 10;
 const ANNOTATIONS_BYTES_MAX: usize = 256 << 10;
 
-/// The only conditions. Each ends the request.
+/// The only allowed conditions. Each is terminal.
 const OUTCOMES: &[&str] = &["Issued", "Denied", "Failed"];
 
 pub(super) struct PodRequests;

@@ -42,7 +42,7 @@ const USAGES: &[&str] = &[
 
 /// The conditions that only the subresource `approval` can write.
 const DECISIONS: [&str; 2] = ["Approved", "Denied"];
-/// The conditions that are always true, and stay.
+/// The conditions that must be true, and cannot be removed.
 const FINAL: [&str; 3] = ["Approved", "Denied", "Failed"];
 
 pub(super) struct SigningRequests;
@@ -159,7 +159,7 @@ fn of_type<'a>(request: Request<'a>, kind: &'static str) -> impl Iterator<Item =
     request.status().conditions().iter().filter(move |condition| condition.r#type() == kind)
 }
 
-/// A condition without times gets the present one, or keeps that of its last transition if its status stays.
+/// Missing timestamps default to now. If a condition's status is unchanged, it keeps its last transition time instead.
 fn fill_in_times(mut request: RequestMut<'_>, old: Request<'_>, now: Moment) {
     let before = old.status().conditions().iter();
     let transitions: BTreeMap<(&str, &str), Moment> = before

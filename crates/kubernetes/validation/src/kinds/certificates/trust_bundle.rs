@@ -39,11 +39,11 @@ impl Strategy for TrustBundles {
     }
 }
 
-/// The name of a bundle begins with that of its signer, so that no other signer can take it.
+/// A bundle's name begins with its signer's name, so that no other signer can take it.
 fn validate_names(bundle: ClusterTrustBundle<'_>, e: &mut Errors) {
     let (meta, signer) = (bundle.metadata(), bundle.spec().signer_name());
     let prefix = signer.opt().map(|signer| format!("{}:", signer.replace('/', ":"))).unwrap_or_default();
-    // Letters will follow the start of a generated name, so it can end with a dash.
+    // Characters will be appended to `generateName`, so it can end with a dash.
     let start = meta.generate_name().get();
     let start = start.strip_suffix('-').map_or(start.to_owned(), |rest| format!("{rest}a"));
     for (field, name) in [(meta.generate_name(), start.as_str()), (meta.name(), meta.name().get())] {

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use crate::prelude::*;
 
-/// Refuses an address that means something else on each machine, such as one of the loopback network.
+/// Refuses an address whose meaning differs from machine to machine, such as a loopback address.
 pub(crate) fn routable(text: Text<'_>, e: &mut Errors) {
     let why = match parse_ip(text.get()) {
         None => return,
@@ -35,7 +35,7 @@ fn is_link_local_multicast(address: IpAddr) -> bool {
     }
 }
 
-/// Refuses an address where a host's name belongs.
+/// Refuses an IP address where a host name is expected.
 pub(crate) fn not_an_address(host: Text<'_>, e: &mut Errors) {
     e.check(host).that(parse_ip(host.get()).is_none(), "must be a DNS name, not an IP address");
 }
@@ -47,7 +47,7 @@ pub(crate) fn balancer(ip: Text<'_>, hostname: Text<'_>, e: &mut Errors) {
     not_an_address(hostname, e);
 }
 
-/// Warns of an address that is not written in its one canonical way.
+/// Warns about an address that is not in canonical form.
 pub(crate) fn warn_ip(text: Text<'_>, w: &mut Warnings) {
     let given = text.get();
     let Some(address) = parse_ip(given).filter(|address| address.to_string() != given) else { return };
@@ -60,7 +60,7 @@ pub(crate) fn warn_ip(text: Text<'_>, w: &mut Warnings) {
     w.at(text, why);
 }
 
-/// Warns of an IPv6 network that is not written in its canonical way. Other odd ways to write a network are errors.
+/// Warns about an IPv6 network that is not in canonical form. Other unusual ways to write a network are errors.
 pub(crate) fn warn_cidr(text: Text<'_>, w: &mut Warnings) {
     let given = text.get();
     if let Some(cidr) = Cidr::parse(given).filter(|cidr| !cidr.is_ipv4() && cidr.to_string() != given) {

@@ -88,18 +88,18 @@ fn has_source(spec: Spec<'_>) -> bool {
     spec.data_source().is_set() || spec.data_source_ref().is_set()
 }
 
-/// An earlier release stored sources as they were sent. They stay so while an update does not touch them.
+/// An earlier release stored sources as they were sent. They are kept that way unless an update changes them.
 fn has_same_sources(spec: Spec<'_>, old: Spec<'_>) -> bool {
     spec.data_source().same(old.data_source()) && spec.data_source_ref().same(old.data_source_ref())
 }
 
 /// Makes `dataSource` and `dataSourceRef` equal if only one is given. `had_source` is whether the stored claim has one.
 fn settle_sources(mut spec: SpecMut<'_>, had_source: bool) {
-    // Sources in other namespaces are a feature that is off.
+    // The feature for cross-namespace sources is disabled.
     if !spec.read().data_source_ref().namespace().is_empty() && !had_source {
         spec.data_source_ref().clear();
     }
-    // On its own, the older field ignores the kinds that it never knew.
+    // If only the older field is set, kinds that it never supported are ignored.
     let source = spec.read().data_source();
     let is_known = matches!(
         (source.api_group().get(), source.kind().get()),
@@ -214,7 +214,7 @@ fn update(claim: Claim<'_>, old: Claim<'_>, e: &mut Errors) {
         let why = "spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims";
         e.forbidden(now, format!("{why}\n{}", internal::diff(allowed.read(), now)));
     }
-    // An expansion that failed can be taken back, but not to what the volume already has.
+    // A failed expansion can be reduced, but the size must stay above the volume's current capacity.
     if size.get() < old_size.get() && size.get() <= old.status().capacity().get(STORAGE).get() {
         e.forbidden(
             now.resources().requests().field_path().child(STORAGE),
@@ -266,7 +266,7 @@ impl Subresource for Status {
     }
 }
 
-/// Of Kubernetes' own resources, a volume has only `storage`.
+/// The only built-in resource that a volume has is `storage`.
 fn resource_name(map: Node<'_>, name: &str, e: &mut Errors) -> bool {
     let before = e.len();
     for problem in Format::QualifiedName.problems(name) {

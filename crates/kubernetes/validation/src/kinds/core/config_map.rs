@@ -40,7 +40,7 @@ impl Strategy for ConfigMaps {
     }
 }
 
-/// Once `immutable` is true, it stays so, and each pair of new and old data must be equal.
+/// Once `immutable` is true, it must stay true, and the data must not change.
 pub(super) fn keep_if_immutable(
     flag: Bool<'_>,
     old: Bool<'_>,

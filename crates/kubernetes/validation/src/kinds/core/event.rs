@@ -1,4 +1,4 @@
-//! Events of the core group, and the rules that those of `events.k8s.io` have as well.
+//! Events of the core group, and the rules that they share with `events.k8s.io`.
 
 use kube_model::api::core_v1::{Event, EventMut};
 

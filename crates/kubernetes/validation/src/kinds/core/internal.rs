@@ -1,4 +1,4 @@
-//! Errors that show a struct. Kubernetes writes its internal form: Go's names of the fields, and all of them.
+//! Errors that show a struct. Kubernetes prints its internal form: all fields, under their Go names.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ const ACRONYMS: [&str; 22] = [
     "api", "aws", "csi", "dns", "fc", "fs", "gce", "gmsa", "grpc", "http", "ip", "iqn", "iscsi", "nfs", "os",
     "pd", "rbd", "se", "ssl", "tcp", "tty", "uid",
 ];
-/// Fields are declared in the order of their numbers, except these: a type, a field, and the one that it follows.
+/// Fields are declared in the order of their numbers, with these exceptions: type, field, and preceding field.
 const MOVED: [(&str, &str, &str); 29] = [
     ("PodSpec", "initContainers", "volumes"),
     ("PodSpec", "ephemeralContainers", "containers"),
@@ -48,7 +48,7 @@ const MOVED: [(&str, &str, &str); 29] = [
     ("EphemeralContainerCommon", "startupProbe", "readinessProbe"),
     ("EphemeralContainerCommon", "terminationMessagePolicy", "terminationMessagePath"),
 ];
-/// Fields whose names in Go do not follow from those in JSON: the start of a type's name, a field, and that name.
+/// Fields whose Go names cannot be derived from their JSON names: type name prefix, field, and Go name.
 const RENAMED: [(&str, &str, &str); 13] = [
     ("PodSpec", "serviceAccount", "DeprecatedServiceAccount"),
     ("", "cephfs", "CephFS"),
@@ -87,7 +87,7 @@ pub(crate) fn immutable<'a, 'b>(e: &mut Errors, new: impl View<'a>, old: impl Vi
     }
 }
 
-/// Refuses a change without showing the value, as the rules that Kubernetes declares in its types do.
+/// Refuses a change without showing the value, like Kubernetes' declarative validation.
 pub(crate) fn immutable_unshown<'a, 'b>(e: &mut Errors, new: impl View<'a>, old: impl View<'b>) {
     if !new.node().same(old) {
         e.invalid_value(new, Value::Null, "field is immutable");

@@ -1,4 +1,4 @@
-//! Labels of nodes that have successors.
+//! Deprecated node labels and their replacements.
 
 use kube_model::api::core_v1::NodeSelectorTerm;
 

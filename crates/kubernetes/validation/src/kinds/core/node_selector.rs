@@ -1,4 +1,4 @@
-//! Selectors of nodes, by their labels and their name.
+//! Node selectors, which match on labels and on the node's name.
 
 use kube_model::api::core_v1::{NodeSelector, NodeSelectorRequirement, NodeSelectorTerm};
 

@@ -24,7 +24,7 @@ impl Strategy for PersistentVolumes {
         Rules::named(Format::DnsSubdomain).resets(&["status"]).returned().standard_finalizers();
 
     fn defaults(mut volume: PersistentVolumeMut<'_>) {
-        // The spec of an inline volume does not get these.
+        // The spec of an inline volume does not get these defaults.
         let mut spec = volume.spec();
         spec.persistent_volume_reclaim_policy().set_default("Retain");
         spec.volume_mode().set_default("Filesystem");
@@ -132,7 +132,7 @@ impl Strategy for PersistentVolumes {
     }
 }
 
-/// Whether an affinity is the stored one, in which beta labels may have been replaced by their successors.
+/// Whether an affinity equals the stored affinity, allowing beta labels to be replaced by their successors.
 fn is_same_affinity(affinity: VolumeNodeAffinity<'_>, old: VolumeNodeAffinity<'_>) -> bool {
     let mut tree = old.json().clone();
     let mut renamed = VolumeNodeAffinityMut::of(&mut tree);

@@ -104,7 +104,7 @@ impl Strategy for Pods {
     }
 
     fn grace_period(pod: Pod<'_>, asked: Option<i64>) -> Option<i64> {
-        // No kubelet would confirm the end of a pod that does not run.
+        // No kubelet would confirm the termination of a pod that is not running.
         if !pod.spec().node_name().is_set() || pod.status().phase().is_any(&["Failed", "Succeeded"]) {
             return Some(0);
         }
@@ -117,7 +117,7 @@ fn is_static(pod: Pod<'_>) -> bool {
     pod.metadata().annotations().contains(MIRROR)
 }
 
-/// The rules of every write of the spec. A template need not follow all of them, because admission can complete it.
+/// The rules for every write of the spec. Templates need not follow all of them, because admission can fill in fields.
 fn validate(pod: Pod<'_>, cx: &Context<'_>, e: &mut Errors) {
     let spec = pod.spec();
     annotations::validate(pod.metadata().annotations(), spec, e);
@@ -137,7 +137,7 @@ fn validate(pod: Pod<'_>, cx: &Context<'_>, e: &mut Errors) {
     }
 }
 
-/// A container with a limit requests as much, unless it says otherwise.
+/// A container's requests default to its limits.
 fn request_limits(mut spec: PodSpecMut<'_>) {
     fn request(mut container: ContainerMut<'_>) {
         let limits = container.resources().limits().json().clone();
@@ -193,7 +193,7 @@ fn select_by_own_labels(mut pod: PodMut<'_>) {
     }
 }
 
-/// Gives each container the profile of its annotation, unless it has one, or that of the pod is the same.
+/// Gives each container the profile from its annotation, unless it already has a profile or the pod's is the same.
 fn copy_app_armor_annotations(mut pod: PodMut<'_>) {
     let read = pod.read();
     if pod_spec::is_windows(read.spec())

@@ -1,4 +1,4 @@
-//! The resources of a pod as a whole: their defaults, and the class of quality that follows from them.
+//! Pod-level resources: their defaults, and the quality-of-service class that follows from them.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ fn is_for_pods(name: &str) -> bool {
     CPU_AND_MEMORY.contains(&name) || is_huge_pages(name)
 }
 
-/// Whether a pod has resources for itself as a whole.
+/// Whether a pod has pod-level resources.
 fn has_own_resources(spec: PodSpec<'_>) -> bool {
     spec.resources().requests().keys().chain(spec.resources().limits().keys()).any(is_for_pods)
 }
@@ -95,7 +95,7 @@ fn written(spec: PodSpec<'_>, part: Part, name: &str, total: i128) -> String {
     quantity::written(total, first.map_or("0", |amount| amount.text()))
 }
 
-/// Completes the resources of a pod that has some of its own, from each other and from those of its containers.
+/// Fills in missing pod-level resources, if any are set, from the other pod-level values and from the containers.
 pub(super) fn complete(mut spec: PodSpecMut<'_>) {
     let read = spec.read();
     let own = read.resources();
@@ -153,7 +153,7 @@ pub(super) fn validate(spec: PodSpec<'_>, e: &mut Errors) {
     resources::requirements(own, name_for_pods, e);
     for (part, word) in [(REQUESTS, "requests"), (LIMITS, "limits")] {
         for (name, total) in of_containers(spec, part) {
-            // Limits may be overcommitted, except those of huge pages.
+            // Limits may be overcommitted, except for huge pages.
             let given = part(own).get(&name).given().filter(|_| word == "requests" || is_huge_pages(&name));
             if let Some(given) = given.filter(|given| given.get() < total && total > 0) {
                 let total = written(spec, part, &name, total);

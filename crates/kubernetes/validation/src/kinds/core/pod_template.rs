@@ -52,7 +52,7 @@ pub(crate) fn prepare(mut template: PodTemplateSpecMut<'_>, old: Option<PodTempl
 }
 
 pub(crate) fn validate(template: PodTemplateSpec<'_>, cx: &Context<'_>, e: &mut Errors) {
-    // Errors leave out the step `metadata`.
+    // Error paths omit the `metadata` segment.
     let path = template.field_path();
     let (metadata, spec) = (template.metadata().at(&path), template.spec());
     e.labels(metadata.labels());

@@ -97,7 +97,7 @@ fn amounts(list: Map<'_, Quantity<'_>>, e: &mut Errors) {
     }
 }
 
-/// The scopes whose objects do not use some standard resource that the quota limits.
+/// The scopes that do not apply to at least one of the standard resources that the quota limits.
 fn misfits(spec: ResourceQuotaSpec<'_>) -> BTreeSet<&'static str> {
     let misfits = SCOPES
         .iter()

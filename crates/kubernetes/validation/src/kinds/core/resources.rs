@@ -46,7 +46,7 @@ pub(crate) fn is_native(name: &str) -> bool {
     !name.contains('/') || name.contains("kubernetes.io/")
 }
 
-/// Whether a resource is that of a device plugin or the like. A quota must be able to name its requests.
+/// Whether this is an extended resource, such as a device plugin's. A quota must be able to name its requests.
 pub(crate) fn is_extended(name: &str) -> bool {
     !is_native(name)
         && !name.starts_with("requests.")
@@ -134,7 +134,7 @@ pub(crate) fn requirements(
     }
 }
 
-/// Validates what a runtime needs for each pod. Errors call the amounts `limits` of their holder.
+/// Validates a runtime's per-pod overhead. Errors report the amounts under `limits` of `holder`.
 pub(crate) fn overhead(holder: &Path, amounts: ResourceList<'_>, e: &mut Errors) {
     for (name, amount) in amounts.at(&holder.child("limits")) {
         entry(name, amount, container_name, e);

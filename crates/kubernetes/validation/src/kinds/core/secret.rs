@@ -63,7 +63,7 @@ impl Strategy for Secrets {
     }
 }
 
-/// The types that Kubernetes defines prescribe some keys.
+/// Kubernetes' built-in secret types require certain keys.
 fn contents_of_type(secret: Secret<'_>, e: &mut Errors) {
     let data = secret.data();
     let mut require = |keys: &[&'static str]| {

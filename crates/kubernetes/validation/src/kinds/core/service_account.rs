@@ -43,7 +43,7 @@ impl Strategy for ServiceAccounts {
     }
 }
 
-/// The secrets are those of the account's own namespace, so only the name of a reference counts.
+/// The secrets are in the account's own namespace, so only the name of a reference matters.
 fn keep_names_of_secrets(mut account: ServiceAccountMut<'_>) {
     for mut secret in account.secrets() {
         let name = secret.read().name().get().to_owned();

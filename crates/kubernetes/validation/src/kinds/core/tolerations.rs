@@ -27,7 +27,7 @@ pub(crate) fn validate(tolerations: List<'_, Toleration<'_>>, e: &mut Errors) {
                 e.invalid_value(operator, value, "value must be empty when `operator` is 'Exists'");
             }
             "Exists" => {}
-            // The feature that compares numbers is off, although the error lists its operators.
+            // Numeric comparison is a disabled feature, although the error lists its operators.
             "Lt" | "Gt" => e.unsupported(operator, &["Equal", "Exists", "Lt", "Gt"]),
             _ => e.unsupported(operator, &["Equal", "Exists"]),
         }

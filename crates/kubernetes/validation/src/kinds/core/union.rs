@@ -1,4 +1,4 @@
-//! Structs of which one member may be set, and members that errors call by another name.
+//! Structs in which only one member may be set, and members that have a different name in errors.
 
 use crate::prelude::*;
 
@@ -52,7 +52,7 @@ impl<'e> Union<'e> {
     }
 }
 
-/// The path of a field, with another last name.
+/// The path of a field, with a different last segment.
 pub(crate) fn sibling<'a>(field: impl View<'a>, name: &str) -> Path {
     field.node().field_path().parent().child(name)
 }

@@ -27,7 +27,7 @@ pub(crate) fn selects_template(selector: LabelSelector<'_>, template: PodTemplat
     e.check(labels).that(selector.is_set() && selector::selects(selector, labels), NOT_SELECTED);
 }
 
-/// Validates the template of pods that run until they are deleted. `kind` is that of their controller.
+/// Validates the template of pods that run until they are deleted. `kind` is the kind of their controller.
 pub(crate) fn lasting_template(template: PodTemplateSpec<'_>, kind: &str, cx: &Context<'_>, e: &mut Errors) {
     pod_template::validate(template, cx, e);
     e.check(template.spec().restart_policy()).one_of(&["Always"]);
@@ -45,7 +45,7 @@ pub(crate) fn not_negative(numbers: &[Int<'_>], e: &mut Errors) {
     }
 }
 
-/// Validates counts of pods that are among those counted by `whole`. Errors call that `name`.
+/// Validates pod counts that must not exceed `whole`. Errors refer to `whole` as `name`.
 pub(crate) fn parts_of(whole: Int<'_>, name: &str, parts: &[Int<'_>], e: &mut Errors) {
     for part in parts.iter().filter(|part| part.get() > whole.get()) {
         e.invalid(*part, format!("cannot be greater than {name}"));

@@ -82,7 +82,7 @@ fn validate(slice: EndpointSlice<'_>, has_new_endpoints: bool, e: &mut Errors) {
     }
 }
 
-/// This version of the API can only read the field.
+/// The field is read-only in this API version.
 fn drop_topology(mut slice: EndpointSliceMut<'_>) {
     slice.endpoints().into_iter().for_each(|mut endpoint| endpoint.deprecated_topology().clear());
 }

@@ -2,7 +2,7 @@
 
 use crate::prelude::*;
 
-/// Each condition needs a type of its own. Nothing else is prescribed.
+/// Each condition needs a unique type. There are no other rules.
 pub(super) fn validate<'a>(types: impl Iterator<Item = Text<'a>>, e: &mut Errors) {
     let types: Vec<Text<'a>> = types.collect();
     for kind in &types {

@@ -10,7 +10,7 @@ use super::conditions;
 use crate::prelude::*;
 
 const QUEUES_MAX: i64 = 10_000_000;
-/// A flow's queues are drawn from a hash of so many bits.
+/// A flow's queues are drawn from a hash with this many bits.
 const HASH_BITS: f64 = 60.0;
 
 /// An earlier version of the API used this annotation to carry a zero.

@@ -25,7 +25,7 @@ impl Strategy for ServiceCidrs {
         }
     }
 
-    /// The only change is to add a network of the other family.
+    /// The only allowed change is to add a network of the other family.
     fn validate_update(range: ServiceCIDR<'_>, old: ServiceCIDR<'_>, _: &Context<'_>, e: &mut Errors) {
         let (list, old) = (range.spec().cidrs(), old.spec().cidrs());
         let grows = old.len() == 1 && list.len() == 2;

@@ -74,7 +74,7 @@ fn role(role: RoleRef<'_>, kinds: &[&str], e: &mut Errors) {
     e.check(role.name()).required().format(Format::PathSegment);
 }
 
-/// The right to change a binding is not the right to bind another role.
+/// Permission to change a binding does not include permission to bind a different role.
 fn same_role(role: RoleRef<'_>, old: RoleRef<'_>, e: &mut Errors) {
     if !role.same(old) {
         e.invalid_shown(role, &go_struct(role), "field is immutable");

@@ -68,7 +68,7 @@ impl Strategy for Templates {
         e.template_metadata(meta);
         let copied = [meta.labels().field_name(), meta.annotations().field_name()];
         for field in meta.members().filter(|field| !copied.contains(&field.field_name())) {
-            // The error has Go's name with a small first letter.
+            // The error uses the Go field name with a lowercase first letter.
             e.forbidden(meta.field_path().child(&field.field_name().replace("uid", "uID")), "cannot be set");
         }
         devices(template.spec().spec().devices(), e);

@@ -1,6 +1,6 @@
 //! The names of drivers, pools and attributes.
 //!
-//! Kubernetes words the same fault differently in older and newer fields, so some names have two rules.
+//! Kubernetes words the same error differently for older and newer fields, so some names have two rules.
 
 use crate::prelude::*;
 

@@ -11,14 +11,15 @@ use serde_json::{Value, json};
 use super::names;
 use crate::prelude::*;
 
-/// Most entries of the lists of selectors, requests, constraints and configurations.
+/// Maximum length of the lists of selectors, requests, constraints and configurations.
 pub(super) const ENTRIES_MAX: usize = 32;
 const TEXT_BYTES_MAX: usize = 10 << 10;
 const BINDING_CONDITIONS_MAX: usize = 4;
 const CONDITIONS_MAX: usize = 8;
 const EFFECTS: &[&str] = &["NoExecute", "NoSchedule", "None"];
 
-/// The variable `device` of selectors. Its limits are those of slices; the cost estimate counts four bytes for a character.
+/// The `device` variable of selectors. It has the same limits as slices; the cost estimate assumes four bytes per
+/// character.
 static DEVICE: LazyLock<Value> = LazyLock::new(|| {
     let map = |values: Value| json!({"type": "object", "maxProperties": ENTRIES_MAX, "additionalProperties": values});
     json!({"type": "object", "properties": {
@@ -29,7 +30,7 @@ static DEVICE: LazyLock<Value> = LazyLock::new(|| {
     }})
 });
 
-/// The entries of a list, unless there are too many: such a list gets that one error.
+/// The entries of a list. A list that is too long gets a single error, and its entries are skipped.
 pub(super) fn bounded<'a, T: View<'a>>(
     list: List<'a, T>,
     most: usize,
@@ -39,7 +40,7 @@ pub(super) fn bounded<'a, T: View<'a>>(
     entries.into_iter()
 }
 
-/// Refuses each entry whose key an earlier one has, and shows the whole entry.
+/// Refuses each entry with a duplicate key, and shows the whole entry.
 pub(super) fn distinct<'a, T: View<'a>, K: Ord>(
     entries: impl Iterator<Item = T>,
     key: fn(T) -> K,
@@ -112,7 +113,7 @@ pub(super) fn toleration(toleration: DeviceToleration<'_>, e: &mut Errors) {
     e.check(toleration.effect()).optional().one_of(EFFECTS);
 }
 
-/// The types of conditions that say whether a device is ready for a pod, and that it never will be.
+/// The condition types that mark a device as ready for a pod, or as permanently failed.
 pub(super) fn binding_conditions<'a>(ready: List<'a, Text<'a>>, failed: List<'a, Text<'a>>, e: &mut Errors) {
     for (list, other) in [(ready, failed), (failed, ready)] {
         if list.is_empty() && other.is_set() {

@@ -42,7 +42,7 @@ impl Strategy for Slices {
 
     fn prepare_update(mut slice: ResourceSliceMut<'_>, old: ResourceSlice<'_>, _: &Context<'_>) {
         if !slice.read().spec().same(old.spec()) {
-            // A change counts even if it is only of fields that are dropped.
+            // A change counts even if it only affects fields that are dropped.
             slice.metadata().generation().set(old.metadata().generation().get().saturating_add(1));
             drop_disabled(slice);
         }
@@ -101,7 +101,7 @@ fn drop_disabled(mut slice: ResourceSliceMut<'_>) {
     }
 }
 
-/// A slice says in exactly one way which nodes can use its devices.
+/// A slice must specify in exactly one way which nodes can use its devices.
 fn nodes(spec: ResourceSliceSpec<'_>, e: &mut Errors) {
     const ONE: &str =
         "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required";

@@ -25,7 +25,7 @@ impl Strategy for Drivers {
     type Mut<'a> = CSIDriverMut<'a>;
     const RULES: Rules = RULES.returned().loose_prefix();
 
-    /// A new driver has no generation. It is counted from the first change on.
+    /// A new driver has no generation. Counting starts with the first change.
     fn prepare_update(mut driver: CSIDriverMut<'_>, old: CSIDriver<'_>, _: &Context<'_>) {
         if !driver.read().spec().same(old.spec()) {
             driver.metadata().generation().set(old.metadata().generation().get().saturating_add(1));
@@ -124,7 +124,7 @@ impl Subresource for NodeStatus {
     type Mut<'a> = CSINodeMut<'a>;
     const RESETS: &'static [&'static str] = &["metadata", "spec"];
 
-    /// The only field of the status belongs to a feature that is off.
+    /// The only status field belongs to a disabled feature.
     fn prepare(mut node: CSINodeMut<'_>, _: CSINode<'_>, _: &Context<'_>) {
         node.status().storage_health().clear();
     }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::testing::{create, update};
 
 const GROUP: &str = "certificates.k8s.io/v1";
-/// The time of the writes of `testing`.
+/// The time at which `testing` makes its writes.
 const NOW: u32 = 1_800_000_000;
 
 fn request(key: &KeyPair) -> Vec<u8> {

@@ -9,7 +9,7 @@ use crate::prelude::*;
 pub(super) struct Indexes(Vec<RangeInclusive<i64>>);
 
 impl Indexes {
-    /// Reads a field whose indexes are below `completions`. A field with an error has none.
+    /// Parses a field whose indexes must be below `completions`. An invalid field yields an empty set.
     pub(super) fn read(field: Text<'_>, completions: i64, e: &mut Errors) -> Indexes {
         Indexes::parse(field.get(), completions).unwrap_or_else(|why| {
             e.invalid(field, format!("error parsing {}: {why}", field.field_name()));

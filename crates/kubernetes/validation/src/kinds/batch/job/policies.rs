@@ -15,7 +15,7 @@ const CONDITIONS_MAX: usize = 20;
 const EXIT_CODES_MAX: usize = 255;
 const INDEXES_BYTES_MAX: usize = 64 * 1024;
 
-/// A choice that must be made. The error for none lists the values, too.
+/// A required choice. The error for a missing value also lists the valid values.
 fn choice(field: Text<'_>, known: &[&str], e: &mut Errors) {
     if field.is_empty() {
         e.required(field, format!("valid values: [\"{}\"]", known.join("\" \"")));

@@ -11,9 +11,9 @@ use crate::{
     prelude::*,
 };
 
-/// The status lists indexes as text, which bounds how many can be in play.
+/// The status lists indexes as text, which limits their number.
 const INDEXES_MAX: i64 = 100_000;
-/// The bound for running and for failed indexes if there are more completions than that.
+/// The limit on running and on failed indexes if there are more than `INDEXES_MAX` completions.
 const INDEXES_OF_LARGE_JOB_MAX: i64 = 10_000;
 const MANAGER_BYTES_MAX: usize = 63;
 const NOT_INDEXED: &str = "requires indexed completion mode";
@@ -93,7 +93,7 @@ fn indexed(spec: JobSpec<'_>, e: &mut Errors) {
     }
 }
 
-/// `metadata` is that of the job or the cron job.
+/// `metadata` belongs to the job or the cron job.
 pub(crate) fn warn(
     metadata: ObjectMeta<'_>,
     old: Option<ObjectMeta<'_>>,

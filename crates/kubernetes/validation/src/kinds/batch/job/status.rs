@@ -1,4 +1,4 @@
-//! The status of a job. Other controllers than Kubernetes' own may write it, so its course is prescribed.
+//! The status of a job. Third-party controllers may write it, so its transitions are validated.
 
 use std::collections::BTreeSet;
 
@@ -69,7 +69,7 @@ fn counts(job: Job<'_>, old: JobStatus<'_>, e: &mut Errors) {
     e.check(ready).that(ready.get() <= active.get(), "cannot set more ready pods than active");
     e.check(status.failed())
         .that(status.failed().get() >= old.failed().get(), "cannot decrease the failed counter");
-    // A job that can be scaled down forgets the indexes that it loses.
+    // An elastic job forgets the indexes that it loses when it is scaled down.
     let is_elastic = is_indexed(spec) && spec.completions().same(spec.parallelism());
     e.check(status.succeeded()).that(
         is_elastic || status.succeeded().get() >= old.succeeded().get(),

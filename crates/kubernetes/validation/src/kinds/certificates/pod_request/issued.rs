@@ -11,7 +11,7 @@ use crate::{
 const CHAIN_BYTES_MAX: usize = 100 << 10;
 /// How far the start of a certificate's validity may be from now.
 const SKEW_SECONDS_MAX: i64 = 5 * 60;
-/// The least distance of the time of refresh from both ends of the validity.
+/// Minimum distance between the refresh time and either end of the validity period.
 const MARGIN_SECONDS: i64 = 10 * 60;
 
 pub(super) fn validate(request: Request<'_>, now: Moment, e: &mut Errors) {
@@ -43,7 +43,7 @@ pub(super) fn validate(request: Request<'_>, now: Moment, e: &mut Errors) {
     }
 }
 
-/// The first certificate of a chain in which all can be read.
+/// The first certificate of a chain, provided that all its certificates can be parsed.
 fn leaf(chain: &str) -> Result<Certificate, &'static str> {
     let blocks = x509::blocks(chain.as_bytes());
     let (first, others) =

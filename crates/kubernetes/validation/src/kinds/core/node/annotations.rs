@@ -35,7 +35,7 @@ fn parsed(annotation: Text<'_>, kind: &str, go_type: &str) -> Result<Value, Stri
     }
 }
 
-/// Each entry names the controller of the pods that it means. These types are not part of the API, so they have no views.
+/// Each entry names the controller of the pods to avoid. These types are not part of the API, so they have no views.
 fn avoided_pods(avoided: &Value, path: &Path, e: &mut Errors) {
     for (index, entry) in avoided["preferAvoidPods"].as_array().into_iter().flatten().enumerate() {
         let (owner, place) =

@@ -13,7 +13,7 @@ const MESSAGE_BYTES_MAX: usize = 1024;
 
 type Statuses<'a> = List<'a, ContainerStatus<'a>>;
 
-/// A container that has ended stays so, unless its policy restarts it.
+/// A terminated container stays terminated, unless its policy restarts it.
 pub(super) fn restarts(pod: Pod<'_>, old: Pod<'_>, e: &mut Errors) {
     let (spec, now, before) = (old.spec(), pod.status(), old.status());
     let restarts_all = regular_and_init(spec).any(|container| {

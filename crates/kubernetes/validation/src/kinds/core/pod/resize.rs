@@ -28,7 +28,7 @@ impl Subresource for Resize {
         if sent.containers().len() != old.containers().len()
             || sent.init_containers().len() != old.init_containers().len()
         {
-            // This is refused, with all of its errors.
+            // Validation will refuse this and report all of its errors.
             return spec.copy_from(sent);
         }
         spec.copy_from(old);
@@ -47,7 +47,7 @@ impl Subresource for Resize {
             return e.firm(|e| e.forbidden(Path::new(WHOLE), format!("{what} pods cannot be resized")));
         }
         super::validate(pod, cx, e);
-        // A pod that an earlier release stored may have another class than its spec gives.
+        // A pod stored by an earlier release may have a different QoS class than its spec implies.
         if quality(spec) != quality(before) {
             e.invalid_value(spec, quality(before), "Pod QOS Class may not change as a result of resizing");
         }
@@ -71,7 +71,7 @@ impl Subresource for Resize {
     }
 }
 
-/// Keeps all of the stored containers but their resources. One with another name is taken whole, to be refused.
+/// Copies only the resources into the stored containers. A renamed container is copied whole, so that it is refused.
 fn take_resources(stored: ListMut<'_, ContainerMut<'_>>, sent: List<'_, Container<'_>>) {
     for (mut stored, sent) in stored.into_iter().zip(sent) {
         if !stored.read().name().same(sent.name()) {

@@ -22,7 +22,7 @@ impl Subresource for Status {
     const RESETS: &'static [&'static str] =
         &["spec", "metadata.deletionTimestamp", "metadata.ownerReferences"];
 
-    /// A client that is older than a field must not erase it.
+    /// A client that predates a field must not erase it.
     fn prepare(mut pod: PodMut<'_>, old: Pod<'_>, _: &Context<'_>) {
         let (mut status, old) = (pod.status(), old.status());
         status.qos_class().set_default(old.qos_class().get());

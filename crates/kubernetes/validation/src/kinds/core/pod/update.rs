@@ -51,7 +51,7 @@ pub(super) fn validate(spec: PodSpec<'_>, old: PodSpec<'_>, e: &mut Errors) {
     }
 }
 
-/// Undoes the changes that are allowed, and refuses what is left.
+/// Undoes the allowed changes, and refuses any remaining difference.
 fn the_rest(spec: PodSpec<'_>, old: PodSpec<'_>, e: &mut Errors) {
     let mut tree = spec.json().clone();
     let mut rest = PodSpecMut::of(&mut tree);
@@ -73,7 +73,7 @@ fn the_rest(spec: PodSpec<'_>, old: PodSpec<'_>, e: &mut Errors) {
     }
 }
 
-/// Restores the affinity to nodes. An `affinity` that was only there to hold it goes, too.
+/// Restores the node affinity. An `affinity` that contained nothing else is removed too.
 pub(crate) fn restore_node_affinity(mut spec: PodSpecMut<'_>, old: PodSpec<'_>) {
     let had_node_affinity = spec.affinity().node_affinity().is_set();
     spec.affinity().node_affinity().copy_from(old.affinity().node_affinity());
@@ -82,7 +82,7 @@ pub(crate) fn restore_node_affinity(mut spec: PodSpecMut<'_>, old: PodSpec<'_>) 
     }
 }
 
-/// While a pod has gates, its choice of nodes can be narrowed.
+/// While a pod has scheduling gates, its choice of nodes can be narrowed.
 fn fewer_nodes(spec: PodSpec<'_>, old: PodSpec<'_>, e: &mut Errors) {
     let labels = spec.node_selector();
     let is_kept = old.node_selector().iter().all(|(key, value)| labels.get(key).opt() == Some(value.get()));

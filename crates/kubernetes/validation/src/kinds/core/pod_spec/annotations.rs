@@ -10,7 +10,7 @@ use crate::{kinds::core::tolerations, prelude::*};
 
 /// The prefix of the annotations that set the AppArmor profiles of containers.
 pub(crate) const APP_ARMOR: &str = "container.apparmor.security.beta.kubernetes.io/";
-/// The annotation of a pod that only shows what a kubelet runs on its own.
+/// The annotation of a mirror pod, which represents a static pod that a kubelet runs on its own.
 pub(crate) const MIRROR: &str = "kubernetes.io/config.mirror";
 pub(super) const POD_SECCOMP: &str = "seccomp.security.alpha.kubernetes.io/pod";
 pub(super) const CONTAINER_SECCOMP: &str = "container.seccomp.security.alpha.kubernetes.io/";

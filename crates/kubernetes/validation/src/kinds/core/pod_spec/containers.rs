@@ -9,7 +9,7 @@ use crate::{kinds::core::resources, prelude::*};
 
 const RESTART_RULES_MAX: usize = 20;
 const EXIT_CODES_MAX: usize = 255;
-/// How many claims of the pod an error lists.
+/// Maximum number of the pod's claims that an error lists.
 const CLAIMS_LISTED_MAX: usize = 64;
 
 pub(super) fn validate(scope: &Scope<'_>, e: &mut Errors) {

@@ -1,4 +1,4 @@
-//! Defaults of a pod spec that depend on other fields, and the fields of features that are off.
+//! Defaults of a pod spec that depend on other fields, and the fields of disabled features.
 
 use kube_model::api::core_v1::{ContainerMut, PodSpec, PodSpecMut, ProbeMut, VolumeMut};
 
@@ -35,7 +35,7 @@ fn is_digest(digest: &str) -> bool {
         && sum.bytes().all(|c| c.is_ascii_hexdigit())
 }
 
-/// Whether the name of an image is well-formed. One that is not has no tag.
+/// Whether an image name is well-formed. A malformed name counts as having no tag.
 fn is_repository(name: &str) -> bool {
     const BYTES_MAX: usize = 255;
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
@@ -85,8 +85,8 @@ pub(crate) fn fill_in(mut spec: PodSpecMut<'_>) {
     }
 }
 
-/// Drops the fields of features that Kubernetes has off by default. If the stored spec has such fields, they stay:
-/// dropping them would be a change that is refused, or that replaces all pods of a workload.
+/// Drops the fields of features that Kubernetes disables by default. They are kept if the stored spec has them, because
+/// dropping them would either be refused or replace all pods of a workload.
 pub(crate) fn drop_disabled(spec: PodSpecMut<'_>, old: Option<PodSpec<'_>>) {
     let is_in_use = old.is_some_and(|old| {
         let mut stored = old.json().clone();

@@ -1,4 +1,4 @@
-//! Environment variables, and the fields and resources of a pod that variables and files can show.
+//! Environment variables, and the pod fields and resources that variables and files can expose.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ const VARIABLE_FIELDS: [&str; 9] = [
 ];
 pub(crate) const FILE_FIELDS: [&str; 5] =
     ["metadata.annotations", "metadata.labels", "metadata.name", "metadata.namespace", "metadata.uid"];
-/// Fields that are known, but cannot be shown.
+/// Fields that are known, but cannot be exposed.
 const OTHER_FIELDS: [&str; 3] = ["spec.restartPolicy", "spec.schedulerName", "status.phase"];
 const RESOURCES: [&str; 6] = [
     "limits.cpu",
@@ -114,7 +114,7 @@ pub(crate) fn field(selector: ObjectFieldSelector<'_>, shown: &[&str], e: &mut E
         .strip_suffix("']")
         .and_then(|rest| rest.split_once("['"))
         .filter(|(map, _)| !map.is_empty());
-    // `spec.host` is the first name of `spec.nodeName`.
+    // `spec.host` is the original name of `spec.nodeName`.
     let name = if path == "spec.host" { "spec.nodeName" } else { path.get() };
     let is_known =
         [&VARIABLE_FIELDS[..], &FILE_FIELDS, &OTHER_FIELDS].iter().any(|names| names.contains(&name));

@@ -24,7 +24,7 @@ pub(super) fn ports(container: Container<'_>, e: &mut Errors) {
     }
 }
 
-/// Containers that run together cannot have the same port of the host.
+/// Containers that run together cannot use the same host port.
 pub(super) fn host_ports<'a>(containers: impl Iterator<Item = Container<'a>>, e: &mut Errors) {
     let mut taken = BTreeSet::new();
     for port in containers.flat_map(|container| container.ports()).filter(|port| port.host_port().is_set()) {

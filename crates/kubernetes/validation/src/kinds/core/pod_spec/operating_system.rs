@@ -68,7 +68,7 @@ fn windows(spec: PodSpec<'_>, e: &mut Errors) {
     }
 }
 
-/// Either all containers of a pod are processes of a Windows host, or none.
+/// Either all containers of a pod are Windows host processes, or none are.
 pub(super) fn host_processes(scope: &Scope<'_>, e: &mut Errors) {
     let spec = scope.spec;
     let of_pod = spec.security_context().windows_options().host_process().opt();
@@ -115,7 +115,7 @@ pub(super) fn windows_options(options: WindowsSecurityContextOptions<'_>, e: &mu
     e.check(options.run_as_user_name()).format(Format::Own(account));
 }
 
-/// The problems of an account of Windows: `USER` or `DOMAIN\USER`.
+/// The problems with a Windows account name: `USER` or `DOMAIN\USER`.
 fn account(account: &str) -> Vec<String> {
     let whole = |problem: &str| vec![format!("runAsUserName cannot {problem}")];
     let (domain, user) =

@@ -1,4 +1,4 @@
-//! What decides on a pod's node: affinities, constraints on spreading, and gates.
+//! The fields that determine a pod's node: affinities, topology spread constraints and scheduling gates.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -68,7 +68,7 @@ fn label_keys(keys: List<'_, Text<'_>>, selector: LabelSelector<'_>, e: &mut Err
     }
 }
 
-/// A key may occur once in the selector, because that of a pod has already been added to it.
+/// A key may occur once in the selector, because a pod's own label has already been added to it.
 fn selected_once(holder: Node<'_>, keys: List<'_, Text<'_>>, selector: LabelSelector<'_>, e: &mut Errors) {
     let places: BTreeMap<&str, usize> = keys.texts().enumerate().map(|(index, key)| (key, index)).collect();
     let mut selected: BTreeSet<&str> = selector.match_labels().keys().collect();
@@ -95,7 +95,7 @@ pub(super) fn spread(spec: PodSpec<'_>, e: &mut Errors) {
         e.check(constraint.max_skew()).positive();
         e.check(key).required_because("can not be empty");
         e.check(action).one_of(&["DoNotSchedule", "ScheduleAnyway"]);
-        // Of equal constraints, all but the last are reported.
+        // Among duplicate constraints, all but the last are reported.
         let equal = left.entry((key.get(), action.get())).or_default();
         *equal -= 1;
         if *equal > 0 {

@@ -65,7 +65,7 @@ pub(super) fn of_container(context: SecurityContext<'_>, scope: &Scope<'_>, e: &
     app_armor(context.app_armor_profile(), e);
 }
 
-/// A pod with users of its own shares no other namespace with the host.
+/// A pod with its own user namespace shares no other namespace with the host.
 pub(super) fn user_namespace(spec: PodSpec<'_>, e: &mut Errors) {
     const WHY: &str = "when `hostUsers` is false";
     if spec.host_users().opt() != Some(false) {

@@ -17,9 +17,9 @@ use crate::{
     prelude::*,
 };
 
-/// With how many earlier definitions of the same port one is compared.
+/// Maximum number of earlier definitions of the same port that a definition is compared with.
 const SAME_PORTS_MAX: usize = 16;
-/// Annotations without effect, the release since which, and their fields.
+/// Annotations that no longer have an effect, the release in which they lost it, and the fields that replace them.
 const REPLACED: [(&str, &str, &str); 3] = [
     ("scheduler.alpha.kubernetes.io/critical-pod", "v1.16", "priorityClassName"),
     ("security.alpha.kubernetes.io/sysctls", "v1.11", "sysctls"),
@@ -174,7 +174,7 @@ fn ports(spec: PodSpec<'_>, w: &mut Warnings) {
     }
 }
 
-/// How two definitions of the same port of a container are in each other's way.
+/// How two definitions of the same container port conflict.
 fn conflict(a: ContainerPort<'_>, b: ContainerPort<'_>) -> Option<&'static str> {
     let is_same_port = a.host_port().get() == b.host_port().get();
     if is_same_port && a.host_ip().get() == b.host_ip().get() {

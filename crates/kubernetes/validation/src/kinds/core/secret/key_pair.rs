@@ -5,7 +5,7 @@ use rustls::{crypto::ring::sign::any_supported_type, pki_types::PrivateKeyDer};
 use crate::x509::{self, Certificate, PublicKey};
 
 /// # Errors
-/// What a program in Go would say when it loads the pair. A key of a size or curve that cannot be loaded here passes.
+/// The error that a Go program would report when loading the pair. Key sizes and curves that are unsupported here pass.
 pub(super) fn check(certificates: &[u8], keys: &[u8]) -> Result<(), String> {
     let is_key = |label: &str| label == "PRIVATE KEY" || label.ends_with(" PRIVATE KEY");
     let leaf = first_block(certificates, |label| label == "CERTIFICATE").map_err(|labels| match &labels[..] {
@@ -35,7 +35,7 @@ pub(super) fn check(certificates: &[u8], keys: &[u8]) -> Result<(), String> {
     }
 }
 
-/// The contents of the first block with a fitting label, or else the labels that there are.
+/// The contents of the first PEM block with a matching label, or else the labels that were found.
 fn first_block(text: &[u8], fits: impl Fn(&str) -> bool) -> Result<Vec<u8>, Vec<String>> {
     let mut labels = Vec::new();
     for block in x509::blocks(text) {

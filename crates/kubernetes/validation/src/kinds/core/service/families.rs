@@ -1,4 +1,4 @@
-//! The cluster IPs of a service, their IP families, and the policy that says how many it wants.
+//! The cluster IPs of a service, their IP families, and the IP family policy.
 
 use std::net::IpAddr;
 
@@ -38,7 +38,8 @@ pub fn complete(service: &mut Value, old: Option<&Value>, configured: &[&str]) -
         return Ok(());
     }
     let old = old.filter(|old| !is_external_name(*old));
-    // A service that stays as it is neither gains a family when the cluster does, nor is refused when the cluster has lost one.
+    // An unchanged service does not gain a family when the cluster does, and is not refused when the cluster loses a
+    // family.
     if old.is_some_and(|old| asks_for_the_same(spec.read(), old)) {
         return Ok(());
     }
@@ -211,7 +212,7 @@ pub(super) fn validate(spec: ServiceSpec<'_>, e: &mut Errors) {
     }
 }
 
-/// An update can add or release the second address, but replace none.
+/// An update can add or release the second address, but cannot replace an address.
 pub(super) fn validate_change(spec: ServiceSpec<'_>, old: ServiceSpec<'_>, e: &mut Errors) {
     keep_common_part(spec.cluster_ips(), old.cluster_ips(), e);
     if !is_headless(spec) && !is_headless(old) {

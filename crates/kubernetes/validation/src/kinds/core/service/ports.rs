@@ -47,7 +47,7 @@ pub(super) fn validate_together(spec: ServiceSpec<'_>, e: &mut Errors) {
     }
 }
 
-/// An update that leaves out node ports keeps them. They go with the names of the ports.
+/// An update that omits node ports keeps them. They are matched by port name.
 pub(super) fn keep_allocated(mut spec: ServiceSpecMut<'_>, old: ServiceSpec<'_>) {
     if allocates_node_ports(old) && allocates_node_ports(spec.read()) {
         let named = node_ports(spec.read());

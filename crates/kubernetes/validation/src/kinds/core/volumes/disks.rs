@@ -78,13 +78,13 @@ pub(crate) fn iscsi(iscsi: ISCSIVolumeSource<'_>, unknown_form: &str, e: &mut Er
     }
 }
 
-/// With an initiator of its own, a volume gets an interface that is named after it and its portal.
+/// A volume with its own initiator gets an interface that is named after the volume and its portal.
 pub(crate) fn fits_interface_name(volume: &str, iscsi: ISCSIVolumeSource<'_>) -> bool {
     !iscsi.initiator_name().is_set()
         || volume.len() + 1 + iscsi.target_portal().get().len() <= INTERFACE_NAME_BYTES_MAX
 }
 
-/// Whether a name that starts with `iqn`, `eui` or `naa` has the form that this announces.
+/// Whether a name that starts with `iqn`, `eui` or `naa` has the form that the prefix implies.
 fn is_iscsi_name(name: &str) -> Option<bool> {
     let identifier = |rest: &str, length: usize| {
         let digits = rest.char_indices().nth(1).map_or("", |(at, _)| &rest[at..]);
@@ -94,7 +94,7 @@ fn is_iscsi_name(name: &str) -> Option<bool> {
         ("eui", rest) => Some(identifier(rest, 16)),
         ("naa", rest) => Some(identifier(rest, 32)),
         ("iqn", _) => {
-            // The qualified name may start anywhere, but has none of these characters up to the end.
+            // The qualified name may start anywhere, but none of these characters may follow its start.
             let tail = name.rsplit(|c: char| ",;*&$|".contains(c) || c.is_ascii_whitespace()).next()?;
             Some(tail.match_indices("iqn.").take(8).any(|(at, _)| is_qualified(&tail[at + 4..])))
         }

@@ -150,7 +150,7 @@ fn trust_bundle(bundle: ClusterTrustBundleProjection<'_>, e: &mut Errors) {
             if name.is_empty() {
                 e.required(name, "must be a valid object name");
             }
-            // The name of a signer's bundle starts with that of the signer, with colons for slashes.
+            // The name of a signer's bundle starts with the signer's name, with colons in place of slashes.
             for problem in Format::DnsSubdomain.problems(name.get().rsplit(':').next().unwrap_or_default()) {
                 e.invalid(name, format!("not a valid clustertrustbundlename: {problem}"));
             }

@@ -1,4 +1,4 @@
-//! Warnings about volumes: sources that no kubelet mounts any more, and files that are in each other's way.
+//! Warnings about volumes: sources that no kubelet mounts any more, and conflicting file paths.
 
 use kube_model::api::core_v1::{KeyToPath, Volume, VolumeProjection};
 

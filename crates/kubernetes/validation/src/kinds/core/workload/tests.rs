@@ -1,7 +1,7 @@
 //! Tests pods, workloads and storage against the verdicts of kube-apiserver 1.37.2.
 //!
-//! `verdicts.tsv` has rules between fields and between writes, which single mistakes do not reach. A row names an
-//! object of `objects.json`, and has the verdict on the last of its writes: the fields and kinds of the errors, or
+//! `verdicts.tsv` covers rules that span fields or writes, which a single invalid field does not trigger. A row names
+//! an object in `objects.json`, and has the verdict on the last of its writes: the fields and kinds of the errors, or
 //! the number of warnings. A write is a list of `path=JSON`; an update begins with its subresource.
 
 use std::collections::BTreeSet;

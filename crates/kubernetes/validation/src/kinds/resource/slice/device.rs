@@ -62,14 +62,14 @@ fn is_semantic_version(text: &str) -> bool {
     semver::Version::parse(text).is_ok()
 }
 
-/// A named set of counters that a pool has, or of which a device consumes.
+/// A named set of counters that a pool offers or a device consumes from.
 pub(super) fn counters<'a>(set: Text<'a>, counters: Map<'a, Counter<'a>>, e: &mut Errors) {
     e.check(set).required().format(Format::DnsLabel);
     e.check(counters).required().max_items(ENTRIES_MAX);
     counters.keys().for_each(|name| e.format(counters, name, Format::DnsLabel));
 }
 
-/// A device names its nodes exactly if its slice leaves that to it.
+/// A device names its nodes if and only if its slice uses per-device node selection.
 pub(super) fn nodes(device: Device<'_>, is_per_device: bool, e: &mut Errors) {
     const WHEN: &str = "`perDeviceNodeSelection` is set to true in the ResourceSlice spec";
     let (name, selector, all) = (device.node_name(), device.node_selector(), device.all_nodes());
