@@ -1,4 +1,4 @@
-//! A program with a store of its own, which counts its starts in the directory that the first argument names.
+//! A program with an embedded store that counts how often it was started. The first argument is the data directory.
 
 use mainstay_server::{Config, Member};
 

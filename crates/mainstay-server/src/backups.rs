@@ -33,13 +33,13 @@ const CHECK_EVERY: Duration = Duration::from_secs(3600);
 const STOP: Duration = Duration::from_secs(5);
 /// Time after which the same error is logged again.
 const AGAIN: Duration = Duration::from_secs(60);
-/// Maximum size of a file with a login, in bytes.
+/// Maximum size of a credentials file, in bytes.
 const LOGIN_BYTES_MAX: u64 = 4096;
 
 /// The thread that writes backups.
 pub(crate) struct Backup {
     stop: oneshot::Sender<()>,
-    /// Disconnected when the thread has ended.
+    /// Disconnected when the thread has exited.
     ended: Receiver<()>,
 }
 
@@ -124,7 +124,7 @@ impl Backup {
             if let Some(error) = &error {
                 log!(Error, "no backups are kept", "error" => error.as_str());
             }
-            // Nothing looks at the target any more, so the last answer must not stay.
+            // The target is no longer inspected, so the last result must not be kept.
             let coverage =
                 Coverage::unknown(error.unwrap_or_else(|| "the member stops".to_owned()), backup::clock());
             known.set_inspection(Arc::new(Inspection { coverage, archive: None }));
@@ -138,7 +138,7 @@ impl Backup {
     /// Stores the last changes, and stops. The time is limited, so that a target that hangs does not prevent
     /// the member from stopping.
     pub(crate) fn stop(self) {
-        // Sending fails if the thread has already ended.
+        // Sending fails if the thread has already exited.
         let _ = self.stop.send(());
         let _ = self.ended.recv_timeout(STOP);
     }

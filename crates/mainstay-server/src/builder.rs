@@ -7,11 +7,11 @@ use telemetry::{log, scope::Sink};
 
 use crate::{Error, port::Port, setup::Embedded};
 
-/// Much shorter than the binary's. A client often runs on the very thread that waits for the stop, and then cannot
-/// confirm that it has no more calls.
+/// Much shorter than the binary's timeout. A client often runs on the same thread that waits for the stop, and then
+/// cannot confirm that it has no more calls.
 const STOP_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// Flags that concern the whole process or need the binary, by the beginning of their names, and what to do instead.
+/// Name prefixes of the flags that affect the whole process or need the binary, and what to do instead.
 const REFUSED: [(&str, &str); 6] = [
     ("log-", "use Config::log"),
     ("logger", "use Config::log"),
@@ -34,7 +34,7 @@ const PLACING: [&str; 9] = [
     "discovery-token",
 ];
 
-/// The least important lines that are logged.
+/// The minimum severity that is logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
     /// Details for debugging.
@@ -93,19 +93,19 @@ impl Config {
         self
     }
 
-    /// How long the start may take; a minute unless it is set.
+    /// The timeout for the start. The default is one minute.
     pub fn start_timeout(mut self, timeout: Duration) -> Config {
         self.start_timeout = timeout;
         self
     }
 
-    /// How long a stop waits for open calls and for clients to leave; 250 ms unless it is set.
+    /// How long a stop waits for open calls to finish and for clients to disconnect. The default is 250 ms.
     pub fn stop_timeout(mut self, timeout: Duration) -> Config {
         self.embedded.grace = Some(timeout);
         self
     }
 
-    /// Has the member listen at these ports.
+    /// Makes the member listen on these ports.
     pub(crate) fn at(self, client: &Port, peer: &Port) -> Config {
         self.flag("listen-client-urls", &client.url)
             .flag("advertise-client-urls", &client.url)
@@ -156,7 +156,7 @@ impl Config {
     }
 }
 
-/// The reason for a refusal, which is in the last of its notices that has an error.
+/// The reason for a refusal, taken from the last notice that has an error.
 fn reason(notices: &[Notice]) -> String {
     let error = |notice: &Notice| {
         let (_, text) = notice.fields.iter().find(|(name, _)| *name == "error")?;

@@ -65,7 +65,7 @@ pub(crate) fn check_initially(handle: &NodeHandle, questions: Questions, patienc
     checked
 }
 
-/// Starts the thread if any check is enabled. It ends when the member has stopped.
+/// Starts the thread if any check is enabled. It exits when the member has stopped.
 ///
 /// # Errors
 /// Fails if the thread cannot be started.

@@ -64,7 +64,7 @@ async fn ask_service(config: &mut node::Config, service: &DiscoveryService) -> R
 }
 
 fn client_settings(service: &DiscoveryService) -> client::Settings {
-    // Zero disables pings, which a timer that never ends achieves.
+    // Zero disables pings, by means of a timer that never fires.
     let keepalive =
         |given: Duration| if given.is_zero() { Duration::from_secs(u64::from(u32::MAX)) } else { given };
     client::Settings {

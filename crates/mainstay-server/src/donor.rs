@@ -1,4 +1,4 @@
-//! Sends parts of this member's log and database to others that have lost them.
+//! Sends parts of this member's log and database to other members that have lost them.
 
 use std::sync::Arc;
 

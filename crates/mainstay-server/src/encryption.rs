@@ -1,5 +1,5 @@
-//! Looks after the keys of a member that serves: checks their source, follows it to a new key, starts rotations, and
-//! reports on all that. Calls of the source can take long, so they have a thread of their own.
+//! Manages the keys of a running member: checks the key source, adopts its new keys, starts rotations, and reports the
+//! state. Calls to the source can be slow, so they run on their own thread.
 
 mod keeper;
 mod pages;
@@ -40,7 +40,7 @@ pub(crate) fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
-/// A request for a rotation. It is answered when that has begun.
+/// A request for a rotation. It is answered when the rotation has begun.
 type Request = oneshot::Sender<Result<(), String>>;
 
 /// Reports on the keys, and asks for rotations. Clones share their state.
@@ -54,8 +54,8 @@ pub(crate) struct Handle {
 /// The requests of a [`Handle`], before their thread runs.
 pub(crate) struct Requests(Receiver<Request>);
 
-/// The thread. It changes no key after this is dropped, which must happen while the member still has its directory. It
-/// is not joined, so that a source that hangs does not delay the stop.
+/// The key thread. It changes no key after this is dropped, which must happen while the member still owns its
+/// directory. The thread is not joined, so that a hanging source does not delay the stop.
 pub(crate) struct KeyThread(Arc<Mutex<bool>>);
 
 impl Handle {
@@ -64,7 +64,7 @@ impl Handle {
         (Handle { storage, problem: Arc::default(), requests }, Requests(received))
     }
 
-    /// Starts the thread, unless the directory is in clear.
+    /// Starts the thread, unless the directory is unencrypted.
     ///
     /// # Errors
     /// Fails if the thread cannot be started.

@@ -1,8 +1,8 @@
 //! Asks the other initial members before a member without a log creates a cluster. The same flags describe a
 //! first start and the start after a lost disk; only the others know the difference.
 //!
-//! Usually silent members are ignored, because a new cluster must start with any majority. If there is a sign of
-//! a loss, each of them must confirm that it has no data.
+//! Members that do not answer are usually ignored, because a new cluster must be able to start with any majority. If
+//! there is a sign of data loss, each of them must confirm that it has no data.
 
 use std::{
     collections::BTreeMap,
@@ -26,11 +26,11 @@ const LOOK_AROUND: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(200);
 /// Interval between two warnings.
 const REMINDER: Duration = Duration::from_secs(10);
-/// How long a member with a token of its own waits for another cluster to leave. etcd allows a new cluster to
-/// take over the addresses of an old one member by member.
+/// How long a member with its own token waits for another cluster to shut down. etcd allows a new cluster to take over
+/// the addresses of an old cluster member by member.
 const TAKEOVER_PATIENCE: Duration = Duration::from_secs(30);
 
-/// The answer of the others that the start must consider: one that forbids a new cluster, if there is any.
+/// The most relevant answer from the other members. An answer that forbids a new cluster takes priority.
 ///
 /// # Errors
 /// Fails if no request can be made at all.
@@ -52,12 +52,12 @@ pub(crate) fn look_around(config: &node::Config, way: &peer::DialOptions) -> Res
 pub(crate) enum Doubt {
     /// `--replace-lost-member` says that its directory may be lost.
     MayBeLost,
-    /// Another cluster runs, and may be about to leave.
+    /// Another cluster is running, and may be about to shut down.
     Takeover,
 }
 
 impl Doubt {
-    /// The doubt behind the error of a start, if waiting can remove it.
+    /// The doubt that caused a start to fail, if waiting can resolve it.
     pub(crate) fn of(error: &anyhow::Error, settings: &Settings) -> Option<Doubt> {
         let may_take_over =
             settings.is_given("initial-cluster-token") && !settings.cluster.replace_lost_member;
@@ -112,7 +112,7 @@ pub(crate) fn confirm(
                 Presence::Silent(why) => _ = open.entry(name).and_modify(|reason| *reason = why),
                 Presence::Member(listing) => match node::check_founding(&config, &listing.cluster) {
                     Ok(()) if listing.cluster.started.is_empty() => _ = open.remove(name.as_str()),
-                    // The cluster works already, and has never seen this member.
+                    // The cluster is already running, and has never seen this member.
                     Ok(()) => return Ok(Confirmed::New),
                     Err(_) if doubt == Doubt::MayBeLost => return Ok(Confirmed::NotNew),
                     Err(error) => _ = open.insert(name, error.to_string()),
@@ -147,7 +147,7 @@ pub(crate) fn confirm(
     }
 }
 
-/// Tells other members that this one has no data, until the server is dropped.
+/// Tells other members that this member has no data, until the server is dropped.
 fn answer_others(settings: &Settings) -> Result<serve::Server> {
     let mut listen = plan::plan(settings)?.network.listen;
     listen.listeners.retain(|listener| listener.traffic == Traffic::Peer);

@@ -1,8 +1,8 @@
 //! `--join`: a new member asks a running cluster to add it as a learner. It is promoted when it has caught
 //! up.
 //!
-//! If it is interrupted, the next start continues: the cluster knows the member by its peer URLs, which are
-//! stored before the first request, and a member with these URLs that has not started is this one.
+//! An interrupted join resumes at the next start. The peer URLs are stored before the first request, so this member
+//! recognizes itself as the unstarted member with those URLs.
 
 mod place;
 
@@ -146,7 +146,7 @@ pub(crate) fn join(
     }
 }
 
-/// Has the cluster forget a member whose first start has failed. A learner would keep others from joining.
+/// Removes a member from the cluster after its first start has failed. A leftover learner would block other joins.
 pub(crate) fn withdraw(config: &node::Config, settings: &Settings) {
     let why =
         match Others::new(config, settings).map_err(Trouble::Forever).and_then(|others| others.withdraw()) {

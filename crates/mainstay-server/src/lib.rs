@@ -60,7 +60,7 @@ pub use error::Error;
 pub use member::Member;
 pub use test_cluster::TestCluster;
 
-/// What the binary needs besides. This is no part of the library's interface, and may change.
+/// Additional items that the binary needs. They are not part of the library's interface, and may change.
 #[doc(hidden)]
 pub mod program {
     pub use crate::{

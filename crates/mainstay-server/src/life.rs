@@ -1,4 +1,4 @@
-//! The life of a member: its starts, its repairs and its replacement, until it is stopped.
+//! The lifecycle of a member: its starts, repairs and replacement, until it is stopped.
 
 use std::{cell::OnceCell, sync::Arc, time::Duration};
 
@@ -29,7 +29,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// The program in which a member runs.
 pub trait Host {
-    /// The member serves clients, after each of its starts.
+    /// Called after each start, once the member serves clients.
     ///
     /// # Errors
     /// An error stops the member.
@@ -65,7 +65,7 @@ impl Prepared {
         Ok(Prepared { settings, program, plan, backup, held, embedded: Embedded::default() })
     }
 
-    /// Runs the member until it ends or is stopped. Returns whether it was stopped.
+    /// Runs the member until it exits or is stopped. Returns whether it was stopped.
     ///
     /// # Errors
     /// Fails if the member does not start or cannot continue.
@@ -99,7 +99,7 @@ impl Prepared {
                 host.idle();
                 running.has_ended() || running.superseded().is_some_and(|why| superseded.set(why).is_ok())
             });
-            // The backup is a client, so it must end before the server does.
+            // The backup is a client, so it must stop before the server does.
             backup.into_iter().for_each(Backup::stop);
             let damaged = running.is_damaged();
             starting::closes(&settings, "closing etcd server");
@@ -149,9 +149,9 @@ impl Helpers {
     }
 }
 
-/// Starts a server. If the settings allow it, a new member first adds itself to a cluster, and one that has lost its log
-/// is replaced. `lost` is the error of the last run, if that has revealed a loss. Returns `None` if a stop was requested
-/// before.
+/// Starts a server. If the settings allow it, a new member first adds itself to a cluster, and a member that has lost
+/// its log is replaced. `lost` is the error from the last run, if it revealed data loss. Returns `None` if a stop was
+/// requested first.
 fn start(
     mut plan: Plan,
     setup: &Setup,
@@ -173,7 +173,7 @@ fn start(
     drop(held);
     let node = plan.node.clone();
     let started = start_as_member(plan, setup, settings, lost, stop);
-    // With a log, the next start continues.
+    // If the member has a log, the next start resumes the join.
     if joins && started.is_err() && node::is_new(&node, &*setup.storage.disk).is_ok_and(|is_new| is_new) {
         join::withdraw(&node, settings);
     }

@@ -19,7 +19,7 @@ use crate::replace::Lost;
 /// Interval between two warnings.
 const REMINDER: Duration = Duration::from_secs(30);
 
-/// How far the start of the member has come.
+/// How far the member's startup has progressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
     Starting,

@@ -1,8 +1,8 @@
-//! `--auto-maintenance`: gives the free space of the database back, and clears NOSPACE alarms when there is room again.
+//! `--auto-maintenance`: reclaims free space in the database, and clears NOSPACE alarms when there is room again.
 //!
-//! A thread makes the calls that an operator would make: `Defragment` for this member only, because it blocks members
-//! of etcd, and `Alarm`, which goes through the log. It never compacts. [`rules`] decides when to make them, and
-//! [`sizes`] asks the other members for their room.
+//! A thread makes the calls that an operator would make: `Defragment` for this member only, because it blocks etcd
+//! members, and `Alarm`, which goes through the log. It never compacts. [`rules`] decides when to make the calls, and
+//! [`sizes`] asks the other members for their database sizes.
 
 mod rules;
 mod sizes;
@@ -28,9 +28,9 @@ use self::{
 };
 use crate::{peers, running::Running};
 
-/// Time between two looks at the database and the alarms.
+/// Interval between checks of the database and the alarms.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// Time after which the reason for an alarm that stays is logged again.
+/// Time after which the reason for a persistent alarm is logged again.
 const LOG_AGAIN: Duration = Duration::from_secs(60);
 
 /// The thread.
@@ -48,14 +48,14 @@ struct Maintainer {
 /// What the thread remembers while alarms are active.
 #[derive(Default)]
 struct Waiting {
-    /// Since when members have not answered.
+    /// The time since which each unresponsive member has not answered.
     silent: BTreeMap<MemberId, Instant>,
-    /// The last remedy in the log, and its time.
+    /// The last remedy that was logged, and when.
     logged: Option<(&'static str, Instant)>,
 }
 
 impl Maintenance {
-    /// Starts the thread if the flag is set. It ends when the member has stopped.
+    /// Starts the thread if the flag is set. It exits when the member has stopped.
     ///
     /// # Errors
     /// Fails if the thread cannot be started.
@@ -83,7 +83,7 @@ impl Maintenance {
                     () = maintainer.port.drive() => {}
                 }
             });
-            // A name may still be being resolved.
+            // A DNS lookup may still be running.
             runtime.shutdown_background();
         };
         Ok(Some(Maintenance(
@@ -157,7 +157,7 @@ impl Maintainer {
                 .port
                 .alarm(Caller::internal(), pb::AlarmRequest { action, member_id: id.0, alarm })
                 .await?;
-            // Another member may have been first.
+            // Another member may have cleared the alarm first.
             if !reply.alarms.is_empty() {
                 log!(Info, "cleared the alarm NOSPACE: there is room again", "member-id" => id.to_string());
             }

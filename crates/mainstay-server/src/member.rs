@@ -41,7 +41,7 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Of the last start. A member starts again by itself to repair its data.
+    /// From the latest start. A member restarts by itself to repair its data.
     serving: Option<Serving>,
     ended: Option<Result<(), Error>>,
 }
@@ -59,7 +59,7 @@ impl Member {
     /// members of a new cluster at the same time, or let the later ones `join`.
     ///
     /// # Errors
-    /// See [`Error`]. Nothing runs then.
+    /// See [`Error`]. Nothing is left running after an error.
     pub fn start(config: Config) -> Result<Member, Error> {
         let member = Member::launch(config)?;
         member.wait_ready()?;
@@ -114,7 +114,7 @@ impl Member {
         self.serving().map(|serving| serving.endpoints).unwrap_or_default()
     }
 
-    /// The settings of a client of this member, to which a login can be added. With TLS, they have the member's own
+    /// The settings for a client of this member, to which credentials can be added. With TLS, they use the member's own
     /// certificate.
     pub fn client_settings(&self) -> Settings {
         let settings = Settings::new(self.endpoints());
@@ -133,7 +133,7 @@ impl Member {
         Client::connect(self.client_settings()).await
     }
 
-    /// Whether the member runs. It ends by itself if it is removed from its cluster, or after a failure, which
+    /// Whether the member is running. It exits by itself if it is removed from its cluster, or after a failure, which
     /// [`Member::stop`] then returns.
     pub fn is_running(&self) -> bool {
         self.shared.state().ended.is_none()
@@ -145,13 +145,13 @@ impl Member {
         self.is_running() && self.serving().is_some_and(leads)
     }
 
-    /// The member's id, and that of the leader that it knows.
+    /// The member's id, and the id of the leader that it knows.
     pub(crate) fn view(&self) -> Option<(types::MemberId, Option<types::MemberId>)> {
         self.serving().map(|serving| (serving.summary.member_id, serving.summary.leader()))
     }
 
-    /// Stops the member: it lets open calls finish ([`Config::stop_timeout`]), hands over its leadership and closes its files. This blocks, for at
-    /// most some seconds.
+    /// Stops the member: it lets open calls finish ([`Config::stop_timeout`]), hands over its leadership and closes its
+    /// files. This blocks for a few seconds at most.
     ///
     /// # Errors
     /// Returns the reason if the member has failed, now or before.
@@ -177,7 +177,7 @@ impl Member {
     fn end(&mut self) -> Result<(), Error> {
         self.stop.request();
         self.paused = None;
-        // The state tells about a panic, too.
+        // The state also reports a panic.
         let _ = self.thread.take().map(JoinHandle::join);
         self.shared.state().ended.clone().unwrap_or(Ok(()))
     }
@@ -196,7 +196,7 @@ impl Shared {
     }
 }
 
-/// The member's thread uses this to tell its owner.
+/// The member's thread uses this to notify its owner.
 struct Owner(Arc<Shared>);
 
 impl Host for Owner {

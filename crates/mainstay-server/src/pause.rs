@@ -7,7 +7,7 @@ use std::sync::{
 
 use tokio::runtime::Handle;
 
-/// The threads with which a member decides and talks. The others only do what these tell them.
+/// The threads on which a member makes decisions and communicates. All other threads only act on their instructions.
 #[derive(Clone, Debug)]
 pub(crate) struct Threads {
     core: node::NodeHandle,
@@ -31,9 +31,9 @@ impl Threads {
         self.runtimes.lock().unwrap_or_else(PoisonError::into_inner).push(Handle::current());
     }
 
-    /// Returns when all threads stand still.
+    /// Returns when all threads are paused.
     pub(crate) fn pause(&self) -> Paused {
-        // A channel without room blocks its sender: the first message is taken, and the second one is not.
+        // A zero-capacity channel blocks its sender: the first message is received, and the second is not.
         let (gate, core) = sync_channel(0);
         self.core.pause(gate);
         let mut gates = vec![core];
@@ -42,7 +42,7 @@ impl Threads {
             runtime.spawn(async move { while gate.send(()).is_ok() {} });
             gates.push(thread);
         }
-        // A thread that has ended has dropped its sender.
+        // A thread that has exited has dropped its sender.
         gates.retain(|gate| gate.recv().is_ok());
         Paused { _gates: Mutex::new(gates) }
     }

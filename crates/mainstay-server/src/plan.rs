@@ -18,8 +18,8 @@ use crate::{
     tokens,
 };
 
-/// Maximum number of network threads without `--network-threads`. They need up to ten times as long for a request as
-/// the core, so more would rarely have work.
+/// Maximum number of network threads without `--network-threads`. They spend up to ten times as long on a request as
+/// the core does, so more threads would rarely have work.
 const NETWORK_THREADS_MAX: usize = 16;
 
 /// Minimum limit for the size of all requests and replies, however little memory there is.
@@ -144,8 +144,8 @@ fn node(settings: &Settings) -> node::Config {
     }
 }
 
-/// Replaces a path that ends with `.` or `..` by one with the name of the directory. The replacement of a
-/// lost member derives a new name from it.
+/// Replaces a path that ends with `.` or `..` by a path that ends with the directory's name. Replacing a lost member
+/// derives a new name from it.
 fn named(dir: PathBuf) -> PathBuf {
     if dir.file_name().is_some() { dir } else { dir.canonicalize().unwrap_or(dir) }
 }

@@ -7,11 +7,11 @@ use std::{
 
 use socket2::{Domain, Socket, Type};
 
-/// A port that the system gives to nobody else, also while its member is down. Connections are refused then, because
-/// this socket is bound and does not listen.
+/// A port that stays reserved even while its member is down. Connections are refused then, because this socket is bound
+/// but not listening.
 #[derive(Debug)]
 pub(crate) struct Port {
-    /// `None` where the system cannot do that. The port is then only known to have been free.
+    /// `None` if the OS cannot reserve ports this way. The port is then only known to have been free.
     _socket: Option<Socket>,
     pub(crate) url: String,
 }

@@ -1,6 +1,5 @@
-//! With `--replace-lost-member`, a member that has lost its log asks the other members to replace it.
-//! `node::replace` decides about the next step. The requests to the others are those of a normal client, so
-//! that members of etcd accept them as well.
+//! With `--replace-lost-member`, a member that has lost its log asks the other members to replace it. `node::replace`
+//! decides the next step. It sends ordinary client requests, so that etcd members accept them as well.
 
 use std::{
     sync::mpsc::{RecvTimeoutError, Sender, channel},
@@ -34,7 +33,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 )]
 pub(crate) struct Removed;
 
-/// The other members have revealed that this one cannot continue with its directory. The text has a remedy.
+/// The other members have revealed that this member cannot continue with its directory. The text includes a remedy.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct Lost(pub(crate) String);
@@ -151,7 +150,7 @@ fn advance(
 
 /// Requests the promotion of a member that the others have added as a learner, in the background.
 pub(crate) struct Promotion {
-    /// Dropping it ends the thread.
+    /// Dropping it stops the thread.
     _goes_on: Sender<()>,
     thread: JoinHandle<()>,
 }
@@ -201,7 +200,7 @@ impl Promotion {
         Ok(Some(Promotion { _goes_on: goes_on, thread }))
     }
 
-    /// Ends the thread, after a running request.
+    /// Stops the thread, after any request in flight.
     pub(crate) fn stop(self) {
         let Promotion { _goes_on, thread } = self;
         drop(_goes_on);

@@ -49,13 +49,13 @@ pub struct Running {
     lookout: Option<Lookout>,
     audit: Option<Arc<rpc::AuditLog>>,
     traces: Option<traces::Exporter>,
-    /// `None` if the directory is in clear.
+    /// `None` if the directory is unencrypted.
     keys: Option<KeyThread>,
 }
 
 impl Running {
-    /// Starts a cluster of one member that has no listener for other members, with default settings and data in clear. It
-    /// serves the web page if the program can. Returns `None` if a stop was requested meanwhile.
+    /// Starts an unencrypted single-member cluster with default settings and no peer listener. It serves the web page
+    /// if the program supports it. Returns `None` if a stop was requested meanwhile.
     ///
     /// # Errors
     /// Fails if the directory is unusable, or if a listener cannot be opened.
@@ -130,7 +130,7 @@ impl Running {
         if let Some(questions) = questions.clone().filter(|_| check_first)
             && let Err(error) = corruption::check_initially(&handle, questions, patience)
         {
-            // The error of the check is more important than that of the stop.
+            // The error from the check is more important than an error from the stop.
             let _ = member.stop();
             return Err(error);
         }
@@ -233,7 +233,7 @@ impl Running {
         }))
     }
 
-    /// Whether the member or one of its servers has ended by itself.
+    /// Whether the member or one of its servers has exited by itself.
     pub fn has_ended(&self) -> bool {
         self.member.has_ended() || self.has_lost_server()
     }
@@ -242,12 +242,12 @@ impl Running {
         [&self.peers, &self.clients].into_iter().chain(&self.metrics).any(rpc::Server::has_ended)
     }
 
-    /// Why the member must stop because another cluster has taken the place of its own.
+    /// The reason to stop if another cluster has replaced this member's cluster.
     pub(crate) fn superseded(&self) -> Option<replace::Lost> {
         self.lookout.as_ref()?.check(Phase::Serving)
     }
 
-    /// Whether the member ends because its database is damaged.
+    /// Whether the member is exiting because its database is damaged.
     pub(crate) fn is_damaged(&self) -> bool {
         self.member.handle().summary().is_damaged()
     }
@@ -261,7 +261,7 @@ impl Running {
         self.end(false)
     }
 
-    /// Ends everything at once, as the end of a process would. Fails like [`Running::stop`] if something had ended before.
+    /// Stops everything abruptly, like a killed process. Fails like [`Running::stop`] if something had already exited.
     pub(crate) fn kill(self) -> Result<()> {
         let is_running = !self.has_ended();
         self.end(is_running)
@@ -282,7 +282,7 @@ impl Running {
         } else {
             self.member.stop()
         };
-        // The thread ends with the member. A panic was already logged.
+        // The thread exits with the member. A panic was already logged.
         let _ = self.checks.map(JoinHandle::join);
         self.peers.shutdown(Duration::ZERO);
         // Traces are sent last, because the collector may be slow while the cluster needs another leader.

@@ -36,8 +36,8 @@ pub(crate) fn make(settings: &mut Settings) -> Result<()> {
     make_for(&mut settings.client_tls, "client", &fixtures.join("client"), &for_clients, years)
 }
 
-/// The certificate and the key for `etcd grpc-proxy --auto-tls`, which are stored in `dir`. `address` is that
-/// of the listener.
+/// The certificate and the key for `etcd grpc-proxy --auto-tls`, which are stored in `dir`. `address` is the listener's
+/// address.
 ///
 /// # Errors
 /// Fails if the certificate cannot be created, or its files cannot be written.

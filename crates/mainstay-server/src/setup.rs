@@ -1,4 +1,4 @@
-//! What a member keeps when it starts again in the same process.
+//! The state that a member keeps when it restarts in the same process.
 
 use std::{sync::Arc, time::Duration};
 
@@ -24,11 +24,11 @@ pub(crate) struct Setup {
     pub(crate) embedded: Embedded,
 }
 
-/// The settings that have no flag. The default is that of the binary.
+/// The settings that have no flag. The defaults match the binary's.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Embedded {
     /// See [`node::Config::campaigns_first`].
     pub(crate) campaigns_first: bool,
-    /// How long a stop waits for clients, instead of etcd's time.
+    /// How long a stop waits for clients, overriding etcd's timeout.
     pub(crate) grace: Option<Duration>,
 }

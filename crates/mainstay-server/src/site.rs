@@ -12,7 +12,7 @@ use ui::{Asked, Backups, MethodTotals, Names, Seen, Site, Sources};
 
 use crate::{encryption, setup::Setup};
 
-/// Timeout for the state of another member. Users of the page see a member that is slower as unavailable.
+/// Timeout for fetching another member's state. The page shows a slower member as unavailable.
 const PATIENCE: Duration = Duration::from_millis(800);
 
 /// Requests the state of the other members.

@@ -1,5 +1,5 @@
-//! The log lines at the start and the end of a server. They equal those of etcd, because operators and tests
-//! read the settings from them.
+//! The log lines at server startup and shutdown. They match etcd's, because operators and tests read the settings from
+//! them.
 
 use std::thread::available_parallelism;
 
@@ -12,8 +12,7 @@ use vfs::RealDisk;
 
 /// Minimum memory of a member with few keys under load, in bytes.
 const MEMBER_BYTES: u64 = 256 << 20;
-/// A member has the keys and recently used pages of the database in memory, which is about this part of the
-/// file.
+/// A member keeps the keys and recently used pages of the database in memory: about the file size divided by this.
 const FILE_PART: u64 = 4;
 
 /// Logs all settings. `config` contains the members that discovery has found.

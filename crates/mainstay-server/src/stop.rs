@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-/// Interval at which a member is checked for having ended.
+/// Interval between checks of whether a member has exited.
 pub(crate) const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Clones share the request.
@@ -26,7 +26,7 @@ impl Stop {
         self.set(false);
     }
 
-    /// Requests an end like that of a killed process.
+    /// Requests an abrupt stop, as if the process were killed.
     pub(crate) fn kill(&self) {
         self.set(true);
     }

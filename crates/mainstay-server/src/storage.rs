@@ -23,7 +23,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// Time after which the wait is logged again.
 const AGAIN: Duration = Duration::from_secs(30);
 
-/// The disk of a member. It stays valid when the member starts again in this process, so that needs no key source.
+/// The disk of a member. It stays valid across a restart in this process, so the restart needs no key source.
 #[derive(Clone)]
 pub(crate) struct Storage {
     pub(crate) disk: Arc<dyn Disk>,
@@ -33,7 +33,7 @@ pub(crate) struct Storage {
 }
 
 impl Storage {
-    /// The disk for a directory in clear. A start refuses an encrypted one with it.
+    /// The disk for an unencrypted directory. With this disk, a start refuses an encrypted directory.
     pub(crate) fn clear() -> Storage {
         Storage { disk: Arc::new(RealDisk), encryption: None, backup_in_clear: false }
     }
@@ -42,7 +42,7 @@ impl Storage {
     /// not answer, because a plugin may start after the member. Returns `None` if `pause` has returned `true`.
     ///
     /// # Errors
-    /// Fails if the key is wrong, missing for an encrypted directory, or given for one in clear.
+    /// Fails if the key is wrong, missing for an encrypted directory, or given for an unencrypted directory.
     pub(crate) fn open(
         config: &node::Config,
         settings: &Settings,

@@ -14,8 +14,8 @@ use anyhow::{Context, Result};
 /// # Errors
 /// Fails if it cannot be created.
 pub fn new_dir(parent: &Path, purpose: &str) -> Result<PathBuf> {
-    // The name is random: another user could create a directory with a known one first, and a killed process
-    // leaves its own.
+    // The name is random: another user could create a directory with a predictable name first, and a killed process
+    // leaves its directory behind.
     let dir = parent.join(format!("mainstay-{purpose}-{:016x}", RandomState::new().hash_one(0_u8)));
     DirBuilder::new().mode(0o700).create(&dir).with_context(|| format!("creating {}", dir.display()))?;
     Ok(dir)

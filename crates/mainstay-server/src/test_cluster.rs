@@ -12,12 +12,13 @@ use crate::{Config, Error, Member, port::Port, temporary::new_dir};
 
 /// Maximum number of members.
 const MEMBERS_MAX: usize = 9;
-/// How long an election may take, also on a busy machine.
+/// How long an election may take, even on a busy machine.
 const ELECTION_PATIENCE: Duration = Duration::from_secs(60);
-/// Pause between two looks for a leader.
+/// Interval between checks for a leader.
 const LOOK_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Members on free loopback ports, with their data in a temporary directory. Dropping it ends them and deletes the data.
+/// Members on free loopback ports, with their data in a temporary directory. Dropping it kills them and deletes the
+/// data.
 ///
 /// Members are numbered from 0, and keep their addresses while they are down. They do not sync their files, which only
 /// a loss of power would reveal. Methods that take a number panic if there is no such member.
@@ -52,7 +53,7 @@ struct Seat {
 }
 
 impl TestCluster {
-    /// Starts so many members, and returns when all serve clients.
+    /// Starts this many members, and returns when all serve clients.
     ///
     /// # Errors
     /// See [`Error`]. There can be 1 to 9 members.
@@ -114,10 +115,10 @@ impl TestCluster {
         Client::connect(Settings::new([&self.seats[number].ports[0].url])).await
     }
 
-    /// Waits until all members that are neither down nor paused follow one of them, and returns its number.
+    /// Waits until all members that are neither down nor paused agree on a leader among them, and returns its number.
     ///
     /// # Errors
-    /// Fails at once if these are no majority, and after a minute without an agreement.
+    /// Fails at once if those members are not a majority, and after a minute if they do not agree.
     pub fn leader(&self) -> Result<usize, Error> {
         let until = Instant::now() + ELECTION_PATIENCE;
         while self.has_majority() && Instant::now() < until {
@@ -136,7 +137,7 @@ impl TestCluster {
         }))
     }
 
-    /// Ends a member as SIGKILL would: its connections close, and it neither hands over its leadership nor writes its
+    /// Kills a member as SIGKILL would: its connections close, and it neither hands over its leadership nor writes its
     /// database. Does nothing if it is down.
     ///
     /// # Errors
@@ -164,8 +165,8 @@ impl TestCluster {
         self.seats[number].member.iter_mut().for_each(|member| member.set_paused(false));
     }
 
-    /// Starts a member again on its data, after killing it if it runs. Returns when it serves clients; or at once if
-    /// it cannot, because no majority runs.
+    /// Restarts a member on its data, killing it first if it is running. Returns when it serves clients, or at once if
+    /// no majority is running.
     ///
     /// # Errors
     /// See [`Error`].

@@ -18,7 +18,7 @@ async fn connect(endpoint: &str) -> Client {
     Client::connect(Settings::new([endpoint]).timeout(PATIENCE)).await.unwrap()
 }
 
-/// Puts a value that may be put twice, so that an election does no harm.
+/// Puts a value, and may put it twice, so that an election does not fail the test.
 async fn put(endpoint: &str, key: &str, value: &str) {
     let client = connect(endpoint).await;
     for _ in 0..20 {

@@ -1,4 +1,4 @@
-//! Advice for failed starts, because the reasons from the operating system are short and rarely contain any.
+//! Advice for failed starts, because the operating system's errors are short and rarely suggest a fix.
 
 /// Parts of error texts in lower case, with the advice. The first match is used.
 const ADVICE: &[(&str, &str)] = &[

@@ -11,7 +11,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// `mi_option_purge_delay` in `mimalloc.h`: after how many milliseconds unused memory goes back to the system.
 const PURGE_DELAY: c_int = 15;
-/// After each delay, all unused memory is returned, also what the next batch needs again. With 100 ms, a member under
+/// After each delay, all unused memory is returned, even if the next batch needs it again. With 100 ms, a member under
 /// full load has twice the page faults. With the default of a second, a member holds 10 MB more.
 const PURGE_DELAY_MS: c_long = 500;
 
@@ -19,7 +19,7 @@ const PURGE_DELAY_MS: c_long = 500;
 const ARENA_RESERVE: c_int = 23;
 /// The smallest size that mimalloc accepts. The default is 1 GiB.
 const LIMITED_ARENA_KIB: c_long = 32 << 10;
-/// `mi_option_arena_max_object_size`: larger objects have a mapping of their own, which ends when they are freed.
+/// `mi_option_arena_max_object_size`: larger objects get their own mapping, which is unmapped when they are freed.
 const ARENA_OBJECT_MAX: c_int = 45;
 const LIMITED_OBJECT_KIB: c_long = 8 << 10;
 
@@ -35,12 +35,12 @@ unsafe extern "C" {
     safe fn mi_option_get(option: c_int) -> c_long;
     /// Has no effect if the environment sets the option.
     safe fn mi_option_set_default(option: c_int, value: c_long);
-    /// Without `force`, it keeps to the delay.
+    /// Without `force`, it respects the delay.
     safe fn mi_collect(force: bool);
 }
 
-/// Has address space reserved in small steps if it is limited (`ulimit -d`, `ulimit -v`). Otherwise the allocator could
-/// take nearly all of it at once, and leave none for the stacks of threads.
+/// Makes the allocator reserve address space in small steps if it is limited (`ulimit -d`, `ulimit -v`). Otherwise it
+/// could take nearly all of it at once, and leave none for thread stacks.
 extern "C" fn reserve_within_limits() {
     if [Resource::Data, Resource::As].into_iter().any(|resource| getrlimit(resource).current.is_some()) {
         mi_option_set_default(ARENA_RESERVE, LIMITED_ARENA_KIB);
@@ -48,7 +48,7 @@ extern "C" fn reserve_within_limits() {
     }
 }
 
-/// Has unused memory returned to the system soon.
+/// Makes the allocator return unused memory to the system soon.
 pub fn return_memory_soon() {
     mi_option_set_default(PURGE_DELAY, PURGE_DELAY_MS);
 }

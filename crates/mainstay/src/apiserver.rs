@@ -20,7 +20,7 @@ use crate::{
 /// Maximum length of a socket path, in bytes. The limit of most systems is slightly higher.
 const SOCKET_PATH_MAX: usize = 100;
 
-/// Serves until a signal arrives, or until the store ends or is lost.
+/// Serves until a signal arrives, or until the store exits or is lost.
 ///
 /// # Errors
 /// Fails if the store or the server does not start, or if the store cannot continue.
@@ -32,7 +32,7 @@ pub fn run(mut settings: Settings) -> Result<()> {
     // The tables are read while the store starts. If they are needed earlier, the reader waits for this
     // thread.
     std::thread::spawn(apiserver::read_tables);
-    // Signals are caught from now on, so that one during the start is not lost.
+    // Signals are caught from now on, so that a signal during startup is not lost.
     let stop = StopSignal::catch()?;
     let (store, endpoints) = match &settings.data_dir {
         Some(dir) => {
@@ -73,7 +73,7 @@ fn start_store(dir: &Path, stop: &StopSignal) -> Result<Option<(Running, Socket)
 /// The path of the socket.
 struct Socket {
     path: PathBuf,
-    /// A directory that was created only for the socket. It is removed with it.
+    /// A directory that was created only for the socket, and is removed with the socket.
     dir: Option<PathBuf>,
 }
 

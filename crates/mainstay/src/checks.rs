@@ -39,7 +39,7 @@ fn findings(
             // The member answers, but nothing else is known about it yet.
             (None, None) => return None,
         };
-        // By the membership, because a learner that is down cannot say what it is.
+        // Taken from the membership list, because a learner that is down cannot report its role.
         let learner = learners.iter().any(|learner| learner.0 == id(&one.id));
         let report =
             one.facts.as_ref().and_then(|facts| serde_json::from_value(facts.encryption.clone()?).ok());

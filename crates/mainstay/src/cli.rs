@@ -19,10 +19,10 @@ use crate::logging;
 const FAILED: u8 = 1;
 /// The command line is invalid.
 const MISUSED: u8 = 2;
-/// Standard output is a closed pipe. Shells return this code for programs that were ended by SIGPIPE.
+/// Standard output is a closed pipe. Shells return this code for programs that were killed by SIGPIPE.
 const CLOSED_PIPE: u8 = 141;
 
-/// Runs a member until it ends. The log has already been started, and contains the notices of the settings.
+/// Runs a member until it exits. The log has already been started, and contains the notices of the settings.
 pub(crate) type RunServer = fn(config::Settings) -> anyhow::Result<ExitCode>;
 
 /// Runs the program for these arguments, of which the first is the name of the program.
@@ -229,7 +229,7 @@ fn fail(notices: &[Notice], log: Option<&config::Log>) -> ExitCode {
     ExitCode::from(FAILED)
 }
 
-/// The output of `etcd --version`, with the version of Mainstay instead of that of Go.
+/// The output of `etcd --version`, with Mainstay's version in place of Go's.
 fn version() -> String {
     format!(
         "etcd Version: {}\nGit SHA: {}\nMainstay Version: {}\nOS/Arch: {}/{}\n",

@@ -26,11 +26,11 @@ use tokio::runtime;
 
 use crate::{server::program, signals::StopSignal};
 
-/// The variable that gives members of a demonstration its process id.
+/// The variable that passes the demonstration's process id to its members.
 const DEMO_PROCESS: &str = "MAINSTAY_DEMO_PROCESS";
 
-/// Makes a member of a demonstration end with it, even if that is killed. Other servers are not affected.
-/// Only Linux supports this.
+/// Makes a demonstration's member exit with the demonstration, even if the demonstration is killed. Other servers are
+/// not affected. Only Linux supports this.
 ///
 /// # Errors
 /// Fails if the demonstration has ended already.
@@ -149,7 +149,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Different addresses that nobody uses at the moment.
+/// Distinct addresses that are currently unused.
 fn free_addresses(count: usize) -> io::Result<Vec<String>> {
     // All ports stay in use until the last one is known. Otherwise the system could return one of them again.
     let held: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<io::Result<_>>()?;

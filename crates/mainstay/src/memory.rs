@@ -5,8 +5,8 @@ use os::memory::LockError;
 use telemetry::log;
 
 /// Disables huge pages for this process, whatever the system's setting is. Long-lived data is scattered among
-/// short-lived data, so that a huge page is kept for a few bytes: after a million puts, the process used 140
-/// MB instead of 115 MB, for 4 % less processor time.
+/// short-lived data, so that a huge page is kept for a few bytes: after a million puts, the process used 140 MB instead
+/// of 115 MB, for 4 % less CPU time.
 pub(crate) fn use_small_pages() {
     if let Err(error) = os::memory::use_small_pages() {
         log!(Info, "the system uses huge pages, so this process may use more memory", "error" => error.to_string());

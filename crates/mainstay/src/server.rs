@@ -10,8 +10,8 @@ use telemetry::log;
 
 use crate::{allocator, checks, demo, memory, signals::StopSignal, systemd};
 
-/// Runs a member until it ends or a signal arrives. The signal is then raised again with its default effect,
-/// so that the parent process sees it; process 1 exits with 0 instead.
+/// Runs a member until it exits or a signal arrives. The signal is then raised again with its default effect, so that
+/// the parent process sees it; PID 1 exits with 0 instead.
 ///
 /// # Errors
 /// Fails if the member does not start or cannot continue.
@@ -21,7 +21,7 @@ pub fn run_server(settings: Settings) -> Result<ExitCode> {
     use_all_files();
     // This can take forever, but a signal stops it.
     let prepared = Prepared::new(settings, program())?;
-    // Signals are caught from now on, so that one during the start is not lost.
+    // Signals are caught from now on, so that a signal during startup is not lost.
     let signals = StopSignal::catch()?;
     let is_stopped = prepared.run(&signals.stop, &mut Process)?;
     let signal = signals.came().filter(|_| is_stopped);

@@ -57,7 +57,7 @@ impl StopSignal {
 impl Drop for StopSignal {
     fn drop(&mut self) {
         self.handle.close();
-        // The thread ends after the handle is closed.
+        // The thread exits after the handle is closed.
         let _ = self.waiter.take().map(JoinHandle::join);
     }
 }

@@ -52,7 +52,7 @@ impl Api {
         Api { child: spawn(dir.path(), &flags), address: String::new(), dir, flags }.ready()
     }
 
-    /// Another server over the same store.
+    /// Another server on the same store.
     fn beside(&self) -> Api {
         Api::over(&self.store()).ready()
     }
@@ -74,7 +74,7 @@ impl Api {
         String::from_utf8(output.stdout).unwrap()
     }
 
-    /// Starts a server over the store at a socket, and does not wait for it.
+    /// Starts a server on the store at this socket, and does not wait for it.
     fn over(store: &Path) -> Api {
         let dir = tempfile::tempdir().unwrap();
         let child = program(dir.path())
@@ -213,7 +213,7 @@ impl Api {
         self.settle();
     }
 
-    /// Waits until the cache of the server has all earlier writes, as a list does.
+    /// Waits until the server's cache has all earlier writes, as a list request does.
     fn settle(&self) {
         assert_eq!(self.get("/api/v1/nodes").0, 200);
     }
@@ -358,7 +358,7 @@ fn custom_resources_can_be_created_changed_and_deleted() {
     api.stop();
 }
 
-/// Users cannot grant rights that they do not have. The right to update does not include the right to create.
+/// Users cannot grant permissions that they do not have. Permission to update does not include permission to create.
 fn keeps_rights_apart(api: &Api, maps: &str) {
     const ROLES: &str = "/apis/rbac.authorization.k8s.io/v1/namespaces/default/roles";
     const BINDINGS: &str = "/apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings";
@@ -429,7 +429,7 @@ fn built_in_kinds_are_watched_and_guarded() {
     let (_, rest) = api.get(&format!("{MAPS}?continue={next}"));
     assert_eq!(rest["items"].as_array().unwrap().len(), 1);
 
-    // Users only have the rights that a role grants.
+    // Users only have the permissions that a role grants.
     let as_jane = |path: &str| api.ask(false, "GET", path, "Authorization: Bearer jane-token\r\n", "");
     let (code, status) = as_jane(MAPS);
     assert_eq!(code, 403);

@@ -156,7 +156,7 @@ fn proxies_have_help_and_unknown_commands_exit_with_2() {
 
 #[test]
 fn etcdctl_reports_why_no_server_replies() {
-    // The socket keeps its port from others and refuses connections, because it does not listen.
+    // The socket reserves its port, and refuses connections because it does not listen.
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.bind("127.0.0.1:0".parse().expect("an address")).expect("a port");
     let nobody = socket.local_addr().expect("a port");

@@ -140,7 +140,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // Both calls fail if the process has already ended.
+        // Both calls fail if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -207,7 +207,7 @@ fn both_ports_ask_for_certificates() {
         assert_eq!(get(&pki, address, None, path), "", "{path} without a certificate");
         assert_eq!(get(&pki, address, Some(stranger.clone()), path), "", "{path} with a stranger's");
     }
-    // Between members, a certificate that names hosts is only accepted from one of them.
+    // Between members, a certificate that names hosts is only accepted from one of those hosts.
     let elsewhere = issue(&pki.ca, "cp2", &["192.0.2.1"]);
     assert_eq!(get(&pki, peers[0], Some(elsewhere.clone()), "/members"), "");
     assert!(get(&pki, clients[0], Some(elsewhere), "/health").starts_with("HTTP/1.1 200 OK"));

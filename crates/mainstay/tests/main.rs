@@ -1,4 +1,4 @@
-//! Tests of the binary. They are one program, because each takes seconds to link.
+//! Tests of the binary. They are a single program, because each test program takes seconds to link.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
 mod apiserver;

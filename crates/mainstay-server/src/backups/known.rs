@@ -1,5 +1,5 @@
-//! What the member knows about its backup: the last look at the target, and recent errors. It provides the metrics, the answer
-//! for `status`, `doctor` and other members, and the data of the web page.
+//! What the member knows about its backup: the last inspection of the target, and recent errors. It provides the
+//! metrics, the answer for `status`, `doctor` and other members, and the data for the web page.
 
 use std::{
     collections::VecDeque,
@@ -10,9 +10,9 @@ use backup::{Coverage, Full, Inspection, MemberAnswer, Range, Time, Verdict};
 use serde_json::{Value, json};
 use telemetry::metrics;
 
-/// Maximum number of full backups that are listed. The newest ones are listed.
+/// Maximum number of full backups that are listed. The newest are preferred.
 const FULLS_MAX: usize = 50;
-/// Maximum number of restorable ranges, and of damaged objects, that are listed, likewise.
+/// The same limit for restorable ranges and for damaged objects.
 const SPANS_MAX: usize = 20;
 /// Maximum number of errors that are kept.
 const TROUBLES_MAX: usize = 10;
@@ -28,7 +28,7 @@ struct Trouble {
 
 #[derive(Debug, Default)]
 struct State {
-    /// `None` until the first look has ended.
+    /// `None` until the first inspection has finished.
     inspection: Option<Arc<Inspection>>,
     /// The time until which this member has stored every write, while it is the writer.
     stored: Option<Time>,
@@ -50,8 +50,8 @@ pub(super) fn seconds(time: Time) -> i64 {
 }
 
 impl State {
-    /// The time until which every write is in the backup. Between two looks the writer knows it better than the last one, unless
-    /// that found something wrong.
+    /// The time up to which every write is in the backup. Between inspections, the writer's own value is preferred,
+    /// unless the last inspection found a problem.
     fn safe(&self) -> Option<Time> {
         let coverage = &self.inspection.as_ref()?.coverage;
         let is_trusted = !coverage.verdict.loses_writes() && coverage.repair.is_none();
@@ -94,7 +94,7 @@ impl Known {
         remember(&mut self.state().troubles, what, now);
     }
 
-    /// Whether the backup can be restored; `None` until the first look has ended.
+    /// Whether the backup can be restored; `None` until the first inspection has finished.
     pub(crate) fn answer(&self) -> Option<MemberAnswer> {
         let state = self.state();
         let mut summary = state.inspection.as_ref()?.coverage.summary();

@@ -1,4 +1,4 @@
-//! Decides when the key source is asked, and what follows from its answer.
+//! Decides when to query the key source, and how to act on its answer.
 //!
 //! A new key is adopted without a request only while the source still has the old one. A file that was overwritten
 //! by mistake, or a plugin of another cluster, therefore changes nothing on disk.
@@ -14,7 +14,7 @@ use telemetry::log;
 
 use super::{Encryption, now};
 
-/// Intervals of checks. Commands and plugins may call services that cost money.
+/// Intervals between checks. Commands and plugins may call services that cost money.
 const CHECK_FILE: Duration = Duration::from_secs(1);
 const CHECK_SERVICE: Duration = Duration::from_secs(60);
 /// Maximum interval while there is a problem.
@@ -25,7 +25,7 @@ const AGAIN: Duration = Duration::from_secs(300);
 /// See the module.
 pub(super) struct Keeper {
     encryption: Encryption,
-    /// Whether the member stops. It is locked while keys are changed.
+    /// Whether the member is stopping. It is locked while keys are changed.
     stopped: Arc<Mutex<bool>>,
     next_check: Instant,
     /// The problem, and when it was logged.
@@ -55,7 +55,7 @@ impl Keeper {
         *self.stopped.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changes the key ring, unless another process may have the directory by now.
+    /// Changes the key ring, unless another process may own the directory by now.
     fn change(&self, change: impl FnOnce(&Keys) -> Result<(), KeyError>) -> Result<(), String> {
         let stopped = self.stopped.lock().unwrap_or_else(PoisonError::into_inner);
         if *stopped {
@@ -87,8 +87,8 @@ impl Keeper {
         self.note(checked);
     }
 
-    /// Starts a rotation with the source's current key, even if the source has lost the old one: the data keys are in
-    /// memory, so this is also the way out of that.
+    /// Starts a rotation with the source's current key, even if the source has lost the old key. The data keys are in
+    /// memory, so this also recovers from such a loss.
     pub(super) fn rotate(&mut self, cause: &str) -> Result<(), String> {
         let begun = self.begin(cause);
         match &begun {
@@ -110,7 +110,7 @@ impl Keeper {
         Ok(())
     }
 
-    /// Checks that a start would get the data keys, and encrypts them again if the source has a newer key.
+    /// Checks that a restart could decrypt the data keys, and re-encrypts them if the source has a newer key.
     fn check(&self, key_id: &str) -> Checked {
         let Encryption { source, keys, .. } = &self.encryption;
         source.check(key_id).map_err(of_source)?;

@@ -9,8 +9,7 @@ use ui::Site;
 use super::Handle;
 
 impl Handle {
-    /// Adds both pages. `rpc` lets only root reach [`Report::ROTATE_PATH`]; `site` refuses what other sites make a
-    /// browser send.
+    /// Adds both pages. `rpc` lets only root reach [`Report::ROTATE_PATH`]; `site` refuses cross-site browser requests.
     pub(crate) fn mount(&self, routes: Routes, site: &Site) -> Routes {
         [(Report::PATH, Method::GET), (Report::ROTATE_PATH, Method::POST)].into_iter().fold(
             routes,

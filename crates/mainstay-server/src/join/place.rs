@@ -27,12 +27,11 @@ const PLACES: u16 = 7;
 /// The distance between the ports of two members.
 const STEP: u16 = 10_000;
 
-/// The chosen ports. They are bound until the member listens on them, because other members may choose at the
-/// same time.
+/// The chosen ports. They stay bound until the member listens on them, because other members may be choosing ports at
+/// the same time.
 pub(crate) type Held = Vec<TcpListener>;
 
-/// Chooses the name and the addresses of a joining member, unless flags set them. Later starts use the same
-/// ones.
+/// Chooses the name and the addresses of a joining member, unless flags set them. Later starts reuse them.
 ///
 /// # Errors
 /// Fails if the cluster cannot be reached, if no ports are free, or if the choice cannot be stored.
@@ -106,8 +105,7 @@ impl ChosenAddress {
         })
     }
 
-    /// The place of a member on the machine with this address, if its ports are a pair that could have been
-    /// chosen.
+    /// The address of a member on the machine with this IP, if its ports are a pair that could have been chosen.
     fn of(member: &pb::Member, ip: IpAddr) -> Option<ChosenAddress> {
         match ports_on(ip, std::slice::from_ref(member))[..] {
             [peer_port, client_port] if client_port.checked_add(1) == Some(peer_port) => {
@@ -121,7 +119,7 @@ impl ChosenAddress {
         json!({ "name": self.name, "ip": self.ip.to_string(), "client-port": self.client_port })
     }
 
-    /// The first free place.
+    /// The first address whose ports are free.
     fn choose(host: &str, ip: IpAddr, take: impl FnMut(&u16) -> bool) -> Option<ChosenAddress> {
         let client_port = (0..PLACES).map(|place| CLIENT_PORT + place * STEP).find(take)?;
         let name = match client_port {
@@ -143,7 +141,7 @@ fn ports_on(ip: IpAddr, members: &[pb::Member]) -> Vec<u16> {
     here.filter_map(|url| url.port().parse().ok()).collect()
 }
 
-/// A member that has run on the machine with this address, but does not now: its ports are free.
+/// A stopped member on the machine with this address, recognized by its ports being free.
 fn stopped_on(ip: IpAddr, members: &[pb::Member], is_free: impl Fn(u16) -> bool) -> Option<&pb::Member> {
     members.iter().find(|&member| {
         let ports = ports_on(ip, std::slice::from_ref(member));
@@ -157,7 +155,7 @@ fn hold(ip: IpAddr, client_port: u16) -> Option<Held> {
     ports.into_iter().map(|port| TcpListener::bind((ip, port)).ok()).collect()
 }
 
-/// The stored place of this member, or a new one. With `peers`, it also determines the peer URLs.
+/// The stored address of this member, or a newly chosen address. With `peers`, it also determines the peer URLs.
 fn place(settings: &Settings, peers: bool) -> Result<(ChosenAddress, Held)> {
     let member = &settings.member;
     let config =
@@ -167,7 +165,7 @@ fn place(settings: &Settings, peers: bool) -> Result<(ChosenAddress, Held)> {
         if !node::is_new(&config, &RealDisk)? {
             return Ok((place, Held::new()));
         }
-        // Without a log, the member may still change its place, and must if another program uses the ports.
+        // Without a log, the member may still change its address, and must do so if another program uses the ports.
         if let Some(held) = hold(place.ip, place.client_port) {
             return Ok((place, held));
         }
@@ -175,8 +173,8 @@ fn place(settings: &Settings, peers: bool) -> Result<(ChosenAddress, Held)> {
     let ip = own_address(&settings.cluster.join)?;
     // Stopped members do not bind their ports. An unreachable cluster is reported later.
     let members = Others::new(&config, settings)?.members().map(|(_, members)| members).unwrap_or_default();
-    // A member that has lost its data directory would join as another one, and leave a dead voter behind. After two such
-    // starts a cluster of three has no quorum. On a loopback address, all members are on this machine, for tests.
+    // A member that has lost its data directory would join as a new member, and leave a dead voter behind. After two
+    // such starts, a cluster of three has no quorum. On a loopback address, all members are on this machine, for tests.
     if peers
         && !ip.is_loopback()
         && let Some(member) = stopped_on(ip, &members, |port| TcpListener::bind((ip, port)).is_ok())

@@ -9,7 +9,7 @@ use telemetry::log;
 
 /// Less free space is not worth a defragmentation, unless the quota is small: the next writes would use it again.
 const FREE_BYTES_MIN: u64 = 16 << 20;
-/// Pauses after defragmentations that gave too little back, for example because a snapshot was being sent.
+/// Pauses after defragmentations that reclaimed too little, for example because a snapshot was being sent.
 const RETRY_FIRST: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(600);
 /// Without an alarm, a defragmentation is followed by a pause of this many times its duration.
@@ -44,7 +44,7 @@ impl Size {
         self.quota.saturating_sub(self.total) > needed
     }
 
-    /// The free space that is worth a defragmentation. It is less near the quota.
+    /// The minimum free space that is worth a defragmentation. The threshold is lower near the quota.
     fn worthwhile(self, is_alarmed: bool) -> u64 {
         let near_quota = self.quota / 20;
         let usual = (self.total / 3).max(FREE_BYTES_MIN.min(near_quota));
@@ -74,9 +74,9 @@ pub(super) struct Defragmenter {
 struct Last {
     ended: Instant,
     took: Duration,
-    /// The free space that it could not give back, or less if that was used since.
+    /// The free space that it could not reclaim, or less if some has been used since.
     left: u64,
-    /// The pause before another attempt at that space.
+    /// The pause before another attempt to reclaim that space.
     retry: Duration,
 }
 
@@ -104,7 +104,7 @@ impl Defragmenter {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Room {
     Known(Size),
-    /// It runs, but does not tell its size.
+    /// It is running, but does not report its size.
     Unknown,
     /// It has not answered for this time.
     Silent(Duration),
@@ -112,7 +112,7 @@ pub(super) enum Room {
 
 /// If another member keeps the alarms from being cleared, what to do about it.
 ///
-/// A member that is down does not: it takes no writes, and raises its alarm again if it returns without room.
+/// A member that is down is no obstacle: it takes no writes, and raises its alarm again if it returns without room.
 pub(super) fn obstacle(room: Room, is_alarmed: bool, request_bytes_max: u64) -> Option<&'static str> {
     match room {
         Room::Known(size) if !size.has_room(request_bytes_max) => Some(

@@ -1,5 +1,5 @@
-//! Asks other members for the size of their databases: Mainstay at its peer URL, and etcd at the page of metrics, which
-//! needs no login.
+//! Asks other members for the size of their databases: Mainstay at its peer URL, and etcd at its metrics endpoint,
+//! which needs no authentication.
 
 use std::{fmt, time::Duration};
 
@@ -18,7 +18,7 @@ pub(super) struct Others {
     client: client::Settings,
 }
 
-/// What a member tells. The texts are errors.
+/// A member's response. The strings are error messages.
 pub(super) enum Answer {
     Size(Size),
     /// It answers at its peer URL, but its size cannot be read.
@@ -68,7 +68,7 @@ impl Others {
     }
 }
 
-/// The page must be that of the member: an advertised `localhost` leads to another one.
+/// The page must come from the expected member: an advertised `localhost` can lead to a different member.
 fn size_in_metrics(page: &str, id: u64) -> Option<Size> {
     let value = |series: &str| {
         let number = page.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '))?;

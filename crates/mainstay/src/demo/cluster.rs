@@ -67,7 +67,7 @@ async fn show(plan: &Plan) -> Result<()> {
     let load = (plan.load > 0).then(|| tokio::spawn(put_all_the_time(writer, plan.load, told)));
     let mut reports = interval(REPORT_EVERY);
     let mut kills = interval(plan.kill_every.unwrap_or(Duration::MAX / 4));
-    // The first tick of both is immediate.
+    // The first tick of both timers is immediate.
     reports.tick().await;
     kills.tick().await;
     let begun = Instant::now();
@@ -299,7 +299,7 @@ impl Cluster {
 
     fn kill(&mut self, at: usize) {
         let member = &mut self.members[at];
-        // Both calls fail if the process has already ended.
+        // Both calls fail if the process has already exited.
         let _ = member.child.kill();
         let _ = member.child.wait();
         member.died = Some(Instant::now());
@@ -308,7 +308,7 @@ impl Cluster {
     /// Restarts members that were down for long enough.
     ///
     /// # Errors
-    /// Fails if a member has ended by itself.
+    /// Fails if a member has exited by itself.
     fn revive(&mut self) -> Result<()> {
         for (at, member) in self.members.iter_mut().enumerate() {
             match member.died {
@@ -328,7 +328,7 @@ impl Cluster {
     }
 }
 
-/// Must be called on a thread that lives as long as the demonstration: Linux kills the member at its end.
+/// Must be called on a thread that lives as long as the demonstration: Linux kills the member when the thread exits.
 fn spawn(program: &Path, flags: &[String]) -> Result<Child> {
     let mut command = Command::new(program);
     command.arg("server").args(flags).stdin(Stdio::null()).stdout(Stdio::null());

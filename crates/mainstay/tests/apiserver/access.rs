@@ -1,4 +1,4 @@
-//! Tests authentication, and rights that RBAC alone does not describe.
+//! Tests authentication, and permissions that RBAC alone does not describe.
 
 use std::{
     fs,
@@ -23,8 +23,8 @@ fn authority(name: &str) -> Authority {
     CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
 }
 
-/// Connects with a certificate of an administrator. The result requests the namespaces over that one connection, with more
-/// headers, and returns the status code.
+/// Connects with an administrator's certificate. The returned function requests the namespaces over that connection,
+/// with extra headers, and returns the status code.
 fn connect(api: &Api, authority: &Authority, until: SystemTime) -> impl FnMut(&str) -> u16 + use<> {
     let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
     params.distinguished_name.push(DnType::CommonName, "root");
@@ -63,7 +63,7 @@ fn certificates_are_verified_for_each_request() {
     });
     until(|| (brief("") == 401).then_some(()));
 
-    // With a certificate that does not verify, a token counts. Its user may not list namespaces.
+    // If the certificate does not verify, the token is used. Its user may not list namespaces.
     let mut stranger = connect(&api, &foreign, after(3600));
     assert_eq!((stranger(""), stranger("Authorization: Bearer jane-token\r\n")), (401, 403));
 
@@ -76,7 +76,7 @@ fn certificates_are_verified_for_each_request() {
     api.stop();
 }
 
-/// Gives the user `jane` a right in the whole cluster. The role has the name of the verb.
+/// Gives the user `jane` a cluster-wide permission. The role is named after the verb.
 fn grant(api: &Api, verb: &str, group: &str, resource: &str) {
     let rule = json!({"verbs": [verb], "apiGroups": [group], "resources": [resource]});
     api.create(&format!("{RBAC}/clusterroles"), &json!({"metadata": {"name": verb}, "rules": [rule]}));

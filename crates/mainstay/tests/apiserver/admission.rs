@@ -126,7 +126,7 @@ fn webhooks_are_called() {
         let body = json!({"metadata": {"name": format!("s-{number}")}});
         (api.admin_asks("POST", SECRETS, "json", &body).0 == 201).then_some(())
     });
-    // A request has an end as a whole, whatever it waits for.
+    // A request has an overall timeout, whatever it waits for.
     let (_, mut patient) = api.get(&format!("{validating}/slow"));
     patient["webhooks"][0]["rules"][0]["operations"] = json!(["DELETE"]);
     patient["webhooks"][0]["timeoutSeconds"] = json!(30);
@@ -179,7 +179,7 @@ fn versions_are_converted() {
     };
     assert_eq!(specs("v1"), [json!({"title": "Emma"}), json!({"title": "Persuasion"})]);
     assert_eq!(specs("v2"), [json!({"name": "Emma"}), json!({"name": "Persuasion"})]);
-    // Selectors are about the version of the request.
+    // Selectors refer to the version in the request.
     let (_, list) = api.get(&format!("{}?fieldSelector=spec.name%3DEmma&limit=2", books("v2")));
     let found = list["items"].as_array().unwrap();
     assert_eq!((found.len(), &list["metadata"]["continue"]), (1, &Value::Null), "{list}");

@@ -50,7 +50,7 @@ fn the_log_has_each_request_and_no_secret() {
     assert_eq!(line["sourceIPs"], json!(["192.0.2.1", "127.0.0.1"]));
     assert!(response.contains(line["auditID"].as_str().unwrap()), "{response}");
 
-    // The decision is that of authorization, also if admission refuses the request.
+    // The logged decision is the authorizer's, even if admission refuses the request.
     let decision = || last()["annotations"]["authorization.k8s.io/decision"].clone();
     assert_eq!(api.admin_asks("DELETE", "/api/v1/namespaces/default", "json", &Value::Null).0, 403);
     assert_eq!(decision(), "allow");

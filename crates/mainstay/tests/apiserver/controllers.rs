@@ -66,7 +66,7 @@ fn dependents_follow_their_owners() {
     until(|| is_gone(&api, "one"));
     assert_eq!(api.get(&format!("{MAPS}/both")).0, 200);
 
-    // An object that cannot be read may be a dependent: as long as it is there, nothing is orphaned around it.
+    // An unreadable object may be a dependent: while it exists, an orphaning deletion in its namespace has to wait.
     let store = |words: &[&str]| {
         let socket = api.dir.path().join("data/kubernetes/store.sock");
         let mut command = Command::new(env!("CARGO_BIN_EXE_mainstay"));

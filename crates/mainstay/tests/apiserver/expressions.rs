@@ -9,7 +9,7 @@ const BOOKS: &str = "/apis/library.example/v1/namespaces/default/books";
 const POLICIES: &str = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies";
 const BINDINGS: &str = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings";
 
-/// A policy completes what users create, first by a configuration, then by a patch that sees it.
+/// A policy mutates what users create: first with an apply configuration, then with a patch that sees the result.
 fn completes_objects(api: &Api) {
     const GROUP: &str = "/apis/admissionregistration.k8s.io/v1";
     const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/default/deployments?dryRun=All";

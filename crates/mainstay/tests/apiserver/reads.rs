@@ -66,7 +66,7 @@ fn lists_and_watches_are_the_same_with_and_without_the_cache() {
         for events in [initial, resumed] {
             assert!(events.take(3).eq(["DELETED b", "ADDED b", "DELETED c"]));
         }
-        // Further pages show the state of the first one.
+        // Later pages show the same state as the first page.
         let (_, rest) = api.get(&format!("{path}?limit=2&continue={}", text(&first, "continue")));
         assert_eq!(
             (rest["items"].as_array().unwrap()[..].to_vec(), text(&rest, "continue")),

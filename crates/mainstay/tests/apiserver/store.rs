@@ -1,4 +1,4 @@
-//! Tests a server whose store is not there, or does not have what the server needs.
+//! Tests a server whose store is unavailable, or lacks what the server needs.
 
 use std::{
     fs,
@@ -16,7 +16,7 @@ use crate::apiserver::{Api, until};
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 
-/// Passes connections on to a store. It has the open connections, or `None` while it drops all of them.
+/// Forwards connections to a store. It holds the open connections, or `None` while it drops all connections.
 #[derive(Clone)]
 struct Relay(Arc<Mutex<Option<Vec<UnixStream>>>>);
 

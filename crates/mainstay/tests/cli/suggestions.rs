@@ -8,7 +8,7 @@ use std::{
 
 const PROGRAMS: [&str; 3] = ["mainstay ", "etcdctl ", "etcdutl "];
 
-/// Texts that speak about a command, and do not ask for it to be run: the command, and the words after it.
+/// Texts that mention a command without asking the user to run it: the command, and the words after it.
 const MENTIONS: &[&str] = &[
     "mainstay recover apply` was interrupted",
     "mainstay recover apply` has left it",
@@ -108,7 +108,7 @@ fn messages(source: &str) -> String {
     text.replace("\\\\\\n", "").replace("\\n", "\n").replace("\\\"", "\u{201c}")
 }
 
-/// The commands in a text, each with the text from its beginning on.
+/// The commands in a text, each with the rest of the text from where it begins.
 fn commands(text: &str) -> Vec<(&str, &str)> {
     let mut found = Vec::new();
     let mut done = 0;
