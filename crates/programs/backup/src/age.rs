@@ -54,7 +54,7 @@ mod tests {
 
     fn encrypt(plain: &[u8], recipients: &[Recipient]) -> Vec<u8> {
         let mut writer = Writer::new(Vec::new(), recipients).unwrap();
-        // Writes that do not end at the limits of encrypted pieces.
+        // Writes that are not aligned with the boundaries of encrypted pieces.
         plain.chunks(7001).for_each(|piece| writer.write_all(piece).unwrap());
         writer.finish().unwrap()
     }

@@ -30,7 +30,7 @@ use crate::{
 /// A target and the list of its contents.
 #[derive(Clone, Debug)]
 pub struct Archive {
-    /// The place of the backup.
+    /// The location of the backup.
     pub target: Target,
     /// Its contents.
     pub catalogue: Catalogue,
@@ -66,7 +66,7 @@ impl Archive {
         Archive::new(&self.target, listing)
     }
 
-    /// The same archive, of which something could not be read for this reason. Nothing is removed from it.
+    /// The same archive, marked as partly unreadable for this reason. Nothing is removed from it.
     pub(crate) fn with_unread(mut self, reason: Option<&String>) -> Archive {
         if let Some(reason) = reason {
             Arc::make_mut(&mut self.listing).unread = Some(reason.clone());
@@ -79,7 +79,8 @@ impl Archive {
         self.listing.noted_damage()
     }
 
-    /// The same archive without the objects that are noted as damaged. A restore does not use this: it finds out for itself.
+    /// The same archive without the objects that are noted as damaged. A restore does not use this: it detects damage
+    /// itself.
     #[must_use]
     pub fn without_noted_damage(&self) -> Archive {
         self.without(self.noted_damage())
@@ -171,7 +172,8 @@ impl Archive {
         self.unless_joined(name, read()).map(Option::unwrap_or_default)
     }
 
-    /// Like [`Archive::delta`], but returns `None` if the delta was joined with others. The joined delta has the same records.
+    /// Like [`Archive::delta`], but returns `None` if the delta was joined with others. The joined delta has the same
+    /// records.
     pub(crate) fn told<T>(
         &self,
         name: DeltaName,
@@ -211,7 +213,7 @@ impl Archive {
         })
     }
 
-    /// The full and deltas that restore the newest state.
+    /// The full backup and deltas that restore the newest state.
     pub(crate) fn newest(&self) -> Result<Choice> {
         self.catalogue.newest().ok_or_else(|| self.nothing())
     }
@@ -237,7 +239,7 @@ impl Archive {
         }
     }
 
-    /// The full and deltas that restore a revision, from the newest lineage that has it.
+    /// The full backup and deltas that restore a revision, from the newest lineage that has it.
     pub(crate) fn at_revision(&self, revision: i64, lineage: Option<&str>) -> Result<Choice> {
         let histories = self.histories(lineage)?;
         if self.catalogue.fulls().next().is_none() {
@@ -259,7 +261,7 @@ impl Archive {
         })
     }
 
-    /// Copies a full to a new file: the one of a given revision, or the newest.
+    /// Copies a full backup to a new file: the backup of a given revision, or the newest.
     ///
     /// # Errors
     /// `Missing`, `Damaged`, `Target`, and `Misused` if the file exists or the private key is missing.
@@ -283,7 +285,7 @@ impl Archive {
         Ok(full)
     }
 
-    /// Records the result of a restore drill in the lineage that it restored: the newest one with a full.
+    /// Records the result of a restore drill in the lineage that it restored: the newest lineage with a full backup.
     ///
     /// # Errors
     /// `Target`, and `Missing` if there is nothing to restore.
@@ -304,7 +306,7 @@ mod tests {
         full::write_document,
     };
 
-    /// Writes a full of revision 7, and a state that shows no changes in the hour after it.
+    /// Writes a full backup of revision 7, and a state that shows no changes in the hour after it.
     fn quiet(target: &Target) -> Lineage {
         let lineage = Lineage { number: 1, cluster: ClusterId(7) };
         let full = FullName { lineage, revision: 7, time: Time(1_000_000) };

@@ -1,4 +1,4 @@
-//! Reads the database in a full.
+//! Reads the database in a full backup.
 
 pub(crate) mod compact;
 pub(crate) mod compare;
@@ -44,7 +44,7 @@ impl Keys {
         Ok(Keys { store, leases })
     }
 
-    /// Number of existing keys, without the empty key: a restore that raises revisions writes one.
+    /// Number of existing keys, not counting the empty key, which a restore writes when it raises revisions.
     pub(crate) fn count(&self) -> u64 {
         self.store.key_count() - u64::from(self.store.current(b"").is_some())
     }

@@ -1,5 +1,5 @@
-//! All decisions of a backup, without files, sockets and clocks: the names and the list of stored objects, which of them a
-//! restore needs, what can be restored, which can be removed, and when a full is due.
+//! All decision logic of backups, without files, sockets or clocks: the names and the list of stored objects, which
+//! objects a restore needs, what can be restored, what can be removed, and when a full backup is due.
 
 pub(crate) mod catalogue;
 pub(crate) mod coverage;

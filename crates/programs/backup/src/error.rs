@@ -34,10 +34,10 @@ pub enum Error {
         url: String,
         /// What is wrong.
         action: String,
-        /// How it shows, and what to do.
+        /// The symptoms, and what to do.
         reason: String,
     },
-    /// An object is not as it was written. Others may do instead.
+    /// An object has changed since it was written. Other objects may be usable instead.
     #[error("{name} in {url} is damaged: {reason}")]
     Object {
         /// The target.

@@ -1,4 +1,4 @@
-//! Takes a full: receives a member's snapshot, checks it, and stores it.
+//! Takes a full backup: receives a member's snapshot, checks it, and stores it.
 
 use std::{
     io::{self, Read},
@@ -38,10 +38,10 @@ pub(crate) struct Order {
     pub(crate) without_quorum: bool,
 }
 
-/// Takes a full. Blocks until it is stored. It uses a separate connection, so other requests are not delayed.
+/// Takes a full backup. Blocks until it is stored. It uses a separate connection, so other requests are not delayed.
 ///
 /// # Errors
-/// If the snapshot cannot be received, checked or stored. The backup then has no new full.
+/// If the snapshot cannot be received, checked or stored. The backup then has no new full backup.
 pub(crate) fn take(
     settings: &client::Settings,
     target: &Target,
@@ -92,7 +92,7 @@ fn pack(target: &Target, plain: Draft, seal: Seal) -> Result<(Draft, Seal)> {
     if !form.age {
         return Ok((draft, seal));
     }
-    // The checksums of an encrypted full would allow guessing values, so they are removed or masked.
+    // The checksums of an encrypted full backup would allow guessing values, so they are removed or masked.
     let hash = seal.hash.map(|hash| HashRecord { hash: 0, ..hash });
     Ok((draft, Seal { hash, told: target.mask(seal.told), ..seal }))
 }
@@ -251,7 +251,7 @@ pub(crate) fn verify(target: &Target, full: &Full, is_deep: bool) -> Result<()> 
         check_inside(target, full, &LocalFile::clear(path))
             .map_err(|error| target.open_object(&name).err().unwrap_or(error))
     } else if is_deep && target.reads(full.form) {
-        // That this fails says nothing about the backup.
+        // A failure here says nothing about the backup.
         let copy = target.scratch().map_err(|error| Error::Misused(error.reason()))?;
         fetch(target, full, &copy.0)
     } else if full.seal.bytes <= IN_MEMORY_BYTES {

@@ -1,4 +1,4 @@
-//! Opens the decoders of this crate to `tests/fuzz`. Each function uses what it has decoded as the product does.
+//! Exposes the decoders of this crate to `tests/fuzz`. Each function uses what it has decoded as the product does.
 
 use std::{collections::BTreeMap, io::Read, sync::LazyLock};
 
@@ -68,7 +68,7 @@ pub fn delta(object: &[u8]) {
     }
 }
 
-/// Each process makes a new one.
+/// Each process generates its own key.
 static IDENTITY: LazyLock<Identity> =
     LazyLock::new(|| Identity::new().expect("the system has random numbers"));
 

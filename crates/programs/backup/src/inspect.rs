@@ -1,5 +1,6 @@
-//! Looks at a target to find out what can be restored: lists it, reads objects, and passes the findings to
-//! [`Coverage::of`]. It only reads, and remembers what it has read, so that the next look reads only what is new or changed.
+//! Inspects a target to find out what can be restored: lists it, reads objects, and passes the findings to
+//! [`Coverage::of`]. It never writes. It caches what it has read, so the next inspection reads only what is new or
+//! changed.
 
 mod read;
 
@@ -22,20 +23,20 @@ use crate::{
     target::{Listed, Target},
 };
 
-/// Maximum number of listings in one look. A listing is not atomic, and writers join and remove objects at any time, so a loss
-/// only counts if two listings in a row show it.
+/// Maximum number of listings in one inspection. A listing is not atomic, and writers join and remove objects at any
+/// time, so a loss only counts if two listings in a row show it.
 const LISTINGS_MAX: usize = 4;
-/// If more objects than this cannot be read, the target has failed, and not they.
+/// If more objects than this cannot be read, the failure is attributed to the target, not to the objects.
 const FAILURES_MAX: usize = 3;
-/// Milliseconds by which a current backup can be behind, beside three writes of changes: its progress is recorded every ten
-/// seconds, and another writer needs as long to take over.
+/// Milliseconds by which a current backup can lag, in addition to three writes of changes: its progress is recorded
+/// every ten seconds, and another writer needs just as long to take over.
 const LAG: u64 = 30_000;
 
-/// How much a look reads. Each one lists all objects, reads the documents, and compares the sizes of full backups with their
-/// seals.
+/// How much an inspection reads. Every inspection lists all objects, reads the documents, and compares the sizes of
+/// full backups with their seals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
-    /// The newest objects, up to the limits of a look. For the others it trusts the findings that others have noted.
+    /// The newest objects, up to the limits of an inspection. For the rest, it trusts the findings of other processes.
     Newest,
     /// Also, in the background, all that a restore of the newest state needs, and each object that has changed.
     Needed,
@@ -43,14 +44,14 @@ pub enum Depth {
     All,
 }
 
-/// The limits of one look.
+/// The limits of one inspection.
 #[derive(Clone, Copy, Debug)]
 struct Limits {
-    /// Milliseconds between the looks of a process that keeps the backup.
+    /// Milliseconds between inspections by a process that keeps the backup.
     every: u64,
     /// Total size of the newest objects that are read.
     bytes: u64,
-    /// Number of objects that are read, beside documents.
+    /// Number of objects that are read, not counting documents.
     reads: usize,
 }
 
@@ -58,7 +59,7 @@ const DIRECTORY: Limits = Limits { every: 10_000, bytes: 64 << 20, reads: 4096 }
 /// Requests and transferred bytes cost money.
 const BUCKET: Limits = Limits { every: 60_000, bytes: 4 << 20, reads: 32 };
 
-/// The result of a look.
+/// The result of an inspection.
 #[derive(Clone, Debug)]
 pub struct Inspection {
     /// The answer.
@@ -78,9 +79,9 @@ pub struct Inspector {
     documents: BTreeMap<String, (Listed, Vec<u8>)>,
     /// What is known about each object, as it was listed last.
     findings: BTreeMap<Name, (Listed, Finding)>,
-    /// The damage that was noted in the target at the last look.
+    /// The damage that was noted in the target at the last inspection.
     noted: Damage,
-    /// Reads objects that are too large for a look.
+    /// Reads objects that are too large for one inspection.
     background: Option<JoinHandle<Vec<(Name, Listed, Finding)>>>,
 }
 
@@ -109,16 +110,16 @@ impl Inspector {
         Inspector { limits: Limits { bytes: u64::MAX, reads: usize::MAX, ..self.limits }, ..self }
     }
 
-    /// Milliseconds between the looks of a process that keeps the backup.
+    /// Milliseconds between inspections by a process that keeps the backup.
     pub(crate) fn every(&self) -> u64 {
         self.limits.every
     }
 
-    /// Looks at the target. `expected` is what its writer had stored before `now`. `progress` is called before each object is
-    /// read, with its name, the number of those before it, and the number of all.
+    /// Inspects the target. `expected` is what its writer had stored before `now`. `progress` is called before each
+    /// object is read, with its name, its position and the total count.
     ///
     /// # Errors
-    /// If the target cannot be read, or a private key does not fit.
+    /// If the target cannot be read, or a private key does not match.
     pub fn look(
         &mut self,
         depth: Depth,
@@ -172,8 +173,8 @@ impl Inspector {
     fn list(&mut self, is_repeated: bool) -> Result<Archive> {
         let mut known = std::mem::take(&mut self.documents);
         let listing = Listing::new(self.target.list()?, &mut |object| {
-            // A state that is read after the listing can name revisions that were stored after it. The one that was read
-            // before cannot.
+            // A state that is read after the listing can name revisions that were stored after the listing. A state
+            // that was read earlier cannot.
             let is_kept = is_repeated && matches!(Name::parse(&object.name), Some(Name::State(_)));
             let (listed, bytes) = match known.remove(&object.name) {
                 Some((listed, bytes)) if listed == *object || is_kept => (listed, bytes),
@@ -236,7 +237,7 @@ impl Inspector {
             *reads -= 1;
             progress(&object.name, at, names.len());
             match read::object(archive, name, depth)? {
-                // It was gone when it was listed before, too.
+                // It was also missing after the previous listing.
                 Reading::Gone if *finding == Finding::Gone => {
                     *finding = Finding::Failed("it is listed, but cannot be read".to_owned());
                 }
@@ -252,7 +253,7 @@ impl Inspector {
     }
 
     fn judge(&self, archive: &Archive, depth: Depth, expected: Option<Expected>, now: Time) -> Inspection {
-        // What was just read in full counts more than what others have noted.
+        // A complete read that was just made overrides what other processes have noted.
         let mut damaged = if depth == Depth::All { Vec::new() } else { archive.noted_damage() };
         let mut contents = BTreeMap::new();
         for (name, (_, finding)) in &self.findings {
@@ -286,7 +287,7 @@ impl Inspector {
         Inspection { coverage: Coverage::of(&archive.catalogue, &given), archive: Some(archive) }
     }
 
-    /// Starts to read the objects that matter most, and were beyond the limits of the look.
+    /// Starts reading the most important objects that exceeded the limits of the inspection.
     fn start_background(&mut self, found: &Inspection) {
         let Some(archive) = found.archive.clone().filter(|_| self.background.is_none()) else { return };
         let newest = archive.catalogue.newest();
@@ -308,7 +309,7 @@ impl Inspector {
             os::process::lower_thread_priority();
             let read = |(name, object)| match read::object(&archive, &name, Depth::Needed) {
                 Ok(Reading::Done(finding)) => Some((name, object, finding)),
-                // It is tried again after the next look.
+                // It is retried after the next inspection.
                 _ => None,
             };
             due.into_iter().filter_map(read).collect()
@@ -326,14 +327,14 @@ impl Inspector {
         }
     }
 
-    /// Notes in the target which objects the last look found damaged, for processes that do not read them.
+    /// Records in the target which objects the last inspection found damaged, for processes that do not read them.
     ///
     /// # Errors
-    /// `Target`, for example if the backup may only be read.
+    /// `Target`, for example if the backup is read-only.
     pub fn note_damage(&mut self, inspection: &Inspection) -> Result<()> {
         let Some(archive) = &inspection.archive else { return Ok(()) };
         let noted = |(name, reason): (&Name, &String)| {
-            // An error of a read may not last, and a wrong size shows in every listing.
+            // A read error may be temporary, and a wrong size shows in every listing.
             let (Listed { name, bytes, version }, finding) = self.findings.get(name)?.clone();
             let is_lasting = match finding {
                 Finding::Failed(_) => false,
@@ -355,7 +356,7 @@ impl Inspector {
 }
 
 impl Inspection {
-    /// What is wrong, with the names of objects and the texts of errors; `None` if only the time or a drill is.
+    /// Describes what is wrong, with object names and error texts. `None` if the only problem is lateness or a drill.
     #[must_use]
     pub fn problem(&self) -> Option<String> {
         let coverage = &self.coverage;

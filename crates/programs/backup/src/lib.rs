@@ -1,11 +1,13 @@
 //! Backup and restore of clusters that serve etcd's v3 API.
 //!
-//! A *full* is the snapshot that a member's `Snapshot` call sends, so every version of etcdutl can read it. Between fulls, a
-//! watch over all keys provides *deltas*: complete revisions with their rows as members store them (docs/format/backup.md).
-//! Fulls and deltas together can restore any revision and any point in time in the period for which deltas are kept.
+//! A *full backup* is the snapshot that a member's `Snapshot` call sends, so every version of etcdutl can read it.
+//! Between full backups, a watch over all keys provides *deltas*: complete revisions with their rows as members store
+//! them (docs/format/backup.md). Together they can restore any revision and any point in time in the period for which
+//! deltas are kept.
 //!
-//! [`run`] backs up continuously, [`now`] takes one full, [`restore`] creates a data directory, and [`Archive`] lists the
-//! contents of a backup. [`Inspector`] answers whether it can be restored. All decisions are made in `decide`, which uses no files, sockets or clocks.
+//! [`run`] backs up continuously, [`now`] takes one full backup, [`restore`] creates a data directory, and [`Archive`]
+//! lists the contents of a backup. [`Inspector`] answers whether it can be restored. All decisions are made in
+//! `decide`, which uses no files, sockets or clocks.
 
 mod age;
 mod archive;

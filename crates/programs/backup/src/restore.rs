@@ -39,8 +39,8 @@ pub struct Restore {
     pub until: Until,
     /// The lineage to restore; `None` for the newest one that has the state.
     pub lineage: Option<String>,
-    /// Continues with the old revisions, instead of raising them far above. Clients that have seen later revisions then do not
-    /// notice the restore.
+    /// Keeps the old revision numbers instead of raising them by a large amount. Clients that have seen later revisions
+    /// then do not notice the restore.
     pub keep_revisions: bool,
     /// The plan that the restore of the first member has printed, or `new` for a new plan.
     pub plan: Option<String>,
@@ -56,13 +56,14 @@ const TRIES: u32 = 3;
 pub struct Restored {
     /// The plan, for the other members.
     pub plan: Plan,
-    /// The plan as one word; `None` if the cluster has no other members.
+    /// The plan, encoded as a single word; `None` if the cluster has no other members.
     pub plan_id: Option<String>,
     /// Number of restored keys.
     pub keys: u64,
     /// The revision of the new cluster when it starts.
     pub begins: i64,
-    /// The last time up to the requested one at which the restored revision was the newest; `None` if none was requested.
+    /// The last time at which the restored revision was the newest, up to the requested time; `None` if no time was
+    /// requested.
     pub time: Option<Time>,
     /// The time until which every write was restored, if it is known.
     pub until: Option<Time>,
@@ -70,7 +71,7 @@ pub struct Restored {
     pub compared: Option<HashRecord>,
 }
 
-/// Name of the folder with the files of a running restore. If the restore is interrupted, the next one removes them.
+/// Name of the directory with the files of a running restore. If the restore is interrupted, the next one removes them.
 const WORKSHOP: &str = "backup.restore.tmp";
 /// Name of the database in it.
 const DATABASE: &str = "db";
@@ -136,8 +137,8 @@ pub(crate) fn database(
     Ok(Database { file: built.file, lineage: plan.lineage, revision: plan.revision, time })
 }
 
-/// Chooses the state, and builds its database. Starts again if a writer joins or removes files meanwhile, and if an object is
-/// damaged, as long as others restore the same state.
+/// Chooses the state, and builds its database. Starts over if a writer joins or removes files meanwhile, or if an
+/// object is damaged and other objects can restore the same state.
 fn gather(restore: &Restore, database: &LocalFile, tell: &dyn Fn(&str)) -> Result<(Chosen, Built)> {
     let (mut tries, mut damaged) = (1, Vec::new());
     // The revision that was chosen before any damage was found, and the damage that was found last.
@@ -171,7 +172,8 @@ fn gather(restore: &Restore, database: &LocalFile, tell: &dyn Fn(&str)) -> Resul
     }
 }
 
-/// The error for a state that cannot be restored because of damage, with the newest one before it that may be.
+/// The error for a state that cannot be restored because of damage. It names the newest earlier state that may be
+/// intact.
 fn instead(archive: &Archive, wanted: Option<(Lineage, i64)>, damage: &str) -> Error {
     let spans = archive.catalogue.lineages.iter().flat_map(|history| {
         history.spans().into_iter().map(|(first, last)| ((history.lineage, first), (history.lineage, last)))
@@ -222,7 +224,7 @@ fn build(
     Ok((chosen, built))
 }
 
-/// A temporary folder on the same file system as the data directory, so that the finished database can be moved.
+/// A temporary directory on the same file system as the data directory, so that the finished database can be moved.
 struct Workshop(PathBuf);
 
 impl Workshop {

@@ -49,20 +49,20 @@ pub fn thin(archive: &Archive, until: Time, every: u64, now: Time) -> Result<usi
     archive.thin_until(until, every, now)
 }
 
-/// The same target, as the cluster that owns it writes it. `owner` tells clusters apart.
+/// The same target, as written by the cluster that owns it. `owner` identifies the cluster.
 #[must_use]
 pub fn owned(mut target: Target, owner: &str) -> Target {
     target.origin = Some(Origin::of_owner(owner));
     target
 }
 
-/// An inspector whose looks read all objects at once, so that it needs no thread.
+/// An inspector that reads all objects immediately, so that it needs no thread.
 #[must_use]
 pub fn inspector(target: &Target) -> Inspector {
     Inspector::new(target).without_limits()
 }
 
-/// Stores a database as a full. `file` contains its bytes.
+/// Stores a database as a full backup. `file` contains its bytes.
 ///
 /// # Errors
 /// If the database cannot be read, or the target cannot be written.

@@ -1,4 +1,4 @@
-//! The places that can store backups.
+//! Backup storage targets.
 
 mod bucket;
 mod directory;
@@ -64,8 +64,8 @@ pub struct Listed {
 
 /// A store for named objects. All calls block.
 ///
-/// An object exists as a whole or not at all, even if the writer is killed, and survives a loss of power. After an error the call
-/// may have been carried out or not; repeating it is safe.
+/// An object exists as a whole or not at all, even if the writer is killed, and survives a power loss. After an error,
+/// the call may or may not have taken effect; retrying it is safe.
 pub trait Store: Send + Sync {
     /// All objects.
     fn list(&self) -> io::Result<Vec<Listed>>;
@@ -75,13 +75,13 @@ pub trait Store: Send + Sync {
     fn fetch(&self, name: &str, to: &LocalFile) -> io::Result<()>;
     /// Writes an object. Replaces an existing one.
     fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()>;
-    /// Writes an object. Fails with `AlreadyExists` if there is one with other contents.
+    /// Writes an object. Fails with `AlreadyExists` if it exists with different contents.
     fn create(&self, name: &str, bytes: &[u8]) -> io::Result<()>;
     /// Moves a file from `draft` into the store, as an object.
     fn take(&self, name: &str, file: &LocalFile) -> io::Result<()>;
     /// Removes an object. Succeeds if it does not exist.
     fn remove(&self, name: &str) -> io::Result<()>;
-    /// An unused file that is later passed to `take`. Creates its folder if necessary.
+    /// An unused file that is later passed to `take`. Creates its directory if necessary.
     fn draft(&self) -> io::Result<LocalFile>;
     /// Removes the unfinished files of killed writers.
     fn tidy(&self) -> io::Result<()>;
@@ -100,7 +100,7 @@ pub struct Access {
     pub instance_credentials: bool,
 }
 
-/// A place that can store backups.
+/// A location that can store backups.
 #[derive(Clone)]
 pub struct Target {
     url: String,
@@ -211,12 +211,12 @@ impl Target {
         &self.url
     }
 
-    /// The same target, whose calls do not count for [`Target::is_busy`] of this one.
+    /// A copy of this target whose calls do not count towards the original's [`Target::is_busy`].
     pub(crate) fn apart(&self) -> Target {
         Target { calls: Arc::default(), ..self.clone() }
     }
 
-    /// The directory, if the target is one.
+    /// The path, if the target is a directory.
     #[must_use]
     pub fn directory(&self) -> Option<&Path> {
         self.store.directory()
@@ -226,12 +226,12 @@ impl Target {
         Stamp::new(self.origin, name)
     }
 
-    /// The error for an object that is not as it was written.
+    /// The error for an object that has changed since it was written.
     pub(crate) fn damaged(&self, name: &Name, reason: String) -> Error {
         Error::Object { url: self.url.clone(), name: name.to_string(), reason }
     }
 
-    /// Whether calls are running, including those that hang.
+    /// Whether any calls are running, including hung calls.
     pub(crate) fn is_busy(&self) -> bool {
         self.calls.load(Ordering::Relaxed) > 0
     }
@@ -255,7 +255,7 @@ impl Target {
         self.call(&format!("{name} cannot be read"), |store| store.read(name))
     }
 
-    /// Opens an object for reading. One that is not a local file is copied to a temporary one.
+    /// Opens an object for reading. A remote object is first copied to a temporary file.
     pub(crate) fn open_object(&self, name: &str) -> Result<Stream> {
         let action = format!("{name} cannot be read");
         if let Some(directory) = self.directory() {

@@ -42,13 +42,13 @@ pub struct Undo {
     pub actions: Vec<Action>,
     /// Whether to write the keys that are otherwise [`Outcome::LeaseExpired`] or [`Outcome::Leased`].
     pub include_leased: bool,
-    /// Whether the backup may be that of another cluster.
+    /// Whether the backup may belong to another cluster.
     pub other_cluster: bool,
-    /// The key that encrypts the names of keys in the journal; `None` leaves them in clear.
+    /// The key that encrypts the names of keys in the journal; `None` leaves them unencrypted.
     pub key: Option<cipher::KeySource>,
 }
 
-/// What makes a key as it was.
+/// The action that restores a key to its earlier state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// The key was deleted since.
@@ -59,14 +59,14 @@ pub enum Action {
     Delete,
 }
 
-/// What has become of a difference.
+/// The result of undoing a difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// It is not written yet.
     Pending,
-    /// The key is as it was.
+    /// The key has its earlier state.
     Written,
-    /// Left out from the start: its lease has expired, so without one the key would stay forever.
+    /// Left out from the start: its lease has expired, and without a lease the key would stay forever.
     LeaseExpired,
     /// Left out from the start: the key now has another lease, whose holder relies on it.
     Leased,
@@ -83,9 +83,9 @@ pub enum Outcome {
 pub struct Change {
     /// The key.
     pub key: Bytes,
-    /// What makes it as it was.
+    /// The action that restores it.
     pub action: Action,
-    /// Whether that was done.
+    /// Whether the action was carried out.
     pub outcome: Outcome,
 }
 
@@ -105,7 +105,7 @@ impl Totals {
     }
 }
 
-/// How far a comparison is.
+/// The progress of a comparison.
 #[derive(Clone, Copy, Debug)]
 pub enum Progress {
     /// The backup is being read.
@@ -128,7 +128,7 @@ impl Undo {
     /// Finds the differences. Changes nothing.
     ///
     /// # Errors
-    /// `Misused` if the backup is that of another cluster; those of a restore; `Cluster`.
+    /// `Misused` if the backup belongs to another cluster; the errors of a restore; `Cluster`.
     pub async fn compare(&self, client: &Client, report: &dyn Fn(Progress)) -> Result<Changes> {
         let live = self.header(client).await?;
         let private = Private::open()?;
@@ -169,7 +169,7 @@ impl Undo {
         ))
     }
 
-    /// Whether an undo of this prefix in this cluster was confirmed on this machine, and has not ended.
+    /// Whether an undo of this prefix in this cluster was confirmed on this machine, and has not finished.
     ///
     /// # Errors
     /// `Misused` if it is still running; `Cluster` and `File`.
@@ -192,7 +192,7 @@ impl Undo {
     /// The differences of an unfinished undo, as they were confirmed. Only the target, the prefix and the key are used.
     ///
     /// # Errors
-    /// `Misused` if there is none; those of a restore; `Cluster`.
+    /// `Misused` if there is no unfinished undo; the errors of a restore; `Cluster`.
     pub async fn resume(&self, client: &Client, report: &dyn Fn(Progress)) -> Result<Changes> {
         let mut journal = self.unfinished(client).await?.ok_or_else(|| {
             let what = "there is no unfinished undo of this prefix in this cluster, for this user and TMPDIR; \
@@ -261,7 +261,7 @@ impl Changes {
     /// Writes the pending differences. Calls `report` with the number of keys in each finished batch.
     ///
     /// # Errors
-    /// `Cluster`, `File` and `Damaged`. The undo can be resumed after each, and if the future is dropped.
+    /// `Cluster`, `File` and `Damaged`. The undo can be resumed after any of them, or if the future is dropped.
     pub async fn write(&self, client: &Client, report: &mut dyn FnMut(usize)) -> Result<()> {
         write::write(&self.journal, &self.earlier, client, report).await
     }

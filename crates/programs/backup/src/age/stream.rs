@@ -52,7 +52,7 @@ impl<W: Write> Writer<W> {
         let sealed = self.pieces.key.seal_in_place_append_tag(nonce, Aad::empty(), &mut self.waiting);
         sealed.map_err(|_| io::Error::other("a piece cannot be encrypted"))?;
         let written = self.out.write_all(&self.waiting);
-        // Also after an error, because a compressor that writes to this one writes once more when it is dropped.
+        // Cleared even after an error, because a compressor on top of this writer writes once more when it is dropped.
         self.waiting.clear();
         written
     }

@@ -22,7 +22,7 @@ pub(crate) struct Listing {
 }
 
 impl Listing {
-    /// `read` provides the contents of a document. One that cannot be used prevents neither restores nor new backups.
+    /// `read` provides the contents of a document. An unusable document prevents neither restores nor new backups.
     pub(crate) fn new(listed: Vec<Listed>, read: &mut dyn FnMut(&Listed) -> Result<Vec<u8>>) -> Listing {
         let mut found = Listing::default();
         for object in listed {
@@ -33,7 +33,7 @@ impl Listing {
                     Err(Error::Gone { .. }) => continue,
                     Err(error) => Some(found.unread.insert(error.reason()).clone()),
                 };
-                // No restore needs the others, and they are written again.
+                // No restore needs the other documents, and they will be rewritten.
                 let matters = !matches!(name, Name::Plan(_) | Name::Damage | Name::Pruned);
                 found
                     .documents
@@ -68,7 +68,7 @@ impl Listing {
         Catalogue::new(&sizes, &self.documents)
     }
 
-    /// The findings in the document about damage whose objects have not changed since.
+    /// The findings in the damage document, for objects that have not changed since.
     pub(crate) fn noted_damage(&self) -> Vec<(Name, String)> {
         let holds = |noted: &crate::decide::catalogue::DamagedObject| {
             let listed = Listed { name: noted.name.clone(), bytes: noted.bytes, version: noted.version };

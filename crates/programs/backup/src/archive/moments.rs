@@ -21,7 +21,7 @@ pub struct Found {
 const BLUR: u64 = 30_000;
 
 impl Archive {
-    /// The newest revision at a given time, and the full and deltas that restore it.
+    /// The newest revision at a given time, and the full backup and deltas that restore it.
     pub(crate) fn at_time(&self, time: Time, lineage: Option<&str>) -> Result<(Found, Choice)> {
         let histories = self.histories(lineage)?;
         if self.catalogue.fulls().next().is_none() {
@@ -97,8 +97,8 @@ impl Archive {
             let mut found = false;
             let moments = self.moments(*name)?.into_iter();
             for moments in moments.filter(|moments| !is_lost(moments.revision)) {
-                // A delta may also record times of the revision before its first one. Other deltas may say more about that
-                // revision, so this is not enough to stop.
+                // A delta may also record times of the revision before its first. Other deltas may say more about that
+                // revision, so the search must continue.
                 found |= moments.from <= time && moments.revision >= name.first;
                 consider(moments);
             }

@@ -10,21 +10,21 @@ use crate::{Record, decide::names::DeltaName};
 
 /// Maximum number of deltas that are read to find keys, and again to compare their rows.
 const DELTAS_MAX: usize = 32;
-/// Maximum number of keys from each of them.
+/// Maximum number of keys from each delta.
 const KEYS_MAX: usize = 16;
-/// Number of equal rows that are sufficient. A row contains the revisions and the version of its key.
+/// Number of equal rows that count as proof. A row contains the revisions and the version of its key.
 const EQUAL: usize = 3;
 /// Restores and recoveries raise revisions by twice this number. Without this condition, a new cluster that was set up by the
 /// same script could have equal rows.
 const RAISED: i64 = 500_000_000;
-/// Prefix of the keys that backups write themselves. They do not stay long.
+/// Prefix of the keys that backups write themselves. They are short-lived.
 const OWN: &[u8] = b"mainstay/backup/";
 
 /// A revision, and the row that it wrote for a key.
 type Put = (i64, Vec<u8>);
 
 impl Archive {
-    /// Keys that were changed in the stored period, if a cluster with this revision can have been created from the data.
+    /// Keys that changed in the stored period, if a cluster with this revision could have been created from the data.
     pub(crate) fn changed_keys(&self, revision: i64) -> BTreeSet<Vec<u8>> {
         let (mut keys, deltas) = (BTreeSet::new(), self.newest_deltas());
         let fulls = self.catalogue.fulls().map(|full| full.revision());
@@ -42,8 +42,9 @@ impl Archive {
         keys
     }
 
-    /// Whether the target contains enough of the rows that a cluster has, and no others for their revisions. Clusters that were
-    /// set up by the same script only begin with equal rows. `keys` is the number of keys that were compared.
+    /// Whether the target contains enough of a cluster's rows, and no conflicting rows for their revisions. Clusters
+    /// that were set up by the same script have equal rows only at first. `keys` is the number of keys that were
+    /// compared.
     pub(crate) fn has_rows(&self, puts: &[Put], keys: usize) -> bool {
         let (mut equal, mut compared) = (BTreeSet::<&Put>::new(), BTreeSet::<&Put>::new());
         let is_in = |delta: &DeltaName, put: &Put| (delta.first..=delta.last).contains(&put.0);
@@ -75,7 +76,7 @@ impl Archive {
     }
 }
 
-/// Adds those keys that are most likely to still have their rows: the ones that were changed least often.
+/// Adds the keys that changed least often, because they are the most likely to still have their rows.
 fn add_keys(records: &[Record<'_>], keys: &mut BTreeSet<Vec<u8>>) {
     let mut versions = BTreeMap::new();
     for record in records {

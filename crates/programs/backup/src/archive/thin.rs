@@ -13,8 +13,9 @@ use crate::{
 };
 
 impl Archive {
-    /// Writes states that replace old changes, and returns their number. The changes themselves then become
-    /// part of [`Archive::pruning`]. They are only removed after all states are stored, so killing the process never loses data.
+    /// Writes states that replace old changes, and returns their number. The changes themselves then become part of
+    /// [`Archive::pruning`]. They are only removed after all states are stored, so killing the process never loses
+    /// data.
     ///
     /// # Errors
     /// `Target`, `Damaged`, and `Misused` if the changes are encrypted and there is no private key.
@@ -29,7 +30,7 @@ impl Archive {
     pub(crate) fn thin_until(&self, until: Time, every: u64, now: Time) -> Result<usize> {
         let mut written = 0;
         for history in &self.catalogue.lineages {
-            // Changes after the newest full stay: the next writer needs them to continue.
+            // Changes after the newest full backup stay: the next writer needs them to continue.
             let Some(full) =
                 history.fulls.last().filter(|_| !self.catalogue.is_planned(history.lineage, now))
             else {
@@ -42,8 +43,8 @@ impl Archive {
             let limits = Limits { until, last: full.revision(), every };
             let mut reached = 0;
             for first in history.thinnable() {
-                // Skips fulls whose changes were already reduced in this pass, and the newest full: the writer still joins the
-                // deltas after it.
+                // Skips full backups whose changes were already reduced in this pass, and the newest full backup: the
+                // writer still joins the deltas after it.
                 if first <= reached || first > limits.last {
                     continue;
                 }

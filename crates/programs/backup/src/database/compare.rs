@@ -54,8 +54,8 @@ impl Extent {
         Ok(Extent { revision: last_row.max(compacted).max(1), compacted, last_row, finished })
     }
 
-    /// Whether a database has the same keys as the member that returned the hash. `None` if they cannot be compared: the
-    /// database is compacted further than the member was, does not reach the revision, or had no key left.
+    /// Whether a database has the same keys as the member that returned the hash. `None` if they cannot be compared:
+    /// the database is compacted further than the member was, does not reach the revision, or had no key left.
     pub(crate) fn compare(self, db: &Db, record: &HashRecord) -> Result<Option<bool>> {
         Ok(self.hash(db, record)?.map(|hash| hash == record.hash))
     }

@@ -19,7 +19,7 @@ use super::{
     users::UsersVersion,
 };
 
-/// A full that can be restored.
+/// A full backup that can be restored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Full {
     pub(crate) name: FullName,
@@ -73,7 +73,7 @@ pub struct History {
     pub(crate) claimed_deltas: Vec<i64>,
     /// Ranges of revisions that could be restored, according to the names and seals of full backups.
     pub(crate) claimed_by_fulls: Vec<(i64, i64)>,
-    /// Gaps before this revision are no loss.
+    /// Gaps before this revision do not count as data loss.
     pub(crate) kept_from: i64,
 }
 
@@ -84,11 +84,11 @@ pub struct Catalogue {
     pub lineages: Vec<History>,
     /// Plans of restores, by name.
     pub(crate) plans: BTreeMap<String, Plan>,
-    /// Names of fulls whose snapshot is missing or has the wrong size, or whose seal cannot be read.
+    /// Names of full backups whose snapshot is missing or has the wrong size, or whose seal cannot be read.
     pub broken: Vec<String>,
     /// All objects that cannot be used, with the reasons. They are not in `lineages`.
     pub(crate) damaged: BTreeMap<Name, String>,
-    /// Lineages of other clusters that are not older than the last one of the owner. They are not in `lineages`.
+    /// Lineages of other clusters that are not older than the owner's last lineage. They are not in `lineages`.
     pub(crate) foreign: Vec<Lineage>,
     /// Snapshots without a seal.
     stray: Vec<(Name, Time)>,
@@ -100,16 +100,16 @@ pub struct Catalogue {
 #[derive(Clone, Debug)]
 pub(crate) struct Choice {
     pub(crate) full: Full,
-    /// All deltas with information about the revisions after the full, in ascending order.
+    /// All deltas with information about the revisions after the full backup, in ascending order.
     pub(crate) deltas: Vec<DeltaName>,
     /// The revision that is restored.
     pub(crate) revision: i64,
-    /// Changes up to this revision were reduced to states, so the revisions between those are lost.
+    /// Changes up to this revision were reduced to states, so the revisions between the states are lost.
     pub(crate) reduced: Option<i64>,
 }
 
 impl Catalogue {
-    /// All fulls, the oldest first.
+    /// All full backups, the oldest first.
     pub fn fulls(&self) -> impl DoubleEndedIterator<Item = &Full> {
         self.lineages.iter().flat_map(|history| &history.fulls)
     }
@@ -143,7 +143,7 @@ impl Catalogue {
         self.lineages.iter().find(|history| history.lineage == lineage)
     }
 
-    /// The newest lineage that has a full.
+    /// The newest lineage that has a full backup.
     #[must_use]
     pub fn restorable(&self) -> Option<&History> {
         self.lineages.iter().rev().find(|history| !history.fulls.is_empty())
@@ -162,7 +162,7 @@ impl History {
         Stretches::of(&self.deltas).reach(revision)
     }
 
-    /// The last revision that can be restored; `None` without a full.
+    /// The last revision that can be restored; `None` without a full backup.
     #[must_use]
     pub fn newest(&self) -> Option<i64> {
         self.spans().last().map(|(_, last)| *last)
@@ -188,26 +188,27 @@ impl History {
         spans
     }
 
-    /// Whether another delta contains the revisions of this one. After deltas were joined, an outdated list can still have the
-    /// old ones.
+    /// Whether another delta contains this delta's revisions. After deltas were joined, an outdated list can still have
+    /// the originals.
     pub(crate) fn is_joined(&self, delta: &DeltaName) -> bool {
         let holds = |other: &DeltaName| other.first <= delta.first && other.last >= delta.last;
         self.deltas.iter().any(|other| other != delta && holds(other))
     }
 
-    /// The objects that restore a revision, from the newest full up to it.
+    /// The objects that restore a revision, from the newest full backup up to it.
     pub(crate) fn choose(&self, revision: i64) -> Option<Choice> {
         let full = self.fulls.iter().rev().find(|full| full.revision() <= revision)?;
         self.follow(full, revision)
     }
 
-    /// The same for a time at which the revision was the newest. A later full backup can have the same revision, and other users.
+    /// The same, for a time at which the revision was the newest. A later full backup can have the same revision but
+    /// different users.
     pub(crate) fn choose_at(&self, revision: i64, time: Time) -> Option<Choice> {
         let full = self.fulls.iter().rev().find(|full| full.revision() <= revision && full.time() <= time);
         full.and_then(|full| self.follow(full, revision)).or_else(|| self.choose(revision))
     }
 
-    /// The objects that restore a revision from a given full.
+    /// The objects that restore a revision from a given full backup.
     pub(crate) fn follow(&self, full: &Full, revision: i64) -> Option<Choice> {
         let from = full.revision();
         let (mut deltas, mut reduced) = (self.told_between(from, revision), None);
@@ -226,7 +227,7 @@ impl History {
     /// Deltas that may have information about the revisions after `from`, up to `to`.
     fn told_between(&self, from: i64, to: i64) -> Vec<DeltaName> {
         let wanted = |delta: &&DeltaName| delta.last >= from && delta.first <= to.saturating_add(1);
-        // The state that ends at the full may record a change of users that came after the full.
+        // The state that ends at the full backup may record a later change to users.
         let here = self.thinned.iter().filter(|state| state.last == from);
         here.chain(self.deltas.iter().filter(wanted)).copied().collect()
     }
@@ -324,7 +325,7 @@ pub(super) mod tests {
                 Name::Full(name(3), Form::default()).to_string()
             ]
         );
-        // The full without a seal is removed after a day.
+        // The full backup without a seal is removed after a day.
         let one = Retention { last: 1, daily: 0, weekly: 0, points: None };
         assert_eq!(found.prunable(one, Time(DAY)), []);
         assert_eq!(found.prunable(one, Time(2 * DAY)), [Name::Full(name(4), Form::default())]);

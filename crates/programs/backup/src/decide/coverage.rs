@@ -1,5 +1,5 @@
-//! The answer to "can I restore?". It is computed here and nowhere else, from what a target holds. What a writer remembers can
-//! only make it worse.
+//! The answer to "can I restore?". It is computed only here, from what a target holds. A writer's own state can only
+//! make the verdict worse.
 
 mod ranges;
 mod text;
@@ -30,7 +30,7 @@ pub enum Verdict {
     DrillFailed,
     /// The newest state can be restored, but objects are damaged, or older states are lost.
     Damaged,
-    /// What was written since some time ago is not in the backup.
+    /// Recent writes are missing from the backup.
     Late,
     /// The newest changes that were stored cannot be restored.
     Incomplete,
@@ -38,7 +38,7 @@ pub enum Verdict {
     Empty,
     /// The target holds the backup of another cluster.
     Foreign,
-    /// The target cannot be read. Verdicts of later releases count as this one.
+    /// The target cannot be read. Verdicts from later releases also map to this.
     #[serde(other)]
     Unknown,
 }
@@ -66,7 +66,8 @@ pub struct Coverage {
     pub gaps: Vec<Gap>,
     /// Objects and lineages that cannot be used, each with the reason.
     pub damaged: Vec<(String, String)>,
-    /// When users were last known to be those of a full backup; `None` if they have not changed since the newest one.
+    /// The last time at which users were known to match a full backup; `None` if they have not changed since the
+    /// newest.
     pub users_until: Option<Time>,
     /// The last drill.
     pub drill: Option<Drill>,
@@ -80,7 +81,7 @@ pub struct Coverage {
     pub repair: Option<String>,
 }
 
-/// The inputs of [`Coverage::of`] beside the catalogue.
+/// The inputs of [`Coverage::of`] other than the catalogue.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Circumstances<'a> {
     /// What the deltas that were read contain.
@@ -133,7 +134,7 @@ impl Coverage {
         Coverage::without_contents(Verdict::Unknown, Some(error), now)
     }
 
-    /// The answer for a cluster whose target holds the backup of another one.
+    /// The answer for a cluster whose target holds another cluster's backup.
     #[must_use]
     pub fn foreign(error: String, now: Time) -> Coverage {
         Coverage::without_contents(Verdict::Foreign, Some(error), now)

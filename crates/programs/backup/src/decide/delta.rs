@@ -1,4 +1,4 @@
-//! The file format of deltas: changes between two fulls (docs/format/backup.md).
+//! The file format of deltas: changes between two full backups (docs/format/backup.md).
 
 pub(crate) mod check;
 pub(crate) mod packed;
@@ -18,7 +18,7 @@ const RECORD_HEAD: usize = 9;
 /// Size of the flag and length before each row.
 const ROW_HEAD: usize = 5;
 
-/// Maximum size of a buffer that is used again.
+/// Maximum size of a buffer that is reused.
 const REUSED_MAX: usize = 8 << 20;
 
 const REVISION: u8 = 1;
@@ -31,8 +31,8 @@ const PACKED: u8 = 7;
 const NEWEST: u8 = 8;
 const END: u8 = 255;
 
-/// Records of the kind `MOMENTS` that begin with one of these times are notes. The first release rejects unknown kinds, but
-/// passes over moments in the future with a negative revision, so it can still restore and continue a backup with notes.
+/// `MOMENTS` records that begin with a time from this value on are notes. The first release rejects unknown kinds, but
+/// skips future moments with a negative revision, so it can still restore and resume a backup with notes.
 const NOTES: u64 = 1 << 63;
 const NOTE_STAMP: u64 = u64::MAX;
 const NOTE_USERS: u64 = u64::MAX - 1;
@@ -80,7 +80,7 @@ pub enum Record<'a> {
         /// Its rows.
         rows: Rows<'a>,
     },
-    /// The newest change of a key, in a delta that leaves out older ones.
+    /// The newest change of a key, in a delta that omits older changes.
     Newest {
         /// Its main and sub revision.
         at: Revision,
@@ -107,7 +107,7 @@ pub enum Record<'a> {
         /// The auth revision after the change.
         auth_revision: u64,
     },
-    /// More about the change in the record before.
+    /// More details of the change in the previous record.
     UsersChange {
         /// The last time at which they were known to be unchanged.
         unchanged: Time,
@@ -153,7 +153,7 @@ impl Builder {
         self.records.len()
     }
 
-    /// An empty builder with the memory of this one, unless that is much more than it has needed.
+    /// An empty builder that reuses this builder's memory, unless that is much more than it needed.
     pub(crate) fn emptied(self) -> Builder {
         let mut records = self.records;
         let kept = (4 * records.len()).min(REUSED_MAX);

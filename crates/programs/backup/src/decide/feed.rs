@@ -21,7 +21,7 @@ pub(crate) const PROOF: usize = 10;
 /// Why the changes do not continue the stored history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Broken {
-    /// The cluster has compacted the next revision, or those needed for the comparison.
+    /// The cluster has compacted the next revision, or the revisions needed for the comparison.
     Compacted(i64),
     /// The history of the cluster before this revision differs from the stored one.
     OtherHistory(i64),
@@ -48,7 +48,7 @@ impl std::fmt::Display for Broken {
 pub struct Feed {
     /// Checksums of the last revisions.
     told: VecDeque<RevisionSum>,
-    /// The mask that the initial ones of `told` may have.
+    /// The mask that the initial checksums in `told` may have.
     mask: Option<Mask>,
     /// Whether the last stored revision was compared with the cluster.
     is_proved: bool,

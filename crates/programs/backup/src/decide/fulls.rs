@@ -1,11 +1,11 @@
-//! Decides when a full is taken. Besides the schedule, several events make one necessary.
+//! Decides when a full backup is taken. Besides the schedule, several events make one necessary.
 
 use super::{catalogue::Full, schedule::Schedule, time::Time, writer::Millis};
 
-/// Minimum pause after a full that failed, or was older than the stored changes.
+/// Minimum pause after a full backup that failed, or was older than the stored changes.
 const AGAIN: Millis = 30_000;
-/// Minimum size of all deltas since the last full that causes another one. They must also be larger than the full, because
-/// then restores become slow.
+/// Minimum total size of the deltas since the last full backup that triggers another. They must also be larger than
+/// that backup, which is when restores become slow.
 const OUTGROWN_BYTES: u64 = 256 << 20;
 
 /// See the module.
@@ -17,9 +17,9 @@ pub(crate) struct Fulls {
     is_wanted: bool,
     is_under_way: bool,
     not_before: Millis,
-    /// When the last full began.
+    /// When the last full backup began.
     begun: Millis,
-    /// Total size of the deltas since the last full.
+    /// Total size of the deltas since the last full backup.
     grown: u64,
 }
 
@@ -34,7 +34,7 @@ impl Fulls {
         self.founded.as_ref()
     }
 
-    /// Requests a full: data that only fulls contain has changed.
+    /// Requests a full backup: data that only full backups contain has changed.
     pub(crate) fn want(&mut self) {
         self.is_wanted = true;
     }
@@ -44,7 +44,7 @@ impl Fulls {
         self.grown += bytes as u64;
     }
 
-    /// Whether a full must be taken now. If so, it counts as begun.
+    /// Whether a full backup must be taken now. If so, it counts as begun.
     pub(crate) fn begin(&mut self, schedule: &Schedule, time: Time, now: Millis) -> bool {
         let is_due = self.is_wanted
             || self.last.as_ref().is_none_or(|full| {
@@ -59,14 +59,16 @@ impl Fulls {
         true
     }
 
-    /// Must be called when a full has ended, with `None` if it failed. All changes after revision `known` are stored.
+    /// Must be called when a full backup has ended, with `None` if it failed. All changes after revision `known` are
+    /// stored.
     pub(crate) fn end(&mut self, full: Option<Full>, known: i64, now: Millis) {
         self.is_under_way = false;
-        // A member that lags can send a full from before `known`. The changes between them are then not stored anywhere.
+        // A member that lags can send a full backup from before `known`. The changes between them are then not stored
+        // anywhere.
         match full.as_ref().is_some_and(|full| full.revision() >= known) {
             true => self.founded.clone_from(&full),
-            // The pause grows with the duration, so that large fulls that always fail, such as on a full disk, do not keep a
-            // member busy.
+            // The pause grows with the duration, so that large backups that always fail, for example because the disk
+            // is full, do not keep a member busy.
             false => (self.is_wanted, self.not_before) = (true, now + AGAIN.max(now - self.begun)),
         }
         self.last = full.or(self.last.take());

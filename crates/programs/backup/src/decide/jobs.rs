@@ -1,4 +1,4 @@
-//! The queue of writes to the target. A write that fails is tried again before the next one.
+//! The queue of writes to the target. A failed write is retried before the next write starts.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -13,8 +13,8 @@ use super::{
 /// makes targets slow.
 const JOINED: usize = 60;
 const JOINED_BYTES: usize = 4 << 20;
-/// Deltas of this size are not joined: where much is written, compressing and writing everything twice would cost more than the
-/// number of objects.
+/// Deltas of this size are not joined: under heavy load, compressing and writing everything twice would cost more than
+/// the extra objects.
 const LARGE_BYTES: usize = 1 << 20;
 
 /// An object to write.

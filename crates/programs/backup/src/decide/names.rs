@@ -21,7 +21,7 @@ pub struct Lineage {
 pub(crate) enum Name {
     /// A snapshot from a member, as it was sent, or compressed or encrypted.
     Full(FullName, Form),
-    /// The results of the snapshot's check. A snapshot without it does not count as a full.
+    /// The results of the snapshot's check. A snapshot without it does not count as a full backup.
     Seal(FullName),
     /// Changes of some revisions.
     Delta(DeltaName),
@@ -71,7 +71,7 @@ pub(crate) struct DeltaName {
 }
 
 const PLANS: &str = "restores/";
-/// Prefixes of the names of deltas, and of the states that replace old ones.
+/// Name prefixes of deltas, and of the states that replace old deltas.
 const DELTA: &str = "delta-";
 const STATE: &str = "thin-";
 const OWNER: &str = "owner/cluster.json";

@@ -1,27 +1,27 @@
-//! Decides which fulls are kept.
+//! Decides which full backups are kept.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::time::{HOUR, Time, parse_span};
 
-/// How many fulls are kept. Changes since the oldest of the newest fulls are also kept, so that any point in time after it can
-/// be restored.
+/// How many full backups are kept. Changes since the oldest of the `last` backups are also kept, so that any point in
+/// time after it can be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
-    /// Number of the newest fulls to keep. Also the number of the newest hours with a full: the first full of each is kept,
-    /// with all changes after it.
+    /// Number of recent full backups to keep. The first full backup in each of this many recent hours that have one is
+    /// also kept, with all changes after it.
     pub last: usize,
-    /// Number of days of which the newest full is kept.
+    /// Number of days for which the day's newest full backup is kept.
     pub daily: usize,
-    /// Number of weeks of which the newest full is kept.
+    /// Number of weeks for which the week's newest full backup is kept.
     pub weekly: usize,
     /// Milliseconds for which every point in time can be restored. Older changes are reduced to one state per hour. `None`
     /// keeps all changes.
     pub points: Option<u64>,
 }
 
-/// The time by which the age of restore plans is judged. `known` is a time from before, after which a monotonic clock has
-/// counted `elapsed` milliseconds. Without this limit, all plans would be over as soon as the clock jumps ahead.
+/// The time against which the age of restore plans is measured. `known` is an earlier time, since which a monotonic
+/// clock has counted `elapsed` milliseconds. Without this limit, a forward clock jump would expire all plans.
 pub(crate) fn judged_at(now: Time, known: Option<Time>, elapsed: u64) -> Time {
     known.map_or(now, |known| now.min(Time(known.0.saturating_add(elapsed))))
 }
@@ -64,8 +64,8 @@ impl Retention {
         Ok(retention)
     }
 
-    /// Indexes in `times` of the fulls to keep. `times` begins with the oldest full. The order of fulls decides which are the
-    /// newest, because the clock may have jumped.
+    /// Indexes in `times` of the full backups to keep. `times` begins with the oldest full backup. The order of full
+    /// backups decides which are the newest, because the clock may have jumped.
     pub(crate) fn kept(&self, times: &[Time]) -> BTreeSet<usize> {
         let mut kept: BTreeSet<usize> = (times.len().saturating_sub(self.last.max(1))..times.len()).collect();
         let mut keep_newest = |wanted: usize, period: fn(Time) -> u64| {
@@ -83,8 +83,8 @@ impl Retention {
         kept
     }
 
-    /// The first full of each of the newest hours that have one. Fulls are also taken outside the schedule, such as after
-    /// changes of users. Counting hours prevents a few of them from replacing the history of several days.
+    /// The first full backup in each of the newest hours that have one. Backups are also taken outside the schedule,
+    /// such as after changes to users. Counting hours keeps a few such backups from displacing several days of history.
     pub(crate) fn hourly(&self, times: &[Time]) -> BTreeSet<usize> {
         let mut hours = BTreeMap::new();
         for (at, time) in times.iter().enumerate().rev() {
@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn the_newest_of_each_period_stay() {
-        // Two fulls a day for forty days, beginning on a Monday.
+        // Two full backups a day for forty days, beginning on a Monday.
         let monday = 20_003;
         assert_eq!((monday + 3) % 7, 0);
         let times: Vec<Time> = (0..80).map(|half| Time(monday * DAY + half * 12 * HOUR)).collect();

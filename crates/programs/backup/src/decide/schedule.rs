@@ -1,17 +1,17 @@
-//! Decides when the next full is due.
+//! Decides when the next full backup is due.
 
 use super::time::{DAY, MINUTE, Time, parse_clock, parse_span};
 
-/// When fulls are taken.
+/// When full backups are taken.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Schedule {
-    /// This many milliseconds after the last full.
+    /// This many milliseconds after the last full backup.
     Every(u64),
     /// At these times of day in UTC, in milliseconds since midnight, ascending.
     At(Vec<u64>),
 }
 
-/// Minimum interval. A shorter one has no use, and with a large cluster the fulls would never end.
+/// Minimum interval. A shorter interval is useless, and a large cluster would be taking full backups constantly.
 const EVERY_MIN: u64 = MINUTE;
 
 impl Schedule {
@@ -41,8 +41,8 @@ impl Schedule {
         }
     }
 
-    /// Whether a full is due if the last one began at `last`. If the clock was set back, the size of the jump does not delay
-    /// the next full.
+    /// Whether a full backup is due if the last one began at `last`. If the clock was set back, the size of the jump
+    /// does not delay the next full backup.
     #[must_use]
     pub fn is_due(&self, last: Time, now: Time) -> bool {
         match self {

@@ -32,7 +32,7 @@ impl Stamp {
         Stamp { origin, name: crc32c::crc32c(name.to_string().as_bytes()) }
     }
 
-    /// Checks that the stamp is that of an object with this name.
+    /// Checks that the stamp belongs to an object with this name.
     pub(crate) fn check_name(self, name: &Name) -> Result<(), String> {
         match self == Stamp::new(self.origin, name) {
             true => Ok(()),

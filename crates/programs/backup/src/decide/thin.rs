@@ -27,7 +27,7 @@ struct Change {
 /// A state that can still be restored.
 #[derive(Debug)]
 pub(crate) struct State {
-    /// The first revision behind the state before.
+    /// The first revision after the previous state.
     pub(crate) first: i64,
     /// Its revision.
     pub(crate) last: i64,
@@ -73,7 +73,7 @@ pub(crate) struct Thinner {
     /// When the last revision of the next state was the newest.
     last: Option<Moments>,
     leases: BTreeMap<i64, i64>,
-    /// Leases since the previous state. All are stored with the next one, because later changes may refer to them.
+    /// Leases since the previous state. All are stored with the next state, because later changes may refer to them.
     new_leases: BTreeMap<i64, i64>,
     users: Vec<Users>,
     /// Whether no further changes can be reduced.
@@ -81,7 +81,7 @@ pub(crate) struct Thinner {
 }
 
 impl Thinner {
-    /// Begins with revision `first`. A full or a state has everything before it.
+    /// Begins with revision `first`. A full backup or a state has everything before it.
     pub(crate) fn new(first: i64, limits: Limits) -> Thinner {
         Thinner {
             limits,
@@ -102,7 +102,7 @@ impl Thinner {
     /// Processes a record. Returns a state once it is complete.
     pub(crate) fn hear(&mut self, record: &Record<'_>) -> Option<State> {
         match *record {
-            // Revisions are missing. The changes after them can only follow another full.
+            // Revisions are missing. The changes after them can only follow another full backup.
             Record::Revision { revision, .. } if revision > self.next => self.is_over = true,
             Record::Revision { revision, rows } if revision == self.next => {
                 self.next += 1;
@@ -147,7 +147,7 @@ impl Thinner {
             // A revision from an earlier period was the newest at its end, so it is the state of that period.
             known.from.0 / every != moments.from.0 / every
                 || self.bytes >= KEPT_BYTES_MAX
-                // Changes after the last full are not reduced, so no further ones belong to this period.
+                // Changes after the last full backup are not reduced, so no further changes belong to this period.
                 || moments.until < until && moments.revision > last
         };
         let state = self.last.filter(is_next).map(|last| self.take(last));

@@ -1,5 +1,5 @@
-//! Versions of users, roles and permissions, and the choice of those that a restore takes. Watches do not report them, so only
-//! full backups contain them; deltas record that they changed.
+//! Versions of users, roles and permissions, and the choice of which version a restore uses. Watches do not report
+//! them, so only full backups contain them; deltas only record that they changed.
 
 use super::{catalogue::Full, delta::Record, time::Time};
 
@@ -33,7 +33,7 @@ pub(crate) enum UsersFrom<'a> {
     Base,
     /// The first full backup after a change, which came after revision `since`.
     Later { full: &'a Full, since: i64 },
-    /// They changed after revision `since`, and no full backup has that. `full` has the newest ones before.
+    /// They changed after revision `since`, and no full backup has the change. `full` has the newest earlier version.
     Lost { full: &'a Full, since: i64 },
 }
 
@@ -54,7 +54,8 @@ impl Changes {
         }
     }
 
-    /// Chooses the users of a revision, or of a time at which it was the newest. `fulls` are those of the lineage of `base`.
+    /// Chooses the users for a revision, or for a time at which it was the newest. `fulls` belong to the lineage of
+    /// `base`.
     pub(crate) fn choose<'a>(
         &self,
         base: &'a Full,
@@ -67,7 +68,7 @@ impl Changes {
                 && change.unchanged.zip(time).is_none_or(|(unchanged, time)| unchanged < time)
         };
         let changes = self.0.iter().filter(is_before).filter(|change| change.version > base.users());
-        // A writer that starts repeats a change that no full backup has yet, with an earlier revision.
+        // A writer that starts up records again, with an earlier revision, any change that no full backup has yet.
         let Some(last) = changes.max_by_key(|change| (change.version, change.since)) else {
             return UsersFrom::Base;
         };

@@ -45,13 +45,13 @@ pub struct Begin {
     pub lineage: Lineage,
     /// The first revision that it will receive.
     pub next: i64,
-    /// The last full of the lineage.
+    /// The last full backup of the lineage.
     pub full: Option<Full>,
     /// Whether to take a full backup at once, because objects were lost.
     pub repairs: bool,
     /// The progress that the previous writer recorded last.
     pub state: Option<State>,
-    /// When fulls are taken.
+    /// When full backups are taken.
     pub schedule: Schedule,
     /// How often a member's hash is recorded, which makes it read all keys.
     pub check_every: Millis,
@@ -64,7 +64,7 @@ pub struct Begin {
 pub enum Work {
     /// Ask the cluster for its state.
     Ask(Question),
-    /// Write an object. No other one may be written until this has ended.
+    /// Write an object. No other object may be written until this write has finished.
     Store(Job),
     /// Take a full backup, with this value for [`Seal::follows`](crate::Seal::follows).
     Full(Option<(i64, i64)>),
@@ -102,7 +102,7 @@ pub struct Answer {
     pub next: i64,
     /// Leases with their granted TTL in seconds.
     pub leases: Vec<(i64, i64)>,
-    /// The version of users, read after the revision: so each change of them before that revision is noticed now.
+    /// The version of users. It is read after the revision, so it reflects every change to users before that revision.
     pub users: Option<UsersVersion>,
 }
 
@@ -121,7 +121,7 @@ pub struct Writer {
     /// The last revision that is durable.
     stored: i64,
     open: Builder,
-    /// The memory of a delta that is stored, for the next one: new pages cost more than filling them.
+    /// The buffer of a stored delta, reused for the next delta: allocating new pages costs more than filling them.
     spare: Builder,
     queue: Queue,
     is_storing: bool,
@@ -223,7 +223,8 @@ impl Writer {
     /// Must be called at the interval at which the target accepts writes.
     pub fn tick(&mut self, now: Millis) {
         if self.is_asking || self.awaited.take().is_some() {
-            // An answer can take long, and so can the changes up to it. What was received is stored without them.
+            // The answer, and the changes up to it, can be slow to arrive. What was already received is stored without
+            // waiting.
             self.close(now);
             self.store();
         }
@@ -300,7 +301,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Only fulls contain users, so a change of them requires a new full.
+    /// Only full backups contain users, so a change to users requires a new full backup.
     fn hear_users(&mut self, version: UsersVersion, revision: i64, time: Time) {
         if let Some((known, since, unchanged)) = self.users
             && known != version
@@ -312,7 +313,7 @@ impl Writer {
         self.users = Some((version, revision, time));
     }
 
-    /// Must be called when a write has ended. If it is not durable, it is repeated after the next answer.
+    /// Must be called when a write has finished. If it is not durable, it is retried after the next answer.
     pub fn stored(&mut self, is_durable: bool, now: Millis) {
         self.is_storing = false;
         if !is_durable {
@@ -330,7 +331,7 @@ impl Writer {
         self.store();
     }
 
-    /// Must be called when a full has ended, with `None` if it failed.
+    /// Must be called when a full backup has ended, with `None` if it failed.
     pub fn full(&mut self, full: Option<Full>, now: Millis) {
         if full.is_some() {
             self.work.push_back(Work::Prune);

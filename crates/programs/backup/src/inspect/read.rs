@@ -13,7 +13,7 @@ use crate::{
 pub(super) enum Finding {
     /// It was only listed.
     Unread,
-    /// It was not read since it has changed.
+    /// It has not been read since it changed.
     Changed,
     /// It was listed, and did not exist a moment later.
     Gone,

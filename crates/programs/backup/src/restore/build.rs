@@ -1,4 +1,4 @@
-//! Builds the database of a restored member from a full and the changes after it.
+//! Builds the database of a restored member from a full backup and the changes after it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,7 +32,7 @@ pub(super) struct Built {
     pub(super) last_row: i64,
     /// See [`super::Restored::compared`].
     pub(super) compared: Option<HashRecord>,
-    /// When the full backup was taken whose users it has.
+    /// The time of the full backup that its users come from.
     pub(super) users_time: Time,
     /// The last known time at which its revision was the newest.
     pub(super) time: Option<Time>,
@@ -59,14 +59,14 @@ pub(super) fn build(
     let extent = Extent::of(&db)?;
     let hash = told.hash.filter(|hash| hash.compacted >= extent.compacted);
     let mut writes = leases(&db, &keys, &told.granted, path)?;
-    // The cluster may have been compacted between the full and its hash. Only a member with the same compacted revision
-    // returns that hash.
+    // The cluster may have been compacted between the full backup and its hash. Only a member with the same compacted
+    // revision returns that hash.
     if let Some(hash) = hash.or(choice.full.seal.hash).filter(|hash| hash.compacted > extent.compacted) {
         let revision = Revision::new(hash.compacted, 0).encode().to_vec();
         writes.push(Write::put(bucket::META, meta::SCHEDULED_COMPACT, revision));
     }
     let compared = match &hash {
-        // The full itself was compared when it was taken.
+        // The full backup itself was compared when it was taken.
         None => of_full(choice, extent, &db)?,
         Some(hash) => match extent.compare(&db, hash)? {
             Some(false) => return Err(differs(choice, hash)),
@@ -102,19 +102,19 @@ fn differs(choice: &Choice, hash: &HashRecord) -> Error {
     ))
 }
 
-/// The hash of the old cluster that the full matched when it was taken.
+/// The hash of the old cluster that the full backup matched when it was taken.
 fn of_full(choice: &Choice, extent: Extent, db: &Db) -> Result<Option<HashRecord>> {
     let is_there = |hash: &HashRecord| hash.revision >= extent.compacted;
     let Some(known) = choice.full.seal.hash.filter(is_there) else { return Ok(None) };
     if !choice.full.form.age {
         return Ok(Some(known));
     }
-    // The seal of an encrypted full does not contain the hash. It only says that the keys matched, so the hash can be
-    // computed.
+    // The seal of an encrypted full backup does not contain the hash. It only says that the keys matched, so the hash
+    // can be computed.
     Ok(extent.hash(db, &known)?.map(|hash| HashRecord { hash, ..known }))
 }
 
-/// Copies the full, compares it with its seal, and removes the digest at its end.
+/// Copies the full backup, compares it with its seal, and removes the digest at its end.
 fn fetch(archive: &Archive, choice: &Choice, to: &LocalFile) -> Result<()> {
     full::fetch(&archive.target, &choice.full, to)?;
     let path = &to.path;
@@ -123,7 +123,7 @@ fn fetch(archive: &Archive, choice: &Choice, to: &LocalFile) -> Result<()> {
     opened.set_len(len.saturating_sub(full::DIGEST_LEN)).map_err(file(path))
 }
 
-/// Writes for the leases that keys refer to and the full does not have.
+/// The writes that create the leases which keys refer to, but which the full backup lacks.
 fn leases(db: &Db, keys: &Keys, granted: &BTreeMap<i64, i64>, path: &Path) -> Result<Vec<Write>> {
     let broken = damaged(path);
     let named: BTreeSet<LeaseId> = keys.leases.iter().map(|(lease, _)| *lease).collect();

@@ -58,7 +58,7 @@ fn gone(url: &str, time: Time) -> Error {
     ))
 }
 
-/// The plan in a word that another restore has printed.
+/// Decodes a plan from the word that another restore has printed.
 fn read(restore: &Restore, archive: &Archive, id: &str) -> Result<Plan> {
     let cluster = &restore.member.initial_cluster;
     let word = Word::read(id, cluster).ok_or_else(|| {

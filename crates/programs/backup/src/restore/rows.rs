@@ -1,4 +1,4 @@
-//! Applies the changes after a full, up to the restored revision.
+//! Applies the changes after a full backup, up to the restored revision.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::{
 /// Size of the changes after which the database commits.
 const COMMIT_BYTES: usize = 64 << 20;
 
-/// Information in deltas besides changes.
+/// The information in deltas other than changes.
 #[derive(Debug, Default)]
 pub(crate) struct DeltaMetadata {
     /// Leases with their granted TTL in seconds.
@@ -31,7 +31,7 @@ pub(crate) struct DeltaMetadata {
     pub(crate) time: Option<Time>,
 }
 
-/// Adds all revisions after the full to its database.
+/// Adds all revisions after the full backup to its database.
 pub(crate) fn add(archive: &Archive, choice: &Choice, db: &mut Db) -> Result<DeltaMetadata> {
     let (mut told, mut waiting) = (DeltaMetadata::default(), 0);
     for name in &choice.deltas {

@@ -1,4 +1,4 @@
-//! Gives a restored database the users, roles and permissions of its moment, or says that it cannot.
+//! Gives a restored database the users, roles and permissions as of the restored state, or reports that it cannot.
 
 use bolt::{BoltError, Db};
 use snapshots::LocalFile;
@@ -20,9 +20,9 @@ const AHEAD_MAX: usize = 16;
 /// Which users to restore.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Wanted {
-    /// Those of the restored revision; with a time, those of that time.
+    /// The users as of the restored revision, or as of the time if one is given.
     OfMoment(Option<Time>),
-    /// Those of the full backup that was taken at this time, as on the other members.
+    /// The users of the full backup that was taken at this time, as on the other members.
     OfFull(Time),
 }
 
@@ -102,7 +102,7 @@ fn read_ahead(archive: &Archive, choice: &Choice, told: &mut DeltaMetadata) -> b
     is_known(told) || is_recorded
 }
 
-/// Replaces the users, roles and permissions of a database by those of a full backup.
+/// Replaces the users, roles and permissions of a database with the ones in a full backup.
 pub(super) fn replace(archive: &Archive, full: &Full, db: &mut Db, beside: &LocalFile) -> Result<()> {
     let other = beside.beside("users");
     full::fetch(&archive.target, full, &other)?;

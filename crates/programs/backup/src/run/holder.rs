@@ -61,7 +61,7 @@ fn signs(target: &Target) -> Result<Signs> {
     Ok(objects)
 }
 
-/// Ends the lease of the lock's holder if this process can write to the target. Returns whether it did.
+/// Revokes the lock holder's lease if this process can write to the target. Returns whether it did.
 async fn relieve(client: &Client, target: &Target, name: &str, own: i64) -> Result<bool> {
     let probed = target.clone();
     blocking(move || {

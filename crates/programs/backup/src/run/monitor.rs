@@ -1,5 +1,5 @@
-//! Looks at the target at intervals, whether or not this process writes it and the cluster answers. Reports what can be
-//! restored, and tells the writer when the target lacks what it has stored.
+//! Inspects the target at intervals, even if this process is not the writer or the cluster does not answer. Reports
+//! what can be restored, and tells the writer when the target lacks what it has stored.
 
 use std::{
     convert::Infallible,
@@ -16,10 +16,10 @@ use crate::{
     error::{Error, Result},
 };
 
-/// A look that takes longer than this, and than the time between two looks, counts as failed until it ends.
+/// An inspection that exceeds both this time and the inspection interval counts as failed until it finishes.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Maximum time that the first look waits for the cluster.
+/// Maximum time that the first inspection waits for the cluster.
 const FIRST_ANSWER: Duration = Duration::from_secs(5);
 
 /// See the module.
@@ -32,7 +32,7 @@ pub(super) struct Monitor {
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// Counts the starts and ends of writers, so that none gets the findings about another.
+    /// Counts the starts and stops of writers, so that a writer never gets findings about a different writer.
     writer: u64,
     is_writing: bool,
     expected: Option<Expected>,
@@ -49,7 +49,7 @@ impl Monitor {
         self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Must be called when a writer starts, and when it ends.
+    /// Must be called when a writer starts, and when it stops.
     pub(super) fn set_writing(&self, is_writing: bool) {
         let mut shared = self.shared();
         let refusal = shared.refusal.take().filter(|_| !is_writing);
@@ -102,15 +102,15 @@ impl Monitor {
         }
     }
 
-    /// Looks at the target for ever.
+    /// Inspects the target forever.
     pub(super) async fn run(&self, target: &Target, report: &Report) -> Infallible {
         let mut inspector = Inspector::new(target);
         let every = Duration::from_millis(inspector.every());
-        // Without the cluster's id, the backup of another one could pass. But the cluster may be down.
+        // Without the cluster's id, another cluster's backup could pass. But the cluster may be down.
         let _ = timeout(FIRST_ANSWER, self.is_due.notified()).await;
         let mut reported = None;
         let mut tell = |found: Inspection| {
-            // A loss lasts, and is one failure.
+            // A loss persists across inspections, and counts as one failure.
             let problem = found.problem().filter(|_| found.coverage.verdict != crate::Verdict::Foreign);
             if let Some(problem) = problem.clone().filter(|_| is_news(&mut reported, &found)) {
                 report(Event::Trouble(problem));
@@ -171,7 +171,7 @@ impl Monitor {
     }
 }
 
-/// What tells one problem from another. The end of a gap moves while the writer stores changes.
+/// Identifies a problem. Gaps are only counted, because the end of a gap moves while the writer stores changes.
 type Problem = (crate::Verdict, usize, usize);
 
 fn is_news(reported: &mut Option<Problem>, found: &Inspection) -> bool {

@@ -1,4 +1,5 @@
-//! Decides which clusters may write to a target: the first one that did, and clusters that were created from its data.
+//! Decides which clusters may write to a target: the first cluster that wrote to it, and clusters created from its
+//! data.
 //!
 //! The first cluster gets a key with a random name, which a document in the target records. The value of the key is a secret,
 //! and is never stored there unencrypted. A cluster that is restored from a backup, or recovered from one member, gets the key
@@ -44,7 +45,7 @@ impl Claim {
     /// Reads the owner of a target. If there is none, this cluster becomes the owner.
     ///
     /// # Errors
-    /// If the target or the cluster does not answer, or the newest backups in the target are those of another cluster.
+    /// If the target or the cluster does not answer, or the newest backups in the target belong to another cluster.
     pub(super) async fn new(source: &Source, archive: &Archive, at: &Now) -> Result<Claim> {
         let target = &archive.target;
         let known = {
@@ -96,7 +97,7 @@ impl Claim {
     /// Returns the target if the cluster may begin a new lineage there.
     ///
     /// # Errors
-    /// If it belongs to another cluster, or one of the two does not answer.
+    /// If the target belongs to another cluster, or if the target or the cluster does not answer.
     pub(super) async fn begin(self, source: &Source, archive: Archive, at: &Now) -> Result<Target> {
         let Err(refused) = self.check(&archive.target) else { return Ok(archive.target) };
         if !is_descendant(source, family(&archive, self.owner.as_ref()), at).await? {
@@ -119,7 +120,7 @@ impl Claim {
     }
 }
 
-/// Fails if a target without an owner belongs to another cluster, unless this one was created from its data.
+/// Fails if a target without an owner belongs to another cluster, unless this cluster was created from its data.
 async fn check_unowned(source: &Source, archive: &Archive, at: &Now) -> Result<()> {
     let checked = {
         let (archive, at) = (archive.clone(), *at);
@@ -131,8 +132,9 @@ async fn check_unowned(source: &Source, archive: &Archive, at: &Now) -> Result<(
     checked
 }
 
-/// The backups of the owner, and of clusters that were created from them. An operator may have given the target to this owner,
-/// so earlier ones can be those of others. If there is no owner, the cluster that wrote last counts as the owner.
+/// The backups of the owner, and of clusters that were created from them. An operator may have reassigned the target,
+/// so earlier backups can belong to other clusters. If there is no owner, the cluster that wrote last counts as the
+/// owner.
 fn family(archive: &Archive, owner: Option<&Owner>) -> Archive {
     let mut archive = archive.clone();
     let lineages = &mut archive.catalogue.lineages;
@@ -156,9 +158,9 @@ async fn is_descendant(source: &Source, archive: Archive, at: &Now) -> Result<bo
     blocking(move || Ok(archive.has_rows(&rows, keys.len()))).await
 }
 
-/// Fails if a target without an owner belongs to another cluster: the one that wrote there last. Earlier versions recorded no
-/// owner, so its silence does not mean that it is gone. An empty cluster with the old addresses has the same id, but not its
-/// revisions.
+/// Fails if a target without an owner belongs to another cluster, namely the last cluster that wrote there. Earlier
+/// versions recorded no owner, so that cluster may still exist even if it has stopped writing. An empty cluster with
+/// the old addresses has the same id, but not the same revisions.
 fn check_free(archive: &Archive, at: Now) -> Result<()> {
     let is_same = |newest: &History| {
         let mut revisions =
@@ -188,7 +190,7 @@ fn read(target: &Target) -> Result<Option<Owner>> {
     }
 }
 
-/// Records the owner of a target. Returns the other one if another process was faster.
+/// Records the owner of a target. Returns the existing owner if another process was faster.
 fn create(target: &Target, owner: Owner) -> Result<Owner> {
     match create_document(target, &Name::Owner, &owner)? {
         true => Ok(owner),
@@ -229,7 +231,7 @@ mod tests {
         check_at(1, 2).unwrap_err();
         let refused = check(2).unwrap_err().to_string();
         assert!(refused.contains("belongs to another cluster") && refused.contains(FREE), "{refused}");
-        // A cluster that was restored from the first one has written there since.
+        // A cluster that was restored from the first cluster has written there since.
         let lineage = Lineage { number: 2, cluster: ClusterId(3) };
         target.write(&Name::Delta(DeltaName { lineage, ..name }).to_string(), b"").unwrap();
         check(3).unwrap();

@@ -80,8 +80,8 @@ pub(crate) async fn start(source: &Source, target: &Target) -> Result<Start> {
     })
 }
 
-/// Fails if another cluster uses the target, such as the one that this one was restored from: they would remove each other's
-/// backups.
+/// Fails if another cluster uses the target, such as the cluster that this one was restored from: they would remove
+/// each other's backups.
 fn check_unused(archive: &Archive, at: &Now) -> Result<()> {
     let other = archive.catalogue.lineages.iter().find(|history| {
         history.lineage.cluster != at.cluster
@@ -113,7 +113,7 @@ fn check_form(archive: &Archive) -> Result<()> {
     })
 }
 
-/// Continues the last lineage. The inner error is the reason why it cannot continue.
+/// Resumes the last lineage. The inner error is the reason why it cannot be resumed.
 async fn go_on(
     source: &Source,
     archive: &Archive,
@@ -210,7 +210,7 @@ mod tests {
             .to_string();
         target.write(&name, b"").unwrap();
         let archive = Archive::read(&target).unwrap();
-        // Replaces the file by a folder, which cannot be read even by root.
+        // Replaces the file by a directory, which cannot be read even by root.
         fs::remove_file(dir.path().join(&name)).unwrap();
         fs::create_dir(dir.path().join(&name)).unwrap();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();

@@ -21,7 +21,8 @@ impl Job {
             Content::Joined { name, delta, parts } => {
                 target.write_delta(*name, delta)?;
                 let mut others = parts.iter().filter(|part| *part != name);
-                // Parts that stay do no harm, and are pruned later. A key that may not delete must not stop the backup.
+                // Leftover parts are harmless, and are pruned later. Credentials without delete permission must not
+                // stop the backup.
                 let _ = others.try_for_each(|part| target.remove(&Name::Delta(*part).to_string()));
                 Ok(())
             }

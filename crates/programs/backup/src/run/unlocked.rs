@@ -1,4 +1,5 @@
-//! Keeps the backup going while the cluster cannot give the lock to a writer: when its database is full, or it has no quorum.
+//! Keeps the backup running while the cluster cannot grant the lock to a writer: when its database is full, or it has
+//! no quorum.
 
 use std::{
     hash::{BuildHasher, RandomState},
@@ -17,13 +18,13 @@ use crate::{
     source::Source,
 };
 
-/// The object in which a writer without the lock shows that it runs: its random id, and a number that it raises.
+/// The heartbeat object of a writer without the lock. It holds the writer's random id and a counter.
 const HEARTBEAT: &str = "checks/writer";
 /// A writer whose heartbeat has not changed in this many intervals is gone.
 const BEATS_MISSED: u32 = 3;
 /// Maximum time until a member without a quorum sends the next revision that it has.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Size at which changes that are caught up on are stored.
+/// While catching up, changes are stored whenever they reach this size.
 const DELTA_BYTES: usize = 32 << 20;
 
 /// Writes the backup of a cluster that refuses new leases and keys, until it accepts them again. The processes agree on the
@@ -100,7 +101,7 @@ impl Heartbeat {
         blocking(move || target.write(HEARTBEAT, text.as_bytes())).await
     }
 
-    /// Waits until no other process writes, with the lock or without, and this one is the last that has asked to.
+    /// Waits until no other process is writing, with or without the lock, and this process made the latest claim.
     async fn win(&self, source: &Source, report: &Report) -> Result<()> {
         let (mut seen, mut missed, mut has_waited) = (None, 0, false);
         loop {
@@ -122,7 +123,7 @@ impl Heartbeat {
         }
     }
 
-    /// Shows that this process runs, until another one has taken over.
+    /// Writes heartbeats until another process has taken over.
     async fn keep(&self) {
         for number in 1.. {
             // The writer itself reports a target that fails.
@@ -143,8 +144,9 @@ impl Heartbeat {
     }
 }
 
-/// Stores the changes that a member without a quorum has beyond the backup. All that it has applied is committed, so any
-/// number of processes may do this at once. No time is recorded, because other members may have newer revisions.
+/// Stores the changes that a member without a quorum has and the backup lacks. Everything that it has applied is
+/// committed, so any number of processes may do this at once. No time is recorded, because other members may have newer
+/// revisions.
 pub(super) async fn catch_up(settings: &Settings, source: &Source, report: &Report) -> Result<()> {
     let source = source.without_quorum();
     let mut start = resume::start(&source, &settings.target).await?;

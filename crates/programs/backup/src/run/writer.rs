@@ -47,13 +47,13 @@ struct Shell<'a> {
     begun: Instant,
     /// The last time that is known from before `begun`.
     known: Time,
-    /// The revision of the last answer, and the users then.
+    /// The revision of the last answer, and the users at that time.
     seen: Option<(i64, UsersSeen)>,
     /// Whether anything was stored yet.
     is_safe: bool,
 }
 
-/// Why a writer has ended by itself.
+/// Why a writer has stopped by itself.
 enum Ended {
     /// The target lacks something that it had stored.
     Loss(String),
@@ -66,8 +66,8 @@ impl<E: Into<Error>> From<E> for Ended {
     }
 }
 
-/// Writes the backup until `stop` completes. After a loss in the target it starts again from what is left there: that stores the
-/// lost changes again if the cluster still has them, and takes a full backup.
+/// Writes the backup until `stop` completes. After data loss in the target, it restarts from what is left there: it
+/// stores the lost changes again if the cluster still has them, and takes a full backup.
 ///
 /// # Errors
 /// If a new writer must start, because further changes do not continue this lineage.
@@ -242,8 +242,8 @@ impl Shell<'_> {
                     let order = full::Order { lineage, follows, without_quorum: false };
                     let full = full::take(&settings.client, &settings.target, order, &report);
                     if full.is_err() {
-                        // Files of killed processes may occupy the space that it needs. Errors are ignored: they would occur
-                        // again with the next full.
+                        // Files of killed processes may occupy the space that it needs. Errors are ignored: they would
+                        // occur again with the next full backup.
                         let _ = settings.target.tidy();
                     }
                     full
@@ -267,7 +267,7 @@ impl Shell<'_> {
             Work::Reopen => self.watched.reopen(),
             Work::Safe(time, revision) => {
                 (self.report)(Event::Safe { time, revision });
-                // The last look may have found the backup late.
+                // The last inspection may have found the backup late.
                 if !std::mem::replace(&mut self.is_safe, true) {
                     self.monitor.look_now();
                 }
@@ -310,7 +310,7 @@ fn millis(time: Duration) -> Millis {
     Millis::try_from(time.as_millis()).unwrap_or(Millis::MAX)
 }
 
-/// `seen` are the revision of the last answer, and the users then.
+/// `seen` is the revision of the last answer, and the users at that time.
 async fn ask(
     source: &Source,
     question: Question,
@@ -336,7 +336,7 @@ fn prune(settings: &Settings, now: Time) -> Result<usize> {
         removed += sweep(&read()?, settings.retention, now)?;
     }
     settings.target.tidy()?;
-    // Otherwise a key that may not delete would only show when the first full backup expires.
+    // Otherwise a missing delete permission would only show up when the first full backup expires.
     settings.target.remove("probes/delete")?;
     Ok(removed)
 }

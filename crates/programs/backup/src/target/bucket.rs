@@ -1,8 +1,8 @@
 //! Stores backups in a bucket of S3 or Google Cloud Storage, or in a container of Azure Blob Storage.
 //!
-//! The crate `object_store` makes the requests, parses the responses, and obtains the credentials of roles. It gets its settings
-//! from `s3`, `azure` and `gcs`, and never chooses credentials itself, because its last choice is the metadata service of the
-//! instance. All requests pass through `transport`, which has them authorized, and retries them.
+//! The crate `object_store` makes the requests, parses the responses, and obtains the credentials of roles. It gets its
+//! settings from `s3`, `azure` and `gcs`, and never chooses credentials itself, because it would fall back to the
+//! instance's metadata service. All requests pass through `transport`, which authorizes and retries them.
 
 mod azure;
 mod gcs;
@@ -108,7 +108,7 @@ impl Bucket {
         let (tell, told) = mpsc::channel();
         let work = work(Arc::clone(&self.objects));
         let job: Job = Box::pin(async move {
-            // The receiver no longer exists if the program is ending.
+            // The receiver no longer exists if the program is exiting.
             let _ = tell.send(work.await);
         });
         let gone = || io::Error::other("the thread for requests has ended");
@@ -183,7 +183,8 @@ impl Store for Bucket {
     }
 
     fn tidy(&self) -> io::Result<()> {
-        // Unfinished uploads only cost space. Listing them needs a right for the whole bucket, and not every server can do it.
+        // Unfinished uploads only cost space. Listing them needs a bucket-wide permission, and not every server
+        // supports it.
         let _ = self.wait(|objects| async move { objects.abort_unfinished().await });
         scratch::sweep().map_err(local)
     }
@@ -193,7 +194,7 @@ impl Store for Bucket {
     }
 }
 
-/// Keeps a missing local file from being taken for a missing object.
+/// Prevents a missing local file from being mistaken for a missing object.
 fn local(error: io::Error) -> io::Error {
     if error.kind() == io::ErrorKind::NotFound { io::Error::other(error) } else { error }
 }

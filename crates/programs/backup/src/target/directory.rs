@@ -1,4 +1,4 @@
-//! Backups in a folder.
+//! Backups in a directory.
 
 use std::{
     fs::{self, File},
@@ -13,13 +13,13 @@ use snapshots::LocalFile;
 
 use super::{COPY_BYTES, Draft, Listed, Store, is_left};
 
-/// Folder for unfinished files, so that they are never listed.
+/// Directory for unfinished files, so that they are never listed.
 const WORKSHOP: &str = ".unfinished";
 /// Milliseconds between two writes of changes. Each write costs two syncs. Members send changes up to 100 ms late, so a change
 /// is stored after about a second.
 const PACE: u64 = 900;
 
-/// A store in a folder, which is created by the first write.
+/// A store in a directory, which is created by the first write.
 #[derive(Debug)]
 pub(super) struct Directory {
     path: PathBuf,
@@ -56,7 +56,7 @@ impl Directory {
     }
 }
 
-/// Creates a folder and its parents. Only the owner can read them, because backups contain all secrets of a cluster.
+/// Creates a directory and its parents. Only the owner can read them, because backups contain all secrets of a cluster.
 fn make_folder(folder: &Path) -> io::Result<()> {
     fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
@@ -66,7 +66,7 @@ fn make_file(path: &Path) -> io::Result<File> {
     File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
 }
 
-/// Makes names in a folder durable.
+/// Makes names in a directory durable.
 fn sync(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
@@ -81,13 +81,13 @@ impl Store for Directory {
         for entry in entries {
             let entry = entry?;
             let Ok(folder) = entry.file_name().into_string() else { continue };
-            // Skips files that do not belong to the backup, such as `lost+found`. Other folders must be readable, because they
-            // may contain backups.
+            // Skips files that do not belong to the backup, such as `lost+found`. Other directories must be readable,
+            // because they may contain backups.
             if folder.starts_with('.') || folder == "lost+found" || !entry.path().is_dir() {
                 continue;
             }
             let files = match fs::read_dir(entry.path()) {
-                // The folder was removed with its last file since it was listed.
+                // The directory was removed with its last file since it was listed.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 files => files?,
             };
@@ -158,7 +158,7 @@ impl Store for Directory {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed,
         }?;
-        // Removes the folder if this was its last file. Otherwise this fails, which is no error.
+        // Removes the directory if this was its last file. Otherwise this fails, which is fine.
         let _ = path.parent().map(fs::remove_dir);
         Ok(())
     }

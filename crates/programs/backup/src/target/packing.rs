@@ -34,7 +34,7 @@ pub struct Packing {
     mask: Option<Mask>,
 }
 
-/// Whether a text is a private key, instead of the name of a file with one.
+/// Whether a string is a private key, rather than the name of a key file.
 fn is_private(text: &str) -> bool {
     text.to_lowercase().starts_with("age-secret-key-")
 }
@@ -162,7 +162,7 @@ pub(crate) fn hexadecimal(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The SHA-256 of all that a reader gives, in hexadecimal.
+/// The SHA-256 of a reader's entire contents, in hexadecimal.
 pub(crate) fn sha256(mut from: impl Read) -> io::Result<String> {
     let (mut hash, mut piece) = (Context::new(&SHA256), vec![0; 64 << 10]);
     loop {
@@ -187,8 +187,8 @@ impl Target {
         Target { packing: packing.into(), ..self }
     }
 
-    /// Also compresses or encrypts new objects if `form` does. If there are no recipients, objects are encrypted to the own
-    /// private keys.
+    /// Also compresses or encrypts new objects if `form` does. If there are no recipients, objects are encrypted to
+    /// this target's own private keys.
     pub(crate) fn packed_as(&self, form: Form) -> Target {
         let mut packing = (*self.packing).clone();
         packing.is_compressed |= form.gzip;
@@ -225,7 +225,7 @@ impl Target {
         }
     }
 
-    /// Packs a file. Returns the size and the SHA-256 of the new one.
+    /// Packs a file. Returns the size and the SHA-256 of the packed file.
     pub(crate) fn pack_file(&self, from: &LocalFile, to: &LocalFile) -> Result<(u64, String)> {
         let mut plain = BufReader::with_capacity(COPY_BYTES, from.open().map_err(file(&from.path))?);
         let out = BufWriter::with_capacity(COPY_BYTES, to.create().map_err(file(&to.path))?);
@@ -308,7 +308,7 @@ mod tests {
         };
         let key = Identity::new().unwrap();
         let (public, secret) = (key.recipient().to_string(), key.secret_text().unwrap());
-        // With a byte order mark and line ends of Windows.
+        // With a byte order mark and Windows line endings.
         let file = write(
             "key",
             format!("\u{feff}# created: today\r\n# public key: {public}\r\n\r\n{secret}\r\n").as_bytes(),

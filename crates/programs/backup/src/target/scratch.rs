@@ -1,5 +1,5 @@
 //! Temporary files outside the target: files that are not uploaded yet, and snapshots that are being checked. All are
-//! encrypted, because the temporary folder is often less protected than the store and its backup.
+//! encrypted, because the temporary directory is often less protected than the store and its backup.
 
 use std::{
     fs,
@@ -14,10 +14,10 @@ use snapshots::LocalFile;
 
 use super::is_left;
 
-/// Prefix of the folders' names.
+/// Prefix of the directories' names.
 const SCRATCH: &str = "mainstay-backup-";
 
-/// A folder in the system's temporary folder. It is created with its first file.
+/// A directory in the system's temporary directory. It is created with its first file.
 pub(super) struct Scratch {
     path: PathBuf,
     drafts: AtomicU64,
@@ -25,7 +25,8 @@ pub(super) struct Scratch {
 
 impl Scratch {
     pub(super) fn new() -> Scratch {
-        // A random name: other users can write to the temporary folder, and could make a folder with a known name first.
+        // A random name: other users can write to the temporary directory, and could make a directory with a known name
+        // first.
         let name = format!("{SCRATCH}{:016x}", RandomState::new().hash_one(0_u8));
         Scratch { path: std::env::temp_dir().join(name), drafts: AtomicU64::new(0) }
     }
@@ -45,7 +46,7 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        // Fails if the folder was never created.
+        // Fails if the directory was never created.
         let _ = fs::remove_dir(&self.path);
     }
 }
@@ -54,7 +55,7 @@ impl Drop for Scratch {
 pub(super) fn sweep() -> io::Result<()> {
     for entry in fs::read_dir(std::env::temp_dir())?.flatten() {
         let path = entry.path();
-        // Skips links and folders of other users.
+        // Skips links and directories of other users.
         let is_ours = entry.file_name().to_string_lossy().starts_with(SCRATCH)
             && fs::symlink_metadata(&path)
                 .is_ok_and(|about| about.is_dir() && is_own(&about) && is_left(&about));

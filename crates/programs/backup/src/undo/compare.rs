@@ -17,7 +17,7 @@ use super::{
 };
 use crate::error::Result;
 
-/// Prefix of the keys that backups write themselves. An earlier lock or owner would stop the backup.
+/// Prefix of the keys that backups write themselves. Restoring an earlier lock or owner would stop the backup.
 const OWN: &[u8] = b"mainstay/backup/";
 /// Number of keys in the first page, and the maximum for later ones.
 const PAGE_KEYS_FIRST: usize = 16;
@@ -50,7 +50,7 @@ pub(super) async fn compare(
     let (mut next, mut limit, mut compared) = (Some(first_key(&undo.prefix)), PAGE_KEYS_FIRST, 0);
     while let Some(from) = next {
         let mut rows = index.rows(from.clone(), end.clone(), limit)?;
-        // The page ends with the backup's rows. With an open end, etcd would count all later keys for each page.
+        // The page ends where the backup's rows end. With an open end, etcd would count all later keys for each page.
         let mut bytes = 0;
         let is_full = |row: &RowRef| {
             bytes += row.row_len as usize;

@@ -14,7 +14,7 @@ use crate::{
     restore,
 };
 
-/// An open database whose file has no name any more, so that it disappears with the process.
+/// An open database whose file has been unlinked, so that it disappears with the process.
 pub(super) struct Earlier {
     pub(super) lineage: String,
     pub(super) revision: i64,

@@ -5,7 +5,7 @@
 //! Keys and values of the backup are not in it, because the backup may be encrypted. If the user names a key, the
 //! header is followed by a data key, with which the keys of the entries are encrypted (`sealing`).
 //!
-//! Outcomes are not synced. If one is lost, its write is repeated, and finds that the key is already as it was.
+//! Outcomes are not synced. If an outcome is lost, its write is repeated, and finds that the key is already restored.
 
 use std::{
     fs::{self, File, TryLockError},
@@ -26,7 +26,7 @@ use super::{
 };
 use crate::error::{Error, Result, file};
 
-/// By their numbers in the file.
+/// Indexed by their numbers in the file.
 pub(super) const ACTIONS: [Action; 3] = [Action::BringBack, Action::ChangeBack, Action::Delete];
 pub(super) const OUTCOMES: [Outcome; 7] = [
     Outcome::Pending,
@@ -156,20 +156,20 @@ impl Journal {
         };
         lock(&opened, &path)?;
         if opened.metadata().map_err(file(&path))?.nlink() == 0 {
-            // Its undo has just ended.
+            // Its undo has just finished.
             return Ok(None);
         }
         let mut bytes = Vec::new();
         (&opened).take(HEADER_BYTES as u64).read_to_end(&mut bytes).map_err(file(&path))?;
         if bytes.iter().all(|byte| *byte == 0) {
-            // The process ended in `keep`, before its first write to the cluster.
+            // The process exited during `keep`, before its first write to the cluster.
             return fs::remove_file(&path).map(|()| None).map_err(file(&path));
         }
         let header = serde_json::from_slice(&bytes).map_err(|_| damaged(&path))?;
         Ok(Some(Journal { header, file: opened, path, is_kept: true, sealing: None }))
     }
 
-    /// Gets the data key of a kept journal, if it has one. Its entries cannot be read before.
+    /// Loads the data key of a kept journal, if it has one. Its entries cannot be read until then.
     pub(super) fn unlock(&mut self, key: Option<&KeySource>) -> Result<()> {
         if self.header.data_key_bytes > 0 {
             let mut stored = Vec::new();
@@ -217,7 +217,7 @@ impl Journal {
         std::iter::from_fn(move || self.read(&mut reader, &mut at).transpose())
     }
 
-    /// Reads the entry at `position`, and moves that to the next one.
+    /// Reads the entry at `position`, and advances `position` to the next entry.
     fn read(&self, reader: &mut impl Read, position: &mut u64) -> Result<Option<Entry>> {
         let at = *position;
         let mut next = |length: u64| {

@@ -114,8 +114,9 @@ fn remove(path: &Path) -> Result<()> {
 }
 
 impl Scratch {
-    /// Starts a process that removes the directory when this one ends in any way, because that closes its input. It has
-    /// its own process group, so that signals from the terminal spare it. Without a shell there is no guard.
+    /// Starts a guard process that removes the directory when its input closes, which happens however this process
+    /// exits. The guard has its own process group, so that terminal signals do not reach it. Without a shell there is
+    /// no guard.
     pub(super) fn guarded(mut self) -> Scratch {
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", r#"read -r line; exec rm -rf -- "$0""#]).arg(&self.path).process_group(0);

@@ -1,5 +1,5 @@
-//! Encrypts the keys in a journal, with a data key of its own. That is stored in the journal, encrypted by the
-//! user's key, so that another process can resume the undo.
+//! Encrypts the keys in a journal with the journal's own data key. The data key is stored in the journal, encrypted
+//! with the user's key, so that another process can resume the undo.
 
 use std::collections::BTreeMap;
 

@@ -28,7 +28,7 @@ impl Catalogue {
         let owned = by_lineage.keys().zip(&origins).filter(|(_, origin)| is_owned(**origin));
         let last_owned = owned.map(|(lineage, _)| lineage.number).max();
         for ((lineage, objects), origin) in by_lineage.into_iter().zip(origins) {
-            // Lineages with lower numbers can be those of a previous owner.
+            // Lineages with lower numbers can belong to a previous owner.
             if origin.is_some() && !is_owned(origin) && last_owned.is_some_and(|last| lineage.number >= last)
             {
                 found.foreign.push(lineage);
@@ -85,7 +85,7 @@ impl Catalogue {
         }
         history.deltas.sort_unstable();
         history.thinned.sort_unstable();
-        // The writer may still be checking a snapshot without a seal, or was killed before it had.
+        // The writer may still be checking a snapshot without a seal, or was killed before it finished.
         let stray = snapshots.iter().filter(|(full, _)| !sealed.contains(*full));
         self.stray.extend(stray.map(|(full, (_, form))| (Name::Full(*full, *form), full.time)));
         for name in sealed {
@@ -126,7 +126,7 @@ impl Catalogue {
     }
 }
 
-/// The origin of a lineage: that of the owner if one of its documents has it, else the most frequent one.
+/// The origin of a lineage: the owner's origin if any of its documents has it, otherwise the most frequent origin.
 fn origin(lineage: Lineage, documents: &Documents) -> Option<Origin> {
     let mut counts: BTreeMap<Origin, usize> = BTreeMap::new();
     let stamps = documents.stamps.iter().filter(|(name, _)| name.lineage() == Some(lineage));

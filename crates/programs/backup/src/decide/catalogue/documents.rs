@@ -15,7 +15,7 @@ use crate::decide::{
 /// Version of the JSON documents in a target.
 pub const FORMAT: u32 = 1;
 
-/// The results of the check of a full.
+/// The results of the check of a full backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seal {
     /// Version of this document.
@@ -38,8 +38,8 @@ pub struct Seal {
     pub hash: Option<HashRecord>,
     /// Checksums of the last revisions that no compaction has changed. Masked if the snapshot is encrypted.
     pub told: Vec<RevisionSum>,
-    /// The first and last of the revisions before it that were stored without a gap when it began. It shows that they are lost
-    /// if all their objects are gone.
+    /// The range of earlier revisions that were stored without a gap when this backup began. It reveals their loss if
+    /// all their objects are gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follows: Option<(i64, i64)>,
     /// Whether the member had no quorum, so that other members may have had newer revisions.
@@ -56,7 +56,7 @@ pub struct State {
     pub time: Time,
     /// The newest revision at that time. Everything up to it is stored.
     pub revision: i64,
-    /// The revision from which on every change was stored.
+    /// Every change from this revision on was stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<i64>,
 }
@@ -92,9 +92,9 @@ pub struct Plan {
     pub lineage: String,
     /// The revision.
     pub revision: i64,
-    /// Revision of the full that is restored.
+    /// Revision of the full backup that is restored.
     pub full: i64,
-    /// When that full was taken.
+    /// When that full backup was taken.
     pub full_time: Time,
     /// When the full backup was taken whose users are restored; `None` in plans of the first release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -128,7 +128,7 @@ pub(crate) struct Damage {
     pub(crate) objects: Vec<DamagedObject>,
 }
 
-/// A finding, which holds while the object has this size and version.
+/// A finding, which is valid while the object has this size and version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DamagedObject {
     pub(crate) name: String,
@@ -142,7 +142,7 @@ pub(crate) struct DamagedObject {
 pub(crate) struct Pruned {
     /// Version of this document.
     pub(crate) format: u32,
-    /// Lineages, each with the revision before which a gap is no loss.
+    /// Lineages, each with the revision before which gaps do not count as data loss.
     pub(crate) kept_from: BTreeMap<String, i64>,
 }
 

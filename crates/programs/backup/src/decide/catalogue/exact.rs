@@ -1,14 +1,15 @@
-//! Finds the changes that are too recent to be reduced. Their age is measured by the times that writers have recorded, because
-//! clocks can jump and writers can stop for weeks. Neither makes the last good state old.
+//! Finds the changes that are too recent to be reduced. Their age is measured by the times that writers have recorded,
+//! because clocks can jump and writers can stop for weeks. Neither event should age the last good state.
 
 use super::Catalogue;
 use crate::decide::time::{HOUR, Time};
 
-/// Maximum milliseconds that count between two recorded times. Where changes are rarer than this, more of them are kept.
+/// Cap on the milliseconds counted between two recorded times. Where changes are rarer than this, more of them are
+/// kept.
 const APART: u64 = HOUR;
 
 impl Catalogue {
-    /// The time from which on every change is kept, if those of the last `points` milliseconds are.
+    /// The start of the period in which every change is kept, for a retention of `points` milliseconds.
     pub(crate) fn exact_since(&self, points: u64, now: Time) -> Time {
         let times = self.recorded();
         let mut at = times.first().map_or(now, |newest| now.max(*newest));
@@ -26,7 +27,8 @@ impl Catalogue {
         since
     }
 
-    /// The times of all fulls and deltas. Begins with the one that was written last, even if the clock has jumped.
+    /// The times of all full backups and deltas. Begins with the one that was written last, even if the clock has
+    /// jumped.
     fn recorded(&self) -> Vec<Time> {
         let mut times = Vec::new();
         for history in &self.lineages {

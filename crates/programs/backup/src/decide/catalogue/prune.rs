@@ -18,8 +18,8 @@ const UNSEALED_STAYS: u64 = DAY;
 pub struct Pruning {
     /// The objects, in the order in which they must be removed.
     pub(crate) names: Vec<Name>,
-    /// For each lineage the revision from which on changes are kept. It must be stored first: otherwise the gaps count as a
-    /// loss.
+    /// For each lineage, the first revision whose changes are kept. It must be stored first: otherwise the gaps count
+    /// as data loss.
     pub(crate) kept_from: BTreeMap<Lineage, i64>,
 }
 
@@ -48,7 +48,7 @@ impl Catalogue {
                 .any(|plan| (plan.full, plan.full_time) == (full.revision(), full.time()))
         };
         let mut names = Vec::new();
-        // Per lineage, the revision from which on changes are kept.
+        // For each lineage, the first revision whose changes are kept.
         let mut followed: BTreeMap<Lineage, i64> = BTreeMap::new();
         let mut alive = BTreeSet::new();
         for (at, full) in fulls.iter().enumerate() {
@@ -59,12 +59,12 @@ impl Catalogue {
             if planned || kept.contains(&at) {
                 alive.insert(full.name.lineage);
             } else {
-                // The seal is removed first: if the removal is interrupted, a snapshot without a seal does not count as a
-                // full.
+                // The seal is removed first: if the removal is interrupted, a snapshot without a seal does not count as
+                // a full backup.
                 names.extend([Name::Seal(full.name), full.object()]);
             }
         }
-        // Without any full, all other objects are kept until there is one.
+        // Without any full backup, all other objects are kept until there is one.
         let Some(newest) = fulls.last() else { return Pruning::default() };
         // Nothing can be done with a seal whose snapshot is gone.
         let is_useless = |name: &&Name| matches!(name, Name::Seal(full) if full.time < newest.time());
@@ -87,13 +87,13 @@ impl Catalogue {
         Pruning { names, kept_from }
     }
 
-    /// Gives up what is lost before the newest range: removes damaged objects, and accepts the gaps.
+    /// Accepts the losses before the newest range: removes damaged objects, and accepts the gaps.
     pub(crate) fn accepting_loss(&self) -> Pruning {
         let seal = |name: &Name| match name {
             Name::Full(full, _) => Some(Name::Seal(*full)),
             _ => None,
         };
-        // Without its owner, any cluster could take the target over.
+        // Without the owner document, any cluster could take over the target.
         let names = self
             .damaged
             .keys()
@@ -112,15 +112,15 @@ impl Catalogue {
     /// Whether nothing is added to a lineage any more, and all its full backups are known.
     fn is_over(&self, history: &History) -> bool {
         let is_newest = self.lineages.last().is_some_and(|newest| newest.lineage == history.lineage);
-        // A full that cannot be read now may become readable again.
+        // A full backup that cannot be read now may become readable again.
         let folder = history.lineage.to_string();
         let broken = self.broken.iter().filter(|name| name.starts_with(&folder)).count();
         let gone = self.lone_seals.iter().filter(|seal| seal.lineage() == Some(history.lineage)).count();
         !is_newest && broken == gone
     }
 
-    /// Objects of a lineage, other than fulls, that no kept full needs. Changes are kept from the revision `from` on.
-    /// `is_alive` is true if a full of the lineage is kept.
+    /// Objects of a lineage, other than full backups, that no kept full backup needs. Changes are kept from the
+    /// revision `from` on. `is_alive` is true if a full backup of the lineage is kept.
     fn unused(&self, history: &History, from: Option<i64>, is_alive: bool) -> Vec<Name> {
         let is_over = self.is_over(history);
         let mut names = Vec::new();
@@ -146,7 +146,7 @@ impl Catalogue {
 }
 
 impl History {
-    /// The revision after all that were ever stored in it.
+    /// The first revision after everything that was ever stored in it.
     fn end(&self) -> i64 {
         let fulls = self.claimed_by_fulls.iter().map(|(_, last)| *last);
         let all =

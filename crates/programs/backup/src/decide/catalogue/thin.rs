@@ -9,8 +9,8 @@ use crate::decide::{
 
 /// Milliseconds for which all objects of a restore plan are kept, because other members may still have to restore it.
 const PLAN_HOLDS: u64 = 7 * DAY;
-/// Plans can be newer than the last recorded time, if there was no writer for a while. One that is newer by more than this was
-/// made with a wrong clock, and would hold for ever.
+/// Plans can be newer than the last recorded time if there was no writer for a while. A plan that is further ahead than
+/// this was made with a wrong clock, and would never expire.
 const PLAN_AHEAD: u64 = 366 * DAY;
 
 /// Ranges of revisions that deltas cover without gaps.
@@ -80,7 +80,7 @@ impl History {
         steps
     }
 
-    /// Revisions at which changes that could be reduced begin: after each full and the states that follow it.
+    /// Revisions at which changes that could be reduced begin: after each full backup and the states that follow it.
     pub(crate) fn thinnable(&self) -> Vec<i64> {
         let (all, thinned) = (Stretches::of(&self.deltas), Stretches::of(&self.thinned));
         let firsts = self.fulls.iter().map(|full| thinned.reach(full.revision()));
@@ -103,7 +103,7 @@ mod tests {
         time::{DAY, Time},
     };
 
-    /// A lineage with fulls at revisions 10 and 100, and states between them.
+    /// A lineage with full backups at revisions 10 and 100, and states between them.
     fn reduced(deltas: &[(u32, i64, i64)], states: &[(i64, i64)]) -> crate::Catalogue {
         let mut found = catalogue(&[(1, 10, 1), (1, 100, 2)], deltas);
         let history = &mut found.lineages[0];

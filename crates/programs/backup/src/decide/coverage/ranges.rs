@@ -1,4 +1,4 @@
-//! Finds what can be restored, and tells gaps that the retention has made from those that are a loss.
+//! Finds what can be restored, and distinguishes gaps caused by retention from data loss.
 
 use super::Circumstances;
 use crate::decide::{
@@ -7,14 +7,14 @@ use crate::decide::{
     time::Time,
 };
 
-/// Revisions of which each one can be restored.
+/// A range in which every revision can be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Range {
     /// Their lineage.
     pub lineage: Lineage,
-    /// The first one.
+    /// The first revision.
     pub first: i64,
-    /// The last one, inclusive.
+    /// The last revision, inclusive.
     pub last: i64,
     /// The first time that can be restored, if it is known.
     pub from: Option<Time>,
@@ -129,7 +129,7 @@ impl Claims {
         let expected = given.expected.filter(|expected| expected.lineage == history.lineage);
         let newest = state.map(|state| state.revision).max(expected.map(|expected| expected.revision));
         all.extend(newest.filter(|newest| *newest > last).map(|newest| (newest, newest)));
-        // Nothing excuses the loss of the newest changes.
+        // Losing the newest changes always counts as data loss.
         let kept_from = if is_newest { history.kept_from.min(last) } else { history.kept_from };
         all.retain(|(_, last)| *last >= kept_from);
         Claims(all.into_iter().map(|(first, last)| (first.max(kept_from), last)).collect())

@@ -1,4 +1,4 @@
-//! The answer in words, which every command and the web page show. Times are in UTC.
+//! The answer as text, which every command and the web page show. Times are in UTC.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +8,7 @@ use crate::decide::{
     time::{SECOND, Time},
 };
 
-/// Maximum number of gaps that a summary names, of those that are lost and of the others.
+/// Maximum number of gaps that a summary lists, applied separately to lost gaps and to other gaps.
 const GAPS_MAX: usize = 5;
 
 /// The answer without the location of the backup and the texts of errors, which only administrators may see.
@@ -55,7 +55,7 @@ impl MemberAnswer {
     /// The path at which a member serves it as JSON, or `null` if it keeps no backup.
     pub const PATH: &str = "/mainstay/backup";
 
-    /// The answer of a cluster: that of the writer, which reads the most, and without one the worst.
+    /// The answer for a cluster: the writer's answer, since the writer reads the most, or else the worst answer.
     pub fn of_cluster(answers: impl IntoIterator<Item = MemberAnswer>) -> Option<Summary> {
         let counts = answers.into_iter().max_by_key(|answer| (answer.writes, answer.summary.verdict));
         counts.map(|answer| answer.summary)
@@ -63,7 +63,7 @@ impl MemberAnswer {
 }
 
 impl Verdict {
-    /// All of them.
+    /// All verdicts.
     pub const ALL: [Verdict; 8] = [
         Verdict::Current,
         Verdict::DrillFailed,

@@ -1,4 +1,4 @@
-//! Checks that the records of a delta are those that its name promises, and sums them up.
+//! Checks that the records of a delta match its name, and summarizes them.
 
 use super::{Moments, Record};
 use crate::decide::{
@@ -8,17 +8,18 @@ use crate::decide::{
     users::UsersVersion,
 };
 
-/// What a delta says about the backup, beside its changes. No private key is needed to read it.
+/// What a delta says about the backup, apart from its changes. No private key is needed to read it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Contents {
     pub(crate) stamp: Option<Stamp>,
     /// The last times in it.
     pub(crate) last: Option<Moments>,
-    /// When users were last seen unchanged before their first change in it, and their version after the last one.
+    /// When users were last seen unchanged before their first change in the delta, and their version after the last
+    /// change.
     pub(crate) users: Option<(Time, UsersVersion)>,
 }
 
-/// Checks the stamp among the records, and sums them up.
+/// Checks the stamp among the records, and summarizes them.
 ///
 /// # Errors
 /// Describes the damage.
@@ -47,7 +48,7 @@ pub(crate) fn contents(name: DeltaName, records: &[Record<'_>]) -> Result<Conten
     Ok(found)
 }
 
-/// Checks that the records have each revision of the name once, in order, and no others.
+/// Checks that the records contain exactly the revisions in the name, each once and in order.
 ///
 /// # Errors
 /// Describes the damage.

@@ -1,15 +1,16 @@
-//! A plan as one word, which the first restored member prints for the others. A restore does not write to the backup.
+//! A plan encoded as a single word, which the first restored member prints for the others. A restore does not write to
+//! the backup.
 
 use crate::{Plan, Time};
 
-/// What the word says. The members are not in it, but in its checksum.
+/// The contents of the word. The members are not included, but its checksum covers them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Word {
     pub(super) revision: i64,
     pub(super) full_time: Time,
     pub(super) users_time: Time,
     pub(super) raised_to: Option<i64>,
-    /// The cluster token is made of it.
+    /// The cluster token is derived from it.
     pub(super) token: u64,
 }
 

@@ -23,7 +23,8 @@ use crate::Access;
 
 const CONNECTION_STRING: &str = "AZURE_STORAGE_CONNECTION_STRING";
 
-/// The settings of an account. A connection string replaces the single variables, so that no key goes to another account.
+/// The settings of an account. A connection string overrides all individual variables, so that no key is sent to
+/// another account.
 struct Account<'a> {
     name: Option<&'a str>,
     key: Option<&'a str>,
@@ -152,7 +153,7 @@ fn credentials(
              identity of the instance is used only with --instance-credentials, or --backup-instance-credentials of a member"
         ));
     };
-    // The library makes its providers only as parts of a client.
+    // The library only creates credential providers as part of a client.
     let builder = builder.with_account("unused").with_container_name("unused").with_retry(no_retries());
     let client = builder.with_http_connector(Transport::new(network, Unchanged)).build();
     Ok((source, Arc::clone(client.map_err(|error| error.to_string())?.credentials())))

@@ -104,7 +104,7 @@ impl Authorizer {
                     .to_owned());
             }
         };
-        // The library makes its providers only as parts of a client.
+        // The library only creates credential providers as part of a client.
         let client = builder.with_bucket_name("unused").with_retry(no_retries()).build();
         let client = client.map_err(|error| format!("{source}: {}", Failure::from(error)))?;
         *last = Some((text.cloned(), Arc::clone(client.credentials())));
@@ -112,7 +112,7 @@ impl Authorizer {
     }
 }
 
-/// The settings for a file with credentials. With either of them, the library never asks the instance.
+/// The settings for a credentials file. With either kind of file, the library never queries the instance.
 fn of_file(path: &Path, text: &str) -> Result<GoogleCloudStorageBuilder, String> {
     let shown = path.display();
     let file: serde_json::Value =
@@ -138,13 +138,13 @@ impl Hook for Authorizer {
     }
 }
 
-/// The metadata service of the instance, and its address if the user names one.
+/// The metadata service of the instance, and its address if the user specifies it.
 #[derive(Clone)]
 struct MetadataService(Option<Endpoint>);
 
 #[async_trait]
 impl Hook for MetadataService {
-    /// Keeps requests at the named address. After a failure the library would try the usual one.
+    /// Pins requests to the specified address. After a failure, the library would try the default address.
     async fn prepare(&self, request: &mut HttpRequest) -> Result<(), Failure> {
         if let Some(endpoint) = &self.0 {
             let path = request.uri().path_and_query().map(ToString::to_string).unwrap_or_default();

@@ -1,5 +1,5 @@
-//! Checks a page of a listing before `object_store` parses it. That crate takes any document for an empty bucket, and fails on
-//! some names that other programs may have stored in the same one.
+//! Checks a page of a listing before `object_store` parses it. That crate treats any unrelated document as an empty
+//! bucket, and fails on some names that other programs may have stored in the same bucket.
 
 use bytes::Bytes;
 use http::Uri;

@@ -75,7 +75,7 @@ impl Endpoint {
             is_plain.then(|| Endpoint { scheme, authority, path, is_address: address(host).is_some() })
         };
         parsed().ok_or_else(|| {
-            // Removes an access key before the host, and a token behind the path.
+            // Removes an access key before the host, and a token after the path.
             let shown = url.rsplit('@').next().and_then(|rest| rest.split('?').next()).unwrap_or_default();
             format!("{shown:?} is not an endpoint: write it as http://HOST:PORT or https://HOST")
         })

@@ -44,7 +44,7 @@ pub(super) struct Service {
     pub(super) transport: Transport,
     /// The URL of the bucket.
     pub(super) url: Url,
-    /// The server, if others may have a bucket of the same name.
+    /// The server, if other servers may have a bucket of the same name.
     pub(super) server: Option<String>,
 }
 
@@ -101,7 +101,7 @@ impl Objects {
             let page = page.map_err(self.failed(Action::List))?;
             for object in page.result.objects {
                 let Some(name) = self.name(object.location.as_ref()).map(str::to_owned) else { continue };
-                // Times may have whole seconds, and some servers list no tags.
+                // Timestamps may only have a resolution of seconds, and some servers list no tags.
                 let tag = crc32c::crc32c(object.e_tag.unwrap_or_default().as_bytes());
                 let version =
                     object.last_modified.timestamp_millis().cast_unsigned() ^ (u64::from(tag) << 32);
@@ -124,7 +124,7 @@ impl Objects {
             Ok(piece) => return Ok(piece),
             Err(error) => Failure::from(error),
         };
-        // An empty object has no first byte, and some servers answer with the whole of a small one.
+        // An empty object has no first byte, and some servers return a small object whole.
         let is_empty =
             failure.refusal().is_some_and(|refusal| refusal.status == StatusCode::RANGE_NOT_SATISFIABLE);
         if at == 0 && (is_empty || matches!(failure, Failure::Unexpected(_))) {
@@ -163,7 +163,7 @@ impl Objects {
         put.map(drop).map_err(self.failed(Action::Write))
     }
 
-    /// Like [`Objects::put`], but never replaces another object.
+    /// Like [`Objects::put`], but never replaces an existing object.
     pub(super) async fn create(&self, name: &str, body: Bytes) -> io::Result<()> {
         // Some servers ignore the condition below.
         match self.compare(name, &body).await {
@@ -243,7 +243,8 @@ impl Objects {
 
     /// Succeeds if the object does not exist.
     pub(super) async fn remove(&self, name: &str) -> io::Result<()> {
-        // `object_store` deletes in batches, which not every server has, and whose errors lack the server's reason.
+        // `object_store` uses batch deletes, which not every server supports, and whose errors lack the server's
+        // reason.
         let key = self.path(name)?;
         let removed = self.service.transport.request(Method::DELETE, &self.url(key.as_ref())).await;
         match removed.map_err(self.failed(Action::Delete)) {

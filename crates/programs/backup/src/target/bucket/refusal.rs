@@ -1,4 +1,4 @@
-//! Errors of requests, and what a user is told about them.
+//! Request errors, and their messages for users.
 
 use std::{error::Error, io};
 
@@ -38,11 +38,11 @@ pub(super) struct Refusal {
     /// The protocol's code for the error; empty if the response has none.
     pub(super) code: String,
     message: String,
-    /// The region of the bucket, if the request went to another one.
+    /// The region of the bucket, if the request went to a different region.
     region: String,
 }
 
-/// What a request was to do.
+/// The operation that a request attempted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
     List,
@@ -60,7 +60,7 @@ struct Document {
     region: String,
     /// Google's explanation, in addition to the general message.
     details: String,
-    /// AWS's token service has all of these in an inner element.
+    /// AWS's token service nests all these fields in an inner element.
     error: Option<Box<Document>>,
 }
 
@@ -144,7 +144,7 @@ impl Refusal {
     }
 }
 
-/// The first line of a server's text. Azure's further lines differ for each request.
+/// The first line of a server's message. With Azure, the remaining lines differ for each request.
 fn first_line(text: &str) -> String {
     let line = text.trim().lines().next().unwrap_or_default();
     line.chars().filter(|character| !character.is_control()).take(SHOWN_MAX).collect()
@@ -228,7 +228,8 @@ impl Failure {
 }
 
 impl From<object_store::Error> for Failure {
-    /// Finds the transport's error in the library's. The text of the latter has the URL and timings, so it differs each time.
+    /// Extracts the transport's error from the library's error, whose text includes the URL and timings and so differs
+    /// each time.
     fn from(error: object_store::Error) -> Failure {
         let causes =
             || std::iter::successors(Some::<&(dyn Error + 'static)>(&error), |error| (*error).source());

@@ -41,7 +41,7 @@ pub(super) fn service(bucket: &str, variables: &Variables, access: Access) -> Re
     let unused = AwsCredential { key_id: String::new(), secret_key: String::new(), token: None };
     let builder = AmazonS3Builder::new()
         .with_bucket_name(bucket)
-        // With this style the library takes the endpoint for the URL of the bucket.
+        // With this style, the library treats the endpoint as the URL of the bucket.
         .with_virtual_hosted_style_request(true)
         .with_endpoint(&url)
         .with_skip_signature(true)

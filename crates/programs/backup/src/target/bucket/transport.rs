@@ -61,7 +61,7 @@ pub(super) trait Hook: Send + Sync {
         Ok(())
     }
 
-    /// Sees each response, also a refusal, and may correct or reject it.
+    /// Inspects each response, including errors, and may correct or reject it.
     fn inspect(&self, _response: &mut Response<Bytes>) -> Result<(), Failure> {
         Ok(())
     }
@@ -75,7 +75,7 @@ impl Hook for Unchanged {}
 /// How servers are reached.
 #[derive(Clone)]
 pub(super) struct Network {
-    /// The file with trusted certificates; `None` for those of the system.
+    /// The file with trusted certificates; `None` for the system's trust store.
     ca: Option<PathBuf>,
     /// The variable that messages suggest for such a file.
     ca_variable: &'static str,
@@ -93,7 +93,7 @@ impl Network {
                 if text.contains("://") { Url::parse(text) } else { Url::parse(&format!("http://{text}")) };
             match url.ok().filter(|url| ["http", "https"].contains(&url.scheme())) {
                 Some(url) => Ok(Some(url)),
-                // That is often a SOCKS proxy for other programs.
+                // That variable often names a SOCKS proxy for other programs.
                 None if variables.first(&names[..2])?.is_none() => Ok(None),
                 None => Err(format!("{} is not an HTTP proxy: write it as http://HOST:PORT", names[0])),
             }
@@ -127,7 +127,7 @@ impl Network {
 
     fn client(&self, route: Route) -> Result<Client, String> {
         let proxy = self.proxy(route);
-        // The authorities of the system take long to read.
+        // The system's CA certificates are slow to load.
         let tls = if route.is_secure || proxy.is_some_and(|proxy| proxy.scheme() == "https") {
             tls::ClientTls { ca: self.ca.clone(), ..tls::ClientTls::default() }.config()?
         } else {
@@ -191,7 +191,7 @@ impl Network {
     }
 }
 
-/// What decides about the settings of a connection.
+/// The properties that determine the settings of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Route {
     is_secure: bool,
@@ -203,7 +203,7 @@ struct Route {
 pub(super) struct Transport {
     network: Network,
     hook: Arc<dyn Hook>,
-    /// Made when they are first needed. Each keeps its connections.
+    /// Created on first use. Each client keeps its connections.
     clients: Arc<Mutex<BTreeMap<Route, Client>>>,
 }
 
@@ -213,7 +213,7 @@ impl fmt::Debug for Transport {
     }
 }
 
-/// Turns off the retries of `object_store`: they repeat a request with its old signature, and not after every error.
+/// Disables the retries of `object_store`: they reuse a request's old signature, and do not cover every error.
 pub(super) fn no_retries() -> RetryConfig {
     RetryConfig { max_retries: 0, ..RetryConfig::default() }
 }
@@ -260,7 +260,7 @@ impl Transport {
         if let Some(format) = listing {
             *response.body_mut() = format.check(response.body()).map_err(Failure::Invalid)?;
         }
-        // rclone sends a part of an object with the status for the whole.
+        // rclone answers a range request with 200 instead of 206.
         if response.status() == StatusCode::OK && response.headers().contains_key(CONTENT_RANGE) {
             *response.status_mut() = StatusCode::PARTIAL_CONTENT;
         }
@@ -278,7 +278,7 @@ impl Transport {
         };
         let broken = |error: reqwest::Error| {
             if error.is_connect() {
-                // The next attempt reads the authorities again: they may have been renewed.
+                // The next attempt reloads the CA certificates: they may have been renewed.
                 self.clients.lock().unwrap_or_else(PoisonError::into_inner).remove(&route);
             }
             self.network.failure(route, &uri, &error)
@@ -335,7 +335,7 @@ async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> Result<T, 
     timeout(limit, work).await.map_err(late)
 }
 
-/// Whether a request has the server join the parts of an upload.
+/// Whether a request completes a multipart upload.
 fn is_completion(request: &HttpRequest) -> bool {
     let mut parameters = request.uri().query().unwrap_or_default().split('&');
     parameters.any(|one| {
@@ -348,7 +348,7 @@ pub(super) fn body(request: &HttpRequest) -> Bytes {
     request.body().as_bytes().cloned().unwrap_or_default()
 }
 
-/// Adds `Content-MD5` to an upload. Buckets with Object Lock demand a checksum, and this is the one that all servers know.
+/// Adds `Content-MD5` to an upload. Buckets with Object Lock require a checksum, and all servers support this kind.
 pub(super) fn add_checksum(request: &mut HttpRequest) -> Result<(), Failure> {
     if request.method() != Method::PUT {
         return Ok(());

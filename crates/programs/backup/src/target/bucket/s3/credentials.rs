@@ -25,7 +25,7 @@ use super::{
 };
 use crate::Access;
 
-/// The names of a key's parts in files. Those of the variables are the same in capitals.
+/// The names of a key's parts in files. The variables have the same names in upper case.
 const PARTS: [&str; 3] = ["aws_access_key_id", "aws_secret_access_key", "aws_session_token"];
 /// Settings by which a profile gets its key in ways that are not supported.
 const UNSUPPORTED: [&str; 5] =
@@ -40,7 +40,7 @@ pub(super) struct Credentials {
     role: Option<Role>,
 }
 
-/// A source of temporary keys. It keeps each until shortly before it expires.
+/// A source of temporary keys. It caches each key until shortly before it expires.
 struct Role {
     /// The source, for messages.
     name: &'static str,
@@ -105,7 +105,7 @@ fn in_files(profile: &Profile) -> Result<Option<Arc<AwsCredential>>, String> {
             return Ok(Some(key));
         }
     }
-    // A role of the container or instance would be another identity than the profile asks for.
+    // A role of the container or instance would be a different identity from what the profile specifies.
     match UNSUPPORTED.iter().find(|name| profile.sections.iter().any(|section| section.contains_key(**name)))
     {
         Some(name) => Err(format!(
@@ -165,7 +165,7 @@ impl Role {
         )
     }
 
-    /// The library makes its providers only as parts of a client.
+    /// The library only creates credential providers as part of a client.
     fn new(
         name: &'static str,
         builder: AmazonS3Builder,
@@ -210,7 +210,7 @@ struct TokenService;
 
 #[async_trait]
 impl Hook for TokenService {
-    /// Moves the parameters into the body, where no log shows the token, and removes the line break at the end of its file.
+    /// Moves the parameters into the body, so that no log shows the token, and strips the token's trailing newline.
     async fn prepare(&self, request: &mut HttpRequest) -> Result<(), Failure> {
         let mut url =
             Url::parse(&request.uri().to_string()).map_err(|error| Failure::Invalid(error.to_string()))?;
@@ -246,8 +246,8 @@ impl Hook for ContainerAgent {
 struct MetadataService;
 
 impl Hook for MetadataService {
-    /// The library puts a token and a role's name into its next requests, and panics if they do not fit. Outside EC2, any
-    /// server may answer at that address.
+    /// The library puts a token and a role's name into its next requests, and panics if they are invalid. Outside EC2,
+    /// any server may answer at that address.
     fn inspect(&self, response: &mut Response<Bytes>) -> Result<(), Failure> {
         let body = response.body().slice_ref(response.body().trim_ascii());
         let is_word = body.len() <= 4096

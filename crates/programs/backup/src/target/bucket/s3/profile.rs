@@ -7,14 +7,14 @@ use super::super::{
     variables::{Variables, one_line, read_optional},
 };
 
-/// The settings of a section. One that is indented below `s3 =` has a name such as `s3.endpoint_url`.
+/// The settings of a section. A setting that is indented below `s3 =` has a name such as `s3.endpoint_url`.
 pub(super) type Section = BTreeMap<String, String>;
 
 /// The settings of the chosen profile, and the variables that override them.
 pub(super) struct Profile {
     pub(super) variables: Variables,
     pub(super) name: String,
-    /// Its section in the credentials file, then that in the config file.
+    /// Its sections in the credentials file and in the config file, in that order.
     pub(super) sections: [Section; 2],
     /// The section of the config file that its setting `services` names.
     services: Section,
@@ -22,7 +22,8 @@ pub(super) struct Profile {
 
 impl Profile {
     /// # Errors
-    /// If a file cannot be read, or a named section does not exist: requests would then go to AWS, whatever it was to say.
+    /// If a file cannot be read, or a named section does not exist. Requests would otherwise go to AWS, whatever was
+    /// intended.
     pub(super) fn read(variables: &Variables) -> Result<Profile, String> {
         let name = variables.first(&["AWS_PROFILE", "AWS_DEFAULT_PROFILE"])?.unwrap_or("default");
         let read = |variable: &str, usual: &str| {
