@@ -181,7 +181,7 @@ pub(crate) async fn prune(context: Context) -> Done {
     output::one(context.format, row, format!("{} removed\n", output::count(removed as i64, "object")))
 }
 
-/// What the retention does not keep, and the text with which to ask before it is removed.
+/// The objects that retention does not keep, and the confirmation prompt for removing them.
 fn by_retention(target: &Target, retention: Retention) -> Done<(Archive, Pruning, Option<String>)> {
     let mut archive = Archive::read(target)?;
     // Until the changes themselves are removed, this removes nothing.

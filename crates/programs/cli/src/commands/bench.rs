@@ -58,7 +58,7 @@ struct Load {
     left: Cell<usize>,
     random: Cell<u64>,
     times: RefCell<Times>,
-    /// Those of the gets beside updates.
+    /// Latencies of the gets that run alongside updates.
     get_times: RefCell<Times>,
     progress: RefCell<Progress>,
     leases: RefCell<Vec<i64>>,
@@ -267,7 +267,7 @@ async fn prepare(load: &Load, client: &Client) -> Done {
     result.and(end(load, puts).await)
 }
 
-/// Each put waits for the event of the previous one.
+/// Each put waits for the previous put's event.
 async fn watch(load: Rc<Load>, client: Client, own: usize) -> Done {
     let key = load.key(load.keys + own);
     let mut watches =

@@ -1,4 +1,4 @@
-//! `doctor`: finds present and coming problems, from the API and the metrics pages.
+//! `doctor`: finds current and upcoming problems, from the API and the metrics pages.
 
 mod certificates;
 mod encryption;

@@ -35,7 +35,7 @@ pub(super) fn key(context: &Context) -> Done<Option<KeySource>> {
     keysource::from_flags(&context.flags).map_err(Failed::misused)
 }
 
-/// The flags that name the key, for a command that is printed. A key command may have a password, and is left out.
+/// The flags that name the key, for use in a printed command. A key command may contain a password, so it is omitted.
 pub(super) fn key_flags(context: &Context) -> String {
     let flag = |(name, value): (&str, &str)| match name {
         "encryption-key-command" => format!(" --{name} COMMAND"),
@@ -108,7 +108,7 @@ fn convert(context: &Context, encrypt: bool) -> Done {
     output::one(context.format, Row::new(fields, vec![name.to_owned()]), plain)
 }
 
-/// What lies beside a member's files: the directories that a replacement or a recovery has set aside, and copies that
+/// Leftovers next to a member's files: directories that a replacement or a recovery has set aside, and copies that
 /// users have made.
 fn leftovers(data_dir: &Path, wal_dir: Option<&Path>) -> Vec<PathBuf> {
     let entries =
@@ -205,7 +205,7 @@ async fn begin(settings: &Settings, place: &str) -> Result<Report, String> {
     let posted =
         client::post(&endpoint, &Settings { request_timeout, ..settings.clone() }, Report::ROTATE_PATH).await;
     let text = posted.map_err(|error| {
-        // Refusals of the gateway are JSON.
+        // The gateway returns its errors as JSON.
         let what = Failed::from(error).what;
         let message = what.find('{').and_then(|at| serde_json::from_str::<Value>(&what[at..]).ok());
         match message.as_ref().and_then(|refusal| refusal["message"].as_str()) {

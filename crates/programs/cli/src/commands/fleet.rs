@@ -1,5 +1,4 @@
-//! `fleet`: checks many clusters, including those of etcd. Shows which ones have problems, why, and what to
-//! do.
+//! `fleet`: checks many clusters, including etcd clusters. Shows which clusters have problems, why, and what to do.
 //!
 //! [`file`] reads the list of clusters, [`look`] queries them, [`judge`] evaluates the answers, and [`page`]
 //! serves the result to browsers and Prometheus. Nothing is stored. While the page is served, it remembers
@@ -43,7 +42,7 @@ struct Report {
     troubles: Vec<Trouble>,
     /// The members, as targets for Prometheus.
     targets: Vec<Target>,
-    /// Whether its backup can be restored, if it has one of Mainstay.
+    /// Whether its backup can be restored, if it has a Mainstay backup.
     backup: Option<backup::Summary>,
 }
 
@@ -149,7 +148,7 @@ fn write(format: Format, reports: &[Report]) -> Done {
         }
     }
     for (name, backup) in sorted.iter().filter_map(|report| Some((&report.name, report.backup.as_ref()?))) {
-        // What to do stands above.
+        // The advice is already printed above.
         let backup = backup::Summary { next: String::new(), ..backup.clone() };
         output::say(format!(
             "\n{}",

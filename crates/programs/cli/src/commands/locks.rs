@@ -1,7 +1,7 @@
 //! `lock` and `elect`.
 //!
-//! The client waits for servers without a time limit, except while it holds a lock. When the lease expires, the command is
-//! ended immediately, and releasing a lock takes at most `--timeout`.
+//! The client waits for servers without a time limit, except while it holds a lock. When the lease expires, the command
+//! is terminated immediately, and releasing a lock takes at most `--timeout`.
 
 mod ending;
 
@@ -59,8 +59,8 @@ fn lost(what: &str) -> Failed {
         .next("`mainstay status`; with a longer --ttl it survives longer failures")
 }
 
-/// Releases a lock or a leadership, so that the next client need not wait until the lease expires. Since the cluster may be
-/// unreachable, this ends after `patience` or with the next signal.
+/// Releases a lock or a leadership, so that the next client need not wait until the lease expires. Since the cluster
+/// may be unreachable, this gives up after `patience` or at the next signal.
 async fn give_back(patience: Duration, work: impl Future<Output = Result<(), Error>>) -> Done {
     let mut interrupt = taken(Interrupt::new())?;
     let why = tokio::select! {
@@ -110,7 +110,7 @@ pub(crate) async fn lock(context: Context) -> Done {
             execute(command, mutex.lost(), &mut terminated).await
         }
     };
-    // The key of the lock is gone, or soon expires with its lease, so nothing must be released.
+    // The lock's key is gone, or will soon expire with its lease, so there is nothing to release.
     let Some(done) = done else { return Err(lost("the lock")) };
     let unlocked = async {
         mutex.unlock().await?;
@@ -121,7 +121,7 @@ pub(crate) async fn lock(context: Context) -> Done {
     unlocked
 }
 
-/// Runs a command while the lock is held. Ends the command and returns `None` if the lock is lost.
+/// Runs a command while the lock is held. Terminates the command and returns `None` if the lock is lost.
 async fn execute(
     mut command: Command,
     lost: impl Future<Output = ()>,
@@ -254,10 +254,10 @@ mod tests {
 
     use super::*;
 
-    /// Duration of the command in tests if nothing ends it.
+    /// Duration of the command in tests if nothing terminates it.
     const LASTING_SECS: u64 = 60;
 
-    /// Also waits for the command, because the runtime waits for the thread that waits for it.
+    /// Also waits for the command, because the runtime joins the thread that is waiting for the command.
     fn run<T>(work: impl Future<Output = T>) -> T {
         tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(work)
     }

@@ -113,7 +113,7 @@ fn tell_damage(coverage: &Coverage) {
     }
 }
 
-/// Reads everything, and notes the damage in the backup for the writer and for commands that read less.
+/// Reads everything, and records any damage in the backup, for the writer and for commands that read less.
 pub(super) fn read_all(target: &Target) -> Done<Inspection> {
     let (mut inspector, told) = (Inspector::new(target), ProgressPrinter::new());
     let progress = |name: &str, at: usize, all: usize| told.draw(&format!("{} of {all}: {name}", at + 1));
@@ -121,7 +121,7 @@ pub(super) fn read_all(target: &Target) -> Done<Inspection> {
     told.wipe();
     let found = found?;
     tell_damage(&found.coverage);
-    // A backup can also be verified where it may only be read.
+    // A read-only backup can be verified too.
     if let Err(error) = inspector.note_damage(&found) {
         output::tell(&format!("Warning: the result was not recorded: {error}\n"));
     }

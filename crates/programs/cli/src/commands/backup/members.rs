@@ -32,7 +32,7 @@ pub(in crate::commands) async fn ask(settings: &Settings, seen: &[Seen]) -> Opti
     MemberAnswer::of_cluster(asked.join_all().await.into_iter().flatten())
 }
 
-/// The answer of a member of which only the metrics can be read.
+/// The answer of a member for which only the metrics can be read.
 pub(in crate::commands) fn from_metrics(page: &Metrics, now: Time) -> Option<MemberAnswer> {
     let time =
         |name| page.value(name).filter(|seconds| *seconds > 0.0).map(|seconds| Time(seconds as u64 * 1000));
@@ -44,7 +44,7 @@ pub(in crate::commands) fn from_metrics(page: &Metrics, now: Time) -> Option<Mem
         let revision = page.value("mainstay_backup_newest_revision").map(|revision| revision as i64);
         return Some(MemberAnswer { writes, summary: Summary::brief(verdict, until, revision, now) });
     }
-    // The first release does not look at its target, so the answers of other members count more.
+    // The first release does not inspect its target, so the answers of other members take precedence.
     let safe = time("mainstay_backup_safe_timestamp_seconds");
     let has_failed = page.value("mainstay_backup_failures_total").is_some_and(|failures| failures > 0.0);
     let verdict = match safe {

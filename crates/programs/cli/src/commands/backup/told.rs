@@ -1,5 +1,5 @@
-//! Prints the events of a running backup. Important ones are permanent lines. On terminals, the last line
-//! shows the progress.
+//! Prints the events of a running backup. Important events get permanent lines. On terminals, the last line shows the
+//! progress.
 
 use std::{
     io::{self, IsTerminal, Write},

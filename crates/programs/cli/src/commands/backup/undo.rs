@@ -102,11 +102,11 @@ fn settings(context: &Context) -> Done<Undo> {
     })
 }
 
-/// Finds the differences, and has them confirmed unless this is a dry run.
+/// Finds the differences, and asks for confirmation unless this is a dry run.
 async fn prepare(context: &Context, undo: &Undo) -> Done<(Client, Changes)> {
     let flags = &context.flags;
     let (client, is_dry) = (context.connect().await?, flags.get(flag::DRY_RUN));
-    // "10m ago" may be after the mistake by now, so the same command must not silently begin anew.
+    // By now, "10m ago" may be after the mistake, so rerunning the command must not silently start over.
     if !is_dry && !flags.get(flag::RESUME) && undo.is_unfinished(&client).await? && !flags.get(flag::RESTART)
     {
         return Err(Failed::misused("an earlier undo of this prefix is unfinished")
@@ -137,7 +137,7 @@ async fn prepare(context: &Context, undo: &Undo) -> Done<(Client, Changes)> {
         if yes {
             output::tell(&format!("{summary}\n"));
         }
-        // On another thread, so that a signal ends the question.
+        // On another thread, so that a signal can interrupt the prompt.
         let asked = tokio::task::spawn_blocking(move || output::confirm(yes, &summary)).await;
         asked.map_err(|error| Failed::new(format!("not done: {error}")))??;
     }

@@ -1,4 +1,4 @@
-//! Requests at full speed, over a client that costs a fraction of the usual one.
+//! Sends requests at full speed, with a client that is much cheaper than the normal client.
 
 use std::{
     rc::Rc,
@@ -30,8 +30,8 @@ pub(super) struct Caller {
 }
 
 impl Caller {
-    /// Opens `count` connections with the settings and the login of `first`, to its endpoints in turn. Endpoints that
-    /// do not serve are left out, unless none does.
+    /// Opens `count` connections with the settings and credentials of `first`, rotating through its endpoints.
+    /// Endpoints that do not serve requests are skipped, unless that applies to all of them.
     pub(super) async fn connect_all(first: &Client, load: &Load, count: usize) -> Done<Vec<Caller>> {
         let (mut endpoints, mut callers) = (first.settings().endpoints.clone(), Vec::new());
         while callers.len() < count {
@@ -55,7 +55,7 @@ impl Caller {
         let settings = first.settings();
         let endpoint = Endpoint::parse(endpoint, settings.secure)?;
         let socket = client::connect(&endpoint, settings, b"h2").await?;
-        // The table of headers only takes static text, and the program ends after this run.
+        // The header table only takes static strings, and the program exits after this run.
         let authority = if endpoint.socket.is_some() { "localhost" } else { &*endpoint.authority.leak() };
         let mut client = load_client::Client::new(socket, authority, endpoint.secure, load_client::WINDOW);
         if let Some(token) = first.token() {
@@ -109,7 +109,7 @@ impl Caller {
     }
 }
 
-/// Explains a failure as that of any other command. `None` means that the time was up.
+/// Reports a failure like any other command does. `None` means a timeout.
 fn checked<T>(answer: Option<Result<T, load_client::Error>>) -> Done<T> {
     let answer = answer.ok_or(Error::TimeUp(None))?;
     Ok(answer.map_err(|error| Error::from(client::Status::new(error.code.into(), error.text)))?)

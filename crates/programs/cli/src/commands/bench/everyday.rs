@@ -1,4 +1,4 @@
-//! The load of a control plane: updates and half as many gets at random moments, and a watcher at each endpoint.
+//! The load of a control plane: updates and half as many gets at random times, and a watcher at each endpoint.
 
 use std::{
     cell::{Cell, RefCell},
@@ -39,7 +39,7 @@ pub(super) fn updates(context: &Context) -> Done<usize> {
     Ok(updates as usize)
 }
 
-/// The keys that nobody is updating, with their revisions.
+/// The keys that are not being updated, with their revisions.
 type Idle = RefCell<VecDeque<(Vec<u8>, i64)>>;
 
 pub(super) async fn drive(context: &Context, load: &Rc<Load>, first: &Client) -> Done<Spent> {
@@ -64,7 +64,7 @@ pub(super) async fn drive(context: &Context, load: &Rc<Load>, first: &Client) ->
     let (stopwatch, mut due) = (Stopwatch::start(), Instant::now());
     let (mut calls, mut result) = (JoinSet::new(), Ok(()));
     for number in 0_u64.. {
-        // Exponential pauses make the moments independent of each other.
+        // Exponentially distributed pauses make the arrival times independent of each other.
         let chance = (1 + load.random_below(STEPS)) as f64 / STEPS as f64;
         due += Duration::from_secs_f64(-chance.ln() / (1.5 * rate as f64));
         sleep(due.saturating_duration_since(Instant::now())).await;
@@ -113,7 +113,7 @@ async fn update(load: Rc<Load>, client: Client, idle: Rc<Idle>, newest: Rc<Cell<
     Ok(())
 }
 
-/// Reads events until it has that of the `last` revision.
+/// Reads events until it has seen the `last` revision.
 async fn follow(mut watches: Watches, mut last: watch::Receiver<i64>) -> Done {
     let mut seen = 0;
     while seen < *last.borrow_and_update() {

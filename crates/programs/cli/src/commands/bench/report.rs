@@ -1,4 +1,4 @@
-//! The result of a run, and whether this program was its limit.
+//! The result of a run, and whether this program was the bottleneck.
 
 use std::time::{Duration, Instant};
 
@@ -11,9 +11,9 @@ use crate::{
     output::{self, Row},
 };
 
-/// If this program needs more of a processor, in percent, requests have waited for it and not for the cluster.
+/// Above this CPU usage, in percent, requests have waited for this program rather than for the cluster.
 const OWN_SHARE_MAX: f64 = 80.0;
-/// Shorter runs are not judged, because the system counts processor time in ticks.
+/// Shorter runs are not judged, because the system counts CPU time in ticks.
 const JUDGED_FROM: Duration = Duration::from_millis(200);
 
 /// Measures a run.
@@ -22,10 +22,10 @@ pub(super) struct Stopwatch {
     cpu_secs: Option<f64>,
 }
 
-/// What a run has taken.
+/// The resources that a run has used.
 pub(super) struct Spent {
     elapsed: Duration,
-    /// The share of one processor that this program has used, in percent.
+    /// The share of one CPU that this program has used, in percent.
     own_share: Option<f64>,
 }
 

@@ -50,7 +50,7 @@ pub(super) fn new_key() -> Done<KeyPair> {
     KeyPair::generate().map_err(failed)
 }
 
-/// The parameters of a certificate for these hosts that ends at `ends`, in seconds since 1970.
+/// The parameters of a certificate for these hosts that expires at `ends`, in seconds since 1970.
 fn params(hosts: &[String], ends: i64) -> Done<CertificateParams> {
     let mut serial = [0; 16];
     SystemRandom::new().fill(&mut serial).map_err(|_| Failed::new("the system has no randomness"))?;
@@ -76,8 +76,8 @@ fn authority_params(name: DistinguishedName, ends: i64) -> Done<CertificateParam
     Ok(params)
 }
 
-/// The names and purposes of a certificate, for writing them again with the same bytes. There are more kinds than this command
-/// makes, such as the URIs of SPIFFE.
+/// The names and purposes of a certificate, for writing them again with the same bytes. They can include kinds that
+/// this command does not create, such as SPIFFE URIs.
 fn names_and_purposes(certificate: &[u8]) -> Vec<CustomExtension> {
     let kinds: [(&[u8], &[u64]); 2] =
         [(ALTERNATIVE_NAMES, &[2, 5, 29, 17]), (EXTENDED_KEY_USAGE, &[2, 5, 29, 37])];
@@ -106,10 +106,10 @@ pub(super) fn own(name: &str, ends: i64) -> Done<(Certificate, KeyPair)> {
 }
 
 impl Authority {
-    /// Opens the authority in a folder.
+    /// Opens the authority in a directory.
     ///
     /// # Errors
-    /// When the folder has no authority, or its key cannot sign.
+    /// When the directory has no authority, or its key cannot sign.
     pub(super) fn open(folder: &Folder) -> Done<Authority> {
         let pair = folder.pair(AUTHORITY)?;
         if !pair.certificate.exists() {
@@ -141,7 +141,7 @@ impl Authority {
     /// Signs a certificate for a key. The certificate is not valid for longer than the authority.
     ///
     /// # Errors
-    /// When a host is invalid, or the authority has ended.
+    /// When a host is invalid, or the authority has expired.
     pub(super) fn sign(&self, subject: &Subject, key: &KeyPair, ends: i64) -> Done<Certificate> {
         let mut name = DistinguishedName::new();
         if !subject.hosts.is_empty() {
@@ -154,7 +154,7 @@ impl Authority {
     /// Signs a certificate with the same subject, names and purposes as `old`.
     ///
     /// # Errors
-    /// Like [`Authority::sign`], and when the subject cannot be repeated.
+    /// Like [`Authority::sign`], and when the subject cannot be reproduced.
     pub(super) fn sign_again(&self, old: &[u8], key: &KeyPair, ends: i64) -> Done<Certificate> {
         let name = subject(old).ok_or_else(|| {
             Failed::new("its subject has parts that cannot be written again")

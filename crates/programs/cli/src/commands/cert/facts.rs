@@ -44,7 +44,7 @@ impl Facts {
         self.names.hosts.iter().cloned().chain(addresses).collect()
     }
 
-    /// The purpose. Certificates of members have hosts; those of users only have a name.
+    /// The purpose. Member certificates have hosts; user certificates only have a name.
     pub(super) fn kind(&self) -> &'static str {
         match (self.own, self.names.hosts.is_empty() && self.names.addresses.is_empty()) {
             (true, true) => "authority",

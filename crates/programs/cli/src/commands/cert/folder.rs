@@ -1,4 +1,5 @@
-//! The folder with certificates and keys, `NAME.crt` and `NAME.key`, and for browsers `NAME.p12`. The authority has the name `ca`.
+//! The directory with certificates and keys, `NAME.crt` and `NAME.key`, and for browsers `NAME.p12`. The authority has
+//! the name `ca`.
 
 use std::{
     fmt,
@@ -22,7 +23,7 @@ const PUBLIC: u32 = 0o644;
 /// The remedy for a key that is not in PKCS#8.
 const CONVERT: &str = "`openssl pkcs8 -topk8 -nocrypt -in KEY -out NEW` converts older forms";
 
-/// A folder with certificates and keys.
+/// A directory with certificates and keys.
 pub(super) struct Folder(PathBuf);
 
 /// A certificate and its key.
@@ -68,10 +69,10 @@ impl Folder {
         self.0.join(format!("{name}.p12"))
     }
 
-    /// The sorted names of all certificates in the folder.
+    /// The sorted names of all certificates in the directory.
     ///
     /// # Errors
-    /// When the folder cannot be read, or has no certificates.
+    /// When the directory cannot be read, or has no certificates.
     pub(super) fn names(&self) -> Done<Vec<String>> {
         let entries = fs::read_dir(&self.0).map_err(at(&self.0))?;
         let files = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
@@ -137,7 +138,8 @@ impl Folder {
         put(&path, bytes, SECRET).map(|()| path)
     }
 
-    /// Writes a new pair. The key is written first, because a certificate without one would look like a complete pair.
+    /// Writes a new pair. The key is written first, because a certificate without its key would look like a complete
+    /// pair.
     ///
     /// # Errors
     /// When a file exists and `overwrite` is not set, or when a file cannot be written.
@@ -153,8 +155,8 @@ impl Folder {
         put(&pair.certificate, certificate, PUBLIC)
     }
 
-    /// Replaces the first certificate in a file with one for the same key. Others in the file are kept: members need all
-    /// authorities in a bundle, and clients may need the rest of a chain.
+    /// Replaces the first certificate in a file with a new certificate for the same key. The other certificates are
+    /// kept: members need all authorities in a bundle, and clients may need the rest of a chain.
     ///
     /// # Errors
     /// When the file cannot be read or written. It is unchanged then.

@@ -35,7 +35,7 @@ use crate::fail::{Done, Failed};
 
 /// Few iterations are enough, because the password is random and too long to be guessed.
 const ITERATIONS: NonZeroU32 = NonZeroU32::new(2048).expect("it is not zero");
-/// The letters of a password, without those that look alike. With 32 of them, each has five random bits.
+/// The characters of a password, without look-alikes. There are 32, so each carries five random bits.
 const LETTERS: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
 const PASSWORD_LETTERS: usize = 24;
 const BLOCK: usize = 16;

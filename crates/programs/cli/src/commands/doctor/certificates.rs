@@ -1,4 +1,4 @@
-//! Finds certificates of members that end soon.
+//! Finds member certificates that expire soon.
 
 use super::finding::{Finding, Weight};
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
     output::count,
 };
 
-/// Certificates that end within this many days are reported.
+/// Certificates that expire within this many days are reported.
 const SOON_DAYS: i64 = 30;
 
 /// Checks the certificate that each member presents.
@@ -24,7 +24,7 @@ pub(super) async fn look(context: &Context, seen: &[Seen], found: &mut Vec<Findi
     Ok(())
 }
 
-/// The finding for a certificate that ends in this many seconds, if any.
+/// The finding for a certificate that expires in this many seconds, if any.
 fn judge(member: String, seconds: i64) -> Option<Finding> {
     let (weight, what) = match seconds.div_euclid(DAY) {
         ..0 => (Weight::Fail, "the certificate has expired".to_owned()),

@@ -1,4 +1,4 @@
-//! Findings about encryption at rest. A cluster without it has none.
+//! Findings about encryption at rest. An unencrypted cluster gets no findings.
 
 use keysource::Problem;
 

@@ -14,7 +14,7 @@ const SAMPLES_MIN: f64 = 1000.0;
 /// The address of a page, and its content or the error.
 pub(super) type Page = (String, Result<Metrics, String>);
 
-/// Fetches the pages in `--metrics`, or else those of the endpoints.
+/// Fetches the pages in `--metrics`, or else the endpoints' metrics pages.
 pub(super) async fn pages(context: &Context, seen: &[Seen]) -> Done<Vec<Page>> {
     let settings = context.settings()?;
     let asked = context.flags.get(flag::METRICS);

@@ -1,4 +1,4 @@
-//! Looks at the backups of a cluster: those of Mainstay, or a directory with snapshot files.
+//! Inspects the backups of a cluster: a Mainstay backup, or a directory with snapshot files.
 
 use std::{
     fs::{self, File},
@@ -11,7 +11,7 @@ use std::{
 use backup::{Coverage, Depth, Inspector, Target};
 use tokio::{task::spawn_blocking, time::timeout};
 
-/// Maximum time for a look.
+/// Timeout for an inspection.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// The first bytes of compressed or encrypted files, which may hold a snapshot: gzip, zstd, xz, bzip2, zip, age, openssl and
 /// armoured age or OpenPGP.
@@ -42,11 +42,11 @@ pub(super) struct Backups {
     inspector: Arc<Mutex<Inspector>>,
 }
 
-/// The result of a look.
+/// The result of an inspection.
 pub(super) enum Found {
-    /// A backup of Mainstay, or a bucket.
+    /// A Mainstay backup, or a bucket.
     Backup(Box<Coverage>),
-    /// A directory without one, and when its newest snapshot file was written.
+    /// A directory without a Mainstay backup, and when its newest snapshot file was written.
     Snapshots(io::Result<Option<SystemTime>>),
 }
 
@@ -63,7 +63,7 @@ impl Backups {
     }
 
     fn read(&self) -> io::Result<Found> {
-        // If the last look still hangs, another one would only block one more thread.
+        // If the last inspection still hangs, starting another would only block one more thread.
         let mut inspector = self.inspector.try_lock().map_err(|_| io::ErrorKind::TimedOut)?;
         let found = inspector.answer(Depth::Newest, None, backup::clock());
         let is_ours = found.archive.as_ref().is_none_or(backup::Archive::has_objects);

@@ -13,7 +13,7 @@ use crate::commands::{cert::facts::end_of, status::Seen};
 /// Members with the expiry times of their certificates, in seconds since 1970. Leaves out members without TLS, and those that do
 /// not answer.
 pub(in crate::commands) async fn ends(members: &[Seen], settings: &Settings) -> Vec<(String, i64)> {
-    // All at once, because a lost machine is only given up after the timeout.
+    // Concurrently, because an unreachable machine takes the whole timeout.
     let mut asked = JoinSet::new();
     for (place, one) in members.iter().enumerate() {
         // A member that was never started has no endpoint.

@@ -97,7 +97,7 @@ fn cluster(
         Some(Value::String(text)) => Ok(Some(text.as_str())),
         Some(_) => Err(format!("`{key}` must be a text")),
     };
-    // Paths are relative to the folder of this file.
+    // Paths are relative to the directory of this file.
     let path = |key: &str| text(key).map(|path| path.map(|path| folder.join(path)));
     let endpoints = match one.get("endpoints") {
         Some(Value::String(list)) => list.split(',').map(|one| with_usual_port(one.trim())).collect(),

@@ -34,7 +34,7 @@ pub(super) fn page(reports: &[Report], checked: Time, interval: Duration) -> Str
     )
 }
 
-/// The class of the style sheet, and the word for people.
+/// The CSS class, and the label that is displayed.
 fn look(health: Health) -> (&'static str, &'static str) {
     match health {
         Health::Green => ("good", "Healthy"),
@@ -84,7 +84,7 @@ fn card(report: &Report) -> String {
     )
 }
 
-/// A message with a capital at its beginning, and with what stands in backticks as code.
+/// Capitalizes a message, and renders text in backticks as code.
 fn sentence(text: &str) -> String {
     let mut text = text.to_owned();
     if let Some(first) = text.get_mut(..1) {

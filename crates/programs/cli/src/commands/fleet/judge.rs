@@ -16,8 +16,7 @@ use crate::{
     output::{count, size},
 };
 
-/// Maximum number of log entries that a member may be behind. One that is further behind cannot take over
-/// quickly.
+/// Maximum number of log entries that a member may lag by. A member that lags further cannot take over quickly.
 const BEHIND: u64 = 5000;
 /// A certificate that expires within this many days is reported.
 const CERTIFICATE_DAYS: i64 = 30;
@@ -219,7 +218,7 @@ fn backup(look: &Look, troubles: &mut Vec<Trouble>) -> Option<Summary> {
     Some(worst)
 }
 
-/// Evaluates a directory without a backup of Mainstay, by the time of its newest snapshot file.
+/// Evaluates a directory without a Mainstay backup, by the time of its newest snapshot file.
 fn snapshots(
     cluster: &Cluster,
     newest: &io::Result<Option<SystemTime>>,

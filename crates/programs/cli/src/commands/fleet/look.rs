@@ -19,7 +19,7 @@ pub(super) struct Look {
     pub(super) alarms: Vec<pb::AlarmMember>,
     /// Members with the expiry times of their certificates, in seconds since 1970.
     pub(super) certificates: Vec<(String, i64)>,
-    /// What is where the file says that its backups are; `None` if it does not say.
+    /// What was found at the backup location in the file; `None` if the file gives no location.
     pub(super) backup: Option<Found>,
     /// What the members say about the backup that they keep.
     pub(super) kept: Option<backup::Summary>,

@@ -1,5 +1,5 @@
-//! The key that encrypts the member of a drill: the user's, or a random one if the backup is encrypted. What is
-//! encrypted in the backup then never lies in clear in the temporary directory.
+//! The key that encrypts a drill member's data: the user's key, or a random key if the backup is encrypted. Data that
+//! is encrypted in the backup is then never stored unencrypted in the temporary directory.
 
 use std::{process::Command, sync::Arc};
 
@@ -13,13 +13,13 @@ use crate::{
     flag,
 };
 
-/// The variable in which the member gets a random key, which must not be in a file or in its arguments.
+/// The variable that passes a random key to the member. The key must not be in a file or in the arguments.
 const VARIABLE: &str = "MAINSTAY_DRILL_KEY";
 
 /// See the module.
 #[derive(Default)]
 pub(super) struct DrillKey {
-    /// `None` for a member in clear.
+    /// `None` for an unencrypted member.
     pub(super) source: Option<KeySource>,
     /// The member's flags for it.
     flags: Vec<String>,

@@ -11,12 +11,12 @@ use crate::{
     output::{self, Format, Row, shown},
 };
 
-/// Maximum number of keys of each kind that are shown before the question.
+/// Maximum number of keys of each kind that are shown before the confirmation prompt.
 const PREVIEW_KEYS: u64 = 20;
 const ACTIONS: [Action; 3] = [Action::BringBack, Action::ChangeBack, Action::Delete];
-/// The outcomes of keys that were to be written, and were not.
+/// The outcomes of keys whose planned write was skipped.
 const SKIPPED: [Outcome; 3] = [Outcome::Conflict, Outcome::LeaseLost, Outcome::TooLarge];
-/// The outcomes of keys that were never to be written.
+/// The outcomes of keys that were excluded from the start.
 const LEFT_OUT: [Outcome; 2] = [Outcome::LeaseExpired, Outcome::Leased];
 
 pub(super) fn keys(number: u64) -> String {
@@ -79,7 +79,7 @@ fn about_leases(totals: &Totals) -> String {
     }
 }
 
-/// Shows the first keys of each kind on standard error, where the question follows.
+/// Shows the first keys of each kind on standard error, where the prompt follows.
 pub(super) fn preview(changes: &Changes, totals: &Totals) -> Done {
     let mut kinds: [(u64, String); ACTIONS.len() + 1] = Default::default();
     for change in changes.iter() {
