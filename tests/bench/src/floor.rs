@@ -122,9 +122,9 @@ struct Log {
     applied: u64,
     /// The last entry that a follower has synced. The leader syncs before it reads that.
     acknowledged: u64,
-    /// Who waits for a round of heartbeats, with the number of that round.
-    readers: VecDeque<(u64, u8)>,
+    /// The rounds of heartbeats for the leader's own gets, one for each: those begun, and those answered.
     rounds: u64,
+    confirmed: u64,
 }
 
 struct Member {
@@ -189,18 +189,17 @@ impl Member {
                     }
                 }
             }
+            // The leader and the follower that asks are a quorum.
+            READ if from != 0 => put_message(&mut self.peers[usize::from(from - 1)], READ_CONFIRMED, 0, &[]),
             READ => {
                 self.log.rounds += 1;
-                self.log.readers.push_back((self.log.rounds, from));
                 self.send(HEARTBEAT, self.log.rounds, &[]);
             }
             HEARTBEAT => self.send(HEARTBEAT_ANSWER, number, &[]),
             HEARTBEAT_ANSWER => {
-                while let Some((_, reader)) = self.log.readers.pop_front_if(|(round, _)| *round <= number) {
-                    match reader.checked_sub(1) {
-                        Some(peer) => put_message(&mut self.peers[usize::from(peer)], READ_CONFIRMED, 0, &[]),
-                        None => self.take(from, READ_CONFIRMED, 0, &[]),
-                    }
+                while self.log.confirmed < number {
+                    self.log.confirmed += 1;
+                    self.take(from, READ_CONFIRMED, 0, &[]);
                 }
             }
             READ_CONFIRMED => self.client.iter_mut().for_each(Client::answer_get),

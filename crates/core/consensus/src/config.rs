@@ -54,6 +54,9 @@ pub struct Config {
     /// Whether a follower responds to an append that only raises its commit index. The response repeats an earlier
     /// one. If that was lost, the leader asks again after the next heartbeat, with the same commit index.
     pub acknowledge_commits: bool,
+    /// Whether a member that asks for a read index counts towards the quorum that confirms it. With three voters,
+    /// the read of a follower then needs no heartbeats.
+    pub reader_confirms: bool,
     /// Whether the leader refuses conf changes that do not fit the active configuration. Otherwise the caller
     /// must ensure that they fit when they are applied.
     pub conf_change_validation: bool,
@@ -84,6 +87,7 @@ impl Config {
             read_mode: ReadMode::Safe,
             proposal_forwarding: true,
             acknowledge_commits: true,
+            reader_confirms: false,
             conf_change_validation: true,
             step_down_on_removal: false,
             seed: 0,

@@ -605,6 +605,7 @@ fn assemble(
         pre_vote: config.pre_vote,
         // At low rates, these responses would be a quarter of all messages.
         acknowledge_commits: false,
+        reader_confirms: true,
         seed: config.seed,
         ..consensus::Config::new(member_id.0)
     };

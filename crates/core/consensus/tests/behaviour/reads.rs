@@ -31,6 +31,38 @@ fn a_leader_without_a_quorum_answers_no_reads() {
     assert_eq!(group.node(1).known_read_index(), None, "each read needs the others");
 }
 
+/// Member 2 reads, while only it reaches the leader. Returns the number of messages if it gets an answer.
+fn messages_of_a_read(group: &mut Group) -> Option<usize> {
+    group.cut.extend(3..=group.nodes.len() as u64);
+    group.delivered.clear();
+    group.read(2, "r");
+    group.settle();
+    (group.answered(2) == [("r", group.commit(1))]).then_some(group.delivered.len())
+}
+
+#[test]
+fn the_reader_confirms_the_leader_only_if_the_two_are_a_quorum() {
+    let of = |count, confirms| {
+        messages_of_a_read(&mut Group::led(count, |config| config.reader_confirms = confirms))
+    };
+    assert_eq!([of(3, false), of(3, true), of(2, true)], [Some(4), Some(2), Some(2)]);
+    assert_eq!([of(4, true), of(5, true)], [None, None]);
+
+    let mut group = Group::led(3, |config| config.reader_confirms = true);
+    group.cut.extend([2, 3]);
+    group.read(1, "own");
+    let entries = vec![Entry::default()];
+    let of_stranger = Message { kind: MessageKind::ReadIndex, from: 9, to: 1, entries, ..Message::default() };
+    group.node(1).step(of_stranger).unwrap();
+    let ready = group.node(1).ready();
+    assert!(ready.read_states.is_empty());
+    assert!(
+        ready.messages.iter().all(|message| message.kind == MessageKind::Heartbeat),
+        "{:?}",
+        ready.messages
+    );
+}
+
 #[test]
 fn a_deposed_leader_never_answers() {
     let mut group = Group::led(3, |_| {});

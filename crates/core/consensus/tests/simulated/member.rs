@@ -41,6 +41,7 @@ impl Member {
             pre_vote: scenario.guarded,
             step_down_on_removal: id.is_multiple_of(2),
             acknowledge_commits: id.is_multiple_of(3),
+            reader_confirms: !id.is_multiple_of(4),
             log_level: Level::Off,
             seed: id,
             ..Config::new(id)

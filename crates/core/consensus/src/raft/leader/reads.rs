@@ -4,6 +4,10 @@
 //! Reads are numbered in their order of arrival. Each heartbeat contains the number of the last read, and its
 //! response confirms all reads up to it. Any number of reads therefore share one round, and a lost heartbeat
 //! delays them only until the next one.
+//!
+//! The request of a follower can serve as its response ([`crate::Config::reader_confirms`]). A member sends it only
+//! to the leader of its own term, and terms only grow. So when the read had begun, that follower had not voted
+//! in a term after this leader's, which is all that a response would prove.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -15,7 +19,10 @@ use types::{
 
 use super::Leader;
 use crate::{
-    LogStore, Message, MessageKind, ReadMode, ReadState, message::NO_NODE, quorum::Joint, raft::core::Core,
+    LogStore, Message, MessageKind, ReadMode, ReadState,
+    message::NO_NODE,
+    quorum::{Joint, VoteResult},
+    raft::core::Core,
 };
 
 /// Maximum number of waiting reads. More are dropped, and their readers retry.
@@ -90,6 +97,10 @@ impl Leader {
             return;
         }
         let index = core.log.committed();
+        if core.config.reader_confirms && core.is_quorum_with(request.from) {
+            answer(core, request, index);
+            return;
+        }
         if self.reads.waiting.len() >= READS_WAITING_MAX {
             return;
         }
@@ -124,6 +135,12 @@ impl<S: LogStore> Core<S> {
     /// Whether this leader knows all committed entries.
     fn may_answer_reads(&self) -> bool {
         self.has_committed_in_term() || mutant::is_on(Mutant::ReadBeforeOwnTerm)
+    }
+
+    /// Whether this leader and `other` are a quorum by themselves.
+    fn is_quorum_with(&self, other: u64) -> bool {
+        let agrees = |id| Some(id == self.id() || id == other);
+        self.tracker.config.voters.vote_result(agrees) == VoteResult::Won
     }
 
     /// The index for a read that this leader can answer without asking others.
