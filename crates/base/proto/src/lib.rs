@@ -31,7 +31,7 @@ pub use entry::{EntryContent, EntryOperation, Put, likely_key, push_header};
 pub use operation::Operation;
 pub use put::EncodedPut;
 pub use short::ShortBytes;
-pub use weight::weight;
+pub use weight::{txn_weight, weight};
 
 macro_rules! package {
     ($name:ident $(, $by_hand:path)?) => {

@@ -185,6 +185,7 @@ mod tests {
             let message = Bytes::from(parts.iter().map(|part| PARTS[*part]).collect::<Vec<_>>().concat());
             let mut merged = TxnRequest::default();
             let merged = merged.merge(message.clone()).map(|()| merged);
+            prop_assert_eq!(crate::txn_weight(&message), crate::weight(&TxnRequest::full_name(), &message));
             prop_assert_eq!(TxnRequest::decode(message).ok(), merged.ok());
         }
     }

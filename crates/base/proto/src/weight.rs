@@ -5,6 +5,7 @@
 
 use crate::{
     decode::{DEPTH_MAX, Key, value_start},
+    entry::Field,
     etcdserverpb as pb, mvccpb,
     schema::{DELIMITED, Kind, MESSAGES, Schema, schema},
 };
@@ -38,6 +39,29 @@ const NUMBER_BYTES: usize = size_of::<i64>();
 /// the type is unknown. An invalid message counts up to the error.
 pub fn weight(name: &str, bytes: &[u8]) -> usize {
     schema(name).map_or(0, |schema| weigh(schema, bytes, DEPTH_MAX))
+}
+
+/// The [`weight`] of a transaction. That of one without nested transactions takes a third of the time.
+pub fn txn_weight(bytes: &[u8]) -> usize {
+    flat_txn_messages(bytes)
+        .map_or_else(|| weight("etcdserverpb.TxnRequest", bytes), |count| count * GROWTH * ELEMENT_BYTES)
+}
+
+/// The number of messages in a transaction that has only comparisons, ranges, puts and deletions. These contain no
+/// lists or messages themselves.
+fn flat_txn_messages(mut rest: &[u8]) -> Option<usize> {
+    let mut count = 0;
+    while !rest.is_empty() {
+        count += match Field::take(&mut rest)? {
+            Field::Bytes(1, _) => 1,
+            Field::Bytes(2 | 3, mut op) => match Field::take(&mut op)? {
+                Field::Bytes(1..=3, _) if op.is_empty() => 2,
+                _ => return None,
+            },
+            _ => return None,
+        };
+    }
+    Some(count)
 }
 
 fn weigh(schema: &Schema, bytes: &[u8], depth: usize) -> usize {

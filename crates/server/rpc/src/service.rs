@@ -48,7 +48,7 @@ async fn dispatch(call: &mut Call) -> Result<(), End> {
         Method::Txn => {
             let ops_max = call.thread.common.limits.txn_ops_max;
             let check = |request: &_| validate::txn(request, ops_max);
-            streamed(call, check, Port::txn_streamed).await
+            streamed(call, Form::txn(), check, Port::txn_streamed).await
         }
         // Boxed, because the state of rare calls would otherwise enlarge that of frequent ones.
         _ => Box::pin(dispatch_rare(call)).await,
@@ -120,10 +120,11 @@ async fn unary<Q: Message + Name + Default, P: Message, E: Into<Reason>>(
 /// Like [`unary`], for a reply that may be too large for memory.
 async fn streamed<Q: Message + Name + Default, P: Message>(
     call: &mut Call,
+    form: Form<Q>,
     check: impl FnOnce(&Q) -> Result<(), Reason>,
     run: impl AsyncFnOnce(&Port, Caller, Q) -> Result<Answered<P>, node::Error>,
 ) -> Result<(), End> {
-    let request = call.unary_request().await?;
+    let request = call.unary_request_as(form).await?;
     call.admit(false)?;
     let request = checked(request, check)?;
     let caller = call.take_caller();
@@ -138,7 +139,7 @@ async fn streamed<Q: Message + Name + Default, P: Message>(
 
 /// KV.DeleteRange.
 async fn delete_range(call: &mut Call) -> Result<(), End> {
-    streamed(call, validate::delete_range, Port::delete_range_streamed).await
+    streamed(call, Form::decoded(), validate::delete_range, Port::delete_range_streamed).await
 }
 
 /// Returns a request if it is valid. Handlers do not look at their requests themselves, because a future keeps

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use prost::{Message, Name};
 use proto::{
     EncodedPut, Malformed,
-    etcdserverpb::{PutRequest, RangeRequest},
+    etcdserverpb::{PutRequest, RangeRequest, TxnRequest},
 };
 use serve::{exchange::End, message::ReadError};
 
@@ -53,6 +53,14 @@ impl Form<RangeRequest> {
     /// A range request, which is decoded faster than others.
     pub(crate) fn range() -> Form<RangeRequest> {
         Form { read: |message| Ok((RangeRequest::read(&message)?, Some(message))), ..Form::decoded() }
+    }
+}
+
+impl Form<TxnRequest> {
+    /// A transaction, which is weighed faster than other requests.
+    pub(crate) fn txn() -> Form<TxnRequest> {
+        let weigh = |bytes: &[u8]| if bytes.len() > WEIGHED_BYTES_MIN { proto::txn_weight(bytes) } else { 0 };
+        Form { weigh, ..Form::decoded() }
     }
 }
 
