@@ -312,6 +312,8 @@ impl Space {
         }
         self.gauge.set(next);
         if before == Level::Ample {
+            // After a write has found the disk full, the next measurement may be seconds away.
+            self.gauge.look_soon();
             state.owed = state.held;
             self.gauge.want_trim();
         }

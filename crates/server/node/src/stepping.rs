@@ -195,7 +195,7 @@ impl Stepped {
         }
     }
 
-    /// Measures the free space and fills the reserve, like the space thread does twice a second.
+    /// Measures the free space and fills the reserve, as the space thread does.
     pub fn tend_space(&mut self) {
         if self.core.is_some() {
             self.space.tend(&self.clock, &mut self.reserve_grown_at);

@@ -45,12 +45,10 @@ impl Timers {
         if now < self.next_tick {
             return 0;
         }
-        let tick = self.tick.as_nanos().max(1);
-        let late = now.since(self.next_tick).as_nanos();
+        let missed = now.since(self.next_tick).as_nanos() / self.tick.as_nanos().max(1);
         // The schedule does not shift: a late tick does not lengthen the election timeout.
-        let into = Duration::from_nanos(u64::try_from(late % tick).unwrap_or(0));
-        self.next_tick = now + self.tick.saturating_sub(into);
-        u32::try_from(1 + late / tick).unwrap_or(u32::MAX).min(TICKS_MADE_UP_MAX)
+        self.next_tick = following(self.next_tick, now, self.tick);
+        u32::try_from(1 + missed).unwrap_or(u32::MAX).min(TICKS_MADE_UP_MAX)
     }
 
     pub(super) fn housekeeping_due(&mut self, now: Moment) -> bool {
@@ -65,14 +63,34 @@ impl Timers {
 fn due(next: &mut Moment, now: Moment, interval: Duration) -> bool {
     let due = *next <= now;
     if due {
-        *next = now + interval;
+        // The schedule does not shift, so this stays due together with a tick, and needs no wake-up of its own.
+        *next = following(*next, now, interval);
     }
     due
+}
+
+/// The first moment after `now` that lies a multiple of `interval` after `due`.
+fn following(due: Moment, now: Moment, interval: Duration) -> Moment {
+    let into = now.since(due).as_nanos() % interval.as_nanos().max(1);
+    now + interval.saturating_sub(Duration::from_nanos(u64::try_from(into).unwrap_or(0)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_ticks_wake_an_idle_core() {
+        let mut timers = Timers::new(Moment(0), &Config::new("a", "/nowhere"));
+        let mut others = 0;
+        for tick in 0..400 {
+            assert_eq!(timers.next(), Moment(tick * 100_000_000));
+            let late = timers.next() + Duration::from_micros(300);
+            timers.ticks_due(late);
+            others += u32::from(timers.housekeeping_due(late)) + u32::from(timers.purge_due(late));
+        }
+        assert_eq!(others, 80 + 2);
+    }
 
     #[test]
     fn missed_ticks_are_made_up_within_limits() {

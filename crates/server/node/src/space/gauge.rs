@@ -10,8 +10,12 @@ use std::{
 
 use telemetry::log;
 
-/// Time between two measurements, unless one is requested.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// Time between two measurements, unless one is requested, or the disk has plenty of space.
+pub(super) const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// With plenty, the next measurement comes before a program that writes this many bytes a second could use it up,
+/// and at the latest after [`LOOK_EVERY_MAX`].
+const FILLING_RATE: u64 = 2 << 30;
+const LOOK_EVERY_MAX: Duration = Duration::from_secs(2);
 /// Shortest time between two measurements, however many are requested.
 const LOOK_PAUSE: Duration = Duration::from_millis(20);
 
@@ -43,8 +47,8 @@ struct Shared {
     level: AtomicU8,
     /// How many of the bytes put since the start are in the backend.
     flushed: AtomicU64,
-    /// How many bytes may have been put, multiplied by [`BYTES_PER_BYTE_PUT`], before space becomes short.
-    /// The last measurement only includes bytes that were in the backend by then.
+    /// Space is low when the total of bytes put, multiplied by [`BYTES_PER_BYTE_PUT`], exceeds this. The last
+    /// measurement only includes bytes that were in the backend by then.
     limit: AtomicU64,
     /// Number of writes that wait for space.
     waiting: AtomicUsize,
@@ -96,7 +100,16 @@ impl Gauge {
     /// Records that the backend contains the first `put` bytes.
     pub(crate) fn flushed(&self, put: u64) {
         self.0.flushed.store(put, Ordering::Release);
-        self.look_soon();
+        if self.pause() == LOOK_EVERY {
+            self.look_soon();
+        }
+    }
+
+    /// How long the last measurement is good enough.
+    pub(super) fn pause(&self) -> Duration {
+        let used = self.bytes_flushed().saturating_mul(BYTES_PER_BYTE_PUT);
+        let spare = self.0.limit.load(Ordering::Relaxed).saturating_sub(used);
+        Duration::from_secs(spare / FILLING_RATE).clamp(LOOK_EVERY, LOOK_EVERY_MAX)
     }
 
     /// The bytes in the backend. Must be read before the measurement that [`Gauge::looked`] reports.
@@ -146,10 +159,10 @@ impl Gauge {
         self.0.looks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until a measurement is due or requested. Returns `false` when the member has ended.
-    pub(super) fn wait_for_look(&self) -> bool {
+    /// Waits until `pause` has passed, or a measurement is requested. Returns `false` when the member has ended.
+    pub(super) fn wait_for_look(&self, pause: Duration) -> bool {
         let (begun, idle) = (Instant::now(), |looks: &mut Looks| !looks.wanted && !looks.ended);
-        let waited = self.0.wanted.wait_timeout_while(self.looks(), LOOK_EVERY, idle);
+        let waited = self.0.wanted.wait_timeout_while(self.looks(), pause, idle);
         let (mut looks, _) = waited.unwrap_or_else(PoisonError::into_inner);
         if let Some(rest) = LOOK_PAUSE.checked_sub(begun.elapsed()) {
             let paused = self.0.wanted.wait_timeout_while(looks, rest, |looks| !looks.ended);
@@ -177,5 +190,22 @@ impl Drop for WaitingWrite<'_> {
         if self.0.0.waiting.fetch_sub(1, Ordering::Relaxed) == 1 {
             log!(Info, "no write waits for space any more");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn space_is_measured_often_only_when_it_could_run_out() {
+        let gauge = Gauge::default();
+        gauge.looked(0, 99 << 30);
+        gauge.flushed(1 << 20);
+        assert_eq!((gauge.pause(), gauge.looks().wanted), (LOOK_EVERY_MAX, false));
+        gauge.flushed(32 << 30);
+        assert_eq!((gauge.pause(), gauge.looks().wanted), (Duration::from_secs(1), false));
+        gauge.flushed(33 << 30);
+        assert_eq!((gauge.pause(), gauge.looks().wanted), (LOOK_EVERY, true));
     }
 }

@@ -5,7 +5,7 @@ use std::{sync::Arc, thread, time::Duration};
 use telemetry::log;
 use types::Moment;
 
-use super::{Level, Space};
+use super::{Level, Space, gauge::LOOK_EVERY};
 use crate::clock::Clock;
 
 /// Pause between two steps of growth while no write waits for the reserve, because a member is busy enough in
@@ -24,9 +24,10 @@ impl Keeper {
         let kept = Arc::clone(&space);
         let body = move || {
             let clock = Clock::start();
-            let mut grown_at = clock.now();
-            while kept.gauge.wait_for_look() {
+            let (mut grown_at, mut pause) = (clock.now(), LOOK_EVERY);
+            while kept.gauge.wait_for_look(pause) {
                 kept.tend(&clock, &mut grown_at);
+                pause = kept.pause();
             }
         };
         let thread = thread::Builder::new().name("space".into()).spawn(telemetry::scope::inherit(body));
@@ -38,6 +39,12 @@ impl Keeper {
 }
 
 impl Space {
+    /// The time until the next measurement.
+    fn pause(&self) -> Duration {
+        let has_work = self.gauge.level() != Level::Ample || self.lock().held < self.marks.reserve();
+        if has_work { LOOK_EVERY } else { self.gauge.pause() }
+    }
+
     /// Measures, and lets the reserve grow: slowly at normal times, and quickly to its old size when writes
     /// are refused until then.
     pub(crate) fn tend(&self, clock: &Clock, grown_at: &mut Moment) {
