@@ -35,8 +35,8 @@ mod worker;
 
 pub use api::{
     Answered, AuthCall, AuthReply, Authenticated, Caller, Claims, Credentials, Error, Login, NodeHandle,
-    Outage, Outages, Port, RangeReply, RangeStream, SlowWatcher, SnapshotImage, StreamedReply, Subject,
-    Summary, WatchFrame, WatchInput, WatchOutput,
+    Outage, Outages, Port, RangeReply, RangeStream, Signal, SlowWatcher, SnapshotImage, StreamedReply,
+    Subject, Summary, WatchFrame, WatchInput, WatchOutput,
 };
 pub use auth::Rejection as AuthRejection;
 pub use boot::{

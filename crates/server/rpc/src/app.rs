@@ -83,13 +83,19 @@ impl App for Thread {
 
 /// Changes `lost` whenever the member was without a leader for too long (contract/semantics.md 5.16).
 async fn watch_leader(summary: Summary, election_timeout: Duration, lost: watch::Sender<u64>) {
-    let mut without = 0;
+    let pause = election_timeout.max(Duration::from_millis(2));
     loop {
-        // Not an interval: after a pause of the process, that would make up for all missed checks at once.
-        sleep(election_timeout.max(Duration::from_millis(1))).await;
-        without = if summary.leader().is_some() { 0 } else { without + 1 };
-        if without >= LEADERLESS_TIMEOUTS_MAX {
-            lost.send_modify(|count| *count += 1);
+        summary.has_leader().changed(true).await;
+        // etcd checks all the time, so on average its first check comes this long after the loss.
+        sleep(pause / 2).await;
+        let mut without = 0;
+        while summary.leader().is_none() {
+            without += 1;
+            if without >= LEADERLESS_TIMEOUTS_MAX {
+                lost.send_modify(|count| *count += 1);
+            }
+            // Not an interval: after a pause of the process, that would make up for all missed checks at once.
+            sleep(pause).await;
         }
     }
 }

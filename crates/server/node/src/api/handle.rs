@@ -11,7 +11,7 @@ use std::{
 use proto::etcdserverpb::AlarmMember;
 use types::{ClusterId, MemberId};
 
-use super::{Outages, Port, SlowWatcher, holders::Holders};
+use super::{Outages, Port, Signal, SlowWatcher, holders::Holders};
 use crate::{
     core::Events,
     inbox::{FEW, IfAsleep, Inbox},
@@ -32,6 +32,7 @@ pub struct Summary {
     /// The release that this member reports to others.
     pub release: Release,
     leader: AtomicU64,
+    has_leader: Signal<bool>,
     term: AtomicU64,
     committed: AtomicU64,
     applied: AtomicU64,
@@ -65,6 +66,11 @@ impl Summary {
     /// The leader this member knows; `None` when it knows none.
     pub fn leader(&self) -> Option<MemberId> {
         Some(MemberId(self.leader.load(Ordering::Relaxed))).filter(|id| id.0 != 0)
+    }
+
+    /// Whether this member knows a leader, for tasks that wait for a change.
+    pub fn has_leader(&self) -> &Signal<bool> {
+        &self.has_leader
     }
 
     /// Raft's term.
@@ -196,7 +202,10 @@ impl Summary {
     }
 
     pub(crate) fn update(&self, leader: u64, term: u64, committed: u64, applied: u64) {
-        self.leader.store(leader, Ordering::Relaxed);
+        if self.leader.load(Ordering::Relaxed) != leader {
+            self.leader.store(leader, Ordering::Relaxed);
+            self.has_leader.set(leader != 0);
+        }
         self.term.store(term, Ordering::Relaxed);
         self.committed.store(committed, Ordering::Relaxed);
         self.applied.store(applied, Ordering::Relaxed);

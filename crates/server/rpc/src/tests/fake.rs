@@ -30,6 +30,8 @@ pub(crate) struct Knobs {
     pub(super) learner: AtomicBool,
     pub(super) stalled: AtomicBool,
     outages: node::Outages,
+    /// Always false, so `leaderless` is checked repeatedly.
+    has_leader: node::Signal<bool>,
     pub(super) auth: AtomicBool,
     pub(super) alarms: Mutex<Vec<pb::AlarmMember>>,
     /// If set, all ranges fail with this error.
@@ -65,6 +67,10 @@ impl Knobs {
 
     pub(super) fn disk_stalled(&self) -> Option<Duration> {
         self.stalled.load(SeqCst).then(|| Duration::from_millis(1500))
+    }
+
+    pub(super) fn has_leader(&self) -> &node::Signal<bool> {
+        &self.has_leader
     }
 
     pub(super) fn outages(&self) -> &node::Outages {

@@ -190,6 +190,7 @@ facts! {
     auth_enabled() -> bool;
     disk_stalled() -> Option<Duration>;
     outages() -> &node::Outages;
+    has_leader() -> &node::Signal<bool>;
     user_of_token(token: &str) -> Option<String>;
     alarms() -> Vec<pb::AlarmMember>;
 }
