@@ -138,7 +138,12 @@ impl Server {
             };
             let body = move || {
                 let thread = NetworkThread { index, inbox, load, queues, sockets };
-                LocalSet::new().block_on(&runtime, thread.run(shared, make_app));
+                // As a task, because the future of `block_on` is polled whenever any task is woken.
+                let tasks = LocalSet::new();
+                let main = tasks.spawn_local(thread.run(shared, make_app));
+                // A panic has already been reported.
+                let _ = tasks.block_on(&runtime, main);
+                drop(tasks);
                 runtime.shutdown_background();
                 drop(ended);
             };
@@ -213,7 +218,7 @@ struct NetworkThread {
 }
 
 impl NetworkThread {
-    async fn run<A: App>(self, shared: Shared, make_app: impl FnOnce(&Rc<Thread>) -> A) {
+    async fn run<A: App>(self, shared: Shared, make_app: impl FnOnce(&Rc<Thread>) -> A + 'static) {
         let NetworkThread { index, mut inbox, load, queues, sockets } = self;
         let (detached_sender, mut detached_new) = mpsc::unbounded_channel();
         let thread = Rc::new(Thread {
