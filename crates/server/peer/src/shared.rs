@@ -8,7 +8,7 @@ use std::{
 use consensus::Message;
 use node::{PeerAddress, PeerInput, Turn};
 use telemetry::{log, metrics};
-use tokio::{runtime::Handle, sync::Semaphore};
+use tokio::{runtime::Handle, sync::Semaphore, time::Instant};
 use types::MemberId;
 
 use crate::{
@@ -37,6 +37,7 @@ pub(crate) struct Shared {
     pub(crate) config: Config,
     pub(crate) dialer: Dialer,
     pub(crate) runtime: Handle,
+    pub(crate) started: Instant,
     /// Permits for bytes of posted messages.
     pub(crate) posted: Arc<Semaphore>,
     /// Permits for receiving snapshot files.
@@ -111,6 +112,7 @@ impl Shared {
             },
             config,
             runtime,
+            started: Instant::now(),
             posted: Arc::new(Semaphore::new(POSTED_BYTES_MAX)),
             snapshots: Arc::new(Semaphore::new(SNAPSHOTS_MAX)),
             donations: Arc::new(Semaphore::new(DONATIONS_MAX)),

@@ -11,7 +11,7 @@ use bytes::{Bytes, BytesMut};
 use consensus::Message;
 use hyper::body::{Body, Frame, SizeHint};
 use telemetry::{log, metrics};
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+use tokio::time::{Interval, MissedTickBehavior, interval_at};
 
 use crate::{
     READ_TIMEOUT, Stream,
@@ -71,8 +71,10 @@ impl Writing {
         log!(Info, "established TCP streaming connection with remote peer",
             "stream-writer-type" => stream.name(), "local-member-id" => local, "remote-peer-id" => remote.clone());
         let period = READ_TIMEOUT / 3;
-        let mut beats = interval_at(Instant::now() + period, period);
-        beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // All streams have their heartbeats at the same moments, so that one wake-up serves them all.
+        let periods = shared.started.elapsed().div_duration_f64(period) as u32;
+        let mut beats = interval_at(shared.started + period * (periods + 1), period);
+        beats.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let encoder = match stream {
             Stream::MsgApp => Encoder::MsgApp(MsgAppEncoder::default()),
             Stream::Message => Encoder::Message,
