@@ -30,6 +30,7 @@ pub const TARGETS: &[Target] = &[
     secrets::SIGNING_KEYS,
     secrets::CERTIFICATE,
     secrets::TLS_FILE,
+    peer::RESPONSE,
     peer::APPENDS,
     peer::MESSAGES,
     peer::MESSAGE,

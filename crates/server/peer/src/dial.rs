@@ -12,7 +12,7 @@ use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::{
-    io::{AsyncRead, AsyncWrite},
+    io::{AsyncBufRead, AsyncWrite, BufReader},
     net::UnixStream,
     task::AbortHandle,
     time::timeout,
@@ -28,12 +28,13 @@ use crate::{
 };
 
 /// Maximum length of a refusal text. The rest is cut off.
-const REFUSAL_BYTES_MAX: usize = 16 << 10;
+pub(crate) const REFUSAL_BYTES_MAX: usize = 16 << 10;
 /// Idle time after which TCP keepalive probes the other machine.
 const KEEPALIVE: Duration = Duration::from_secs(15);
 
-trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
+/// A connection, with or without TLS.
+pub(crate) trait Io: AsyncBufRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncBufRead + AsyncWrite + Send + Unpin> Io for T {}
 
 /// Opens connections.
 #[derive(Clone)]
@@ -71,19 +72,21 @@ fn other(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Erro
 impl Dialer {
     /// Connects to `url`.
     pub(crate) async fn open(&self, url: &Url) -> io::Result<Link> {
-        let stream = match timeout(self.timeout, self.connect(url)).await {
-            Ok(stream) => stream?,
-            Err(_) => {
-                return Err(io::Error::new(io::ErrorKind::TimedOut, format!("dial {url}: i/o timeout")));
-            }
-        };
+        // Hyper has a buffer of its own, and larger reads bypass this one.
+        let stream = self.connect(url, 1).await?;
         let (sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(other)?;
         // A connection error reaches the request in progress, so the result here is not needed.
         let driver = tokio::spawn(async move { drop(connection.await) }).abort_handle();
         Ok(Link { sender, driver, url: url.clone() })
     }
 
-    async fn connect(&self, url: &Url) -> io::Result<Box<dyn Io>> {
+    /// Connects to `url`, with a buffer for reads from the socket. By itself, TLS reads 4 KiB at a time.
+    pub(crate) async fn connect(&self, url: &Url, buffer_bytes: usize) -> io::Result<Box<dyn Io>> {
+        let connected = timeout(self.timeout, self.connect_patiently(url, buffer_bytes)).await;
+        connected.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, format!("dial {url}: i/o timeout")))?
+    }
+
+    async fn connect_patiently(&self, url: &Url, buffer_bytes: usize) -> io::Result<Box<dyn Io>> {
         let (stream, host): (Box<dyn Io>, &str) = match &url.place {
             Address::Tcp { host, port } => {
                 let addresses = self.lookups.find(host, *port).await?;
@@ -91,9 +94,12 @@ impl Dialer {
                 stream.set_nodelay(true)?;
                 let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
                 SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
-                (Box::new(stream), host)
+                (Box::new(BufReader::with_capacity(buffer_bytes, stream)), host)
             }
-            Address::Unix(path) => (Box::new(UnixStream::connect(path).await?), "localhost"),
+            Address::Unix(path) => (
+                Box::new(BufReader::with_capacity(buffer_bytes, UnixStream::connect(path).await?)),
+                "localhost",
+            ),
         };
         if !url.secure {
             return Ok(stream);
@@ -135,7 +141,11 @@ impl Dialer {
 pub(crate) async fn refusal(body: Incoming) -> String {
     let limited = http_body_util::Limited::new(body, REFUSAL_BYTES_MAX);
     match limited.collect().await {
-        Ok(collected) => String::from_utf8_lossy(&collected.to_bytes()).trim_end_matches('\n').to_owned(),
+        Ok(collected) => refusal_text(&collected.to_bytes()),
         Err(error) => error.to_string(),
     }
+}
+
+pub(crate) fn refusal_text(body: &[u8]) -> String {
+    String::from_utf8_lossy(body).trim_end_matches('\n').to_owned()
 }

@@ -5,7 +5,9 @@ use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 
 use crate::{
     compat, questions, repair, urls,
-    wire::{Decoded, ENVELOPE_BYTES_MAX, Framed, MESSAGE_BYTES_MAX, MsgAppDecoder, decode_message},
+    wire::{
+        Decoded, ENVELOPE_BYTES_MAX, Framed, MESSAGE_BYTES_MAX, MsgAppDecoder, decode_message, parse_head,
+    },
 };
 
 /// Decodes the stream of appends, fed in pieces of `step` bytes.
@@ -23,6 +25,14 @@ pub fn messages(bytes: &[u8], step: usize) {
     for piece in bytes.chunks(step.max(1)) {
         decoder.push(piece);
         while let Ok(Some(_)) = decoder.next() {}
+    }
+}
+
+/// Decodes the response that carries a stream. Its body is fed in pieces of `step` bytes.
+pub fn response(bytes: &[u8], step: usize) {
+    let body = bytes.windows(4).position(|end| end == b"\r\n\r\n").map_or(bytes.len(), |end| end + 4);
+    if let Ok(Some(mut head)) = parse_head(&bytes[..body]) {
+        let _ = bytes[body..].chunks(step.max(1)).try_for_each(|piece| head.body_mut().decode(piece, |_| {}));
     }
 }
 

@@ -29,6 +29,7 @@
 mod compat;
 mod config;
 mod dial;
+mod download;
 mod families;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;

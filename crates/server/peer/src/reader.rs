@@ -1,10 +1,15 @@
 //! Reads the streams that another member writes for this one, and dials again when they end.
 
-use std::{io, pin::pin, sync::Arc, time::Duration};
+use std::{
+    future::poll_fn,
+    io,
+    pin::pin,
+    sync::Arc,
+    task::{Context, Poll, ready},
+    time::Duration,
+};
 
 use http::{Request, StatusCode};
-use http_body_util::BodyExt;
-use hyper::body::Incoming;
 use node::PeerInput;
 use telemetry::log;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -12,9 +17,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use crate::{
     Stream,
     compat::{self, CLUSTER_ID, Mismatch, RAFT_TO},
-    dial::{Link, refusal},
+    download::Download,
     peer::Peer,
-    pipeline::body_of,
     shared::{Received, Shared},
     stranger::Stranger,
     turns::Turns,
@@ -27,6 +31,9 @@ const DIAL_INTERVAL: Duration = Duration::from_millis(100);
 /// The first pause after a stream that had lasted has ended; it doubles from there. A process that ends may close
 /// its listener only after its connections, so the first dial is not always refused.
 const REDIAL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// A batch for the core has the messages that have arrived, up to about this size.
+const BATCH_BYTES: usize = 256 << 10;
 
 /// Why a stream could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -62,7 +69,7 @@ enum Ended {
     #[error("i/o timeout")]
     Silent,
     #[error("{0}")]
-    Broken(hyper::Error),
+    Broken(io::Error),
     #[error(transparent)]
     Codec(#[from] CodecError),
     #[error("the member is stopping")]
@@ -91,13 +98,12 @@ pub(crate) async fn run(shared: Arc<Shared>, peer: Arc<Peer>, stream: Stream) {
         }
         pause = DIAL_INTERVAL.min(2 * pause);
         match dialed {
-            Ok((link, body)) => {
+            Ok(body) => {
                 peer.status.activate();
                 log!(Info, "established TCP streaming connection with remote peer",
                     "stream-reader-type" => stream.name(), "local-member-id" => shared.config.id.to_string(),
                     "remote-peer-id" => peer.id.to_string());
                 let ended = read(&shared, &peer, stream, body).await;
-                drop(link);
                 if begun.elapsed() > DIAL_INTERVAL {
                     pause = REDIAL_INTERVAL;
                 }
@@ -122,12 +128,7 @@ pub(crate) async fn run(shared: Arc<Shared>, peer: Arc<Peer>, stream: Stream) {
     }
 }
 
-async fn dial(
-    shared: &Shared,
-    peer: &Peer,
-    stream: Stream,
-    url: &Url,
-) -> Result<(Option<Link>, Incoming), DialError> {
+async fn dial(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<Download, DialError> {
     let result =
         match timeout(shared.dialer.timeout + shared.config.read_timeout, ask(shared, peer, stream, url))
             .await
@@ -144,17 +145,11 @@ async fn dial(
     result
 }
 
-async fn ask(
-    shared: &Shared,
-    peer: &Peer,
-    stream: Stream,
-    url: &Url,
-) -> Result<(Option<Link>, Incoming), DialError> {
+async fn ask(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<Download, DialError> {
     let local = shared.config.id;
     let request = Request::get(format!("{}/{local}", stream.path())).header(RAFT_TO, peer.id.to_string());
-    let request = compat::introduce(&shared.config, request).body(body_of("")).map_err(io::Error::other)?;
-    let mut link = None;
-    let response = shared.dialer.request(&mut link, url, request).await?;
+    let request = compat::introduce(&shared.config, request).body(()).map_err(io::Error::other)?;
+    let response = Download::begin(&shared.dialer, url, &request).await?;
     if !compat::can_stream(response.headers()) {
         return Err(DialError::Unsupported);
     }
@@ -162,14 +157,14 @@ async fn ask(
     match head.status {
         StatusCode::OK => {
             peer.status.opened(stream, head.headers.contains_key(compat::FAILOVER));
-            Ok((link, body))
+            Ok(body)
         }
         StatusCode::GONE => Err(DialError::Removed),
         StatusCode::NOT_FOUND => {
             Err(DialError::Unknown { peer: peer.id.to_string(), local: local.to_string() })
         }
         StatusCode::PRECONDITION_FAILED => {
-            let text = refusal(body).await;
+            let text = body.refusal().await;
             let (mismatch, message) = if text == Mismatch::Version.to_string() {
                 let message = "request sent was ignored by remote peer due to server version incompatibility";
                 (Mismatch::Version, message)
@@ -212,7 +207,7 @@ impl Decoder {
     }
 }
 
-async fn read(shared: &Shared, peer: &Peer, stream: Stream, mut body: Incoming) -> Ended {
+async fn read(shared: &Shared, peer: &Peer, stream: Stream, mut body: Download) -> Ended {
     let mut decoder = match stream {
         Stream::MsgApp => Decoder::MsgApp(MsgAppDecoder::new(shared.config.id.0, peer.id.0)),
         Stream::Message => Decoder::Message(Framed::new(MESSAGE_BYTES_MAX)),
@@ -222,29 +217,42 @@ async fn read(shared: &Shared, peer: &Peer, stream: Stream, mut body: Incoming) 
     // It is moved only when it has expired, which costs less than a timer for each message.
     let mut silence = pin!(sleep(shared.config.read_timeout));
     loop {
+        let mut has_content = false;
+        let mut read = |cx: &mut Context<'_>| {
+            body.poll_read(cx, |bytes| {
+                has_content = true;
+                decoder.push(bytes);
+            })
+        };
         let ends = Instant::now() + shared.config.read_timeout;
-        let frame = loop {
-            tokio::select! {
-                biased;
-                frame = body.frame() => break frame,
-                () = &mut silence => {}
+        let ended = poll_fn(|cx| {
+            let mut len = 0;
+            while len < BATCH_BYTES {
+                match read(cx) {
+                    Poll::Ready(Ok(0)) => return Poll::Ready(Some(Ended::Closed)),
+                    Poll::Ready(Ok(more)) => len += more,
+                    Poll::Ready(Err(error)) => return Poll::Ready(Some(Ended::Broken(error))),
+                    Poll::Pending if len > 0 => break,
+                    Poll::Pending => {
+                        ready!(silence.as_mut().poll(cx));
+                        if Instant::now() >= ends {
+                            return Poll::Ready(Some(Ended::Silent));
+                        }
+                        silence.as_mut().reset(ends);
+                    }
+                }
             }
-            if Instant::now() >= ends {
-                return Ended::Silent;
-            }
-            silence.as_mut().reset(ends);
-        };
-        let frame = match frame {
-            Some(Ok(frame)) => frame,
-            Some(Err(error)) => return Ended::Broken(error),
-            None => return Ended::Closed,
-        };
-        let Some(bytes) = frame.data_ref() else { continue };
+            Poll::Ready(None)
+        })
+        .await;
         // A request to an old address can fail long after the streams were opened, and these never open again.
-        if stream == Stream::Message && !peer.status.is_active() && peer.queue(stream).is_open() {
+        if has_content
+            && stream == Stream::Message
+            && !peer.status.is_active()
+            && peer.queue(stream).is_open()
+        {
             peer.status.activate();
         }
-        decoder.push(bytes);
         let mut batch = Vec::new();
         // Messages that arrived completely before the failure are still valid.
         let error = loop {
@@ -260,8 +268,8 @@ async fn read(shared: &Shared, peer: &Peer, stream: Stream, mut body: Incoming) 
                 return Ended::Stopped;
             }
         }
-        if let Some(error) = error {
-            return error.into();
+        if let Some(ended) = error.map(Ended::Codec).or(ended) {
+            return ended;
         }
     }
 }

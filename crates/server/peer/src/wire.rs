@@ -6,6 +6,7 @@
 mod framed;
 mod message;
 mod msgapp;
+mod response;
 
 use bytes::{Buf, Bytes, BytesMut};
 use proto::raft::WireError;
@@ -13,6 +14,7 @@ use proto::raft::WireError;
 pub(crate) use framed::{Framed, encode_framed, encode_framed_heartbeat};
 pub(crate) use message::{Decoded, decode_message, encode_message, message_len};
 pub(crate) use msgapp::{MsgAppDecoder, MsgAppEncoder};
+pub(crate) use response::{Framing, HEAD_BYTES_MAX, parse_head};
 
 /// Maximum length of a message, and maximum memory of a decoded message, in bytes.
 pub(crate) const MESSAGE_BYTES_MAX: u64 = 512 << 20;

@@ -15,6 +15,22 @@ fn entries_memory(input: &[u8]) -> usize {
     100 * input.len() + (64 << 10)
 }
 
+pub(crate) const RESPONSE: Target = Target {
+    name: "peer-response",
+    what: "the HTTP response that carries a stream",
+    run: |input| in_steps(input, fuzzing::response),
+    seeds: || {
+        let rests = [
+            "Transfer-Encoding: chunked\r\n\r\n2;x\r\nab\r\n0\r\n\r\n",
+            "Content-Length: 2\r\n\r\nab",
+            "\r\nab",
+        ];
+        rests.map(|rest| format!("\x03HTTP/1.1 200 OK\r\n{rest}").into_bytes()).to_vec()
+    },
+    memory: answer_memory,
+    len_max: 16 << 10,
+};
+
 pub(crate) const APPENDS: Target = Target {
     name: "peer-appends",
     what: "the stream of appends (msgappv2)",
