@@ -156,7 +156,7 @@ pub(crate) fn expand(values: &mut Values) -> Result<(), String> {
             let flag = format!("{side}{flag}");
             // Another authority could mark anybody as a member.
             if values.text_option(&flag).is_some() {
-                return Err(format!("it stands for --{flag}: give only one of them"));
+                return Err(format!("it already sets --{flag}: use only one of the two"));
             }
             values.set(&flag, &path.to_string_lossy())?;
         }

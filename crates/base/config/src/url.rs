@@ -147,7 +147,7 @@ impl Url {
         if self.scheme.is_unix() { ("", "") } else { self.address.rsplit_once(':').unwrap_or_default() }
     }
 
-    /// The URL with the same scheme and port but another host.
+    /// The URL with the same scheme but another address.
     pub(crate) fn with_address(&self, host: &str, port: &str) -> Url {
         let host = if host.contains(':') { format!("[{host}]") } else { host.to_string() };
         let address = format!("{host}:{port}");

@@ -125,7 +125,7 @@ metrics! {
     server_health_failures: Counter = "etcd_server_health_failures", "/health answers with health false.", [], &[];
     server_healthcheck: Family<Gauge> = "etcd_server_healthcheck", "Last result of a livez/readyz check: 1 ok, 0 failed (type livez|readyz).", ["type", "name"], &[];
     server_healthchecks_total: Family<Counter> = "etcd_server_healthchecks_total", "Runs of each livez/readyz check by status success|error.", ["type", "name", "status"], &[];
-    cluster_version: Family<Gauge> = "etcd_cluster_version", "1 on the current cluster version (label 'X.Y'), 0 on earlier ones seen.", ["cluster_version"], &[];
+    cluster_version: Family<Gauge> = "etcd_cluster_version", "1 for the current cluster version (label 'X.Y'), 0 for earlier versions.", ["cluster_version"], &[];
     network_known_peers: Family<Gauge> = "etcd_network_known_peers", "1 per known member id, 0 after removal; includes the local id.", ["Local", "Remote"], &[];
     server_is_learner: Gauge = "etcd_server_is_learner", "1 on a learner.", [], &[];
     network_active_peers: Family<Gauge> = "etcd_network_active_peers", "Active peer connections.", ["Local", "Remote"], &[];
@@ -221,7 +221,7 @@ metrics! {
     mvcc_hash_duration_seconds: Histogram = "etcd_mvcc_hash_duration_seconds", "Hash time.", [], BUCKETS_0_01_TO_163_84;
     mvcc_hash_rev_duration_seconds: Histogram = "etcd_mvcc_hash_rev_duration_seconds", "HashKV time.", [], BUCKETS_0_01_TO_163_84;
     debugging_mvcc_current_revision: Gauge = "etcd_debugging_mvcc_current_revision", "Store revision.", [], &[];
-    debugging_mvcc_compact_revision: Gauge = "etcd_debugging_mvcc_compact_revision", "Compacted revision, -1 when never.", [], &[];
+    debugging_mvcc_compact_revision: Gauge = "etcd_debugging_mvcc_compact_revision", "Revision of the last compaction; -1 if there was none.", [], &[];
     debugging_mvcc_total_put_size_in_bytes: Gauge = "etcd_debugging_mvcc_total_put_size_in_bytes", "Bytes put so far (gauge).", [], &[];
     disk_wal_fsync_duration_seconds: Histogram = "etcd_disk_wal_fsync_duration_seconds", "WAL fdatasync time.", [], BUCKETS_0_001_TO_8_192;
     disk_wal_write_duration_seconds: Histogram = "etcd_disk_wal_write_duration_seconds", "WAL write call time.", [], BUCKETS_0_001_TO_8_192;

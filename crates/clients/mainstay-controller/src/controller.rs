@@ -43,7 +43,7 @@ pub trait Reconcile: Send + Sync + 'static {
 }
 
 /// Calls a [`Reconcile`] for each key of an [`Informer`] that needs processing.
-#[must_use = "`run` starts it"]
+#[must_use = "a controller does nothing until `run` is called"]
 pub struct Controller {
     pub(crate) client: Client,
     /// The first source contains the keys to process.

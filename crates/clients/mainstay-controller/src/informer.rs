@@ -56,7 +56,7 @@ impl<T> fmt::Debug for Informer<T> {
 /// # Ok(())
 /// # }
 /// ```
-#[must_use = "`open` makes the informer"]
+#[must_use = "call `open` to create the informer"]
 pub struct Options<T> {
     decode: Decode<T>,
     indexes: Vec<Index<T>>,
@@ -183,7 +183,7 @@ impl<T> Shared<T> {
 }
 
 /// A handler of an [`Informer`], created by [`Informer::handle`]. Dropping it removes the handler.
-#[must_use = "it listens until it is dropped"]
+#[must_use = "the handler is removed when this is dropped"]
 pub struct Handler {
     number: u64,
     from: Weak<dyn Remove>,

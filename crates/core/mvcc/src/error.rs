@@ -40,7 +40,7 @@ pub enum Corruption {
         after: Revision,
     },
     /// The storage keys are not in ascending order.
-    #[error("revision {0} is out of order or there twice")]
+    #[error("revision {0} is out of order or duplicated")]
     RowOrder(Revision),
     /// The value at a revision is not a valid `mvccpb.KeyValue`, or is too long.
     #[error("the value at revision {0} is not a key-value pair")]

@@ -63,7 +63,7 @@ pub(crate) async fn end<T>(thread: &Thread, peer: &Peer, mut link: Link<T>, verd
 }
 
 /// Log text for a connection that breaks the protocol.
-const BROKEN: &str = "broken frames of HTTP/2";
+const BROKEN: &str = "malformed HTTP/2 frames";
 
 /// The reason for the GOAWAY frame; `None` if no further frame is needed.
 fn goaway_text(verdict: Verdict) -> Option<&'static str> {

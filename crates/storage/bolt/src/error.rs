@@ -74,7 +74,7 @@ pub enum BoltError {
         len: usize,
     },
     /// The name of a key was used for a bucket, or the name of a nested bucket for a key.
-    #[error("{name:?} is a bucket where a key is meant, or the other way round")]
+    #[error("{name:?} has the wrong type: a bucket instead of a key, or a key instead of a bucket")]
     Incompatible {
         /// The key or bucket name.
         name: String,

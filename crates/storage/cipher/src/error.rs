@@ -16,7 +16,7 @@ pub enum KeyError {
     },
     /// The key source does not have the key that the directory needs.
     #[error(
-        "wrong encryption key: the data needs the key {key_id}, but {why}. Nothing was changed; give the right key"
+        "wrong encryption key: the data needs the key {key_id}, but {why}. Nothing was changed; provide the right key"
     )]
     WrongKey {
         /// The key-encryption key that is needed.
@@ -26,7 +26,7 @@ pub enum KeyError {
     },
     /// The data is encrypted, and no key was given.
     #[error(
-        "{} is encrypted, and no key was given. Nothing was changed; give the key, for example with --encryption-key-file",
+        "{} is encrypted, and no key was given. Nothing was changed; provide the key, for example with --encryption-key-file",
         path.display()
     )]
     KeyRequired {
@@ -44,7 +44,7 @@ pub enum KeyError {
     },
     /// The key ring is missing or unreadable, or does not match the data.
     #[error(
-        "{}: {what}. Nothing was changed; put back the file member/keyring that belongs to the data, or move the directory away and replace the member",
+        "{}: {what}. Nothing was changed; restore the file member/keyring of this data, or move the directory away and replace the member",
         path.display()
     )]
     Ring {

@@ -34,7 +34,7 @@ fn memory(input: &[u8]) -> usize {
 struct World {
     machine: Machine,
     hub: Hub,
-    /// The next revision that each watcher may receive.
+    /// A buffer for the hub's effects.
     effects: Vec<Effect>,
     now: Moment,
 }

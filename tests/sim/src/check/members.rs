@@ -100,7 +100,7 @@ impl Members {
 struct Stand {
     /// The index of the entry.
     from: u64,
-    /// The membership after it, if it was a successful change.
+    /// The change of membership, if the entry was a successful one.
     change: Option<Change>,
     members: Members,
 }

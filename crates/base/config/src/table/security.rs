@@ -27,7 +27,7 @@ pub(super) const SECURITY: &[Flag] = &[
         "Certificate that the member uses as a client of the cluster, for --join, --replace-lost-member and --backup-to; --cert-file if empty.",
     )
     .at("client-transport-security.client-cert-file"),
-    Flag::new("client-key-file", Kind::Text, "", "Its key.")
+    Flag::new("client-key-file", Kind::Text, "", "The key for --client-cert-file.")
         .at("client-transport-security.client-key-file"),
     Flag::new("client-crl-file", Kind::Text, "", "Revocation list for client certificates.").nowhere(),
     Flag::new(
@@ -48,7 +48,7 @@ pub(super) const SECURITY: &[Flag] = &[
         .at("peer-transport-security.client-cert-auth"),
     Flag::new("peer-client-cert-file", Kind::Text, "", "Certificate for connections to other members.")
         .at("peer-transport-security.client-cert-file"),
-    Flag::new("peer-client-key-file", Kind::Text, "", "Its key.")
+    Flag::new("peer-client-key-file", Kind::Text, "", "The key for --peer-client-cert-file.")
         .at("peer-transport-security.client-key-file"),
     Flag::new("peer-trusted-ca-file", Kind::Text, "", "Certificate authority of member certificates.")
         .at("peer-transport-security.trusted-ca-file"),

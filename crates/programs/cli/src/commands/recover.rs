@@ -57,7 +57,7 @@ fn check_one_log(places: &[String], wal_dir: Option<&Path>) -> Done {
         return Ok(());
     }
     Err(Failed::misused("--wal-dir names the log of one member, and there are several directories").next(
-        "`mainstay recover plan DIRECTORY --wal-dir LOG -o json > m1.json` for each, then the plan of these files",
+        "`mainstay recover plan DIRECTORY --wal-dir LOG -o json > m1.json` for each member, and then make the plan from those files",
     ))
 }
 

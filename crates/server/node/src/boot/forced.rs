@@ -48,7 +48,7 @@ pub(super) fn forget_others(
     if !cluster.voters().map(|member| member.id).eq([own]) {
         let wal_dir = config.wal_dir.as_ref().map(|dir| format!(" --wal-dir {}", dir.display()));
         return Err(BootError::Mismatch(format!(
-            "--force-new-cluster needs a voter, and member {own} {obstacle}. Its log and database are unchanged; `mainstay recover plan {}{}` shows how to make a new cluster of them",
+            "--force-new-cluster needs a voter, and member {own} {obstacle}. Its log and database are unchanged; `mainstay recover plan {}{}` shows how to create a new cluster from them",
             config.data_dir.display(),
             wal_dir.unwrap_or_default()
         )));

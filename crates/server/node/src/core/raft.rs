@@ -281,7 +281,7 @@ impl Core {
             )),
             Err(error @ Error::Store(_)) => self.fault(format!("raft cannot continue: {error}")),
             Err(error @ (Error::Malformed { .. } | Error::ConfChange(_))) => {
-                log!(Warn, "dropped a message that no correct member sends", "error" => error.to_string());
+                log!(Warn, "dropped an invalid raft message", "error" => error.to_string());
             }
         }
     }
