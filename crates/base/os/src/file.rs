@@ -42,6 +42,62 @@ pub fn write_parts_at(file: &File, parts: &[&[u8]], mut offset: u64) -> io::Resu
     Ok(())
 }
 
+/// Writes `buf` at `offset`, and as much of it as possible past the system's cache, which then need not find memory
+/// for it. This waits for the disk, but makes nothing durable. No other thread may use `file` meanwhile.
+///
+/// # Errors
+/// Like a single write. The beginning of `buf` may be written then.
+pub fn write_uncached_at(file: &File, buf: &[u8], offset: u64) -> io::Result<()> {
+    use std::os::unix::fs::FileExt;
+
+    // In the order of the file, so that a killed process leaves no gap.
+    let head = (offset.next_multiple_of(BLOCK_BYTES as u64) - offset) as usize;
+    let (head, rest) = buf.split_at(head.min(buf.len()));
+    file.write_all_at(head, offset)?;
+    let offset = offset + head.len() as u64;
+    let written = write_blocks_direct(file, &rest[..rest.len() - rest.len() % BLOCK_BYTES], offset)?;
+    file.write_all_at(&rest[written..], offset + written as u64)
+}
+
+/// Offsets, lengths and addresses of direct writes are multiples of this, which nearly all disks accept.
+const BLOCK_BYTES: usize = 4096;
+
+/// Writes blocks with `O_DIRECT`. Returns how many bytes that were: fewer, or none, if the file system refuses.
+#[cfg(target_os = "linux")]
+fn write_blocks_direct(file: &File, blocks: &[u8], offset: u64) -> io::Result<usize> {
+    use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
+    /// Maximum size of the aligned copy.
+    const PIECE_BYTES: usize = 4 << 20;
+
+    let flags = fcntl_getfl(file)?;
+    if blocks.is_empty() || fcntl_setfl(file, flags | OFlags::DIRECT).is_err() {
+        return Ok(0);
+    }
+    let mut copy: Vec<u8> = Vec::with_capacity(blocks.len().min(PIECE_BYTES) + BLOCK_BYTES);
+    let start = copy.as_ptr().addr().wrapping_neg() % BLOCK_BYTES;
+    let mut written = 0;
+    let result = loop {
+        let piece = &blocks[written..blocks.len().min(written + PIECE_BYTES)];
+        copy.resize(start, 0);
+        copy.extend_from_slice(piece);
+        let write = || rustix::io::pwrite(file, &copy[start..], offset + written as u64);
+        match rustix::io::retry_on_intr(write) {
+            Ok(bytes) if bytes == PIECE_BYTES && written + bytes < blocks.len() => written += bytes,
+            Ok(bytes) => break Ok(written + bytes),
+            // The disk has larger blocks.
+            Err(Errno::INVAL) => break Ok(written),
+            Err(error) => break Err(error.into()),
+        }
+    };
+    fcntl_setfl(file, flags)?;
+    result
+}
+
+#[cfg(not(target_os = "linux"))]
+fn write_blocks_direct(_: &File, _blocks: &[u8], _offset: u64) -> io::Result<usize> {
+    Ok(0)
+}
+
 /// Fills `buf` from the system's cache. Returns `false` if a part of it would have to come from the disk; the system
 /// then begins to read it. `None` if the system cannot tell, or the file is too short.
 #[cfg(target_os = "linux")]

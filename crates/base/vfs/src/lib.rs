@@ -142,6 +142,11 @@ pub trait File: Send + Sync {
     fn write_parts_at(&self, parts: &[&[u8]], offset: u64) -> io::Result<()> {
         self.write_all_at(&parts.concat(), offset)
     }
+    /// Like [`File::write_all_at`], for much data that is synced next, and not read soon. It may wait for the disk.
+    /// No other thread may use this handle meanwhile.
+    fn write_uncached_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
+        self.write_all_at(buf, offset)
+    }
     /// Like [`File::write_all_at`], for optional data. If the disk is full, this fails immediately, without
     /// using the reserve or waiting for space.
     fn write_if_room_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {

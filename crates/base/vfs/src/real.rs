@@ -144,6 +144,10 @@ impl File for RealFile {
         os::file::write_parts_at(&self.file, parts, offset)
     }
 
+    fn write_uncached_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
+        os::file::write_uncached_at(&self.file, buf, offset)
+    }
+
     fn allocate(&self, offset: u64, len: u64) -> io::Result<bool> {
         os::file::allocate(&self.file, offset, len)
     }
@@ -196,6 +200,27 @@ mod tests {
         file.read_exact_at(&mut found, 0).unwrap();
         assert_eq!(found, [&[0; 3], &parts.concat()[..]].concat());
         assert_eq!(file.len().unwrap(), found.len() as u64);
+    }
+
+    #[test]
+    fn uncached_writes_change_exactly_their_bytes() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = RealDisk.open(&dir.path().join("f"), OpenMode::CreateNew).unwrap();
+        let mut expected = vec![0xff; 20_000];
+        file.write_all_at(&expected, 0).unwrap();
+        let ranges =
+            [(5, 0), (5, 100), (4000, 96), (4096, 8192), (100, 13_000), (8191, 9 << 20), (0, 8 << 20)];
+        for (round, (offset, len)) in ranges.into_iter().enumerate() {
+            let bytes: Vec<u8> = (0..len).map(|n| ((n + round) % 251) as u8).collect();
+            file.write_uncached_at(&bytes, offset as u64).unwrap();
+            expected.resize(expected.len().max(offset + len), 0);
+            expected[offset..offset + len].copy_from_slice(&bytes);
+            // Not aligned, so this also shows that the handle uses the cache again.
+            assert!(file.read_vec_at(expected.len() - 1, 1).unwrap() == expected[1..], "{len} at {offset}");
+            assert_eq!(file.len().unwrap(), expected.len() as u64);
+        }
+        let read_only = RealDisk.open(&dir.path().join("f"), OpenMode::Read).unwrap();
+        assert!(read_only.write_uncached_at(&[0; 8192], 0).is_err());
     }
 
     #[test]

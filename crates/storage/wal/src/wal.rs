@@ -19,7 +19,7 @@ use crate::{
     cut,
     error::{Context, WalError},
     frame::{Encoder, RecordKind},
-    limits::{BUFFER_KEPT_BYTES, BUSY_BUFFER_KEPT_BYTES, RECORD_BYTES_MAX},
+    limits::{BUFFER_KEPT_BYTES, BUSY_BUFFER_KEPT_BYTES, RECORD_BYTES_MAX, UNCACHED_BYTES_MIN},
     name::SegmentName,
     options::WalOptions,
     prepare::SegmentPreparer,
@@ -85,7 +85,7 @@ pub(crate) enum Side {
 }
 
 impl Wal {
-    /// Writes a batch with one system call: the entries, then the hard state, even if it has not changed.
+    /// Writes a batch: the entries, then the hard state, even if it has not changed.
     ///
     /// If the previous batch was not synced, it is synced first: a batch on disk always proves that the
     /// previous one is durable, which distinguishes damage from an interrupted write. Begins a new segment if
@@ -312,7 +312,11 @@ impl Wal {
         }
         // From here on, the state on disk is unknown until the next sync.
         self.unsynced = true;
-        let written = file.write_all_at(&self.encoder.buffer, self.end);
+        let written = if bytes < UNCACHED_BYTES_MIN {
+            file.write_all_at(&self.encoder.buffer, self.end)
+        } else {
+            file.write_uncached_at(&self.encoder.buffer, self.end)
+        };
         written.map_err(|source| self.tail_failed("append to", source))?;
         self.end += bytes;
         self.preparer.observe(self.end);

@@ -106,6 +106,14 @@ impl File for RoomyFile {
         self.space.with_room(self.draws, || self.file.write_parts_at(parts, offset))
     }
 
+    fn write_uncached_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
+        if !self.space.syncs {
+            // Without syncs, no write should wait for the disk.
+            return self.write_all_at(buf, offset);
+        }
+        self.space.with_room(self.draws, || self.file.write_uncached_at(buf, offset))
+    }
+
     fn write_if_room_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         self.file.write_if_room_at(buf, offset)
     }
