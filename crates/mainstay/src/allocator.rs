@@ -1,13 +1,48 @@
 //! The allocator of the program.
 
-use std::ffi::{c_int, c_long};
+use std::{
+    alloc::{GlobalAlloc, Layout},
+    ffi::{c_int, c_long},
+};
 
+use mimalloc::MiMalloc;
 use rustix::process::{Resource, getrlimit};
 
 /// Small requests mostly allocate memory of a few sizes on one thread and free it on another. mimalloc needs
 /// half the time of the system's allocator for that.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: Allocator = Allocator;
+
+/// Like [`MiMalloc`], which takes the longer path for aligned blocks even if every block would do.
+struct Allocator;
+
+// SAFETY: All blocks come from mimalloc, which aligns each to a word at least.
+#[expect(unsafe_code, reason = "an allocator cannot do without it")]
+unsafe impl GlobalAlloc for Allocator {
+    #[inline]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        if layout.align() <= align_of::<usize>() {
+            mi_malloc(layout.size())
+        } else {
+            unsafe { MiMalloc.alloc(layout) }
+        }
+    }
+
+    #[inline]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        unsafe { MiMalloc.alloc_zeroed(layout) }
+    }
+
+    #[inline]
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        unsafe { MiMalloc.realloc(block, layout, size) }
+    }
+
+    #[inline]
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        unsafe { MiMalloc.dealloc(block, layout) }
+    }
+}
 
 /// `mi_option_purge_delay` in `mimalloc.h`: after how many milliseconds unused memory goes back to the system.
 const PURGE_DELAY: c_int = 15;
@@ -31,6 +66,7 @@ static BEFORE_MAIN: extern "C" fn() = reserve_within_limits;
 
 #[expect(unsafe_code, reason = "the crate does not offer these functions")]
 unsafe extern "C" {
+    safe fn mi_malloc(size: usize) -> *mut u8;
     #[cfg(test)]
     safe fn mi_option_get(option: c_int) -> c_long;
     /// Has no effect if the environment sets the option.
@@ -64,6 +100,18 @@ mod tests {
     use std::time::{Duration, Instant};
 
     use super::*;
+
+    #[test]
+    fn blocks_are_aligned() {
+        fn of<T: Default>() -> bool {
+            let blocks: Vec<Box<T>> = (0..100).map(|_| Box::default()).collect();
+            blocks.iter().all(|block| std::hint::black_box(&raw const **block).is_aligned())
+        }
+        #[derive(Default)]
+        #[repr(align(4096))]
+        struct Page(#[expect(dead_code, reason = "it gives the type a size")] u8);
+        assert!(of::<u16>() && of::<[u64; 3]>() && of::<[u128; 3]>() && of::<Page>());
+    }
 
     #[test]
     fn the_number_of_the_option_is_right() {

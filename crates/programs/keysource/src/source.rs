@@ -96,7 +96,9 @@ impl Source {
         let found = digest(&SHA256, &Zeroizing::new(self.decrypt(&wrapped)?)[..]);
         match found.as_ref() == expected.as_ref() {
             true => self.remember(wrapped, expected),
-            false => return Err(WrapError::WrongKey(format!("the id {key_id:?} now belongs to a different key"))),
+            false => {
+                return Err(WrapError::WrongKey(format!("the id {key_id:?} now belongs to a different key")));
+            }
         }
         Ok(())
     }
