@@ -79,7 +79,8 @@
 //! be older than its last crash. Waiting reads are dropped when the leader steps down; readers retry anyway.
 //! A candidate that is removed while votes are counted does not become leader. The driver may bind proposals to
 //! a term ([`RawNode::propose_in_term`]), and apply entries before its own write has completed
-//! ([`RawNode::apply_unstable`]).
+//! ([`RawNode::apply_unstable`]). Two settings save messages: [`Config::acknowledge_commits`] and
+//! [`Config::reader_confirms`].
 
 mod conf_change;
 mod config;

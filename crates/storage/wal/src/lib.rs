@@ -5,7 +5,7 @@
 //! metadata (docs/format/wal.md describes every byte). A running checksum covers the data of all records,
 //! across segments.
 //!
-//! Each call of [`Wal::append`] writes one batch with one system call, and [`Wal::sync`] calls `fdatasync`
+//! Each call of [`Wal::append`] writes one batch, and [`Wal::sync`] calls `fdatasync`
 //! once. Every batch ends with a hard state, and no batch begins before the previous one is durable. Because
 //! of this order, a reader can distinguish two kinds of faults at the end of a log:
 //!
