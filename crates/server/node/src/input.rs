@@ -81,6 +81,8 @@ pub(crate) enum LogDone {
     /// Everything up to this hard state is written, and durable if `synced`. Raft must be notified of all
     /// `works`. Their entries were moved into the first one.
     Appended { works: Vec<AppendWork>, hard_state: HardState, synced: bool, timing: LogTiming },
+    /// The `.snap` file for this index is durable, so its record can be written.
+    SnapFileWritten { index: u64 },
     /// The snapshot record at this index is durable.
     SnapshotSaved { index: u64 },
     /// Whether the database of this snapshot from a leader still exists.

@@ -44,9 +44,11 @@ pub(crate) enum LogJob {
     /// Append entries, and report them once they are durable. `hard_state` is raft's current one, even if it
     /// has not changed, because every batch ends with it.
     Append { work: Box<AppendWork>, hard_state: HardState, must_sync: bool },
-    /// Write a `.snap` file, and then the snapshot record in the WAL. The database is already durable beyond
+    /// Begin a raft snapshot: the segments thread writes its `.snap` file. The database is already durable beyond
     /// its index.
     Snapshot(Box<Snapshot>),
+    /// Write the snapshot record for the `.snap` file at `index`.
+    SnapshotRecord { index: u64 },
     /// Remove unneeded segments and `.snap` files, but none that contains entries from `below` on. Also
     /// remove databases received for indexes up to `held`, which the member's own database contains.
     Purge { keep_segments: usize, keep_snaps: usize, below: u64, held: u64 },
@@ -70,6 +72,8 @@ pub(crate) struct LogThread {
     segments: Worker<SegmentJob>,
     /// A hard state that was not written yet because only its commit index is newer.
     held: Option<HardState>,
+    /// Snapshots whose `.snap` file is being written, oldest first.
+    unrecorded: Vec<Snapshot>,
     disk: Arc<dyn Disk>,
     snap_dir: PathBuf,
     core: Arc<Inbox<Input>>,
@@ -86,8 +90,7 @@ impl JobHandler for LogThread {
             Ok(false) => {}
             Err(error) => self.report(LogDone::Failed(error)),
         }
-        self.segments.send(SegmentJob::Stop);
-        self.segments.join();
+        self.stop_segments();
         false
     }
 }
@@ -110,7 +113,8 @@ impl LogThread {
         core: Arc<Inbox<Input>>,
     ) -> LogThread {
         let preparer = wal.preparer();
-        LogThread { wal, preparer, segments: Worker::default(), held: None, disk, snap_dir, core }
+        let (segments, unrecorded) = (Worker::default(), Vec::new());
+        LogThread { wal, preparer, segments, held: None, unrecorded, disk, snap_dir, core }
     }
 
     /// Returns `false` after a stop job.

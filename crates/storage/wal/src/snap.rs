@@ -194,16 +194,18 @@ fn set_aside(disk: &dyn Disk, path: &Path) -> Result<(), SnapError> {
     })
 }
 
-/// Removes the oldest `.snap` files until `keep` are left (0 removes none). Returns their names.
+/// Removes the oldest `.snap` files until `keep` are left (0 removes none). Returns their names. Files from index
+/// `needed` on are never removed: a newer file may not have its record in the log yet.
 ///
 /// # Errors
 /// `Io`.
-pub fn purge(disk: &dyn Disk, dir: &Path, keep: usize) -> Result<Vec<SnapName>, SnapError> {
+pub fn purge(disk: &dyn Disk, dir: &Path, keep: usize, needed: u64) -> Result<Vec<SnapName>, SnapError> {
     let mut surplus = list(disk, dir)?;
     if keep == 0 {
         return Ok(Vec::new());
     }
     surplus.drain(..keep.min(surplus.len()));
+    surplus.retain(|name| name.index < needed);
     surplus.reverse();
     for name in &surplus {
         remove(disk, &dir.join(name.file_name()))?;
@@ -313,10 +315,13 @@ mod tests {
         for index in 1..=7 {
             write(&disk, Path::new(DIR), &snapshot(index * 10, 1)).unwrap();
         }
-        assert_eq!(purge(&disk, Path::new(DIR), 0).unwrap(), []);
-        let gone: Vec<_> = purge(&disk, Path::new(DIR), 5).unwrap().iter().map(|n| n.index).collect();
+        assert_eq!(purge(&disk, Path::new(DIR), 0, 70).unwrap(), []);
+        let gone: Vec<_> = purge(&disk, Path::new(DIR), 5, 70).unwrap().iter().map(|n| n.index).collect();
         assert_eq!(gone, [10, 20]);
         assert_eq!(list(&disk, Path::new(DIR)).unwrap().len(), 5);
+        purge(&disk, Path::new(DIR), 1, 60).unwrap();
+        let left: Vec<_> = list(&disk, Path::new(DIR)).unwrap().iter().map(|n| n.index).collect();
+        assert_eq!(left, [70, 60]);
     }
 
     #[test]

@@ -128,6 +128,7 @@ impl Core {
                 }
                 self.apply_waiting();
             }
+            LogDone::SnapFileWritten { index } => self.journal.record_snapshot(index),
             LogDone::SnapshotSaved { index } => {
                 self.persist.snapshot_saved(index);
                 super::versions::migrate_storage(&mut self.state, &mut self.persist, &self.local);

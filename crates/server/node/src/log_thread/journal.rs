@@ -140,8 +140,13 @@ impl Journal {
     /// Saves a raft snapshot, so that the log can begin there afterwards.
     pub(crate) fn save_snapshot(&mut self, snapshot: Snapshot) {
         self.bytes_since_snapshot = 0;
-        self.side_has_changed = true;
         self.thread.send(LogJob::Snapshot(Box::new(snapshot)));
+    }
+
+    /// Finishes the snapshot at `index`, whose `.snap` file is durable.
+    pub(crate) fn record_snapshot(&mut self, index: u64) {
+        self.side_has_changed = true;
+        self.thread.send(LogJob::SnapshotRecord { index });
     }
 
     /// Removes old segments and `.snap` files; 0 keeps all. Entries from `below` on are always kept. Also

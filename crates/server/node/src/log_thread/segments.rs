@@ -1,12 +1,14 @@
-//! Creates and removes whole segments. This is slow, so it runs outside the log thread.
+//! Creates and removes whole segments and `.snap` files. This is slow, so it runs outside the log thread.
 
-use std::sync::Arc;
+use std::{path::PathBuf, sync::Arc};
 
 use cipher::Keys;
 use telemetry::log;
-use wal::{Retired, SegmentPreparer, WalError};
+use types::raft::Snapshot;
+use vfs::Disk;
+use wal::{Retired, SegmentPreparer, WalError, snap};
 
-use super::LogThread;
+use super::{LogThread, snapshots::write_snap_file};
 use crate::{
     inbox::Inbox,
     input::{Input, LogDone},
@@ -23,8 +25,19 @@ impl LogThread {
     /// The worker that creates and removes segments, and its jobs, for a caller that runs it without a
     /// thread.
     pub(crate) fn segments(&self) -> (SegmentKeeper, Arc<Inbox<SegmentJob>>) {
-        let keeper = SegmentKeeper { preparer: self.preparer.clone(), core: Arc::clone(&self.core) };
+        let keeper = SegmentKeeper {
+            preparer: self.preparer.clone(),
+            disk: Arc::clone(&self.disk),
+            snap_dir: self.snap_dir.clone(),
+            core: Arc::clone(&self.core),
+        };
         (keeper, self.segments.jobs())
+    }
+
+    /// Waits until the worker has done its jobs and exited.
+    pub(super) fn stop_segments(&mut self) {
+        self.segments.send(SegmentJob::Stop);
+        self.segments.join();
     }
 
     /// See [`LogJob::LeaveOldKeys`](super::LogJob::LeaveOldKeys).
@@ -57,6 +70,13 @@ pub(crate) enum SegmentJob {
     Prepare,
     /// Remove a segment that is no longer needed.
     Remove(Retired),
+    /// Write a `.snap` file, and report that to the core.
+    WriteSnap(Box<Snapshot>),
+    /// Remove all but the newest `keep` `.snap` files, but none from index `needed` on.
+    PurgeSnaps {
+        keep: usize,
+        needed: u64,
+    },
     /// Remove the data keys before this one from the key ring.
     RetireKeys(Arc<Keys>, u32),
     Stop,
@@ -65,6 +85,8 @@ pub(crate) enum SegmentJob {
 /// Creates and removes segments.
 pub(crate) struct SegmentKeeper {
     preparer: SegmentPreparer,
+    disk: Arc<dyn Disk>,
+    snap_dir: PathBuf,
     core: Arc<Inbox<Input>>,
 }
 
@@ -73,27 +95,48 @@ impl JobHandler for SegmentKeeper {
 
     fn turn(&mut self, batch: &mut Vec<SegmentJob>) -> bool {
         let stops = batch.iter().any(|job| matches!(job, SegmentJob::Stop));
-        for job in batch.drain(..) {
-            match job {
-                SegmentJob::Prepare if !stops => {
-                    // Without a prepared segment, the log creates its own when it needs one.
-                    if let Err(error) = self.preparer.prepare() {
-                        log!(Warn, "cannot prepare the next WAL segment", "error" => error.to_string());
-                    }
-                }
-                SegmentJob::Remove(old) => match old.remove() {
-                    Ok(path) => log!(Info, "purged", "path" => path.display().to_string()),
-                    Err(error) => {
-                        // The send fails only when the core is gone, and then the process is exiting.
-                        let _ = self.core.send(Input::Log(LogDone::Failed(error.to_string())));
-                        return false;
-                    }
-                },
-                SegmentJob::RetireKeys(keys, data_key) => retire_keys(&keys, data_key),
-                SegmentJob::Prepare | SegmentJob::Stop => {}
-            }
+        let mut jobs = batch.drain(..).filter(|job| !(stops && matches!(job, SegmentJob::Prepare)));
+        if let Err(error) = jobs.try_for_each(|job| self.run(job)) {
+            self.report(LogDone::Failed(error));
+            return false;
         }
         !stops
+    }
+}
+
+impl SegmentKeeper {
+    fn run(&self, job: SegmentJob) -> Result<(), String> {
+        match job {
+            SegmentJob::Prepare => {
+                // Without a prepared segment, the log creates its own when it needs one.
+                if let Err(error) = self.preparer.prepare() {
+                    log!(Warn, "cannot prepare the next WAL segment", "error" => error.to_string());
+                }
+            }
+            SegmentJob::Remove(old) => {
+                let path = old.remove().map_err(|e| e.to_string())?;
+                log!(Info, "purged", "path" => path.display().to_string());
+            }
+            SegmentJob::WriteSnap(snapshot) => {
+                write_snap_file(&*self.disk, &self.snap_dir, &snapshot)?;
+                self.report(LogDone::SnapFileWritten { index: snapshot.meta.index });
+            }
+            SegmentJob::PurgeSnaps { keep, needed } => {
+                for name in
+                    snap::purge(&*self.disk, &self.snap_dir, keep, needed).map_err(|e| e.to_string())?
+                {
+                    log!(Info, "purged", "path" => self.snap_dir.join(name.file_name()).display().to_string());
+                }
+            }
+            SegmentJob::RetireKeys(keys, data_key) => retire_keys(&keys, data_key),
+            SegmentJob::Stop => {}
+        }
+        Ok(())
+    }
+
+    fn report(&self, done: LogDone) {
+        // The send fails only when the core is gone, and then the process is exiting.
+        let _ = self.core.send(Input::Log(done));
     }
 }
 

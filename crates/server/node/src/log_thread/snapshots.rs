@@ -1,10 +1,11 @@
 //! Jobs of the log thread other than appends: snapshots, and the removal of old files.
 
-use std::time::Instant;
+use std::{path::Path, time::Instant};
 
 use consensus::AppendWork;
-use telemetry::{log, metrics};
+use telemetry::metrics;
 use types::raft::{HardState, Snapshot};
+use vfs::Disk;
 use wal::{
     SnapshotRecord,
     snap::{self, SnapName},
@@ -21,17 +22,20 @@ impl LogThread {
     pub(super) fn run_rare(&mut self, job: LogJob) -> Result<bool, String> {
         match job {
             LogJob::Append { .. } => unreachable!("appends are gathered by the caller"),
-            LogJob::Snapshot(snapshot) => self.save_snapshot(&snapshot)?,
+            LogJob::Snapshot(snapshot) => self.begin_snapshot(snapshot),
+            LogJob::SnapshotRecord { index } => {
+                if let Some(at) = self.unrecorded.iter().position(|snapshot| snapshot.meta.index == index) {
+                    let snapshot = self.unrecorded.remove(at);
+                    self.finish_snapshot(&snapshot)?;
+                }
+            }
             LogJob::Purge { keep_segments, keep_snaps, below, held } => {
                 while let Some(old) = self.wal.retire(keep_segments, below).map_err(|e| e.to_string())? {
                     self.segments.send(SegmentJob::Remove(old));
                 }
                 received::remove_below(&self.snap_dir, &*self.disk, held + 1).map_err(|e| e.to_string())?;
-                let snaps =
-                    snap::purge(&*self.disk, &self.snap_dir, keep_snaps).map_err(|e| e.to_string())?;
-                for name in snaps {
-                    log!(Info, "purged", "path" => self.snap_dir.join(name.file_name()).display().to_string());
-                }
+                let needed = self.wal.snapshot_index();
+                self.segments.send(SegmentJob::PurgeSnaps { keep: keep_snaps, needed });
             }
             LogJob::FindReceived(message) => {
                 let index = message.snapshot.as_ref().map_or(0, |snapshot| snapshot.meta.index);
@@ -49,6 +53,12 @@ impl LogThread {
             LogJob::SyncSide => self.wal.sync_side(),
             LogJob::Stop => {
                 self.sync_all()?;
+                self.stop_segments();
+                // The core no longer passes on whether the file was written, so it is written again.
+                if let Some(snapshot) = self.unrecorded.pop().filter(|last| !self.is_outdated(last)) {
+                    write_snap_file(&*self.disk, &self.snap_dir, &snapshot)?;
+                    self.write_record(&snapshot)?;
+                }
                 self.wal.sync_side();
                 return Ok(false);
             }
@@ -56,21 +66,33 @@ impl LogThread {
         Ok(true)
     }
 
-    fn save_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), String> {
-        if snapshot.meta.index < self.wal.snapshot_index() {
-            // A leader's snapshot has arrived since the core requested this snapshot. The log must not move backwards.
-            return Ok(());
+    /// Appends continue while the `.snap` file is created, which takes two syncs with metadata.
+    fn begin_snapshot(&mut self, snapshot: Box<Snapshot>) {
+        if !self.is_outdated(&snapshot) {
+            self.unrecorded.push((*snapshot).clone());
+            self.segments.send(SegmentJob::WriteSnap(snapshot));
         }
-        self.write_snapshot(snapshot)?;
-        self.report(LogDone::SnapshotSaved { index: snapshot.meta.index });
+    }
+
+    fn finish_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), String> {
+        if !self.is_outdated(snapshot) {
+            self.write_record(snapshot)?;
+            self.report(LogDone::SnapshotSaved { index: snapshot.meta.index });
+        }
         Ok(())
+    }
+
+    /// Whether a leader's snapshot has arrived since the core requested `snapshot`. The log must not move backwards.
+    fn is_outdated(&self, snapshot: &Snapshot) -> bool {
+        snapshot.meta.index < self.wal.snapshot_index()
     }
 
     /// Continues the log from a leader's snapshot, whose database is already durable. The entries after it
     /// arrive with later jobs.
     pub(super) fn take_snapshot(&mut self, work: AppendWork, hard_state: HardState) -> Result<(), String> {
         if let Some(snapshot) = &work.snapshot {
-            self.write_snapshot(snapshot)?;
+            write_snap_file(&*self.disk, &self.snap_dir, snapshot)?;
+            self.write_record(snapshot)?;
         }
         self.wal.append(&[], hard_state).map_err(|e| e.to_string())?;
         self.wal.sync().map_err(|e| e.to_string())?;
@@ -79,20 +101,25 @@ impl LogThread {
         Ok(())
     }
 
-    fn write_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), String> {
-        let meta = &snapshot.meta;
-        let begun = Instant::now();
-        let encoded = snap::encode(snapshot);
-        let marshalled = Instant::now();
-        let name = SnapName { term: meta.term, index: meta.index };
-        snap::write_encoded(&*self.disk, &self.snap_dir, name, &encoded).map_err(|e| e.to_string())?;
-        let m = metrics();
-        m.debugging_snap_save_marshalling_duration_seconds.observe((marshalled - begun).as_secs_f64());
-        m.snap_fsync_duration_seconds.observe(marshalled.elapsed().as_secs_f64());
-        m.debugging_snap_save_total_duration_seconds.observe(begun.elapsed().as_secs_f64());
+    /// The `.snap` file must be durable first.
+    fn write_record(&mut self, Snapshot { meta, .. }: &Snapshot) -> Result<(), String> {
         let record =
             SnapshotRecord { index: meta.index, term: meta.term, conf_state: meta.conf_state.clone() };
         self.sync_all()?;
         self.wal.save_snapshot(record).map_err(|e| e.to_string())
     }
+}
+
+/// Writes and syncs the `.snap` file of `snapshot`.
+pub(super) fn write_snap_file(disk: &dyn Disk, dir: &Path, snapshot: &Snapshot) -> Result<(), String> {
+    let begun = Instant::now();
+    let encoded = snap::encode(snapshot);
+    let marshalled = Instant::now();
+    let name = SnapName { term: snapshot.meta.term, index: snapshot.meta.index };
+    snap::write_encoded(disk, dir, name, &encoded).map_err(|e| e.to_string())?;
+    let m = metrics();
+    m.debugging_snap_save_marshalling_duration_seconds.observe((marshalled - begun).as_secs_f64());
+    m.snap_fsync_duration_seconds.observe(marshalled.elapsed().as_secs_f64());
+    m.debugging_snap_save_total_duration_seconds.observe(begun.elapsed().as_secs_f64());
+    Ok(())
 }

@@ -41,6 +41,36 @@ fn raft_snapshots_are_made_at_fixed_indexes() {
     assert!(made.iter().zip(1..).all(|(index, number)| *index == number * (COUNT + 1)), "{made:?}");
 }
 
+/// Creating a file can take seconds on a busy file system.
+#[test]
+fn writes_continue_while_a_snap_file_is_written_and_a_stop_finishes_it() {
+    let disk = SimDisk::new();
+    let config = Config { snapshot_count: 10, ..config() };
+    let mut world = World::with(config, FakePeers::default(), disk.clone());
+    world.lead();
+    let port = world.member.handle().port();
+    let others: Vec<Part> = Part::ALL.into_iter().filter(|part| *part != Part::Segments).collect();
+    for _ in 0..15 {
+        let put = PutRequest { key: "k".into(), ..PutRequest::default() };
+        let mut call = pin!(port.put(Caller::default(), put));
+        assert!(poll(&port, &mut call).is_none());
+        world.settle_parts(&others, &mut answer);
+        assert!(poll(&port, &mut call).is_some_and(|answer| answer.is_ok()));
+    }
+    let snaps = || wal::snap::list(&disk, Path::new("/data/member/snap")).unwrap();
+    assert_eq!(snaps(), []);
+    world.member.stop();
+    for _ in 0..100 {
+        world.settle_parts(&others, &mut answer);
+        world.wait(100);
+    }
+    assert_eq!(world.member.ended(), Some(&Ok(())));
+    drop(world);
+    let options = wal::WalOptions::default();
+    let (log, _) = wal::Wal::open(Arc::new(disk.clone()), Path::new("/data/member/wal"), options).unwrap();
+    assert_eq!((log.snapshot_index(), snaps()[0].index), (11, 11));
+}
+
 /// Puts values of this size, while the clock stands still, so that no timer fires.
 fn put_at_once(world: &mut World, count: usize, bytes: usize) {
     let port = world.member.handle().port();
