@@ -56,8 +56,10 @@ pub(super) struct Persist {
     waiting: Option<Batch>,
     /// The batch that the backend thread is writing, and the total bytes put up to its end.
     running: Option<(SnapshotBase, u64)>,
-    /// The latest time for sealing the next batch; `None` while nothing has changed.
+    /// When the batch interval ends; `None` while nothing has changed.
     due: Option<Moment>,
+    /// Until when the next batch may wait for an append, which makes its commit index durable without an extra sync.
+    waits_until: Option<Moment>,
     /// Whether a call waits for a commit, so that the next batch must be sealed at once.
     wanted: bool,
     /// The number of the last sealed batch.
@@ -119,6 +121,7 @@ impl Persist {
             waiting: None,
             running: None,
             due: None,
+            waits_until: None,
             wanted: false,
             last_batch: 0,
             after: VecDeque::new(),
@@ -161,7 +164,7 @@ impl Persist {
     /// When [`Persist::seal_if_due`] must be called next.
     pub(super) fn next_seal(&self) -> Option<Moment> {
         // While the state is being replaced, nothing can be sealed, so a due batch must not wake the core.
-        if self.is_busy() || self.installation.is_running() { None } else { self.due }
+        self.waits_until.filter(|_| !self.installation.is_running())
     }
 
     /// Whether a sealed batch is not durable yet.
@@ -247,6 +250,7 @@ impl Persist {
         if self.is_busy() {
             return;
         }
+        self.waits_until = None;
         if state.is_mid_entry() {
             // The batch follows as soon as the whole entry is applied.
             self.due = None;
@@ -259,11 +263,17 @@ impl Persist {
                 return;
             }
         }
-        let due = *self.due.get_or_insert(local.now + local.config.backend_batch_interval);
+        let interval = local.config.backend_batch_interval;
+        let due = *self.due.get_or_insert(local.now + interval);
         let writes_max = local.config.backend_batch_limit;
         let bytes_max = BATCH_BYTES.max(BATCH_BYTES_PER_WRITE.saturating_mul(writes_max as u64));
         let full =
             state.dirty_writes() >= writes_max || self.unflushed_bytes(state.counts().put_bytes) >= bytes_max;
+        if !full && !self.wanted {
+            // Another append is only likely within half an interval of the last one.
+            let last = journal.last_entries_at();
+            self.waits_until = Some(last.map_or(due, |at| (at.min(due) + interval / 2).max(due)));
+        }
         if due <= local.now || full || self.wanted {
             self.seal(state, journal, local.now);
             self.send_sealed(journal, local.now);
@@ -280,6 +290,7 @@ impl Persist {
             return;
         }
         self.snapshots.placed(applied);
+        self.waits_until = None;
         if self.waiting.is_some() {
             let conf_state = state.cluster().conf_state();
             let meta = SnapshotMeta { index: applied, term: state.term(), conf_state };
@@ -296,7 +307,7 @@ impl Persist {
         let sealed = state.seal();
         self.last_batch = sealed.batch;
         self.waiting = Some(Batch { sealed, put_bytes: state.counts().put_bytes });
-        if journal.durable_commit() < state.applied() && journal.is_idle() {
+        if journal.durable_commit() < state.applied() && journal.is_idle() && self.waits_until.is_none() {
             journal.sync_hard_state(now);
         }
     }
@@ -310,11 +321,15 @@ impl Persist {
         let durable =
             if mutant::is_on(Mutant::DatabaseBeforeLog) { u64::MAX } else { journal.durable_commit() };
         let Some(batch) = self.waiting.take_if(|batch| batch.sealed.index <= durable) else {
-            if self.waiting.is_some() && journal.is_idle() {
-                journal.sync_hard_state(now);
+            if self.waiting.is_some() {
+                self.waits_until.take_if(|until| *until <= now || self.wanted || !self.after.is_empty());
+                if self.waits_until.is_none() && journal.is_idle() {
+                    journal.sync_hard_state(now);
+                }
             }
             return;
         };
+        self.waits_until = None;
         let Batch { sealed, put_bytes } = batch;
         let Sealed { writes, batch, index, term, conf_state, membership } = sealed;
         let meta = SnapshotMeta { index, term, conf_state };
@@ -354,6 +369,7 @@ impl Persist {
         self.waiting = None;
         self.running = None;
         self.due = None;
+        self.waits_until = None;
         self.wanted = false;
         self.snapshots = RaftSnapshots::new(index);
         self.snapshots_due.clear();
@@ -445,6 +461,7 @@ impl Persist {
             // The leader's file will replace this one, so there is nothing to seal.
             return true;
         }
+        self.waits_until = None;
         if !self.is_busy() {
             if !state.is_dirty() || state.is_mid_entry() {
                 return false;

@@ -28,7 +28,9 @@ pub(crate) struct Journal {
     durable_commit: u64,
     /// When each unfinished append was passed on, in order.
     appends: VecDeque<Moment>,
-    /// The number of their entries, and their size in bytes.
+    /// When entries were last passed on.
+    last_entries_at: Option<Moment>,
+    /// The number of entries in unfinished appends, and their size in bytes.
     entries: u64,
     bytes: u64,
     /// Bytes of entries since the last raft snapshot was requested. A restart must read them all.
@@ -47,6 +49,7 @@ impl Journal {
             is_held: false,
             durable_commit: hard_state.commit,
             appends: VecDeque::new(),
+            last_entries_at: None,
             entries: 0,
             bytes: 0,
             bytes_since_snapshot,
@@ -67,6 +70,9 @@ impl Journal {
             // acknowledgement only repeats what earlier appends of this term have acknowledged.
             self.is_held = true;
             return (!work.responses.is_empty()).then_some(work);
+        }
+        if !work.entries.is_empty() {
+            self.last_entries_at = Some(now);
         }
         let bytes = data_len(&work.entries);
         self.entries += work.entries.len() as u64;
@@ -116,6 +122,11 @@ impl Journal {
     /// When the oldest unfinished append was passed on.
     pub(crate) fn waits_since(&self) -> Option<Moment> {
         self.appends.front().copied()
+    }
+
+    /// When entries were last passed on.
+    pub(crate) fn last_entries_at(&self) -> Option<Moment> {
+        self.last_entries_at
     }
 
     /// Whether the state may get further ahead of this log. Applied entries and their rows stay in memory until

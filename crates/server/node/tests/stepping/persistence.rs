@@ -99,6 +99,26 @@ fn large_values_are_committed_before_the_interval_ends() {
     }
 }
 
+#[test]
+fn a_batch_waits_for_the_next_append_instead_of_syncing_the_log_itself() {
+    // The pause after the last of five puts, whether a sixth follows, and whether the batch is committed then.
+    for (pause, puts_again, is_committed) in [(20, false, false), (20, true, true), (50, false, true)] {
+        let disk = SimDisk::new();
+        let mut world = World::with(config(), FakePeers::default(), disk.clone());
+        world.lead();
+        let database = || disk.contents(Path::new("/data/member/snap/db")).unwrap();
+        let before = database();
+        for wait in [0, 20, 20, 20, 20] {
+            world.wait(wait);
+            put_at_once(&mut world, 1, 1);
+        }
+        world.wait(pause);
+        world.settle();
+        put_at_once(&mut world, usize::from(puts_again), 1);
+        assert_eq!(database() != before, is_committed, "{pause} ms, {puts_again}");
+    }
+}
+
 /// New writes would wait behind all of the compaction's deletes, which can take minutes if their pages are
 /// not in memory.
 #[test]
