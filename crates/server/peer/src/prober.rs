@@ -132,11 +132,8 @@ fn moment(text: &str) -> Option<SystemTime> {
     let (fraction, zone) = rest.split_at(zone_at);
     let nanos = fraction.bytes().skip(1).chain(std::iter::repeat(b'0')).take(9);
     let nanos = nanos.fold(0, |sum, digit| sum * 10 + u64::from(digit.wrapping_sub(b'0').min(9)));
-    // Counts days from 1970-03-01 in years that begin in March, so that a leap day is the last day of its
-    // year.
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year.checked_sub(1)?, month + 9) };
-    let days = year * 365 + year / 4 - year / 100 + year / 400 + (month * 153 + 2) / 5 + day;
-    let local = days.checked_sub(719_469)?.checked_mul(86_400)? + seconds;
+    let day = tz::UtcDateTime::new(year as i32, month as u8, day as u8, 0, 0, 0, 0).ok()?;
+    let local = u64::try_from(day.unix_time()).ok()? + seconds;
     let utc = if zone == "Z" {
         local
     } else {
@@ -166,6 +163,7 @@ mod tests {
             "2026",
             "2026-01-01T00:00:00",
             "0000-01-01T00:00:00Z",
+            "2026-02-30T00:00:00Z",
             "2026-01-01T00:00:00+é1:00",
             "é026-01-01T00:00:00Z",
         ] {
