@@ -29,8 +29,10 @@ const (
 	prefix     = "/registry/everyday/"
 	keys       = 2000
 	valueBytes = 4096
-	warmUp     = 2 * time.Second
 	patience   = 30 * time.Second
+	// Members do one-time work in their first seconds: TLS handshakes for the probes of other members, and
+	// Mainstay's allocation of its disk reserve.
+	warmUp = 10 * time.Second
 )
 
 // An object is a key that nobody is updating, with its last revision.
