@@ -76,18 +76,18 @@ pub enum PeerInput {
 /// Notifies its creator when the last clone is dropped. The queue to the core is unbounded, so a transport passes
 /// on the next batch of a connection only after the previous batch's turn was dropped.
 #[derive(Clone)]
-pub struct Turn(Arc<OnDrop>);
+pub struct Turn(Arc<OnDrop<dyn Fn() + Send + Sync>>);
 
-struct OnDrop(Box<dyn Fn() + Send + Sync>);
+struct OnDrop<F: Fn() + ?Sized>(F);
 
 impl Turn {
     /// A turn that calls `come` when it is dropped. `come` must not block.
     pub fn new(come: impl Fn() + Send + Sync + 'static) -> Turn {
-        Turn(Arc::new(OnDrop(Box::new(come))))
+        Turn(Arc::new(OnDrop(come)))
     }
 }
 
-impl Drop for OnDrop {
+impl<F: Fn() + ?Sized> Drop for OnDrop<F> {
     fn drop(&mut self) {
         (self.0)();
     }

@@ -140,9 +140,11 @@ impl Queue {
 
 /// Unlocks the queue first, because a waker may read from it at once.
 fn wake(mut state: MutexGuard<'_, State>) {
-    let wakers = std::mem::take(&mut state.wakers);
+    // A stream has a single waker, so its list keeps its memory.
+    let last = state.wakers.pop();
+    let others = state.wakers.drain(..).collect::<Vec<_>>();
     drop(state);
-    wakers.into_iter().for_each(Waker::wake);
+    others.into_iter().chain(last).for_each(Waker::wake);
 }
 
 impl State {

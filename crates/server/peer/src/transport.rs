@@ -16,6 +16,7 @@ use types::MemberId;
 use crate::{
     config::Config,
     outgoing::{self, Image, Report},
+    peer::Peer,
     questions::Questions,
     server::Server,
     shared::Shared,
@@ -32,6 +33,8 @@ pub struct Transport {
     pub(crate) shared: Arc<Shared>,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
+    /// Empty between calls of `send`, which reuses its memory.
+    receivers: Vec<Arc<Peer>>,
 }
 
 impl Transport {
@@ -56,7 +59,7 @@ impl Transport {
             .name("peers".into())
             .stack_size(proto::STACK_BYTES)
             .spawn(telemetry::scope::inherit(body))?;
-        Ok(Transport { shared, stop: Some(stop), thread: Some(thread) })
+        Ok(Transport { shared, stop: Some(stop), thread: Some(thread), receivers: Vec::new() })
     }
 
     /// A server that answers requests of other members. It refuses all of them after the transport has
@@ -91,7 +94,7 @@ impl Transport {
 
 impl Peers for Transport {
     fn send(&mut self, messages: Vec<Message>) {
-        let (mut receivers, mut dropped) = (Vec::new(), Vec::new());
+        let (receivers, mut dropped) = (&mut self.receivers, Vec::new());
         for message in messages {
             let to = MemberId(message.to);
             if message.kind == MessageKind::Snapshot {
@@ -111,7 +114,7 @@ impl Peers for Transport {
                 receivers.push(receiver);
             }
         }
-        receivers.iter().for_each(|receiver| receiver.flush());
+        receivers.drain(..).for_each(|receiver| receiver.flush());
         for to in dropped {
             (self.shared.config.deliver)(PeerInput::Unreachable(to));
         }

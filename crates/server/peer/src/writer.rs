@@ -22,6 +22,8 @@ use crate::{
 
 /// Messages are collected into pieces of about this size.
 const PIECE_BYTES: usize = 256 << 10;
+/// The buffer is reused after pieces up to this size.
+const REUSED_BYTES_MAX: usize = 32 << 10;
 
 enum Encoder {
     MsgApp(MsgAppEncoder),
@@ -52,6 +54,7 @@ pub(crate) struct Writing {
     stream: Stream,
     holder: u64,
     encoder: Encoder,
+    buffer: BytesMut,
     beats: Interval,
     sent: Arc<telemetry::Counter>,
 }
@@ -80,7 +83,16 @@ impl Writing {
             Stream::Message => Encoder::Message,
         };
         let sent = metrics().network_peer_sent_bytes_total.with(&[&remote]);
-        Writing { shared: Arc::clone(shared), peer, stream, holder, encoder, beats, sent }
+        Writing {
+            shared: Arc::clone(shared),
+            peer,
+            stream,
+            holder,
+            encoder,
+            buffer: BytesMut::new(),
+            beats,
+            sent,
+        }
     }
 }
 
@@ -93,22 +105,24 @@ impl Body for Writing {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
         let this = self.get_mut();
-        let mut piece = BytesMut::with_capacity(this.peer.queue(this.stream).bytes().min(PIECE_BYTES));
+        let piece = &mut this.buffer;
+        piece.reserve(this.peer.queue(this.stream).bytes().min(PIECE_BYTES));
         while piece.len() < PIECE_BYTES {
             match this.peer.queue(this.stream).poll_next(this.holder, cx) {
-                Poll::Ready(Some(message)) => this.encoder.encode(&message, &mut piece),
+                Poll::Ready(Some(message)) => this.encoder.encode(&message, piece),
                 Poll::Ready(None) if piece.is_empty() => return Poll::Ready(None),
                 // The end is reported by the next call.
                 Poll::Ready(None) | Poll::Pending => break,
             }
         }
         if this.beats.poll_tick(cx).is_ready() {
-            this.encoder.heartbeat(&mut piece);
+            this.encoder.heartbeat(piece);
         }
         if piece.is_empty() {
             return Poll::Pending;
         }
         this.sent.add(piece.len() as u64);
+        let piece = if piece.len() <= REUSED_BYTES_MAX { piece.split() } else { std::mem::take(piece) };
         Poll::Ready(Some(Ok(Frame::data(piece.freeze()))))
     }
 

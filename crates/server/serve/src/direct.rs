@@ -5,7 +5,7 @@
 
 use std::{
     future::poll_fn,
-    io::{self, IoSlice},
+    io::{self, Cursor, IoSlice},
     pin::Pin,
     sync::{Arc, Mutex, PoisonError},
     task::{Context, Poll, Wake, Waker, ready},
@@ -28,6 +28,8 @@ pub type DirectBody = Pin<Box<dyn Body<Data = Bytes, Error = io::Error> + Send>>
 /// If more is ready, the producer does not write it, so that the threads work in parallel.
 const SMALL_BYTES: u64 = 32 << 10;
 const LINE_END: &[u8] = b"\r\n";
+/// The longest first line of a chunk: 16 hexadecimal digits and the line end.
+const SIZE_LINE_BYTES: usize = 18;
 
 /// Sends `body` in chunks until it ends, the client disconnects, or nothing can be written for `patience`. The
 /// head of the response is already sent. Returns the socket if the body is complete.
@@ -94,14 +96,23 @@ impl Wake for Shared {
     }
 }
 
-type Chunk = Chain<Chain<Bytes, Bytes>, &'static [u8]>;
+type Chunk = Chain<Chain<Cursor<[u8; SIZE_LINE_BYTES]>, Bytes>, &'static [u8]>;
 
 /// A piece with its framing (RFC 9112, 7.1). An empty piece ends the body; `None` gives no bytes.
 fn chunk(piece: Option<Bytes>) -> Chunk {
-    match piece {
-        Some(piece) => Bytes::from(format!("{:X}\r\n", piece.len())).chain(piece).chain(LINE_END),
-        None => Bytes::new().chain(Bytes::new()).chain(&[][..]),
+    // The line is written from its end, and sent from `start`.
+    let (mut line, mut start, mut end) = ([0; SIZE_LINE_BYTES], SIZE_LINE_BYTES, &[][..]);
+    if let Some(piece) = &piece {
+        (start, end) = (start - LINE_END.len(), LINE_END);
+        line[start..].copy_from_slice(LINE_END);
+        for digit in 0..=piece.len().max(1).ilog(16) {
+            start -= 1;
+            line[start] = b"0123456789ABCDEF"[(piece.len() >> (4 * digit)) % 16];
+        }
     }
+    let mut line = Cursor::new(line);
+    line.set_position(start as u64);
+    Buf::chain(line, piece.unwrap_or_default()).chain(end)
 }
 
 struct Writer {
@@ -214,6 +225,16 @@ mod tests {
             hint.set_lower(self.0.lock().unwrap().0.iter().flatten().map(|piece| piece.len() as u64).sum());
             hint
         }
+    }
+
+    #[test]
+    fn a_chunk_begins_with_its_size() {
+        for len in [0, 1, 15, 16, 255, 256, 0xabcde] {
+            let mut framed = chunk(Some(vec![b'x'; len].into()));
+            let expected = format!("{len:X}\r\n{}\r\n", "x".repeat(len));
+            assert!(framed.copy_to_bytes(framed.remaining()) == expected, "{len}");
+        }
+        assert_eq!(chunk(None).remaining(), 0);
     }
 
     /// The task returns whether the body was complete.

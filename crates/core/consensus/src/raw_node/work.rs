@@ -118,17 +118,16 @@ impl<S: LogStore> RawNode<S> {
     /// Reports that an [`AppendWork`] is durable and in the store, with its responses and its
     /// acknowledgement. Returns the responses for other members, which can now be sent. Must be called in the
     /// order of the work.
-    pub fn persisted(&mut self, responses: Vec<Message>, ack: Option<AppendAck>) -> Vec<Message> {
+    pub fn persisted(&mut self, mut responses: Vec<Message>, ack: Option<AppendAck>) -> Vec<Message> {
         let id = self.id();
-        let (own, others): (Vec<_>, Vec<_>) = responses.into_iter().partition(|message| message.to == id);
-        for message in own {
+        for message in responses.extract_if(.., |message| message.to == id) {
             // This fails only if the node was removed in the meantime, or if its store has failed.
             let _ = self.step_own(message);
         }
         if let Some(ack) = ack {
             self.appended(&ack);
         }
-        others
+        responses
     }
 
     /// Reports only the acknowledgement of an [`AppendWork`] that is durable and in the store.
