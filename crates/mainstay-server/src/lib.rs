@@ -23,6 +23,7 @@
 mod backups;
 mod builder;
 mod causes;
+mod checks;
 mod corruption;
 mod directory;
 mod discover;
@@ -68,7 +69,6 @@ pub mod program {
         life::{Host, Prepared},
         running::Running,
         self_signed::for_proxy as certificate_for_proxy,
-        setup::{Doctor, Program},
         starting::log_notices,
         stop::Stop,
         temporary::new_dir,

@@ -16,7 +16,7 @@ use crate::{
     replace::{self, Promotion, Replaced},
     running::Running,
     self_signed,
-    setup::{Embedded, Program, Setup},
+    setup::{Embedded, Setup},
     starting,
     stop::Stop,
     storage::Storage,
@@ -42,7 +42,7 @@ pub trait Host {
 /// A member that knows its addresses and its first peers.
 pub struct Prepared {
     settings: Settings,
-    program: Program,
+    command_line: Vec<String>,
     plan: Plan,
     backup: Option<backups::Plan>,
     held: join::Held,
@@ -54,7 +54,7 @@ impl Prepared {
     ///
     /// # Errors
     /// Fails if the member cannot start with these settings.
-    pub fn new(mut settings: Settings, program: Program) -> Result<Prepared> {
+    pub fn new(mut settings: Settings, command_line: Vec<String>) -> Result<Prepared> {
         let held = join::settle(&mut settings)?;
         self_signed::make(&mut settings)?;
         let mut plan = plan::plan(&settings)?;
@@ -62,7 +62,7 @@ impl Prepared {
         directory::look(&plan.node);
         discover::find_members(&mut plan.node, &settings)?;
         starting::announce(&settings, &plan.node);
-        Ok(Prepared { settings, program, plan, backup, held, embedded: Embedded::default() })
+        Ok(Prepared { settings, command_line, plan, backup, held, embedded: Embedded::default() })
     }
 
     /// Runs the member until it exits or is stopped. Returns whether it was stopped.
@@ -70,11 +70,12 @@ impl Prepared {
     /// # Errors
     /// Fails if the member does not start or cannot continue.
     pub fn run(self, stop: &Stop, host: &mut dyn Host) -> Result<bool> {
-        let Prepared { mut settings, program, mut plan, backup, mut held, embedded } = self;
+        let Prepared { mut settings, command_line, mut plan, backup, mut held, embedded } = self;
         let Some(storage) = Storage::open(&plan.node, &settings, |pause| stop.comes_within(pause))? else {
             return Ok(true);
         };
-        let setup = Setup { program, storage, backup: backup.as_ref().map(backups::Plan::known), embedded };
+        let setup =
+            Setup { command_line, storage, backup: backup.as_ref().map(backups::Plan::known), embedded };
         let mut repairs = 0;
         let mut lost = None;
         loop {

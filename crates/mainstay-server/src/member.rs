@@ -16,7 +16,6 @@ use crate::{
     peers,
     port::Port,
     running::Running,
-    setup::Program,
     starting,
     stop::Stop,
 };
@@ -78,11 +77,10 @@ impl Member {
         let (mut owner, stops) = (Owner(Arc::clone(&shared)), stop.clone());
         let life = move || {
             starting::log_notices(&std::mem::take(&mut settings.notices));
-            let ended =
-                Prepared::new(settings, Program { command_line, doctor: None }).and_then(|mut prepared| {
-                    prepared.embedded = config.embedded;
-                    prepared.run(&stops, &mut owner)
-                });
+            let ended = Prepared::new(settings, command_line).and_then(|mut prepared| {
+                prepared.embedded = config.embedded;
+                prepared.run(&stops, &mut owner)
+            });
             owner.0.state().ended = Some(ended.map(drop).map_err(Error::failed));
         };
         let scope = Scope::new(config.log);

@@ -19,7 +19,7 @@ use crate::{
     peers::{self, ToLeader},
     plan::{self, Plan},
     replace,
-    setup::{Embedded, Program, Setup},
+    setup::{Embedded, Setup},
     site,
     stop::{Stop, WATCH_INTERVAL},
     storage::Storage,
@@ -55,18 +55,19 @@ pub struct Running {
 
 impl Running {
     /// Starts an unencrypted single-member cluster with default settings and no peer listener. It serves the web page
-    /// if the program supports it. Returns `None` if a stop was requested meanwhile.
+    /// if `ui` is set. Returns `None` if a stop was requested meanwhile.
     ///
     /// # Errors
     /// Fails if the directory is unusable, or if a listener cannot be opened.
-    pub fn alone(config: node::Config, program: Program, stop: &Stop) -> Result<Option<Running>> {
+    pub fn alone(config: node::Config, ui: bool, stop: &Stop) -> Result<Option<Running>> {
         let listeners =
             config.advertise_client_urls.iter().map(|url| rpc::Listener::parse(url, rpc::Traffic::All));
         let listen =
             rpc::Listen { listeners: listeners.collect::<Result<_, _>>()?, ..rpc::Listen::default() };
-        let network = Network { listen, ui: program.doctor.is_some(), ..plan::network_defaults() };
+        let network = Network { listen, ui, ..plan::network_defaults() };
         let plan = Plan { node: config, peers: None, checks: corruption::Checks::default(), network };
-        let setup = Setup { program, storage: Storage::clear(), backup: None, embedded: Embedded::default() };
+        let (command_line, storage) = (config::command_line(), Storage::clear());
+        let setup = Setup { command_line, storage, backup: None, embedded: Embedded::default() };
         Running::from_plan(plan, &setup, stop)
     }
 
@@ -109,9 +110,8 @@ impl Running {
         let counters = Arc::new(OnceLock::new());
         let threads = Threads::new(handle.clone(), questions.as_ref().map(peer::Questions::runtime));
         let own = handle.clone();
-        let server_config = || {
-            rpc_config(&network, &setup.program.command_line, election_timeout, &own, Arc::clone(&counters))
-        };
+        let server_config =
+            || rpc_config(&network, &setup.command_line, election_timeout, &own, Arc::clone(&counters));
         let (encryption, key_requests) = encryption::Handle::new(storage.clone());
         let site =
             site::start(&handle, questions.clone(), names, Arc::clone(&counters), setup, encryption.clone())?;

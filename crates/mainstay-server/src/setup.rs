@@ -4,20 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use crate::{backups::Known, storage::Storage};
 
-/// Examines a cluster for the web page: the members, this member's figures, and what is known about the backup.
-pub type Doctor = fn(&[ui::Seen], &node::Summary, Option<&backup::Summary>) -> serde_json::Value;
-
-/// What a member gets from the program around it.
-#[derive(Clone, Debug)]
-pub struct Program {
-    /// The arguments that `/debug/vars` shows, without passwords.
-    pub command_line: Vec<String>,
-    /// Without it, the web page cannot be served.
-    pub doctor: Option<Doctor>,
-}
-
 pub(crate) struct Setup {
-    pub(crate) program: Program,
+    /// The arguments that `/debug/vars` shows, without passwords.
+    pub(crate) command_line: Vec<String>,
     pub(crate) storage: Storage,
     /// The state of the backup, if the member keeps one.
     pub(crate) backup: Option<Arc<Known>>,

@@ -10,7 +10,7 @@ use serde_json::json;
 use types::MemberId;
 use ui::{Asked, Backups, MethodTotals, Names, Seen, Site, Sources};
 
-use crate::{encryption, setup::Setup};
+use crate::{checks, encryption, setup::Setup};
 
 /// Timeout for fetching another member's state. The page shows a slower member as unavailable.
 const PATIENCE: Duration = Duration::from_millis(800);
@@ -48,9 +48,9 @@ pub(crate) fn start(
     keys: encryption::Handle,
 ) -> io::Result<Site> {
     let others = questions.map(|questions| Box::new(Others(questions)) as Box<dyn ui::Others>);
-    let (summary, examine, backups) = (handle.summary(), setup.program.doctor, setup.backup.clone());
+    let (summary, backups) = (handle.summary(), setup.backup.clone());
     let doctor = Box::new(move |seen: &[Seen]| {
-        examine.map(|examine| examine(seen, &summary, backup_answer(seen).as_ref())).unwrap_or_default()
+        checks::findings(seen, &summary, &summary.learners(), backup_answer(seen).as_ref())
     });
     let methods = Box::new(move || counters.get().map_or_else(Vec::new, |counters| totals(counters)));
     let backups = Backups {

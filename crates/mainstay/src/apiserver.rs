@@ -8,14 +8,9 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 use apiserver::{Settings, StartError};
-use mainstay_server::program::{Program, Running, new_dir};
+use mainstay_server::program::{Running, new_dir};
 
-use crate::{
-    memory,
-    server::{program, use_all_files},
-    signals::StopSignal,
-    systemd,
-};
+use crate::{memory, server::use_all_files, signals::StopSignal, systemd};
 
 /// Maximum length of a socket path, in bytes. The limit of most systems is slightly higher.
 const SOCKET_PATH_MAX: usize = 100;
@@ -65,8 +60,7 @@ fn start_store(dir: &Path, stop: &StopSignal) -> Result<Option<(Running, Socket)
     let socket = Socket::new(dir)?;
     let url = format!("unix://{}", socket.path.display());
     let node = node::Config { advertise_client_urls: vec![url], ..node::Config::new("default", dir) };
-    let running = Running::alone(node, Program { doctor: None, ..program() }, &stop.stop)
-        .context("the store does not start")?;
+    let running = Running::alone(node, false, &stop.stop).context("the store does not start")?;
     Ok(running.map(|running| (running, socket)))
 }
 

@@ -24,7 +24,7 @@ use proto::{
 };
 use tokio::runtime;
 
-use crate::{server::program, signals::StopSignal};
+use crate::signals::StopSignal;
 
 /// The variable that passes the demonstration's process id to its members.
 const DEMO_PROCESS: &str = "MAINSTAY_DEMO_PROCESS";
@@ -83,7 +83,7 @@ fn one(stay: bool) -> Result<ExitCode> {
         advertise_client_urls: vec![client_url.clone()],
         ..node::Config::new("demo", &dir.0)
     };
-    let running = Running::alone(node, program(), &Stop::default())?;
+    let running = Running::alone(node, true, &Stop::default())?;
     let running = running.context("the member was stopped while it started")?;
     say(format_args!("a member serves {client_url} from {}", dir.0.display()))?;
     // Dropping the runtime closes its connections. Otherwise the member would wait for them when it stops.

@@ -3,7 +3,6 @@
 pub mod advice;
 pub mod allocator;
 pub mod apiserver;
-mod checks;
 pub mod demo;
 mod memory;
 pub mod server;

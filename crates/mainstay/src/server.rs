@@ -4,11 +4,11 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use config::Settings;
-use mainstay_server::program::{Host, Prepared, Program, Running};
+use mainstay_server::program::{Host, Prepared, Running};
 use signal_hook::low_level::emulate_default_handler;
 use telemetry::log;
 
-use crate::{allocator, checks, demo, memory, signals::StopSignal, systemd};
+use crate::{allocator, demo, memory, signals::StopSignal, systemd};
 
 /// Runs a member until it exits or a signal arrives. The signal is then raised again with its default effect, so that
 /// the parent process sees it; PID 1 exits with 0 instead.
@@ -20,7 +20,7 @@ pub fn run_server(settings: Settings) -> Result<ExitCode> {
     memory::use_small_pages();
     use_all_files();
     // This can take forever, but a signal stops it.
-    let prepared = Prepared::new(settings, program())?;
+    let prepared = Prepared::new(settings, config::command_line())?;
     // Signals are caught from now on, so that a signal during startup is not lost.
     let signals = StopSignal::catch()?;
     let is_stopped = prepared.run(&signals.stop, &mut Process)?;
@@ -34,11 +34,6 @@ pub fn run_server(settings: Settings) -> Result<ExitCode> {
         }
         _ => Ok(ExitCode::SUCCESS),
     }
-}
-
-/// What members get from this program.
-pub(crate) fn program() -> Program {
-    Program { command_line: config::command_line(), doctor: Some(checks::examine) }
 }
 
 struct Process;

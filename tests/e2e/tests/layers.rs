@@ -44,7 +44,7 @@ const FLOORS: [(&str, &[&str]); 10] = [
     ("crates/server", &["serve", "node", "peer", "rpc", "ui", "traces"]),
     (
         "crates/programs",
-        &["discovery", "keysource", "snapshots", "etcdutl", "backup", "etcdctl", "cli", "proxy"],
+        &["discovery", "keysource", "snapshots", "etcdutl", "backup", "etcdctl", "doctor", "cli", "proxy"],
     ),
     (
         "crates/kubernetes",
@@ -56,7 +56,7 @@ const FLOORS: [(&str, &[&str]); 10] = [
 ];
 
 /// Dependencies that the folders would allow, but that are not wanted.
-const FORBIDDEN: [(&str, &str); 10] = [
+const FORBIDDEN: [(&str, &str); 11] = [
     ("lease", "mvcc"), // `lease` hands keys to `state`, `state` deletes them in `mvcc`
     ("mvcc", "lease"),
     ("consensus", "wal"), // the caller syncs
@@ -67,6 +67,7 @@ const FORBIDDEN: [(&str, &str); 10] = [
     ("backup", "node"),
     ("snapshots", "node"),
     ("snapshots", "cmdline"),
+    ("mainstay-server", "cli"), // the web page has its findings from `doctor`
 ];
 
 /// Crates that must be deterministic: the same inputs produce the same outputs.

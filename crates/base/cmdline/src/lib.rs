@@ -16,6 +16,7 @@ mod help;
 mod parse;
 mod problem;
 mod suggest;
+pub mod text;
 pub mod typed;
 mod variables;
 pub mod words;

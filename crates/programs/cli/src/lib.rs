@@ -19,7 +19,6 @@ use std::process::ExitCode;
 
 use cmdline::{Call, Flags, Outcome, value_of, variable_name};
 
-pub use commands::doctor::{Known, findings};
 pub use table::wrap_help;
 
 use crate::{commands::status, context::Context, fail::Failed, output::say};

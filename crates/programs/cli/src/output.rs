@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal, Write};
 
 use serde_json::{Map, Value};
 
+pub(crate) use cmdline::text::{shown, size};
 use cmdline::words;
 
 use crate::{
@@ -149,29 +150,9 @@ pub(crate) fn confirm(yes: bool, plan: &str) -> Done {
     }
 }
 
-/// Bytes as text. Control characters and bytes that are not UTF-8 are escaped.
-pub(crate) fn shown(bytes: &[u8]) -> String {
-    match std::str::from_utf8(bytes) {
-        Ok(text) if !text.chars().any(char::is_control) => text.to_owned(),
-        _ => bytes.escape_ascii().to_string(),
-    }
-}
-
 /// A number with a noun, such as `1 key` or `2 keys`.
 pub(crate) fn count(number: i64, what: &str) -> String {
     format!("{number} {what}{}", if number == 1 { "" } else { "s" })
-}
-
-/// A size with a unit, such as `412 MB`.
-pub(crate) fn size(bytes: i64) -> String {
-    const UNITS: [&str; 5] = ["B", "kB", "MB", "GB", "TB"];
-    let (mut number, mut unit) = (bytes as f64, 0);
-    while number >= 999.5 && unit + 1 < UNITS.len() {
-        number /= 1000.0;
-        unit += 1;
-    }
-    let digits = usize::from(unit > 0 && number < 9.95);
-    format!("{number:.digits$} {}", UNITS[unit])
 }
 
 #[cfg(test)]
@@ -183,25 +164,5 @@ mod tests {
         let name = "m\u{1b}[2J";
         let row = Row::new([("name", Value::from(name))], vec![name.to_owned()]);
         assert_eq!((row.cells[0].as_str(), row.fields["name"].as_str()), ("m\\x1b[2J", Some(name)));
-    }
-
-    #[test]
-    fn sizes() {
-        for (bytes, text) in [
-            (0, "0 B"),
-            (999, "999 B"),
-            (1000, "1.0 kB"),
-            (999_600, "1.0 MB"),
-            (412_345_678, "412 MB"),
-            (16_000_000_000, "16 GB"),
-        ] {
-            assert_eq!(size(bytes), text);
-        }
-    }
-
-    #[test]
-    fn bytes_that_are_no_text_are_escaped() {
-        assert_eq!(shown("grüße".as_bytes()), "grüße");
-        assert_eq!(shown(b"a\x00\xff"), "a\\x00\\xff");
     }
 }

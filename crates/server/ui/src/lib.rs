@@ -12,8 +12,7 @@
 //! - `/mainstay/events`: the recent events of all members ([`Site::mount_events`]), for `mainstay status`.
 //! - `/mainstay/space`: the number and size of the keys in a range ([`Site::space`]).
 //!
-//! `assets/state.js` derives the state of the cluster from the figures. The binary adds the findings of
-//! `mainstay doctor`.
+//! `assets/state.js` derives the state of the cluster from the figures. The member adds the doctor's findings.
 
 mod assets;
 mod busy;

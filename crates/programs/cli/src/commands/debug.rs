@@ -13,6 +13,7 @@ use std::{
 use base64::{Engine, engine::general_purpose::STANDARD};
 use client::{Endpoint, Settings};
 use cmdline::words;
+use doctor::Seen;
 use flate2::{Compression, write::GzEncoder};
 use ring::{
     hmac,
@@ -20,11 +21,7 @@ use ring::{
 };
 use serde_json::{Map, Value, json};
 
-use super::{
-    doctor,
-    status::{self, Seen},
-    top,
-};
+use super::{status, top};
 use crate::{
     context::Context,
     fail::{Done, Failed},
@@ -121,7 +118,7 @@ async fn gather(context: &Context, archive: &mut Archive) -> Done {
     let about =
         json!({ "made": seconds(), "by": env!("CARGO_PKG_VERSION"), "members": states, "alarms": alarms });
     add(archive, "status.json", format!("{about:#}\n").as_bytes())?;
-    let found = doctor::found(context).await?;
+    let found = super::doctor::found(context).await?;
     add(archive, "doctor.json", format!("{found:#}\n").as_bytes())?;
 
     let settings = top::as_user(context).await?;

@@ -227,7 +227,7 @@ fn print(context: &Context, members: &[Member]) -> Done {
         return Ok(());
     }
     let reasons = members.iter().filter_map(|member| {
-        let problem = member.key().and_then(|key| key.problem).map(members::explain);
+        let problem = member.key().and_then(|key| key.problem).map(doctor::explain);
         let reason = member.report.as_ref().err().map(|reason| shown(reason.as_bytes()));
         Some(format!(
             "\n{}: {}",

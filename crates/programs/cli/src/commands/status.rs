@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use backup::{Summary, Verdict};
 use client::{Client, Reason, Settings};
+use doctor::{Quorum, Seen, states};
 use proto::etcdserverpb as pb;
 use serde_json::json;
 use tokio::task::JoinSet;
@@ -20,27 +21,6 @@ use crate::{
 
 /// The state of a member without client URLs.
 pub(super) const NOT_STARTED: &str = "not started";
-
-/// A member with its status, or the reason why it does not answer.
-pub(super) struct Seen {
-    pub(super) id: u64,
-    pub(super) name: String,
-    pub(super) learner: bool,
-    pub(super) endpoint: String,
-    pub(super) status: Result<pb::StatusResponse, String>,
-}
-
-impl Seen {
-    /// Its name, or its id if it has no name yet. Control characters are escaped.
-    pub(super) fn label(&self) -> String {
-        if self.name.is_empty() { format!("{:x}", self.id) } else { shown(self.name.as_bytes()) }
-    }
-
-    /// The label with the word `member`, for the start of a sentence.
-    pub(super) fn title(&self) -> String {
-        format!("member {}", self.label())
-    }
-}
 
 /// The members and the active alarms.
 pub(super) async fn look(context: &Context) -> Done<(Vec<Seen>, Vec<pb::AlarmMember>)> {
@@ -115,57 +95,6 @@ impl State {
     }
 }
 
-/// The number of voting members that answer and that must answer, and the leader.
-pub(super) struct Quorum {
-    answering: usize,
-    voters: usize,
-    needed: usize,
-    leader: Option<u64>,
-}
-
-impl Quorum {
-    pub(super) fn of(seen: &[Seen]) -> Quorum {
-        let voters = || seen.iter().filter(|one| !one.learner);
-        let leaders = seen.iter().filter_map(|one| one.status.as_ref().ok()).map(|status| status.leader);
-        Quorum {
-            answering: voters().filter(|one| one.status.is_ok()).count(),
-            voters: voters().count(),
-            needed: voters().count() / 2 + 1,
-            leader: leaders.into_iter().find(|leader| *leader != 0),
-        }
-    }
-
-    /// The number of voting members that may still fail; 0 if the quorum is lost.
-    pub(super) fn spare(&self) -> usize {
-        self.answering.saturating_sub(self.needed)
-    }
-
-    pub(super) fn is_lost(&self) -> bool {
-        self.answering < self.needed || self.leader.is_none()
-    }
-
-    /// The problem if the quorum is lost.
-    pub(super) fn problem(&self) -> String {
-        let Quorum { answering, voters, needed, .. } = self;
-        if answering < needed {
-            format!(
-                "there is no quorum: {answering} of {voters} voting members answer, but {needed} are needed"
-            )
-        } else {
-            format!("there is no leader, although {answering} of {voters} voting members answer")
-        }
-    }
-
-    /// The remedy for this problem.
-    pub(super) fn remedy(&self) -> &'static str {
-        if self.answering < self.needed {
-            "start the members that are down. If most of them are lost for good, `mainstay recover plan` shows how to continue with the rest"
-        } else {
-            "wait for the election; if none succeeds, check the connections between the members' peer URLs"
-        }
-    }
-}
-
 /// The error for a command that no member has answered, if the reason is a lost quorum.
 pub(crate) async fn no_quorum(context: &Context) -> Option<Failed> {
     /// This is short, because the command has already waited.
@@ -180,7 +109,7 @@ pub(crate) async fn no_quorum(context: &Context) -> Option<Failed> {
 
 fn judge(seen: &[Seen], alarms: &[pb::AlarmMember]) -> (State, String) {
     let quorum = Quorum::of(seen);
-    let states = || seen.iter().filter_map(|one| one.status.as_ref().ok());
+    let states = || states(seen).map(|(_, status)| status);
     let has = |kind| alarms.iter().any(|alarm| alarm.alarm() == kind);
     let agreed = states().all(|status| Some(status.leader) == quorum.leader);
     let state = if quorum.is_lost() || has(pb::AlarmType::Corrupt) {
@@ -338,8 +267,7 @@ fn row(one: &Seen, all: &[Seen]) -> Row {
         }
         Ok(status) => status,
     };
-    let newest =
-        all.iter().filter_map(|other| other.status.as_ref().ok()).map(|other| other.raft_index).max();
+    let newest = states(all).map(|(_, other)| other.raft_index).max();
     let behind = newest.unwrap_or(0).saturating_sub(status.raft_applied_index);
     let state = match (status.leader == one.id, one.learner, status.leader == 0) {
         (true, ..) => "leader",

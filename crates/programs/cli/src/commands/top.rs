@@ -14,12 +14,13 @@ use std::{
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use client::{Client, Endpoint, Interrupt, Settings, prefix_end};
+use doctor::Seen;
 use proto::etcdserverpb as pb;
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::Instant};
 
 use self::keyboard::Keyboard;
-use super::status::{self, Seen};
+use super::status;
 use crate::{
     context::Context,
     fail::{Done, Failed},

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use backup::{MemberAnswer, Summary, Time, Verdict};
 use client::{Endpoint, Settings, fetch};
+use doctor::{Metrics, Seen};
 use tokio::task::JoinSet;
-
-use crate::commands::{doctor::Metrics, status::Seen};
 
 /// Timeout for the pages of a member. It is short because `status` must also work while members are down.
 const PATIENCE: Duration = Duration::from_secs(2);

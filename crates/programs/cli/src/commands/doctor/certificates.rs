@@ -1,11 +1,11 @@
 //! Finds member certificates that expire soon.
 
-use super::finding::{Finding, Weight};
+use doctor::{Finding, Seen, Weight};
+
 use crate::{
     commands::{
         cert::{DAY, now},
         fleet::certificate,
-        status::Seen,
     },
     context::Context,
     fail::Done,

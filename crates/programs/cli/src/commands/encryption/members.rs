@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use backup::Time;
 use client::{Endpoint, Reason, Settings, fetch};
-use keysource::{KeyReport, Problem, Report};
+use doctor::{Seen, explain};
+use keysource::{KeyReport, Report};
 use tokio::task::JoinSet;
 
-use crate::{commands::status::Seen, fail::Failed, output::shown};
+use crate::{fail::Failed, output::shown};
 
 /// Timeout for `status` and `doctor`. It is short because they must also work while members are down.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -84,23 +85,6 @@ async fn report(settings: &Settings, place: &str) -> Result<Report, String> {
 
 pub(super) fn since(key: &KeyReport) -> String {
     Time(key.since.saturating_mul(1000)).to_string()
-}
-
-/// The problem, and its remedy.
-pub(in crate::commands) fn explain(problem: Problem) -> (&'static str, &'static str) {
-    match problem {
-        Problem::Unavailable => (
-            "the source of the encryption key does not answer",
-            "the member's log has the reason; do not restart it before that is fixed",
-        ),
-        Problem::WrongKey => (
-            "the source of the encryption key no longer has the key in use",
-            "do not restart the member: put the key back, or adopt the source's key with `mainstay encryption rotate`",
-        ),
-        Problem::RotationFailed => {
-            ("a rotation of the encryption keys has failed", "the member's log has the reason")
-        }
-    }
 }
 
 /// A line for each member; empty if none is known to be encrypted.

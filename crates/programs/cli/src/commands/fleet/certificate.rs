@@ -3,12 +3,13 @@
 use std::{io, sync::Arc, time::Duration};
 
 use client::{Endpoint, Settings};
+use doctor::Seen;
 use rustls_pki_types::ServerName;
 use tls::ClientTls;
 use tokio::{net::TcpStream, task::JoinSet, time::timeout};
 use tokio_rustls::TlsConnector;
 
-use crate::commands::{cert::facts::end_of, status::Seen};
+use crate::commands::cert::facts::end_of;
 
 /// Members with the expiry times of their certificates, in seconds since 1970. Leaves out members without TLS, and those that do
 /// not answer.

@@ -7,17 +7,13 @@ use std::{
 
 use backup::{Coverage, Summary, Verdict};
 use client::Endpoint;
+use doctor::{BEHIND, Quorum, Seen};
 use proto::etcdserverpb as pb;
 use serde_json::{Value, json};
 
 use super::{Report, Target, backups::Found, file::Cluster, look::Look};
-use crate::{
-    commands::status::{Quorum, Seen},
-    output::{count, size},
-};
+use crate::output::{count, size};
 
-/// Maximum number of log entries that a member may lag by. A member that lags further cannot take over quickly.
-const BEHIND: u64 = 5000;
 /// A certificate that expires within this many days is reported.
 const CERTIFICATE_DAYS: i64 = 30;
 const DAY: i64 = 86_400;

@@ -1,14 +1,12 @@
 //! Queries a cluster for everything that [`judge`](super::judge) needs.
 
 use client::Client;
+use doctor::Seen;
 use proto::etcdserverpb as pb;
 
 use super::{backups::Found, certificate, file::Cluster};
 use crate::{
-    commands::{
-        backup::members as keepers,
-        status::{Seen, members},
-    },
+    commands::{backup::members as keepers, status::members},
     fail::Failed,
 };
 

@@ -1,41 +1,12 @@
 //! Findings from the metrics pages of members.
 
-use client::Endpoint;
-
-use super::{
-    finding::{Finding, Weight},
-    metrics::Metrics,
-    states,
-};
-use crate::{commands::status::Seen, context::Context, fail::Done, flag};
+use crate::{Finding, Metrics, Weight};
 
 /// Minimum number of samples for a quantile. With fewer, a slow start alone would be reported.
 const SAMPLES_MIN: f64 = 1000.0;
-/// The address of a page, and its content or the error.
-pub(super) type Page = (String, Result<Metrics, String>);
-
-/// Fetches the pages in `--metrics`, or else the endpoints' metrics pages.
-pub(super) async fn pages(context: &Context, seen: &[Seen]) -> Done<Vec<Page>> {
-    let settings = context.settings()?;
-    let asked = context.flags.get(flag::METRICS);
-    let places: Vec<String> = match asked {
-        "" => states(seen).map(|(one, _)| one.endpoint.clone()).collect(),
-        list => list.split(',').map(|place| place.trim().to_owned()).collect(),
-    };
-    let mut pages = Vec::new();
-    for place in places {
-        let bare = place.trim_end_matches("/metrics");
-        let page = match Endpoint::parse(bare, settings.secure) {
-            Ok(endpoint) => client::fetch(&endpoint, &settings, "/metrics").await,
-            Err(error) => Err(error),
-        };
-        pages.push((place, page.map(|text| Metrics::read(&text)).map_err(|error| error.to_string())));
-    }
-    Ok(pages)
-}
 
 /// Checks disks, file descriptors, leader changes and old revisions.
-pub(super) fn from_metrics(place: &str, page: &Metrics, found: &mut Vec<Finding>) {
+pub fn from_metrics(place: &str, page: &Metrics, found: &mut Vec<Finding>) {
     for (name, what, warn, fail) in [
         ("etcd_disk_wal_fsync_duration_seconds", "log syncs", 0.010, 0.025),
         ("etcd_disk_backend_commit_duration_seconds", "database commits", 0.025, 0.25),

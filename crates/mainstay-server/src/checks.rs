@@ -4,16 +4,8 @@ use proto::etcdserverpb::{ResponseHeader, StatusResponse};
 use types::MemberId;
 use ui::Seen;
 
-/// The findings of `mainstay doctor` for these members.
-pub(crate) fn examine(
-    seen: &[Seen],
-    summary: &node::Summary,
-    backup: Option<&backup::Summary>,
-) -> serde_json::Value {
-    findings(seen, summary, &summary.learners(), backup)
-}
-
-fn findings(
+/// The findings of `mainstay doctor` for these members, which are named by their ids.
+pub(crate) fn findings(
     seen: &[Seen],
     summary: &node::Summary,
     learners: &[MemberId],
@@ -40,12 +32,21 @@ fn findings(
             (None, None) => return None,
         };
         // Taken from the membership list, because a learner that is down cannot report its role.
-        let learner = learners.iter().any(|learner| learner.0 == id(&one.id));
-        let report =
-            one.facts.as_ref().and_then(|facts| serde_json::from_value(facts.encryption.clone()?).ok());
-        Some(cli::Known { id: id(&one.id), learner, status, encryption: report.unwrap_or_default() })
+        let id = id(&one.id);
+        let learner = learners.contains(&MemberId(id));
+        // Addresses are not checked, because the client may be on the same machine.
+        Some(doctor::Seen { id, name: String::new(), learner, endpoint: format!("{id:x}"), status })
     });
-    cli::findings(known.collect(), &summary.alarms(), summary.member_id.0, &telemetry::page(), backup)
+    let reports = seen.iter().filter_map(|one| {
+        let report = one.facts.as_ref()?.encryption.clone().and_then(|it| serde_json::from_value(it).ok());
+        Some((format!("{:x}", id(&one.id)), report.unwrap_or_default()))
+    });
+    let mut found = doctor::of_cluster(&known.collect::<Vec<_>>(), &summary.alarms());
+    let metrics = doctor::Metrics::read(&telemetry::page());
+    doctor::from_metrics(&format!("{:x}", summary.member_id.0), &metrics, &mut found);
+    found.extend(backup.and_then(doctor::of_backup));
+    doctor::of_encryption(&reports.collect::<Vec<_>>(), &mut found);
+    doctor::document(found)
 }
 
 #[cfg(test)]

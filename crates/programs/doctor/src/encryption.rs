@@ -1,18 +1,17 @@
 //! Findings about encryption at rest. An unencrypted cluster gets no findings.
 
-use keysource::Problem;
+use keysource::{Problem, Report};
 
-use super::finding::{Finding, Weight};
-use crate::commands::encryption::members::{Member, explain};
+use crate::{Finding, Weight};
 
-pub(super) fn check(members: &[Member], found: &mut Vec<Finding>) {
-    if members.iter().all(|member| member.key().is_none()) {
+/// Checks the reports of the members that answer. Each comes with the member's name.
+pub fn of_encryption(reports: &[(String, Report)], found: &mut Vec<Finding>) {
+    if reports.iter().all(|(_, report)| report.key.is_none()) {
         return;
     }
-    for member in members {
-        let Ok(report) = &member.report else { continue };
+    for (name, report) in reports {
         let mut add = |weight, what: &str, why, next: &str| {
-            let at = vec![member.name.clone()];
+            let at = vec![name.clone()];
             found.push(Finding { weight, what: what.to_owned(), at, why, next: next.to_owned() });
         };
         if report.backup_in_clear {
@@ -46,20 +45,33 @@ pub(super) fn check(members: &[Member], found: &mut Vec<Finding>) {
     }
 }
 
+/// The problem, and its remedy.
+pub fn explain(problem: Problem) -> (&'static str, &'static str) {
+    match problem {
+        Problem::Unavailable => (
+            "the source of the encryption key does not answer",
+            "the member's log has the reason; do not restart it before that is fixed",
+        ),
+        Problem::WrongKey => (
+            "the source of the encryption key no longer has the key in use",
+            "do not restart the member: put the key back, or adopt the source's key with `mainstay encryption rotate`",
+        ),
+        Problem::RotationFailed => {
+            ("a rotation of the encryption keys has failed", "the member's log has the reason")
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use keysource::{KeyReport, Report};
+    use keysource::KeyReport;
 
     use super::*;
 
     fn titles(reports: &[(Option<KeyReport>, bool)]) -> Vec<String> {
-        let member = |(at, (key, backup_in_clear)): (usize, (Option<KeyReport>, bool))| Member {
-            name: format!("m{at}"),
-            report: Ok(Report { key, backup_in_clear }),
-            ..Member::default()
-        };
+        let named = |(at, (key, backup_in_clear))| (format!("m{at}"), Report { key, backup_in_clear });
         let mut found = Vec::new();
-        check(&reports.iter().cloned().enumerate().map(member).collect::<Vec<_>>(), &mut found);
+        of_encryption(&reports.iter().cloned().enumerate().map(named).collect::<Vec<_>>(), &mut found);
         found.iter().map(|finding| format!("{:?} {}", finding.weight, finding.title())).collect()
     }
 

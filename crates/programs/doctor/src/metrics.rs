@@ -2,14 +2,14 @@
 
 /// The samples of a page.
 #[derive(Debug, Default)]
-pub(in crate::commands) struct Metrics {
+pub struct Metrics {
     /// The name, the text between the braces, and the value.
     samples: Vec<(String, String, f64)>,
 }
 
 impl Metrics {
     /// Parses a page, and ignores invalid lines.
-    pub(in crate::commands) fn read(text: &str) -> Metrics {
+    pub fn read(text: &str) -> Metrics {
         let sample = |line: &str| {
             let (series, value) = line.rsplit_once(' ')?;
             let (name, labels) = series.split_once('{').unwrap_or((series, ""));
@@ -19,23 +19,23 @@ impl Metrics {
     }
 
     /// The value of a series without labels.
-    pub(in crate::commands) fn value(&self, name: &str) -> Option<f64> {
+    pub fn value(&self, name: &str) -> Option<f64> {
         self.samples.iter().find(|(other, ..)| other == name).map(|(_, _, value)| *value)
     }
 
     /// The value of a series with one label.
-    pub(in crate::commands) fn labelled(&self, name: &str, label: &str, value: &str) -> Option<f64> {
+    pub fn labelled(&self, name: &str, label: &str, value: &str) -> Option<f64> {
         let labels = format!("{label}=\"{value}\"");
         self.samples.iter().find(|sample| sample.0 == name && sample.1 == labels).map(|sample| sample.2)
     }
 
     /// The number of observations in a histogram.
-    pub(super) fn count(&self, name: &str) -> f64 {
+    pub(crate) fn count(&self, name: &str) -> f64 {
         self.value(&format!("{name}_count")).unwrap_or(0.0)
     }
 
     /// The lower bound of the bucket that contains a quantile of a histogram. `None` if the histogram is empty.
-    pub(super) fn quantile(&self, name: &str, share: f64) -> Option<f64> {
+    pub(crate) fn quantile(&self, name: &str, share: f64) -> Option<f64> {
         let wanted = format!("{name}_bucket");
         let mut buckets: Vec<(f64, f64)> = self
             .samples

@@ -1,0 +1,16 @@
+//! Finds the problems of a cluster in what its members report. `mainstay doctor` and the web page collect the reports,
+//! and show the findings.
+
+mod cluster;
+mod encryption;
+mod finding;
+mod metrics;
+mod pages;
+mod seen;
+
+pub use cluster::{BEHIND, of_backup, of_cluster};
+pub use encryption::{explain, of_encryption};
+pub use finding::{Finding, Weight, document, ranked};
+pub use metrics::Metrics;
+pub use pages::from_metrics;
+pub use seen::{Quorum, Seen, states};
