@@ -9,6 +9,8 @@ use std::fmt;
 pub enum Level {
     /// Details of replication.
     Debug,
+    /// Normal under load, so not worth a line by default. Etcd logs it as `INFO`.
+    Routine,
     /// Elections, configurations, snapshots.
     #[default]
     Info,
@@ -24,7 +26,7 @@ impl fmt::Display for Level {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Level::Debug => "DEBUG",
-            Level::Info => "INFO",
+            Level::Routine | Level::Info => "INFO",
             Level::Warn => "WARN",
             Level::Error => "ERROR",
             Level::Off => "NONE",

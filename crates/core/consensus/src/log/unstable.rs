@@ -114,7 +114,8 @@ impl Unstable {
     pub(super) fn stable_to(&mut self, id: EntryId, journal: &mut Journal) -> Vec<Entry> {
         let EntryId { term, index } = id;
         let Some(here) = self.term(index) else {
-            note!(journal, Info, "entry at index {index} missing from unstable log; ignoring");
+            // Each batch confirms all earlier ones, so this is normal when several are in progress.
+            note!(journal, Routine, "entry at index {index} missing from unstable log; ignoring");
             return Vec::new();
         };
         if index < self.offset {
@@ -161,7 +162,7 @@ mod tests {
     }
 
     fn unstable(ids: &[(u64, u64)]) -> (Unstable, Journal) {
-        let mut journal = Journal::new(Level::Info);
+        let mut journal = Journal::new(Level::Routine);
         let mut unstable = Unstable::new(5);
         unstable.append(entries(ids), &mut journal);
         (unstable, journal)

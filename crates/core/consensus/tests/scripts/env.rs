@@ -45,7 +45,7 @@ type Outcome = Result<(), String>;
 
 impl Env {
     pub(crate) fn set_level(&mut self, name: &str) -> Result<Level, String> {
-        let levels = [Level::Debug, Level::Info, Level::Warn, Level::Error, Level::Off];
+        let levels = [Level::Debug, Level::Routine, Level::Warn, Level::Error, Level::Off];
         let level = levels.into_iter().find(|level| level.to_string().eq_ignore_ascii_case(name));
         let level = level.ok_or_else(|| format!("unknown log level {name}"))?;
         Ok(std::mem::replace(&mut self.level.0, level))

@@ -74,10 +74,6 @@ impl Core {
             self.appended(work);
         }
         for entry in self.raft.take_log_lines() {
-            // Each batch confirms all earlier ones, so this message is normal when several are in progress.
-            if entry.text.ends_with("missing from unstable log; ignoring") {
-                continue;
-            }
             log!(Info, &entry.text, "member" => self.local.member_id.to_string());
         }
     }
