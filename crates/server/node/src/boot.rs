@@ -85,7 +85,7 @@ pub enum BootError {
     #[error(transparent)]
     Keys(#[from] KeyError),
     /// The backend file is unusable.
-    #[error("{}", of_database(path, &source.to_string()))]
+    #[error("{}", of_database(path, source))]
     Backend {
         /// Its path.
         path: PathBuf,
@@ -143,13 +143,14 @@ pub enum BootError {
     Raft(String),
 }
 
-/// Adds the name of the file, unless the text begins with it.
-fn of_database(path: &Path, what: &str) -> String {
-    let path = path.display().to_string();
-    if what.starts_with(&path) {
-        format!("database file {what}")
-    } else {
-        format!("database file ({path}): {what}")
+/// Adds the name of the file, unless the error begins with it.
+fn of_database(file: &Path, error: &BoltError) -> String {
+    match error {
+        BoltError::Locked { path }
+        | BoltError::Keys(
+            KeyError::KeyRequired { path } | KeyError::NotEncrypted { path } | KeyError::Ring { path, .. },
+        ) if path == file => format!("database file {error}"),
+        _ => format!("database file ({}): {error}", file.display()),
     }
 }
 
