@@ -1,5 +1,8 @@
 //! Why calls fail.
 
+use std::{error::Error as _, sync::Arc};
+
+use http::StatusCode;
 // The released `Error` and `Relay` contain these types, so only they depend on `tonic`.
 pub use tonic::{Code, Status};
 
@@ -49,7 +52,10 @@ impl Error {
     pub fn reason(&self) -> Option<Reason> {
         match self {
             Error::WatchCanceled(message) => Reason::of(message),
-            other => Reason::of(other.status()?.message()),
+            other => match other.status()?.source().and_then(|source| source.downcast_ref()) {
+                Some(HttpStatus(StatusCode::NOT_FOUND)) => Some(Reason::PageNotFound),
+                _ => Reason::of(other.status()?.message()),
+            },
         }
     }
 
@@ -62,6 +68,19 @@ impl Error {
     /// Whether a server refused with exactly this message.
     pub fn is(&self, message: &str) -> bool {
         self.status().is_some_and(|status| status.message() == message)
+    }
+}
+
+/// The status of a page that was refused. It is the source of a [`Status`], because [`Error`] cannot get new variants.
+#[derive(Debug, thiserror::Error)]
+#[error("HTTP/1.1 {0}")]
+pub(crate) struct HttpStatus(pub(crate) StatusCode);
+
+impl From<HttpStatus> for Error {
+    fn from(http: HttpStatus) -> Error {
+        let mut status = Status::unavailable(http.to_string());
+        status.set_source(Arc::new(http));
+        status.into()
     }
 }
 

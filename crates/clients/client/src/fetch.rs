@@ -12,7 +12,7 @@ use hyper_util::rt::TokioIo;
 use mainstay_client::raw::{self, Unconnected};
 use tokio::time::timeout;
 
-use crate::{Endpoint, Error, Settings, Status};
+use crate::{Endpoint, Error, Settings, Status, error::HttpStatus};
 
 /// Maximum size of a page.
 const PAGE_BYTES_MAX: usize = 64 << 20;
@@ -75,7 +75,7 @@ async fn exchange(
     match status {
         StatusCode::OK => Ok(body),
         _ if method == "POST" && !body.trim().is_empty() => Err(Status::unavailable(body.trim()).into()),
-        _ => Err(Status::unavailable(format!("HTTP/1.1 {status}")).into()),
+        _ => Err(HttpStatus(status).into()),
     }
 }
 
@@ -113,9 +113,10 @@ mod tests {
     };
 
     use super::*;
+    use crate::Reason;
 
     /// The page of a server that sends this response, and then closes the connection or stays silent.
-    async fn page(response: &str, closes: bool) -> Option<String> {
+    async fn page(response: &str, closes: bool) -> Result<String, Option<Reason>> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = Endpoint::parse(&listener.local_addr().unwrap().to_string(), false).unwrap();
         let request_timeout = (!closes).then_some(Duration::from_millis(100));
@@ -126,14 +127,15 @@ mod tests {
             (!closes).then_some(socket)
         };
         let settings = Settings { request_timeout, ..Settings::default() };
-        tokio::join!(fetch(&endpoint, &settings, "/metrics"), serve).0.ok()
+        tokio::join!(fetch(&endpoint, &settings, "/metrics"), serve).0.map_err(|error| error.reason())
     }
 
     #[tokio::test]
     async fn only_a_complete_page_counts() {
         assert_eq!(page("HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nall", true).await.unwrap(), "all");
-        assert_eq!(page("HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nhalf", true).await, None);
-        assert_eq!(page("HTTP/1.1 500 Error\r\nServer: a 200 b\r\n\r\n", true).await, None);
-        assert_eq!(page("HTTP/1.0 200 OK\r\n\r\nhalf", false).await, None);
+        assert_eq!(page("HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nhalf", true).await, Err(None));
+        assert_eq!(page("HTTP/1.1 500 Error\r\nServer: a 200 b\r\n\r\n", true).await, Err(None));
+        assert_eq!(page("HTTP/1.0 404 No\r\n\r\n", true).await, Err(Some(Reason::PageNotFound)));
+        assert_eq!(page("HTTP/1.0 200 OK\r\n\r\nhalf", false).await, Err(None));
     }
 }

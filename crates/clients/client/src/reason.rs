@@ -13,6 +13,7 @@ pub enum Reason {
     NoLeader,
     NoSpace,
     NoUser,
+    /// An HTTP page does not exist. This one has no message.
     PageNotFound,
     PermissionDenied,
     RootWithoutRole,
@@ -22,17 +23,16 @@ pub enum Reason {
     UserNotFound,
 }
 
-/// The ends of the messages. In the reason of a canceled watch, the code comes before them.
-const MESSAGES: [(Reason, &str); 15] = [
-    (Reason::Compacted, "required revision has been compacted"),
+/// The messages of etcd.
+const MESSAGES: [(Reason, &str); 14] = [
+    (Reason::Compacted, "etcdserver: mvcc: required revision has been compacted"),
     (Reason::Corrupt, "etcdserver: corrupt cluster"),
-    (Reason::FutureRevision, "required revision is a future revision"),
+    (Reason::FutureRevision, "etcdserver: mvcc: required revision is a future revision"),
     (Reason::LearnerNotReady, "etcdserver: can only promote a learner member which is in sync with leader"),
     (Reason::LeaseNotFound, "etcdserver: requested lease not found"),
     (Reason::NoLeader, "etcdserver: no leader"),
     (Reason::NoSpace, "etcdserver: mvcc: database space exceeded"),
     (Reason::NoUser, "etcdserver: user name is empty"),
-    (Reason::PageNotFound, "HTTP/1.1 404 Not Found"),
     (Reason::PermissionDenied, "etcdserver: permission denied"),
     (Reason::RootWithoutRole, "etcdserver: root user does not have root role"),
     (Reason::TooLarge, "etcdserver: request is too large"),
@@ -42,13 +42,14 @@ const MESSAGES: [(Reason, &str); 15] = [
 ];
 
 impl Reason {
-    /// The reason in a server's message; `None` for other messages.
+    /// The reason in a server's message or in the `cancel_reason` of a watch; `None` for other messages.
     pub fn of(message: &str) -> Option<Reason> {
+        let (_, message) = proto::split_cancel_reason(message);
         // This one is from the gRPC library, and ends with the sizes.
-        if message.contains("received message larger than max") {
+        if message.starts_with("grpc: received message larger than max (") {
             return Some(Reason::TooLarge);
         }
-        MESSAGES.iter().find(|(_, end)| message.ends_with(end)).map(|(reason, _)| *reason)
+        MESSAGES.iter().find(|(_, known)| *known == message).map(|(reason, _)| *reason)
     }
 }
 
@@ -59,9 +60,10 @@ mod tests {
     #[test]
     fn the_messages_are_those_of_etcd() {
         let contract = include_str!("../../../../contract/errors.tsv");
-        for (reason, end) in MESSAGES {
-            assert!(reason == Reason::PageNotFound || contract.contains(end), "{end}");
-            assert_eq!(Reason::of(&format!("rpc error: code = Unknown desc = {end}")), Some(reason));
+        for (reason, message) in MESSAGES {
+            assert!(contract.contains(&format!("\t{message}\t")), "{message}");
+            assert_eq!(Reason::of(&format!("rpc error: code = Unknown desc = {message}")), Some(reason));
+            assert_eq!(Reason::of(&format!("no role is named {message}")), None);
         }
         assert_eq!(Reason::of("/run/etcd.sock: permission denied"), None);
     }

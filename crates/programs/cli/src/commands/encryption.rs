@@ -9,7 +9,7 @@ use std::{
 };
 
 use cipher::KeySource;
-use client::{Endpoint, Settings};
+use client::{Endpoint, Reason, Settings};
 use cmdline::words;
 use etcdutl::Conversion;
 use keysource::{KeyReport, Problem, Report};
@@ -210,7 +210,7 @@ async fn begin(settings: &Settings, place: &str) -> Result<Report, String> {
         let message = what.find('{').and_then(|at| serde_json::from_str::<Value>(&what[at..]).ok());
         match message.as_ref().and_then(|refusal| refusal["message"].as_str()) {
             Some(message)
-                if ["permission denied", "user name is empty"].iter().any(|part| message.contains(part)) =>
+                if matches!(Reason::of(message), Some(Reason::PermissionDenied | Reason::NoUser)) =>
             {
                 format!("{message}: --user must name a user with the role root")
             }

@@ -173,15 +173,14 @@ impl Record {
             return;
         }
         let Some(request) = self.creates.borrow_mut().pop_front() else { return };
-        let code = match &answer.cancel_reason {
-            _ if !answer.canceled => Code::Ok.name(),
-            reason if reason.contains(Code::PermissionDenied.name()) => Code::PermissionDenied.name(),
-            reason if reason.contains(Code::Unauthenticated.name()) => Code::Unauthenticated.name(),
-            _ => Code::Canceled.name(),
-        };
+        let (named, _) = proto::split_cancel_reason(&answer.cancel_reason);
+        let denied = [Code::PermissionDenied, Code::Unauthenticated]
+            .into_iter()
+            .find(|code| named == Some(code.name()));
+        let code = if answer.canceled { denied.unwrap_or(Code::Canceled) } else { Code::Ok };
         let revision = answer.header.map_or(0, |header| header.revision);
         let more = format!(",\"watch_id\":{}", answer.watch_id);
-        self.line(summary, &request, code, Some(&answer.cancel_reason), revision, &more);
+        self.line(summary, &request, code.name(), Some(&answer.cancel_reason), revision, &more);
     }
 
     /// Writes the line, because the call has ended.
