@@ -203,7 +203,7 @@ pub(super) fn select<'v>(of: &Val<'v>, key: &Val<'v>, way: Access) -> Outcome<'v
         Val::Null => None,
         Val::Authority(authority) => (key.as_text() == Some("requestResource"))
             .then(|| Val::Authority(Rc::new(authority.of_request()))),
-        other => return Err(format!("no such overload: {} has no field {}", other.kind(), shown()).into()),
+        other => return Err(Trouble::NoOverload(format!("{} has no field {}", other.kind(), shown()))),
     };
     match (way, found) {
         (Access::Test, found) => Ok(Val::Bool(found.is_some())),

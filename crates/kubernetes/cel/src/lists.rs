@@ -124,5 +124,5 @@ pub(super) fn sorted<'v>(mut pairs: Vec<(Val<'v>, Val<'v>)>) -> Outcome<'v> {
 }
 
 fn no_order() -> Trouble {
-    "no such overload: elements that have no order".into()
+    Trouble::NoOverload("elements that have no order".into())
 }

@@ -17,6 +17,8 @@ const LOOKS: usize = 10;
 pub enum Trouble {
     /// The budget is exhausted.
     Cost,
+    /// No function or operator takes these arguments.
+    NoOverload(String),
     /// Any other error.
     Other(String),
 }
@@ -25,6 +27,7 @@ impl std::fmt::Display for Trouble {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Trouble::Cost => f.write_str("operation cancelled: actual cost limit exceeded"),
+            Trouble::NoOverload(name) => write!(f, "no such overload: {name}"),
             Trouble::Other(why) => f.write_str(why),
         }
     }

@@ -12,7 +12,7 @@ use kube_model::clock::Moment;
 const SECOND: i128 = 1_000_000_000;
 
 pub(super) fn no_overload(name: &str) -> Trouble {
-    Trouble::Other(format!("no such overload: {name}"))
+    Trouble::NoOverload(name.to_owned())
 }
 
 /// How many bytes or elements an operator copies or searches. The cost of comparisons is counted separately.

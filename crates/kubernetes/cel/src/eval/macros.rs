@@ -49,8 +49,8 @@ pub(super) fn each<'v>(
         run.names.truncate(depth);
         let mut results = match (kind, results) {
             // An error does not end the loop, since a later element can still decide the result.
-            (Each::All | Each::Exists, Err(Trouble::Other(why))) => {
-                failed.get_or_insert(Trouble::Other(why));
+            (Each::All | Each::Exists, Err(trouble)) if trouble != Trouble::Cost => {
+                failed.get_or_insert(trouble);
                 continue;
             }
             (_, results) => results?,

@@ -221,7 +221,7 @@ impl Check {
                 let why = "no further validation rules will be run due to call cost exceeds limit for rule";
                 (format!("'{cost}': {why}: {named}"), Err(Stopped))
             }
-            Err(Trouble::Other(why)) if why.starts_with("no such overload") => {
+            Err(why @ Trouble::NoOverload(_)) => {
                 let rule =
                     "call arguments did not match a supported operator, function or macro signature for rule";
                 (format!("'{why}': {rule}: {named}"), Ok(()))
