@@ -14,7 +14,7 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::{
     io::{AsyncBufRead, AsyncWrite, BufReader},
     net::UnixStream,
-    task::AbortHandle,
+    task::JoinSet,
     time::timeout,
 };
 use tokio_rustls::TlsConnector;
@@ -48,7 +48,7 @@ pub(crate) struct Dialer {
 #[derive(Debug)]
 pub(crate) struct Link {
     sender: SendRequest<Body>,
-    driver: AbortHandle,
+    _driver: JoinSet<hyper::Result<()>>,
     url: Url,
 }
 
@@ -56,12 +56,6 @@ impl Link {
     /// The URL it is connected to.
     pub(crate) fn url(&self) -> &Url {
         &self.url
-    }
-}
-
-impl Drop for Link {
-    fn drop(&mut self) {
-        self.driver.abort();
     }
 }
 
@@ -76,8 +70,9 @@ impl Dialer {
         let stream = self.connect(url, 1).await?;
         let (sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(other)?;
         // A connection error reaches the request in progress, so the result here is not needed.
-        let driver = tokio::spawn(async move { drop(connection.await) }).abort_handle();
-        Ok(Link { sender, driver, url: url.clone() })
+        let mut driver = JoinSet::new();
+        driver.spawn(connection);
+        Ok(Link { sender, _driver: driver, url: url.clone() })
     }
 
     /// Connects to `url`, with a buffer for reads from the socket. By itself, TLS reads 4 KiB at a time.

@@ -17,7 +17,7 @@ use tls::{CertNames, Shown, Verifier};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
-    task::AbortHandle,
+    task::JoinSet,
 };
 use tokio_rustls::TlsConnector;
 
@@ -103,15 +103,6 @@ pub async fn connect(
     Ok(Box::new(stream.map_err(|error| format!("tls: {}", tls::explain(&error)))?))
 }
 
-/// The task that drives a connection. It is aborted when the request ends.
-struct Driver(AbortHandle);
-
-impl Drop for Driver {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
-
 /// Sends one request, and returns the body of a successful response.
 pub(super) async fn exchange(
     stream: Box<dyn Stream>,
@@ -120,8 +111,9 @@ pub(super) async fn exchange(
 ) -> Result<Bytes, String> {
     let text = |error: hyper::Error| error.to_string();
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(text)?;
-    // The request itself reports a failed connection.
-    let _driver = Driver(tokio::spawn(async move { drop(connection.await) }).abort_handle());
+    // Dropping the set closes the connection. The request itself reports a failed one.
+    let mut driver = JoinSet::new();
+    driver.spawn(connection);
     let request = request
         .header(header::CONTENT_TYPE, "application/json")
         .header(header::ACCEPT, "application/json, */*");

@@ -1,4 +1,5 @@
 //! The HTTP/1.1 response that carries a stream: its head, and the framing of its body (RFC 9112, 6.3 and 7.1).
+//! Hyper has no decoder without its connection, which `download` avoids for speed. The tests compare the two.
 
 use std::io;
 
