@@ -29,6 +29,8 @@ use crate::{
 
 /// Maximum length of a refusal text. The rest is cut off.
 pub(crate) const REFUSAL_BYTES_MAX: usize = 16 << 10;
+/// Size of the buffer for reads from the socket. Larger reads bypass it.
+const READ_BYTES: usize = 64 << 10;
 /// Idle time after which TCP keepalive probes the other machine.
 const KEEPALIVE: Duration = Duration::from_secs(15);
 
@@ -66,8 +68,7 @@ fn other(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Erro
 impl Dialer {
     /// Connects to `url`.
     pub(crate) async fn open(&self, url: &Url) -> io::Result<Link> {
-        // Hyper has a buffer of its own, and larger reads bypass this one.
-        let stream = self.connect(url, 1).await?;
+        let stream = self.connect(url).await?;
         let (sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(other)?;
         // A connection error reaches the request in progress, so the result here is not needed.
         let mut driver = JoinSet::new();
@@ -76,12 +77,12 @@ impl Dialer {
     }
 
     /// Connects to `url`, with a buffer for reads from the socket. By itself, TLS reads 4 KiB at a time.
-    pub(crate) async fn connect(&self, url: &Url, buffer_bytes: usize) -> io::Result<Box<dyn Io>> {
-        let connected = timeout(self.timeout, self.connect_patiently(url, buffer_bytes)).await;
+    pub(crate) async fn connect(&self, url: &Url) -> io::Result<Box<dyn Io>> {
+        let connected = timeout(self.timeout, self.connect_patiently(url)).await;
         connected.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, format!("dial {url}: i/o timeout")))?
     }
 
-    async fn connect_patiently(&self, url: &Url, buffer_bytes: usize) -> io::Result<Box<dyn Io>> {
+    async fn connect_patiently(&self, url: &Url) -> io::Result<Box<dyn Io>> {
         let (stream, host): (Box<dyn Io>, &str) = match &url.place {
             Address::Tcp { host, port } => {
                 let addresses = self.lookups.find(host, *port).await?;
@@ -89,10 +90,10 @@ impl Dialer {
                 stream.set_nodelay(true)?;
                 let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
                 SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
-                (Box::new(BufReader::with_capacity(buffer_bytes, stream)), host)
+                (Box::new(BufReader::with_capacity(READ_BYTES, stream)), host)
             }
             Address::Unix(path) => (
-                Box::new(BufReader::with_capacity(buffer_bytes, UnixStream::connect(path).await?)),
+                Box::new(BufReader::with_capacity(READ_BYTES, UnixStream::connect(path).await?)),
                 "localhost",
             ),
         };

@@ -19,9 +19,6 @@ use crate::{
     wire::{Framing, HEAD_BYTES_MAX, parse_head},
 };
 
-/// Maximum size of one read from the socket.
-const READ_BYTES: usize = 64 << 10;
-
 /// The body of a response. Dropping it closes the connection.
 pub(crate) struct Download {
     connection: Box<dyn Io>,
@@ -35,7 +32,7 @@ impl Download {
         url: &Url,
         request: &Request<()>,
     ) -> io::Result<Response<Download>> {
-        let mut connection = dialer.connect(url, READ_BYTES).await?;
+        let mut connection = dialer.connect(url).await?;
         let line =
             format!("{} {} HTTP/1.1\r\nhost: {}\r\n", request.method(), request.uri(), url.authority());
         let mut head = line.into_bytes();
