@@ -26,15 +26,25 @@ pub(crate) fn parse_head(bytes: &[u8]) -> io::Result<Option<Response<Framing>>> 
     }
     let mut head = Response::new(());
     *head.status_mut() = StatusCode::from_u16(parsed.code.unwrap_or(0)).map_err(invalid)?;
-    for header in parsed.headers {
+    for header in &*parsed.headers {
         let name = HeaderName::from_bytes(header.name.as_bytes()).map_err(invalid)?;
         head.headers_mut().append(name, HeaderValue::from_bytes(header.value).map_err(invalid)?);
     }
-    let framing = match (head.headers().get(TRANSFER_ENCODING), head.headers().get(CONTENT_LENGTH)) {
-        (Some(coding), _) if coding.as_bytes().eq_ignore_ascii_case(b"chunked") => Framing::Size(Vec::new()),
-        (Some(coding), _) => return Err(invalid(format!("unsupported transfer encoding {coding:?}"))),
-        (None, Some(length)) => Framing::Rest(length.to_str().map_err(invalid)?.parse().map_err(invalid)?),
-        (None, None) => Framing::UntilClosed,
+    let values = |name| head.headers().get_all(name).iter().collect::<Vec<_>>();
+    let framing = match (&values(TRANSFER_ENCODING)[..], &values(CONTENT_LENGTH)[..]) {
+        _ if matches!(head.status(), StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED) => Framing::Rest(0),
+        // HTTP/1.0 has no chunks.
+        ([.., coding], _)
+            if coding.as_bytes().eq_ignore_ascii_case(b"chunked") && parsed.version == Some(1) =>
+        {
+            Framing::Size(Vec::new())
+        }
+        ([.., coding], _) => return Err(invalid(format!("unsupported transfer encoding {coding:?}"))),
+        ([], [length]) if length.as_bytes().iter().all(u8::is_ascii_digit) => {
+            Framing::Rest(length.to_str().map_err(invalid)?.parse().map_err(invalid)?)
+        }
+        ([], []) => Framing::UntilClosed,
+        ([], _) => return Err(invalid("its length is not a single number")),
     };
     Ok(Some(head.map(|()| framing)))
 }
@@ -117,6 +127,7 @@ fn after_size(line: &[u8]) -> io::Result<Framing> {
 
 #[cfg(test)]
 mod tests {
+    use http::HeaderMap;
     use http_body_util::BodyExt;
     use hyper_util::rt::TokioIo;
     use proptest::prelude::*;
@@ -135,17 +146,41 @@ mod tests {
         (framing.has_ended() || framing == Framing::UntilClosed).then_some(content)
     }
 
-    async fn content_by_hyper(body: &[u8]) -> Option<Vec<u8>> {
+    async fn read_by_hyper(head: &str, body: &[u8]) -> Option<(StatusCode, HeaderMap, Vec<u8>)> {
         let (client, mut server) = tokio::io::duplex(1 << 16);
         let (mut sender, connection) =
             hyper::client::conn::http1::handshake(TokioIo::new(client)).await.ok()?;
         tokio::spawn(connection);
         let response = sender.send_request(http::Request::new(String::new()));
         server.read_u8().await.unwrap();
-        server.write_all(&[CHUNKED.as_bytes(), body].concat()).await.unwrap();
+        server.write_all(&[head.as_bytes(), body].concat()).await.unwrap();
         server.shutdown().await.unwrap();
-        Some(response.await.ok()?.into_body().collect().await.ok()?.to_bytes().to_vec())
+        let (head, body) = response.await.ok()?.into_parts();
+        Some((head.status, head.headers, body.collect().await.ok()?.to_bytes().to_vec()))
     }
+
+    fn compare_with_hyper(head: &str, body: &[u8], step: usize) {
+        let parsed = parse_head(head.as_bytes()).ok().flatten().map(|head| head.into_parts().0);
+        let ours =
+            parsed.zip(content(head, body, step)).map(|(head, body)| (head.status, head.headers, body));
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        assert_eq!(ours, runtime.block_on(read_by_hyper(head, body)), "{head}{}", body.escape_ascii());
+    }
+
+    /// Valid and invalid. Left out is what only hyper accepts, and no member sends: a status below 200, an
+    /// encoding other than chunks, and the same length twice.
+    const STATUS_LINE: &str = "HTTP/1\\.[01112] (200|204|304|412|999|20|2000)( OK| |)\r?\n";
+    const HEADERS: [&str; 9] = [
+        "Content-Length: 3\r\n",
+        "content-length:00 \n",
+        "Content-Length: 99\r\n",
+        "Content-Length: +2\r\n",
+        "Transfer-Encoding: Chunked\r\n",
+        "X-Server-Version:\t3.7.0\r\nX-Server-Version: \u{e9}\r\n",
+        "Empty:\r\n",
+        "Space : before\r\n",
+        " folded\r\n",
+    ];
 
     /// Valid and invalid chunks.
     const CHUNKS: [&str; 12] = [
@@ -172,9 +207,15 @@ mod tests {
         ) {
             let end = if is_complete { "0\r\n\r\n" } else { "" };
             let body: String = chunks.iter().map(|chunk| CHUNKS[*chunk]).chain([end]).collect();
-            let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-            let expected = runtime.block_on(content_by_hyper(body.as_bytes()));
-            prop_assert_eq!(content(CHUNKED, body.as_bytes(), step), expected, "{:?}", body);
+            compare_with_hyper(CHUNKED, body.as_bytes(), step);
+        }
+
+        #[test]
+        fn heads_are_read_as_hyper_reads_them(
+            line in STATUS_LINE,
+            headers in prop::sample::subsequence(&HEADERS, 0..3).prop_shuffle(),
+        ) {
+            compare_with_hyper(&format!("{line}{}\r\n", headers.concat()), b"1\r\na\r\n0\r\n\r\n", 4);
         }
     }
 
