@@ -43,7 +43,7 @@ impl<Q: Message + Name + Default> Form<Q> {
     pub(crate) fn decoded() -> Form<Q> {
         Form {
             name: Q::full_name,
-            weigh: weight_of::<Q>,
+            weigh: |bytes| proto::weight(&Q::full_name(), bytes),
             read: |message| Ok((proto::decode(message.clone())?, Some(message))),
         }
     }
@@ -59,8 +59,7 @@ impl Form<RangeRequest> {
 impl Form<TxnRequest> {
     /// A transaction, which is weighed faster than other requests.
     pub(crate) fn txn() -> Form<TxnRequest> {
-        let weigh = |bytes: &[u8]| if bytes.len() > WEIGHED_BYTES_MIN { proto::txn_weight(bytes) } else { 0 };
-        Form { weigh, ..Form::decoded() }
+        Form { weigh: proto::txn_weight, ..Form::decoded() }
     }
 }
 
@@ -108,7 +107,7 @@ impl Call {
         if let Some(trail) = &self.trail {
             trail.asked(&(form.name)(), &bytes);
         }
-        let weight = (form.weigh)(&bytes);
+        let weight = weight_of(&bytes, &form);
         if weight > 0 {
             if weight > COUNTED_WEIGHT_MIN && self.method == Method::Txn {
                 validate::encoded_txn(&bytes, self.thread.common.limits.txn_ops_max)?;
@@ -180,7 +179,9 @@ pub(crate) fn decode_next<Q: Message + Name + Default>(
         trail.asked(&Q::full_name(), message);
     }
     let refused = match next {
-        Ok(Some(bytes)) if thread.net.share.hold(weight_of::<Q>(&bytes)).is_none() => Status::over_budget(),
+        Ok(Some(bytes)) if thread.net.share.hold(weight_of(&bytes, &Form::<Q>::decoded())).is_none() => {
+            Status::over_budget()
+        }
         Ok(Some(bytes)) => match decode(thread, bytes) {
             Ok(request) => {
                 thread.shard.method(method).received.add(1);
@@ -199,8 +200,8 @@ pub(crate) fn decode_next<Q: Message + Name + Default>(
 
 /// The additional memory that a message needs when it is decoded. For small messages it is negligible and
 /// counts as zero.
-fn weight_of<Q: Name>(bytes: &[u8]) -> usize {
-    if bytes.len() > WEIGHED_BYTES_MIN { proto::weight(&Q::full_name(), bytes) } else { 0 }
+fn weight_of<Q>(bytes: &[u8], form: &Form<Q>) -> usize {
+    if bytes.len() > WEIGHED_BYTES_MIN { (form.weigh)(bytes) } else { 0 }
 }
 
 fn decode<Q: Message + Name + Default>(thread: &Thread, bytes: Bytes) -> Result<Q, Malformed> {
