@@ -26,5 +26,5 @@ pub use completion::{Shell, Word, script, script_of_words, script_with};
 pub use config::value_of;
 pub use flag::{Flag, Kind, Value};
 pub use flags::{Call, Entry, Flags};
-pub use parse::{Failure, Outcome, parse_flags};
+pub use parse::{Advice, Failure, Outcome, parse_flags};
 pub use variables::{Notice, variable_name};

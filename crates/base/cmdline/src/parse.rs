@@ -30,15 +30,23 @@ pub struct Failure {
     /// Describes the error.
     pub error: String,
     /// Describes how to correct it.
-    pub advice: String,
-    /// Whether the advice is the usage of the command.
-    pub has_usage: bool,
+    pub advice: Advice,
+}
+
+/// What follows the error.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Advice {
+    /// The usage of the command.
+    Usage(String),
+    /// A line that says what to try.
+    Hint(String),
 }
 
 impl Failure {
     /// The text for standard error.
     pub fn text(&self) -> String {
-        format!("Error: {}\n{}", self.error, self.advice)
+        let (Advice::Usage(advice) | Advice::Hint(advice)) = &self.advice;
+        format!("Error: {}\n{advice}", self.error)
     }
 }
 
@@ -57,7 +65,7 @@ impl<R: Copy + 'static> Program<R> {
                     return Outcome::Failed(no_command(&path, &word));
                 }
                 let advice = format!("Run '{} --help' for usage.\n", help::path_name(&path));
-                return Outcome::Failed(Failure { error, advice, has_usage: false });
+                return Outcome::Failed(Failure { error, advice: Advice::Hint(advice) });
             }
         };
         let command = path[path.len() - 1];
@@ -71,10 +79,10 @@ impl<R: Copy + 'static> Program<R> {
         }
         let usage = |problem: Problem| {
             Outcome::Failed(match self.root.plain {
-                true => Failure { error: problem.plain(), advice: help::hint(&path), has_usage: false },
+                true => Failure { error: problem.plain(), advice: Advice::Hint(help::hint(&path)) },
                 false => {
-                    let advice = format!("{}\n", help::usage(self, &path));
-                    Failure { error: problem.to_string(), advice, has_usage: true }
+                    let advice = Advice::Usage(format!("{}\n", help::usage(self, &path)));
+                    Failure { error: problem.to_string(), advice }
                 }
             })
         };
@@ -188,8 +196,7 @@ fn no_command<R>(path: &Path<R>, word: &str) -> Failure {
     });
     Failure {
         error: format!("{name} has no command {}", quote(word)),
-        advice: format!("Try:   {advice}\n"),
-        has_usage: false,
+        advice: Advice::Hint(format!("Try:   {advice}\n")),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::VecDeque, io::BufRead};
 
-use cmdline::{Command, Outcome, Program, words::from_bytes};
+use cmdline::{Advice, Command, Outcome, Program, words::from_bytes};
 use config::encoding;
 use golang::{quote, quote_bytes};
 use proto::etcdserverpb::{self as pb, compare, request_op::Request};
@@ -110,8 +110,8 @@ async fn parse_operation(line: &str) -> Result<pb::RequestOp, Failed> {
     let call = match OPERATIONS.parse(&words) {
         Outcome::Run(call) => call,
         Outcome::Failed(failure) => {
-            if failure.has_usage {
-                tell(&failure.advice);
+            if let Advice::Usage(usage) = &failure.advice {
+                tell(usage);
             }
             return Err(invalid(format!("invalid txn request: {line}")));
         }
