@@ -1,4 +1,7 @@
 //! Reads certificates, keys and revocation lists from files, and explains invalid files.
+//!
+//! The libraries do not fit. `pem` silently drops a block without its END line, so a truncated chain or revocation list
+//! would pass. `rustls-pki-types` skips unknown labels, such as `TRUSTED CERTIFICATE` and `ENCRYPTED PRIVATE KEY`.
 
 use std::{
     borrow::Cow,

@@ -1,4 +1,5 @@
 //! JSON merge patches (RFC 7386). Null removes a field.
+//! `json-patch` would add two crates for this one function, because its JSON patches do not fit (see `json`).
 
 use serde_json::{Map, Value};
 
