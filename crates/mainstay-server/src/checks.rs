@@ -31,8 +31,8 @@ pub(crate) fn findings(
             // The member answers, but nothing else is known about it yet.
             (None, None) => return None,
         };
-        // Taken from the membership list, because a learner that is down cannot report its role.
         let id = id(&one.id);
+        // Taken from the membership list, because a learner that is down cannot report its role.
         let learner = learners.contains(&MemberId(id));
         // Addresses are not checked, because the client may be on the same machine.
         Some(doctor::Seen { id, name: String::new(), learner, endpoint: format!("{id:x}"), status })

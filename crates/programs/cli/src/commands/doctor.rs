@@ -68,11 +68,8 @@ async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>, Vec<
     Ok((found, backup, keys))
 }
 
-/// The address of a page, and its content or the error.
-type Page = (String, Result<Metrics, String>);
-
-/// Fetches the pages in `--metrics`, or else the endpoints' metrics pages.
-async fn pages(context: &Context, seen: &[Seen]) -> Done<Vec<Page>> {
+/// Fetches the pages in `--metrics`, or else the endpoints' metrics pages. Each comes with its address.
+async fn pages(context: &Context, seen: &[Seen]) -> Done<Vec<(String, Result<Metrics, String>)>> {
     let settings = context.settings()?;
     let asked = context.flags.get(flag::METRICS);
     let places: Vec<String> = match asked {

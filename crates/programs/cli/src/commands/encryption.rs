@@ -145,7 +145,8 @@ pub(crate) async fn status(context: Context) -> Done {
 
 fn of_directory(name: &str, path: &Path) -> Done<Member> {
     let key = etcdutl::stored_status(path)?.map(KeyReport::from);
-    Ok(Member { name: name.to_owned(), report: Ok(Report { key, ..Report::default() }), ..Member::default() })
+    let report = Ok(Report { key, ..Report::default() });
+    Ok(Member { name: name.to_owned(), id: String::new(), endpoint: String::new(), report })
 }
 
 /// The settings with the user's token, and the members with their reports.
@@ -157,8 +158,9 @@ async fn ask(context: &Context) -> Done<(Settings, Vec<Member>)> {
         list => {
             let at = |place: &str| Member {
                 name: place.to_owned(),
+                id: String::new(),
                 endpoint: place.to_owned(),
-                ..Member::default()
+                report: Ok(Report::default()),
             };
             list.split(',').map(str::trim).map(at).collect()
         }

@@ -5,15 +5,12 @@ use doctor::{Finding, Seen, Weight};
 use crate::{
     commands::{
         cert::{DAY, now},
-        fleet::certificate,
+        fleet::certificate::{self, SOON_DAYS},
     },
     context::Context,
     fail::Done,
     output::count,
 };
-
-/// Certificates that expire within this many days are reported.
-const SOON_DAYS: i64 = 30;
 
 /// Checks the certificate that each member presents.
 pub(super) async fn look(context: &Context, seen: &[Seen], found: &mut Vec<Finding>) -> Done {

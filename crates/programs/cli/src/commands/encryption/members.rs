@@ -23,17 +23,6 @@ pub(in crate::commands) struct Member {
     pub(in crate::commands) report: Result<Report, String>,
 }
 
-impl Default for Member {
-    fn default() -> Member {
-        Member {
-            name: String::new(),
-            id: String::new(),
-            endpoint: String::new(),
-            report: Ok(Report::default()),
-        }
-    }
-}
-
 impl Member {
     /// A member that has not been asked yet.
     pub(in crate::commands) fn of(seen: &Seen) -> Member {

@@ -11,6 +11,9 @@ use tokio_rustls::TlsConnector;
 
 use crate::commands::cert::facts::end_of;
 
+/// Certificates that expire within this many days are reported.
+pub(in crate::commands) const SOON_DAYS: i64 = 30;
+
 /// Members with the expiry times of their certificates, in seconds since 1970. Leaves out members without TLS, and those that do
 /// not answer.
 pub(in crate::commands) async fn ends(members: &[Seen], settings: &Settings) -> Vec<(String, i64)> {

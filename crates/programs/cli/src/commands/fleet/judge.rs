@@ -7,16 +7,15 @@ use std::{
 
 use backup::{Coverage, Summary, Verdict};
 use client::Endpoint;
-use doctor::{BEHIND, Quorum, Seen};
+use doctor::{BEHIND, Quorum, Seen, states};
 use proto::etcdserverpb as pb;
 use serde_json::{Value, json};
 
-use super::{Report, Target, backups::Found, file::Cluster, look::Look};
-use crate::output::{count, size};
-
-/// A certificate that expires within this many days is reported.
-const CERTIFICATE_DAYS: i64 = 30;
-const DAY: i64 = 86_400;
+use super::{Report, Target, backups::Found, certificate::SOON_DAYS, file::Cluster, look::Look};
+use crate::{
+    commands::cert::DAY,
+    output::{count, size},
+};
 
 /// Releases of etcd that can corrupt data when they crash.
 const UNSAFE: [&str; 3] = ["3.5.0", "3.5.1", "3.5.2"];
@@ -96,7 +95,7 @@ pub(super) fn report(cluster: &Cluster, look: &Look, now: SystemTime) -> Report 
 }
 
 fn summary(seen: &[Seen]) -> String {
-    let largest = seen.iter().filter_map(|one| one.status.as_ref().ok()).map(|status| status.db_size).max();
+    let largest = states(seen).map(|(_, status)| status.db_size).max();
     format!("{}, db {}", count(seen.len() as i64, "member"), size(largest.unwrap_or(0)))
 }
 
@@ -123,9 +122,8 @@ fn quorum(seen: &[Seen], troubles: &mut Vec<Trouble>) {
 }
 
 fn members(seen: &[Seen], troubles: &mut Vec<Trouble>) {
-    let states = || seen.iter().filter_map(|one| Some((one, one.status.as_ref().ok()?)));
-    let newest = states().map(|(_, status)| status.raft_index).max().unwrap_or(0);
-    for (one, status) in states() {
+    let newest = states(seen).map(|(_, status)| status.raft_index).max().unwrap_or(0);
+    for (one, status) in states(seen) {
         let behind = newest.saturating_sub(status.raft_applied_index);
         if behind > BEHIND {
             troubles.push(Trouble::amber(
@@ -156,7 +154,7 @@ fn space(seen: &[Seen], alarms: &[pb::AlarmMember], troubles: &mut Vec<Trouble>)
         ));
         return;
     }
-    for (one, status) in seen.iter().filter_map(|one| Some((one, one.status.as_ref().ok()?))) {
+    for (one, status) in states(seen) {
         let quota = status.db_size_quota;
         if quota > 0 && status.db_size > quota / 10 * 8 {
             troubles.push(Trouble::amber(
@@ -181,7 +179,7 @@ fn certificates(all: &[(String, i64)], now: i64, troubles: &mut Vec<Trouble>) {
             troubles.push(
                 Trouble::red(format!("the certificate of {member} has expired"), next).since(*end, now),
             );
-        } else if days < CERTIFICATE_DAYS {
+        } else if days < SOON_DAYS {
             let what = format!("the certificate of {member} expires in {}", count(days, "day"));
             troubles.push(Trouble::amber(what, next));
         }
