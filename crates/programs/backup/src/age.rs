@@ -21,7 +21,7 @@ type FileKey = [u8; 16];
 /// Random bytes for keys.
 pub(crate) fn random<const N: usize>() -> io::Result<[u8; N]> {
     let mut bytes = [0; N];
-    let failed = |_| io::Error::other("this machine gives no random numbers");
+    let failed = |_| io::Error::other("cannot generate random numbers");
     SystemRandom::new().fill(&mut bytes).map_err(failed).map(|()| bytes)
 }
 

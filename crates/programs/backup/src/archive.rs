@@ -138,7 +138,7 @@ impl Archive {
         self.contents(name, &packed.records)?;
         match packed.told.last() {
             Some(told) if told.revision != name.last => Err(self.damaged(name)(format!(
-                "it ends with revision {}, which does not fit its name",
+                "it ends with revision {}, which does not match its name",
                 told.revision
             ))),
             _ => Ok(Some(packed)),
@@ -270,7 +270,7 @@ impl Archive {
         let found = fulls.find(|full| revision.is_none_or(|revision| full.revision() == revision));
         let full = found.cloned().ok_or_else(|| match revision {
             Some(revision) if self.catalogue.fulls().next().is_some() => Error::Missing(format!(
-                "there is no full backup of revision {revision}, only of {}; a restore can give any revision",
+                "there is no full backup of revision {revision}, only of {}; a restore can reach any revision",
                 self.catalogue.fulls().map(|full| full.revision().to_string()).collect::<Vec<_>>().join(", ")
             )),
             _ => self.nothing(),

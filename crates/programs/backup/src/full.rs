@@ -112,7 +112,7 @@ fn check(snapshot: &LocalFile, ask: impl FnOnce(i64) -> Result<Option<HashRecord
             Some(true) => {}
             Some(false) => {
                 return Err(damaged(format!(
-                    "its keys up to revision {revision} are not those that the cluster has; `mainstay doctor` compares the members"
+                    "its keys up to revision {revision} differ from the cluster's keys; `mainstay doctor` compares the members"
                 )));
             }
             None => hash = None,
@@ -207,7 +207,7 @@ fn check_inside(target: &Target, full: &Full, snapshot: &LocalFile) -> Result<()
     // Seals of the first release do not say which name they belong to.
     match Extent::of(&database::open(snapshot, false)?)?.revision {
         revision if revision == full.revision() => Ok(()),
-        revision => Err(damaged(format!("it has revision {revision}, which does not fit its name"))),
+        revision => Err(damaged(format!("it has revision {revision}, which does not match its name"))),
     }
 }
 
@@ -232,7 +232,7 @@ pub(crate) fn compare(target: &Target, full: &Full, mut stored: impl Read) -> Re
     match (sha256 == *known, end == *known) {
         (true, true) => Ok(()),
         (true, false) => Err(target.damaged(&name, "the checksum at its end has changed".to_owned())),
-        (false, _) => Err(target.damaged(&name, format!("its SHA-256 is {sha256}, and was {known}"))),
+        (false, _) => Err(target.damaged(&name, format!("its SHA-256 is {sha256} instead of {known}"))),
     }
 }
 

@@ -94,7 +94,7 @@ pub fn restore(restore: &Restore, tell: &dyn Fn(&str)) -> Result<Restored> {
         Some(to) => {
             to.checked_sub(built.last_row).and_then(|by| u64::try_from(by).ok()).ok_or_else(|| {
                 Error::Damaged(format!(
-                    "the plan raises revisions to {to}, and they are at {}",
+                    "the plan raises revisions to {to}, but they are already at {}",
                     built.last_row
                 ))
             })?
@@ -184,7 +184,7 @@ fn instead(archive: &Archive, wanted: Option<(Lineage, i64)>, damage: &str) -> E
     });
     Error::Damaged(match before.max() {
         Some((lineage, revision)) => format!(
-            "{damage}; --lineage {lineage} --revision {revision} restores the newest state before that which does not need it"
+            "{damage}; --lineage {lineage} --revision {revision} restores the newest earlier state that is not affected"
         ),
         None => format!("{damage}; no earlier state can be restored without it"),
     })

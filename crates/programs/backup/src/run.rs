@@ -55,7 +55,7 @@ impl Settings {
             return Ok(());
         }
         Err(Error::Misused(
-            "old changes can only be reduced with the private key: encrypt to the file that has it, or leave points=... out here, \
+            "old changes can only be reduced with the private key: encrypt to the private key's file, or omit points=... here, \
              and run `mainstay backup prune --to LOCATION --keep RETENTION --key-file FILE` elsewhere"
                 .to_owned(),
         ))
@@ -273,12 +273,12 @@ pub async fn now(settings: Settings, report: Report) -> Result<Full> {
     if let Some(reason) = start.anew.filter(|_| lineage.number > 1) {
         if without_quorum {
             return Err(Error::Missing(format!(
-                "the member may be behind this backup, and would hide it ({reason}): give --to another location"
+                "the member may be behind this backup, and its data would hide the backup's ({reason}): use --to with another location"
             )));
         }
         if source.has_keys(&lock_name(&settings.target)).await? {
             return Err(Error::Missing(
-                "another process writes this backup, and has not stored yet what this full would follow: try again in a minute"
+                "another process writes this backup, and has not yet stored the changes that precede this full backup: try again in a minute"
                     .to_owned(),
             ));
         }

@@ -162,20 +162,19 @@ impl Target {
             Some((place, _)) if place.contains("://") => format!("{place}?..."),
             _ => shown,
         };
-        let misused = |reason: &str| {
-            Err(Error::Misused(format!("{shown:?} is not a valid place for backups: {reason}")))
-        };
+        let misused =
+            |reason: &str| Err(Error::Misused(format!("{shown:?} is not a valid backup location: {reason}")));
         let path = match url.split_once("://") {
             None if url.is_empty() => return misused("it is empty"),
             None => url,
             Some(("file", path)) if path.starts_with('/') => path,
             Some(("file", _)) => {
-                return misused("a path behind file:// begins with a slash: file:///var/backups/etcd");
+                return misused("the path after file:// must begin with a slash: file:///var/backups/etcd");
             }
             Some((scheme, name)) => {
                 let Some(provider) = Provider::of(scheme) else {
                     return misused(&format!(
-                        "{scheme}:// is not known; it is a folder, such as /var/backups/etcd, s3://BUCKET/FOLDER, \
+                        "{scheme}:// is not supported; use a directory, such as /var/backups/etcd, s3://BUCKET/FOLDER, \
                          az://CONTAINER/FOLDER or gs://BUCKET/FOLDER"
                     ));
                 };
@@ -338,7 +337,7 @@ mod tests {
         for text in ["/a/b", "/a/b/", "/a//b", "file:///a/b/"] {
             assert_eq!(Target::open(text).unwrap().url(), "file:///a/b", "{text}");
         }
-        assert!(Target::open("ftp://a/b").unwrap_err().to_string().contains("not known"));
+        assert!(Target::open("ftp://a/b").unwrap_err().to_string().contains("not supported"));
         for text in ["az://c/a?sig=secret", "https://a.example/c?sig=secret"] {
             assert!(!Target::open(text).unwrap_err().to_string().contains("secret"));
         }

@@ -163,7 +163,7 @@ impl Undo {
 
     fn foreign(&self, why: &str) -> Error {
         Error::Misused(format!(
-            "the backup at {} seems to be that of another cluster: {why}. Check --from and --endpoints; \
+            "the backup at {} seems to belong to another cluster: {why}. Check --from and --endpoints; \
              --other-cluster compares them anyway",
             self.target.url()
         ))
@@ -196,15 +196,15 @@ impl Undo {
     pub async fn resume(&self, client: &Client, report: &dyn Fn(Progress)) -> Result<Changes> {
         let mut journal = self.unfinished(client).await?.ok_or_else(|| {
             let what = "there is no unfinished undo of this prefix in this cluster, for this user and TMPDIR; \
-                        without --resume the keys are compared anew";
+                        without --resume the keys are compared again";
             Error::Misused(what.to_owned())
         })?;
         journal.unlock(self.key.as_ref())?;
         let Header { lineage, revision, live_revision, .. } = journal.header.clone();
         if self.header(client).await?.revision < live_revision {
             return Err(Error::Misused(format!(
-                "the cluster is no longer at revision {live_revision} or later, so its keys are not those that were \
-                 shown; --restart compares them anew"
+                "the cluster is no longer at revision {live_revision} or later, so its keys differ from those \
+                 shown; --restart compares them again"
             )));
         }
         report(Progress::Reading);

@@ -148,6 +148,6 @@ func (s stores) roles(t *testing.T) {
 
 		temporary{}.set(t)
 		metadataAt(t, mock(t, func(*http.Request, []byte) *answer { return says("<html>\nWelcome\n</html>") }))
-		denied(t, listing(target, instanceFlag), "not that of EC2")
+		denied(t, listing(target, instanceFlag), "not from EC2")
 	})
 }

@@ -37,9 +37,9 @@ func TestRefusals(t *testing.T) {
 		}
 	}
 	refused("no full backup", "restore", "--from", target, "--data-dir", empty)
-	refused("is not known", "restore", "--from", "ftp://x/y", "--data-dir", empty)
+	refused("is not supported", "restore", "--from", "ftp://x/y", "--data-dir", empty)
 	refused("every 12h", "backup", "run", "--to", target, "--schedule", "daily")
-	refused("never removed", "backup", "run", "--to", target, "--keep", "last=0")
+	refused("always kept", "backup", "run", "--to", target, "--keep", "last=0")
 
 	mainstay(t, "put", "a", "b", "--endpoints", server.Addr)
 	mainstay(t, "backup", "now", "--to", target, "--endpoints", server.Addr)

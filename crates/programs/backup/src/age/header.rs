@@ -88,7 +88,7 @@ fn decode(text: &str) -> io::Result<Vec<u8>> {
 pub(super) fn read(input: &mut impl BufRead, identities: &[Identity]) -> io::Result<FileKey> {
     let mut lines = Lines { input: input.take(HEADER_MAX), text: Vec::new() };
     if lines.next()? != VERSION {
-        return Err(damaged("it does not begin as version 1 of the age format does"));
+        return Err(damaged("it is not in version 1 of the age format"));
     }
     let mut key = None;
     let sum = loop {
@@ -109,7 +109,7 @@ pub(super) fn read(input: &mut impl BufRead, identities: &[Identity]) -> io::Res
     let key = key.ok_or_else(|| {
         let what = match identities {
             [] => "it is encrypted, and no private key was given",
-            _ => "it is encrypted to other keys than those that were given",
+            _ => "it is not encrypted to any of the given keys",
         };
         io::Error::new(io::ErrorKind::PermissionDenied, what)
     })?;

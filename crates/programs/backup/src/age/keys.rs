@@ -45,7 +45,7 @@ impl Recipient {
             return Err("this is a private key: write it to a file, and give its name".to_owned());
         }
         parse(text, PUBLIC).map(Recipient).ok_or_else(|| {
-            format!("{text:?} is not a public key: these begin with age1, and have 62 characters")
+            format!("{text:?} is not a public key: public keys begin with age1 and have 62 characters")
         })
     }
 }
@@ -77,7 +77,8 @@ impl Identity {
     pub fn parse(text: &str) -> Result<Identity, String> {
         let secret = parse(text, PRIVATE);
         secret.map(Identity::of).ok_or_else(|| {
-            "this is not a private key: these begin with AGE-SECRET-KEY-1, and have 74 characters".to_owned()
+            "this is not a private key: private keys begin with AGE-SECRET-KEY-1 and have 74 characters"
+                .to_owned()
         })
     }
 

@@ -50,7 +50,7 @@ impl<W: Write> Writer<W> {
     fn send(&mut self, is_last: bool) -> io::Result<()> {
         let nonce = self.pieces.nonce(is_last);
         let sealed = self.pieces.key.seal_in_place_append_tag(nonce, Aad::empty(), &mut self.waiting);
-        sealed.map_err(|_| io::Error::other("a piece cannot be encrypted"))?;
+        sealed.map_err(|_| io::Error::other("a chunk cannot be encrypted"))?;
         let written = self.out.write_all(&self.waiting);
         // Cleared even after an error, because a compressor on top of this writer writes once more when it is dropped.
         self.waiting.clear();
@@ -110,11 +110,11 @@ impl<R: Read> Reader<R> {
         let is_last = self.input.fill_buf()?.is_empty();
         // Only an empty file has an empty piece.
         if piece.len() == TAG && self.pieces.count > 0 {
-            return Err(damaged("its last piece is empty"));
+            return Err(damaged("its last chunk is empty"));
         }
         let nonce = self.pieces.nonce(is_last);
         let opened = self.pieces.key.open_in_place(nonce, Aad::empty(), &mut piece);
-        let length = opened.map_err(|_| damaged("a piece was changed, or the end is missing"))?.len();
+        let length = opened.map_err(|_| damaged("a chunk was changed, or the end is missing"))?.len();
         piece.truncate(length);
         // Not set after an error, so that reading again returns an error instead of the end of the file.
         (self.piece, self.is_over) = (piece, is_last);

@@ -85,8 +85,8 @@ fn open(name: &Name, bytes: &[u8]) -> std::result::Result<(serde_json::Value, Op
         serde_json::from_slice(bytes).map_err(|error| format!("it is not valid JSON: {error}"))?;
     match value.get("format").and_then(serde_json::Value::as_u64) {
         Some(format) if format == u64::from(FORMAT) => {}
-        Some(format) => return Err(format!("it has format {format}, and this program knows {FORMAT}")),
-        None => return Err("it does not name its format".to_owned()),
+        Some(format) => return Err(format!("it has format {format}, but this program reads {FORMAT}")),
+        None => return Err("it does not specify its format".to_owned()),
     }
     let stamp: Option<Stamp> = value.get("stamp").cloned().map(typed).transpose()?;
     stamp.map_or(Ok(()), |stamp| stamp.check_name(name))?;

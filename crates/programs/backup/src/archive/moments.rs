@@ -64,8 +64,8 @@ impl Archive {
             .chain(all.iter().filter(|other| other.lineage > history.lineage).flat_map(|other| &other.fulls));
         let next = later.filter(|full| full.time() > time).map(|full| full.time()).min();
         Ok(match next {
-            Some(next) => format!("and the next one is a full at {next}"),
-            None => "and there is none after it; leave out the time to get the newest".to_owned(),
+            Some(next) => format!("and the next is the full backup at {next}"),
+            None => "and no later state is known; omit the time to get the newest".to_owned(),
         })
     }
 

@@ -204,7 +204,7 @@ fn users_until(history: &History, contents: &BTreeMap<DeltaName, Contents>) -> O
 /// See [`Coverage::repair`].
 fn repair(catalogue: &Catalogue, Expected { lineage, revision, full }: Expected) -> Option<String> {
     if let Some(other) = catalogue.lineages.last().filter(|newest| newest.lineage > lineage) {
-        return Some(format!("another process has begun {} while {lineage} was written", other.lineage));
+        return Some(format!("another process started {} while {lineage} was being written", other.lineage));
     }
     let history = catalogue.history(lineage);
     let newest = history.and_then(|history| history.fulls.last());

@@ -288,13 +288,13 @@ pub fn read(file: &[u8]) -> Result<Vec<Record<'_>>, String> {
 fn records(file: &[u8], version: u8) -> Result<Vec<(u8, &[u8])>, String> {
     let mut rest = match file.split_at_checked(HEAD.len()) {
         Some((head, _)) if head[..7] != HEAD[..7] => {
-            return Err("it does not begin as a delta does".to_owned());
+            return Err("it has no valid delta header".to_owned());
         }
         Some((head, rest)) if head[7] == version => rest,
         Some((head, _)) => {
-            return Err(format!("it has version {} of the format, and not {version}", head[7]));
+            return Err(format!("it has format version {} instead of {version}", head[7]));
         }
-        None => return Err("it does not begin as a delta does".to_owned()),
+        None => return Err("it has no valid delta header".to_owned()),
     };
     let mut records = Vec::new();
     loop {

@@ -36,9 +36,9 @@ impl std::fmt::Display for Broken {
                 write!(f, "the cluster has compacted revision {next} before it was stored")
             }
             Broken::OtherHistory(next) => {
-                write!(f, "the cluster has another history before revision {next}: it was restored")
+                write!(f, "the cluster has a different history before revision {next}: it was restored")
             }
-            Broken::Skipped(revision) => write!(f, "the member left out revision {revision}"),
+            Broken::Skipped(revision) => write!(f, "the member skipped revision {revision}"),
         }
     }
 }

@@ -40,7 +40,7 @@ impl Retention {
     pub fn parse(text: &str) -> Result<Retention, String> {
         let usage = || {
             format!(
-                "{text:?} is not a retention: write \"last=5,daily=7,weekly=4\", and perhaps \"points=2d\""
+                "{text:?} is not a retention policy: write \"last=5,daily=7,weekly=4\", and optionally \"points=2d\""
             )
         };
         let mut retention = Retention { last: 1, daily: 0, weekly: 0, points: None };
@@ -53,7 +53,7 @@ impl Retention {
             let number: usize = number.trim().parse().map_err(|_| usage())?;
             match name.trim() {
                 "last" if number == 0 => {
-                    return Err("the last full is never removed: last=1 or more".to_owned());
+                    return Err("the last full backup is always kept: use last=1 or more".to_owned());
                 }
                 "last" => retention.last = number,
                 "daily" => retention.daily = number,
@@ -150,6 +150,6 @@ mod tests {
         for wrong in ["", "5", "last=x", "points=2", "yearly=1"] {
             assert!(Retention::parse(wrong).unwrap_err().contains("daily=7"), "{wrong}");
         }
-        assert!(Retention::parse("last=0").unwrap_err().contains("never removed"));
+        assert!(Retention::parse("last=0").unwrap_err().contains("always kept"));
     }
 }

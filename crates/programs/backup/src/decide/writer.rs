@@ -262,7 +262,7 @@ impl Writer {
         };
         if cluster != self.lineage.cluster || revision < next - 1 {
             return Err(format!(
-                "cluster {:x} at revision {revision} has replaced {:x} at {}",
+                "cluster {:x} at revision {revision} has replaced cluster {:x} at revision {}",
                 cluster.0,
                 self.lineage.cluster.0,
                 next - 1

@@ -97,7 +97,7 @@ fn differs(choice: &Choice, hash: &HashRecord) -> Error {
     let full = choice.full.revision();
     Error::Damaged(format!(
         "the backup differs from what the cluster had at revision {}: something is missing since revision {full}; \
-         --revision {full} restores what is known to be right",
+         --revision {full} restores the last state known to be correct",
         hash.revision
     ))
 }

@@ -34,7 +34,7 @@ pub(super) struct Chosen {
 pub(super) fn choose(restore: &Restore, archive: &Archive) -> Result<Chosen> {
     let Some(id) = restore.plan.as_deref().filter(|id| *id != ANOTHER) else { return make(restore, archive) };
     if restore.until != Until::Newest || restore.lineage.is_some() {
-        let what = "the plan says what is restored: leave out --at, --revision and --lineage";
+        let what = "the plan specifies what to restore: omit --at, --revision and --lineage";
         return Err(Error::Misused(what.to_owned()));
     }
     let plan = if text::is_word(id) { read(restore, archive, id)? } else { stored(restore, archive, id)? };
@@ -46,7 +46,10 @@ pub(super) fn choose(restore: &Restore, archive: &Archive) -> Result<Chosen> {
         .find(|full| full.time() == plan.full_time)
         .ok_or_else(|| gone(url, plan.full_time))?;
     let choice = history.follow(full, plan.revision).ok_or_else(|| {
-        Error::Missing(format!("the changes after the full of {} are no longer at {url}", plan.full_time))
+        Error::Missing(format!(
+            "the changes after the full backup of {} are no longer at {url}",
+            plan.full_time
+        ))
     })?;
     let users = plan.users_time.map_or(Wanted::OfMoment(None), Wanted::OfFull);
     Ok(Chosen { choice, plan, id: Some(id.to_owned()), time: None, users })
@@ -111,7 +114,7 @@ fn make(restore: &Restore, archive: &Archive) -> Result<Chosen> {
             None => (None, archive.newest()?),
             Some(text) => {
                 let newest = archive.catalogue.lineage(text).map_err(Error::Misused)?.newest();
-                let nothing = || Error::Missing(format!("the lineage {text} has no full"));
+                let nothing = || Error::Missing(format!("the lineage {text} has no full backup"));
                 (None, archive.at_revision(newest.ok_or_else(nothing)?, lineage)?)
             }
         },
@@ -121,7 +124,7 @@ fn make(restore: &Restore, archive: &Archive) -> Result<Chosen> {
         match restore.keep_revisions {
             true => None,
             false => Some(newest.unwrap_or(choice.revision).checked_add(RAISED_BY).ok_or_else(|| {
-                Error::Misused("revisions are near their end: --keep-revisions".to_owned())
+                Error::Misused("revisions would overflow: use --keep-revisions".to_owned())
             })?),
         };
     let plan = Plan {

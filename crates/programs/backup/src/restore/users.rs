@@ -50,7 +50,7 @@ pub(super) fn choose(
         UsersFrom::Base => &choice.full,
         UsersFrom::Later { full, since } => {
             tell(&format!(
-                "users, roles or permissions were changed after revision {since}: they are those of the full backup at {}",
+                "users, roles or permissions were changed after revision {since}: they are restored from the full backup at {}",
                 full.time()
             ));
             full
@@ -69,7 +69,7 @@ pub(super) fn choose(
     if !is_known && !fulls.iter().any(confirms) {
         let time = told.checked_users.map_or(full.time(), |(_, time)| time.max(full.time()));
         tell(&format!(
-            "Warning: if users, roles or permissions were changed after {time}, the backup may lack that"
+            "Warning: if users, roles or permissions were changed after {time}, the backup may lack those changes"
         ));
     }
     Ok(full.clone())

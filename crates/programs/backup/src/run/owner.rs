@@ -113,7 +113,7 @@ impl Claim {
             url: target.url().to_owned(),
             action: "it belongs to another cluster".to_owned(),
             reason: format!(
-                "cluster {cluster} has written there since {time}, and each cluster needs its own place. If this cluster has replaced it permanently, rename {} there to {FREE}",
+                "cluster {cluster} has written there since {time}, and each cluster needs its own location. If this cluster has replaced it permanently, rename {} there to {FREE}",
                 Name::Owner
             ),
         })
@@ -174,7 +174,7 @@ fn check_free(archive: &Archive, at: Now) -> Result<()> {
             url: target.url().to_owned(),
             action: "it belongs to another cluster".to_owned(),
             reason: format!(
-                "cluster {:x} has written there, with data that this one does not have, and each cluster needs its own place. If this cluster has replaced it permanently, create the empty file {FREE} there",
+                "cluster {:x} has written there, with data that this cluster does not have, and each cluster needs its own location. If this cluster has replaced it permanently, create the empty file {FREE} there",
                 newest.lineage.cluster.0
             ),
         }),

@@ -93,7 +93,7 @@ fn check_unused(archive: &Archive, at: &Now) -> Result<()> {
             url: archive.target.url().to_owned(),
             action: "it is in use".to_owned(),
             reason: format!(
-                "cluster {cluster:x} has written there within the last minute; if this cluster was restored from it, wait a minute; otherwise each needs its own place"
+                "cluster {cluster:x} has written there within the last minute; if this cluster was restored from it, wait a minute; otherwise each cluster needs its own location"
             ),
         })
     })
@@ -108,7 +108,7 @@ fn check_form(archive: &Archive) -> Result<()> {
     Err(Error::Target {
         url: archive.target.url().to_owned(),
         action: "it is encrypted".to_owned(),
-        reason: "--encrypt-to, or --backup-encrypt-to of a member, is missing; an unencrypted backup needs its own place"
+        reason: "--encrypt-to, or --backup-encrypt-to of a member, is missing; an unencrypted backup needs its own location"
             .to_owned(),
     })
 }
@@ -120,12 +120,14 @@ async fn go_on(
     history: History,
     at: &Now,
 ) -> Result<std::result::Result<Start, String>> {
-    let Some(newest) = history.newest() else { return Ok(Err("the last one has no full backup".to_owned())) };
+    let Some(newest) = history.newest() else {
+        return Ok(Err("the last lineage has no full backup".to_owned()));
+    };
     if history.lineage.cluster != at.cluster {
-        return Ok(Err("the last one is of another cluster, or of the time before a restore".to_owned()));
+        return Ok(Err("the last lineage belongs to another cluster, or predates a restore".to_owned()));
     }
     if history.origin.zip(archive.target.origin).is_some_and(|(stored, own)| stored != own) {
-        return Ok(Err("the last one was written under another owner".to_owned()));
+        return Ok(Err("the last lineage has a different owner".to_owned()));
     }
     if at.revision < newest {
         return Ok(Err(format!(

@@ -111,7 +111,7 @@ impl Bucket {
             // The receiver no longer exists if the program is exiting.
             let _ = tell.send(work.await);
         });
-        let gone = || io::Error::other("the thread for requests has ended");
+        let gone = || io::Error::other("the request thread has exited");
         self.jobs.send(job).map_err(|_| gone())?;
         told.recv().unwrap_or_else(|_| Err(gone()))
     }

@@ -98,7 +98,7 @@ impl Packing {
         if !path.is_empty() {
             let (_, identities) = read_keys(path)?;
             if identities.is_empty() {
-                return Err(format!("{path} has no private key: they begin with AGE-SECRET-KEY-1"));
+                return Err(format!("{path} has no private key: a key begins with AGE-SECRET-KEY-1"));
             }
             self.identities.extend(identities);
         }
@@ -286,7 +286,9 @@ impl Target {
         let plain = self.packing.unpack(packed.form, packed.body);
         let read = plain.and_then(|plain| plain.take(DELTA_MAX + 1).read_to_end(&mut delta));
         match read {
-            Ok(length) if length as u64 > DELTA_MAX => Err(damaged("it is larger than any delta".to_owned())),
+            Ok(length) if length as u64 > DELTA_MAX => {
+                Err(damaged("it exceeds the maximum delta size".to_owned()))
+            }
             Ok(_) => Ok(delta),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Err(self.locked(name, &error)),
             Err(error) => Err(damaged(error.to_string())),

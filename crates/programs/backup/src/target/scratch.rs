@@ -35,7 +35,7 @@ impl Scratch {
     pub(super) fn draft(&self) -> io::Result<LocalFile> {
         match fs::DirBuilder::new().mode(0o700).create(&self.path) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-                let reason = format!("{}: {error}; TMPDIR names another folder", self.path.display());
+                let reason = format!("{}: {error}; set TMPDIR to another directory", self.path.display());
                 return Err(io::Error::new(error.kind(), reason));
             }
             _ => {}

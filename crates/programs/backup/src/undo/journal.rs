@@ -118,7 +118,7 @@ impl Draft {
 }
 
 fn running() -> Error {
-    Error::Misused("another undo of this prefix is running; wait until it has ended".to_owned())
+    Error::Misused("another undo of this prefix is running; wait until it finishes".to_owned())
 }
 
 fn lock(opened: &File, path: &Path) -> Result<()> {
@@ -129,7 +129,10 @@ fn lock(opened: &File, path: &Path) -> Result<()> {
 }
 
 fn damaged(path: &Path) -> Error {
-    Error::Misused(format!("the journal {} is damaged; remove it, and compare the keys anew", path.display()))
+    Error::Misused(format!(
+        "the journal {} is damaged; remove it, and compare the keys again",
+        path.display()
+    ))
 }
 
 impl Journal {

@@ -44,7 +44,7 @@ impl Private {
         let user = rustix::process::geteuid().as_raw();
         let path = parent.join(format!("mainstay-undo-{user}"));
         let unusable =
-            |why: &str| Error::Misused(format!("{}: {why}; TMPDIR names another directory", path.display()));
+            |why: &str| Error::Misused(format!("{}: {why}; set TMPDIR to another directory", path.display()));
         match DirBuilder::new().mode(0o700).create(&path) {
             Err(error) if error.kind() != ErrorKind::AlreadyExists => {
                 return Err(unusable(&error.to_string()));
@@ -54,7 +54,7 @@ impl Private {
         // The name is known, so another user may have created it first.
         let about = fs::symlink_metadata(&path).map_err(file(&path))?;
         if !about.is_dir() || about.uid() != user || about.mode() & 0o077 != 0 {
-            return Err(unusable("it is not a directory that only this user can enter"));
+            return Err(unusable("it is not a directory private to this user"));
         }
         let private = Private(path);
         private.sweep()?;

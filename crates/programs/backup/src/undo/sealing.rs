@@ -44,8 +44,9 @@ impl Sealing {
     }
 
     pub(super) fn load(stored: &[u8], source: Option<&KeySource>) -> Result<Sealing> {
-        let source = source
-            .ok_or_else(|| failed("it is missing; give the --encryption-... flag that began this undo"))?;
+        let source = source.ok_or_else(|| {
+            failed("it is missing; give the --encryption-... flag that this undo was started with")
+        })?;
         let (key_id, ciphertext, annotations): Stored = serde_json::from_slice(stored).map_err(failed)?;
         Sealing::of(
             &source.wrapper.unwrap(&WrappedKey { key_id, ciphertext, annotations }).map_err(of_source)?,

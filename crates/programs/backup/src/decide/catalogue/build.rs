@@ -39,7 +39,7 @@ impl Catalogue {
         }
         let newest = found.lineages.last().and_then(|history| history.origin);
         if newest.zip(documents.owner).is_some_and(|(newest, owner)| newest != owner) {
-            let reason = "it names another cluster than the one that wrote the newest lineage";
+            let reason = "it names a cluster that did not write the newest lineage";
             found.damaged.insert(Name::Owner, reason.to_owned());
         }
         found
@@ -114,7 +114,8 @@ impl Catalogue {
                 self.damaged.insert(object.clone(), "it is missing".to_owned());
             }
             (Some((bytes, _)), Some(seal)) if bytes != seal.bytes => {
-                self.damaged.insert(object.clone(), format!("it has {bytes} bytes, and had {}", seal.bytes));
+                self.damaged
+                    .insert(object.clone(), format!("it has {bytes} bytes instead of {}", seal.bytes));
             }
             (Some(_), Some(seal)) if !self.damaged.contains_key(&object) => {
                 return history.fulls.push(Full { name, form, seal: seal.clone() });

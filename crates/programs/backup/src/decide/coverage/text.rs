@@ -103,9 +103,9 @@ impl Verdict {
                 "repeat the drill; if it fails again, take a full backup and repeat it once more"
             }
             Verdict::Damaged => {
-                "verify the backup to see what is missing or damaged; bring that back, or prune with --accept-loss"
+                "verify the backup to see what is missing or damaged; put those files back, or prune with --accept-loss"
             }
-            Verdict::Late => "start the writer of the backup, or read in its log why it stores nothing",
+            Verdict::Late => "start the backup writer, or check its log to see why it stores nothing",
             Verdict::Incomplete | Verdict::Empty => {
                 "a running writer takes a new full backup by itself: read its log if this lasts, or start one"
             }
@@ -187,7 +187,7 @@ fn headline(
         Verdict::Late => match users {
             _ if until > Some(now) => format!("the backup ends in the future, at {end}: a clock is wrong"),
             Some(users) if Some(users) < until => {
-                format!("the backup lacks the changes of users since {users}")
+                format!("the backup lacks changes to user accounts since {users}")
             }
             _ => format!("the backup is not up to date: it ends at {end}"),
         },
@@ -196,7 +196,7 @@ fn headline(
         }
         Verdict::Empty => "nothing can be restored: there is no usable full backup".to_owned(),
         Verdict::Foreign => {
-            "this cluster has no backup: its location holds that of another cluster".to_owned()
+            "this cluster has no backup: its location holds another cluster's backup".to_owned()
         }
         Verdict::Unknown => "the backup cannot be read".to_owned(),
     }
@@ -227,7 +227,7 @@ impl Gap {
         let what = match self.revisions {
             Some((first, last)) if first == last => format!("revision {first}"),
             Some((first, last)) => format!("revisions {first} to {last}"),
-            None if self.is_lost => "changes that follow no full backup".to_owned(),
+            None if self.is_lost => "changes without an earlier full backup".to_owned(),
             None => "the time between two lineages".to_owned(),
         };
         format!("{}{}: {what}", self.word(), period(self.from, self.until.map(Time::rounded_up)))

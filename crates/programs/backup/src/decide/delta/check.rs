@@ -32,7 +32,7 @@ pub(crate) fn contents(name: DeltaName, records: &[Record<'_>]) -> Result<Conten
                 found.stamp = Some(stamp);
             }
             Record::Moments(moments) if moments.revision > name.last => {
-                return Err(format!("it has a time of revision {}, after its last one", moments.revision));
+                return Err(format!("it has a timestamp for revision {}, past its end", moments.revision));
             }
             Record::Moments(moments) => {
                 let is_later =
@@ -70,12 +70,12 @@ pub(crate) fn revisions(name: DeltaName, records: &[Record<'_>]) -> Result<(), S
     }
     match name.is_thinned || reached == name.last {
         true => Ok(()),
-        false => Err(format!("it ends with revision {reached}, and its name says {}", name.last)),
+        false => Err(format!("it ends with revision {reached}, but its name says {}", name.last)),
     }
 }
 
 fn misplaced(revision: i64) -> String {
-    format!("it has revision {revision}, which does not fit its name")
+    format!("it has revision {revision}, which does not match its name")
 }
 
 #[cfg(test)]

@@ -62,13 +62,13 @@ impl<'a> Account<'a> {
 
     fn endpoint(&self) -> Result<Endpoint, String> {
         if self.name.is_some_and(|name| !name.chars().all(|c| c.is_ascii_alphanumeric())) {
-            return Err("the name of a storage account has only letters and digits".to_owned());
+            return Err("a storage account name may contain only letters and digits".to_owned());
         }
         match (&self.endpoint, self.name) {
             (Some(url), name) if name.is_some() || self.key.is_none() => Endpoint::parse(url),
             (None, Some(name)) => Endpoint::parse(&format!("https://{name}.blob.core.windows.net")),
             _ => Err(format!(
-                "the storage account is not named: set AZURE_STORAGE_ACCOUNT, or AccountName in {CONNECTION_STRING}"
+                "no storage account is specified: set AZURE_STORAGE_ACCOUNT, or AccountName in {CONNECTION_STRING}"
             )),
         }
     }

@@ -98,7 +98,7 @@ impl Authorizer {
             (None, Some(metadata)) => GoogleCloudStorageBuilder::new()
                 .with_http_connector(Transport::new(Network::local(), metadata.clone())),
             (None, None) => {
-                return Err("there are no credentials for it: name the key file of a service account in \
+                return Err("there are no credentials for it: specify the key file of a service account in \
                     GOOGLE_APPLICATION_CREDENTIALS. The service account of the instance or pod is used only with \
                     --instance-credentials, or --backup-instance-credentials of a member"
                     .to_owned());

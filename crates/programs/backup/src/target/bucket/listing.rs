@@ -39,7 +39,7 @@ impl Format {
         }
         let has_next = text(&page, "NextContinuationToken").is_some_and(|token| !token.is_empty());
         if text(&page, "IsTruncated") == Some("true") && !has_next {
-            return Err("the server sends a part of its listing, and no token for the rest".to_owned());
+            return Err("the server sends a partial listing without a continuation token".to_owned());
         }
         let (begin, end) = (format!("<{}>", self.object), format!("</{}>", self.object));
         let mut pieces = page.split(&begin);

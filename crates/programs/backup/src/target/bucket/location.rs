@@ -26,7 +26,7 @@ impl Location {
         if !is_plain || bucket.trim_matches('.').is_empty() {
             let (scheme, noun) = (provider.scheme(), provider.noun());
             return Err(format!(
-                "a {noun}'s name has letters, digits, dots and dashes: write {scheme}://{}/FOLDER",
+                "a {noun}'s name may contain letters, digits, dots and dashes: write {scheme}://{}/FOLDER",
                 noun.to_uppercase()
             ));
         }
@@ -35,11 +35,11 @@ impl Location {
             || folders.iter().any(|folder| [".", ".."].contains(folder))
         {
             let settings = match provider {
-                Provider::S3 => "region and endpoint are in AWS_REGION and AWS_ENDPOINT_URL",
-                Provider::Azure => "a SAS token is in AZURE_STORAGE_SAS_TOKEN",
-                Provider::Gcs => "credentials are in GOOGLE_APPLICATION_CREDENTIALS",
+                Provider::S3 => "set region and endpoint in AWS_REGION and AWS_ENDPOINT_URL",
+                Provider::Azure => "set a SAS token in AZURE_STORAGE_SAS_TOKEN",
+                Provider::Gcs => "set credentials in GOOGLE_APPLICATION_CREDENTIALS",
             };
-            return Err(format!("a folder is a plain name; {settings}"));
+            return Err(format!("a folder must be a plain name; {settings}"));
         }
         let prefix = folders.iter().map(|folder| format!("{folder}/")).collect();
         Ok(Location { bucket: bucket.to_owned(), prefix })

@@ -146,9 +146,7 @@ impl Objects {
             let bytes = piece.bytes().await.map_err(self.failed(Action::Read))?;
             at += bytes.len() as u64;
             if at != end {
-                return Err(io::Error::other(
-                    "the server sends another part of the object than it announces",
-                ));
+                return Err(io::Error::other("the server sends a different byte range than it announces"));
             }
             out.write_all(&bytes)?;
             if at >= size {

@@ -124,7 +124,7 @@ impl Refusal {
                 return format!("there is no such {}; create it first", provider.noun());
             }
             "InvalidAccessKeyId" => {
-                "the server does not know the key in AWS_ACCESS_KEY_ID or the file".to_owned()
+                "the server does not know the key in AWS_ACCESS_KEY_ID or the credentials file".to_owned()
             }
             "SignatureDoesNotMatch" => "the secret does not belong to the key".to_owned(),
             _ if self.is_expired() => {

@@ -63,7 +63,7 @@ fn bucket_url(profile: &Profile, endpoint: &Endpoint, bucket: &str) -> Result<St
         None | Some("auto" | "path") => false,
         Some("virtual") => true,
         Some(other) => {
-            return Err(format!("the addressing style {other:?} is not known: it is path or virtual"));
+            return Err(format!("the addressing style {other:?} is unknown: use path or virtual"));
         }
     };
     let is_label = |label: &str| {
@@ -96,7 +96,7 @@ fn encryption(builder: AmazonS3Builder, variables: &Variables) -> Result<AmazonS
         (Some(kind @ "AES256"), None, None) | (Some(kind @ ("aws:kms" | "aws:kms:dsse")), _, None) => kind,
         _ => {
             return Err(format!(
-                "{KIND} is AES256 without a key, aws:kms or aws:kms:dsse with or without AWS_SSE_KMS_KEY_ID, or sse-c with \
+                "{KIND} must be AES256 without a key, aws:kms or aws:kms:dsse with or without AWS_SSE_KMS_KEY_ID, or sse-c with \
                  AWS_SSE_CUSTOMER_KEY_BASE64"
             ));
         }

@@ -162,8 +162,8 @@ impl Network {
         let host = uri.authority().map(ToString::to_string).unwrap_or_default();
         let text = match io.and_then(io::Error::get_ref).and_then(|inner| inner.downcast_ref()) {
             Some(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer)) => format!(
-                "the certificate of {host} is not signed by a trusted authority: install the system's ca-certificates, or name a \
-                 file with the authority in {}",
+                "the certificate of {host} is not signed by a trusted authority: install the system's ca-certificates, or specify \
+                 a CA file in {}",
                 self.ca_variable
             ),
             Some(rustls::Error::InvalidMessage(_)) => {

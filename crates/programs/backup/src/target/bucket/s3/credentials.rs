@@ -257,7 +257,7 @@ impl Hook for MetadataService {
                 .is_ok_and(|key| key.get("AccessKeyId").is_some())
         };
         if response.status().is_success() && !is_word && !is_key() {
-            return Err(Failure::Invalid("the response is not that of EC2".to_owned()));
+            return Err(Failure::Invalid("the response is not from EC2".to_owned()));
         }
         *response.body_mut() = body;
         Ok(())
