@@ -31,11 +31,11 @@ pub(crate) fn take_bytes(fields: &Map<String, Value>, name: &str) -> Option<Resu
             value
                 .as_str()
                 .map(|text| text.as_bytes().to_vec())
-                .ok_or_else(|| format!("{name:?} must be a text in quotes")),
+                .ok_or_else(|| format!("{name:?} must be a quoted string")),
         );
     }
     let encoded = fields.get(&format!("{name}_base64"))?;
-    let text = encoded.as_str().ok_or_else(|| format!("\"{name}_base64\" must be a text in quotes"));
+    let text = encoded.as_str().ok_or_else(|| format!("\"{name}_base64\" must be a quoted string"));
     Some(text.and_then(|text| STANDARD.decode(text).map_err(|error| format!("\"{name}_base64\": {error}"))))
 }
 

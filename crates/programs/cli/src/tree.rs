@@ -133,7 +133,7 @@ const GLOBAL: &[Flag] = &[
     flag::ENDPOINTS
         .help("comma-separated addresses of members, as HOST:PORT or URLs")
         .default("127.0.0.1:2379"),
-    flag::CERTS_DIR.help("directory with ca.crt, and the certificate of root, of --user, or the only one"),
+    flag::CERTS_DIR.help("directory with ca.crt and a client certificate (root, --user, or the only one)"),
     flag::CACERT.help("file with the certificates of trusted authorities"),
     flag::CERT.help("file with the client certificate"),
     flag::KEY.help("file with the key of the client certificate"),

@@ -108,7 +108,7 @@ func TestFormsOfKeys(t *testing.T) {
 			}
 		}
 		twice := `{"key":"a","value":"1"}` + "\n" + `{"key":"a","value":"2"}`
-		if _, stderr, code := c.run(t, twice, "kv", "import", "-"); code != 1 || !strings.Contains(stderr, "is there twice") {
+		if _, stderr, code := c.run(t, twice, "kv", "import", "-"); code != 1 || !strings.Contains(stderr, "appears twice") {
 			t.Errorf("%d %s", code, stderr)
 		}
 	})

@@ -200,7 +200,7 @@ fn accepting_loss(target: &Target) -> Done<(Archive, Pruning, Option<String>)> {
     let Inspection { coverage, archive } = answer::read_all(target)?;
     let archive = archive.filter(|_| ![Verdict::Empty, Verdict::Incomplete].contains(&coverage.verdict));
     let archive = archive.ok_or_else(|| {
-        Failed::new(format!("no loss is accepted while {}", coverage.summary().headline))
+        Failed::new(format!("cannot accept the loss while {}", coverage.summary().headline))
             .next("take a full backup first")
     })?;
     let pruning = archive.accepting_loss()?;
@@ -210,7 +210,7 @@ fn accepting_loss(target: &Target) -> Done<(Archive, Pruning, Option<String>)> {
         coverage.damaged.iter().partition(|(name, _)| names.contains(name));
     for (name, _) in stay {
         output::tell(&format!(
-            "Warning: {name} says whose backup this is, and stays until you move it away\n"
+            "Warning: {name} identifies the backup's owner, and stays until you move it\n"
         ));
     }
     let damaged = output::count(removed.len() as i64, "damaged object");
@@ -299,7 +299,9 @@ pub(crate) async fn restore(context: Context) -> Done {
     ));
     if let Some(plan) = &restored.plan_id {
         let command = for_others(&text(flag::FROM), access(&context), &text(flag::KEY_FILE), plan, &cluster);
-        plain.push_str("restore the other members with exactly this --plan: without it they make clusters of their own\n");
+        plain.push_str(
+            "restore the other members with exactly this --plan: without it they form separate clusters\n",
+        );
         plain.push_str(&format!("the others: {command}{}\n", encryption::key_flags(&context)));
     }
     output::one(context.format, row, plain)

@@ -137,7 +137,7 @@ pub(crate) async fn run(context: Context, kind: Kind) -> Done {
     }
     let prefix = context.flags.get(flag::KEY_PREFIX).to_owned();
     if prefix.is_empty() {
-        return Err(Failed::misused("--prefix cannot be empty: all keys below it are deleted in the end"));
+        return Err(Failed::misused("--prefix cannot be empty: all keys below it are deleted at the end"));
     }
     let first = context.connect().await?;
     let load = Rc::new(Load {

@@ -63,13 +63,13 @@ const LOG_TEXTS: [&str; 18] = [
 const SECRET_FLAGS: [&str; 4] = ["discovery", "discovery-token", "discovery-user", "discovery-password"];
 
 const README: &str = "\
-What `mainstay debug` found. Nothing here is a value of the database.
-status.json        what each member says of itself
+What `mainstay debug` found. It contains no values from the database.
+status.json        the status that each member reports
 doctor.json        what is wrong, and what to do
 metrics/           the metrics of each member, twice, five seconds apart
 settings/          flags and raft state of each member
-top/               what each member is busy with; sums stand for parts of keys and for users
-log.jsonl          the end of the log that was given, without texts that could name keys
+top/               what each member is busy with; hashes replace parts of keys and user names
+log.jsonl          the end of the given log, without text that could contain keys
 ";
 
 /// Writes the archive.
@@ -232,7 +232,7 @@ impl Veil {
     fn new() -> Done<Veil> {
         let mut secret = [0; 32];
         let filled = SystemRandom::new().fill(&mut secret);
-        filled.map_err(|_| Failed::new("the system gives no random numbers, so keys cannot be hidden"))?;
+        filled.map_err(|_| Failed::new("cannot get random numbers, so keys cannot be hidden"))?;
         // The secret is not stored, so keys cannot be guessed by comparing hashes.
         Ok(Veil(hmac::Key::new(hmac::HMAC_SHA256, &secret)))
     }

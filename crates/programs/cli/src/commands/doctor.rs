@@ -267,9 +267,9 @@ fn space(seen: &[Seen], alarms: &[pb::AlarmMember], found: &mut Vec<Finding>) {
         if unused > status.db_size / 2 && unused > 256 << 20 {
             found.push(Finding {
                 weight: Weight::Note,
-                what: format!("{} of the database are free", size(unused)),
+                what: format!("the database has {} of free space", size(unused)),
                 at: vec![one.label()],
-                why: "new keys use this space; the disk gets it back only by defragmentation",
+                why: "new keys use this space; only defragmentation returns it to the disk",
                 next: "run `mainstay compact` if the disk needs the space".into(),
             });
         }
@@ -301,7 +301,7 @@ async fn hashes(context: &Context, seen: &[Seen], found: &mut Vec<Finding>) -> D
             weight: Weight::Fail,
             what: format!("members hold different data at revision {revision}: {}", all.join(", ")),
             at: Vec::new(),
-            why: "a read depends on the member that answers it",
+            why: "the result of a read depends on which member answers",
             next: "remove the member whose hash differs from the others', and add it with an empty data directory"
                 .into(),
         });

@@ -59,11 +59,13 @@ pub(crate) async fn new_key(context: Context) -> Done {
     })?;
     let row = Row::new([("key_id", json!(id)), ("file", json!(name))], vec![id.clone()]);
     let next = match adds {
-        true => "The older keys can be removed from it once `mainstay encryption status` shows this one.\n",
+        true => {
+            "The older keys can be removed from it once `mainstay encryption status` shows the new key.\n"
+        }
         false => "",
     };
     let plain = format!(
-        "{id}\nKeep a copy of {name} in a safe place, away from the data, which is lost without it.\n{next}"
+        "{id}\nKeep a copy of {name} in a safe place, away from the data. Without it the data is lost.\n{next}"
     );
     output::one(context.format, row, plain)
 }
@@ -100,9 +102,9 @@ fn convert(context: &Context, encrypt: bool) -> Done {
             shown(id.as_bytes()),
             key_flags(context)
         ),
-        None => format!(
-            "{name} {is} in clear. Start its member without the flags for a key, or start etcd on it.\n"
-        ),
+        None => {
+            format!("{name} {is} unencrypted. Start its member without the key flags, or start etcd on it.\n")
+        }
     };
     let fields = [("directory", json!(name)), ("key_id", json!(key_id)), ("changed", json!(changed))];
     output::one(context.format, Row::new(fields, vec![name.to_owned()]), plain)
@@ -195,7 +197,7 @@ pub(crate) async fn rotate(context: Context) -> Done {
     match failed.is_empty() {
         true => Ok(()),
         false => Err(Failed::new(format!("the rotation is not confirmed for {}", failed.join(", ")))
-            .next("the same command for these members, when the reasons above are gone")),
+            .next("the same command for these members, once the problems above are fixed")),
     }
 }
 
@@ -218,7 +220,7 @@ async fn begin(settings: &Settings, place: &str) -> Result<Report, String> {
             None => what,
         }
     })?;
-    serde_json::from_str(&text).map_err(|error| format!("its answer is not a report: {error}"))
+    serde_json::from_str(&text).map_err(|error| format!("its response is not valid: {error}"))
 }
 
 fn print(context: &Context, members: &[Member]) -> Done {

@@ -16,7 +16,7 @@ fn seconds(text: &str) -> Done<i64> {
     let flag = cmdline::Flag::new("ttl", cmdline::Kind::Duration, "0s", "");
     let wrong = || {
         Failed::misused(format!("{text:?} is not a time to live"))
-            .next("a number of seconds, or a time such as 90s or 2m")
+            .next("a number of seconds, or a duration such as 90s or 2m")
     };
     match (text.parse::<i64>(), flag.read(text)) {
         (Ok(seconds), _) => Ok(seconds),
@@ -90,7 +90,7 @@ pub(crate) async fn revoke(context: Context) -> Done {
     output::one(
         context.format,
         row,
-        format!("ended lease {}, deleted {}\n", lease_text(id), output::count(keys.len() as i64, "key")),
+        format!("revoked lease {}, deleted {}\n", lease_text(id), output::count(keys.len() as i64, "key")),
     )
 }
 

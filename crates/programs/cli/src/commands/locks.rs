@@ -70,7 +70,7 @@ async fn give_back(patience: Duration, work: impl Future<Output = Result<(), Err
         },
         () = interrupt.wait() => "interrupted",
     };
-    Err(Failed::new(format!("not released ({why}): it ends with its lease, after --ttl seconds")))
+    Err(Failed::new(format!("not released ({why}): it expires with its lease, after --ttl seconds")))
 }
 
 pub(crate) async fn lock(context: Context) -> Done {
@@ -210,7 +210,7 @@ async fn campaign(context: &Context, client: &Client, value: &str) -> Done {
         }
     };
     let won = tokio::select! {
-        won = patiently("the present leader to resign", election.win()) => Some(won),
+        won = patiently("the current leader to resign", election.win()) => Some(won),
         () = interrupt.wait() => None,
     };
     let Some(won) = won else {
@@ -309,6 +309,6 @@ mod tests {
     #[test]
     fn a_lost_server_does_not_hold_up_the_end() {
         let failed = run(give_back(Duration::from_millis(1), pending())).unwrap_err();
-        assert!(failed.text().contains("it ends with its lease"), "{}", failed.text());
+        assert!(failed.text().contains("it expires with its lease"), "{}", failed.text());
     }
 }

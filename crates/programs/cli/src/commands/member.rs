@@ -156,7 +156,7 @@ pub(crate) async fn remove(context: Context) -> Done {
     let left = voters - usize::from(!member.is_learner);
     if left == 0 {
         return Err(Failed::new("this is the only voting member, which cannot be removed")
-            .next("add another one first, with `mainstay member add NAME PEER_URL`; or stop the server to end the cluster"));
+            .next("add another member first, with `mainstay member add NAME PEER_URL`; or stop the server to shut down the cluster"));
     }
     let plan = format!(
         "this removes member {:x} ({}); {} will remain, and the cluster can then lose {}",

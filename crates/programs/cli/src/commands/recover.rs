@@ -56,7 +56,7 @@ fn check_one_log(places: &[String], wal_dir: Option<&Path>) -> Done {
     if wal_dir.is_none() || directories.count() < 2 {
         return Ok(());
     }
-    Err(Failed::misused("--wal-dir names the log of one member, and there are several directories").next(
+    Err(Failed::misused("--wal-dir names the log of one member, but several directories were given").next(
         "`mainstay recover plan DIRECTORY --wal-dir LOG -o json > m1.json` for each member, and then make the plan from those files",
     ))
 }
@@ -220,7 +220,7 @@ async fn check_silence(context: &Context, survivor: &Survivor) -> Done<Option<Fa
                         .next("`mainstay status`; start this member again, and it catches up"));
                 } else {
                     let what = format!(
-                        "{name} runs at {url} without a leader, and may have newer data: name {url} to `mainstay recover plan`, too"
+                        "{name} runs at {url} without a leader, and may have newer data: pass {url} to `mainstay recover plan`, too"
                     );
                     unclear = Some(
                         Failed::new(what).next("do what that plan says; it may need this member stopped"),
@@ -230,7 +230,7 @@ async fn check_silence(context: &Context, survivor: &Survivor) -> Done<Option<Fa
             Err(error) => {
                 let error = Failed::from(error).what;
                 let what = format!(
-                    "something listens at {url}, where {name} was, and does not say whether it has a quorum: {error}"
+                    "a process listens at {url}, the address of {name}, but does not report whether it has a quorum: {error}"
                 );
                 unclear = Some(Failed::new(what).next(
                     "--cacert, --cert and --key with the files of this cluster; or stop what runs there",

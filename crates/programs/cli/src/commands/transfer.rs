@@ -136,7 +136,7 @@ fn read(path: &str) -> Done<Vec<Wanted>> {
     let input: Box<dyn Read> = match path {
         "-" | "" => {
             if std::io::stdin().is_terminal() {
-                output::tell("reading JSON lines from the terminal; Ctrl-D ends them\n");
+                output::tell("reading JSON lines from the terminal; Ctrl-D ends the input\n");
             }
             Box::new(std::io::stdin())
         }
@@ -247,7 +247,7 @@ fn without_repetitions(all: Vec<Wanted>) -> Done<Vec<Wanted>> {
             }
             Some(place) if kept[*place].value == pair.value => {}
             Some(_) => {
-                let what = format!("the key {:?} is there twice, with two values", shown(&pair.key));
+                let what = format!("the key {:?} appears twice, with different values", shown(&pair.key));
                 return Err(Failed::new(what).next("remove one of them; nothing was imported"));
             }
         }
@@ -364,7 +364,7 @@ mod tests {
             ("{\"value\":\"x\"}", "line 1: there is no \"key\""),
             ("{\"key\":\"x\"}", "line 1: there is no \"value\""),
             ("{\"key\":\"\",\"value\":\"x\"}", "the key is empty"),
-            ("{\"key\":1,\"value\":\"x\"}", "\"key\" must be a text in quotes"),
+            ("{\"key\":1,\"value\":\"x\"}", "\"key\" must be a quoted string"),
             ("1", "an object with"),
         ] {
             let error = pairs(input).unwrap_err();

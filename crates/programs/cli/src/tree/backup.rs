@@ -13,8 +13,8 @@ const FROM: Flag = flag::FROM.help(WHERE);
 const OR_TO: Flag = flag::TO.help("the same as --from");
 pub(super) const INSTANCE_CREDENTIALS: Flag = flag::INSTANCE_CREDENTIALS
     .help("without other credentials for the bucket, ask the metadata service of this cloud instance");
-const KEEP: Flag = flag::KEEP.help("full backups to keep; any point in time since the oldest of the last=N can be restored. With points=2d that holds for two \
-     days, and before that for one point in each hour").default("last=5,daily=7,weekly=4");
+const KEEP: Flag = flag::KEEP.help("full backups to keep; any point in time within the last N (last=N) can be restored. With points=2d this applies to two \
+     days; before that, one point per hour is kept").default("last=5,daily=7,weekly=4");
 
 const COMPRESS: Flag = flag::COMPRESS.help("compress what is stored; full backups are then .db.gz");
 const ENCRYPT_TO: Flag = flag::ENCRYPT_TO.help("encrypt what is stored to public keys, age1..., or to the keys in a file; several are separated by commas");
@@ -39,7 +39,7 @@ pub(super) static BACKUP: Command<Run> = Command {
 
 static RUN: Command<Run> = Command {
     name: "run",
-    short: "Back up until interrupted; if several run, one writes",
+    short: "Back up until interrupted; if several instances run, only one writes",
     example: "  mainstay backup run --endpoints 10.0.0.1:2379,10.0.0.2:2379 --to /var/backups/etcd",
     flags: &[
         TO,
@@ -96,7 +96,7 @@ static GET: Command<Run> = Command {
         OR_TO,
         INSTANCE_CREDENTIALS,
         KEY_FILE,
-        flag::REVISION.help("the full backup of this revision, as `list` shows it; the newest without it"),
+        flag::REVISION.help("the full backup of this revision, as `list` shows it; the newest by default"),
     ],
     positional: Positional::Exactly(1),
     action: run!(backup::get),
@@ -106,7 +106,7 @@ static GET: Command<Run> = Command {
 static NEW_KEY: Command<Run> = Command {
     name: "new-key",
     usage: "FILE",
-    short: "Make a key for --encrypt-to: the private one in a file, and the public one as output",
+    short: "Make a key for --encrypt-to: write the private key to a file, print the public key",
     positional: Positional::Exactly(1),
     action: run!(backup::new_key),
     ..Command::NEW
@@ -114,7 +114,7 @@ static NEW_KEY: Command<Run> = Command {
 
 static VERIFY: Command<Run> = Command {
     name: "verify",
-    short: "Read everything, and fail unless all that the backup claims can be restored",
+    short: "Read everything, and fail if any part of the backup cannot be restored",
     flags: &[FROM, OR_TO, INSTANCE_CREDENTIALS, KEY_FILE],
     positional: Positional::Never,
     action: run!(backup::verify),
@@ -162,14 +162,14 @@ static PRUNE: Command<Run> = Command {
 pub(super) static RESTORE: Command<Run> = Command {
     name: "restore",
     short: "Make a data directory from a backup: the newest state, or an earlier one",
-    long: "Make the data directory of a new cluster from a backup: the newest state, or that of a time or a revision. For several \
-           members run it once for each; the first one prints the command for the others.",
+    long: "Make the data directory of a new cluster from a backup: the newest state, or the state at a time or a revision. Run it \
+           once for each member; the first run prints the command for the others.",
     example: "  mainstay restore --from /var/backups/etcd --data-dir /var/lib/etcd\n  mainstay restore --from /var/backups/etcd --data-dir /var/lib/etcd --at \"10m ago\"",
     group: BACKUPS,
     flags: &[
         flag::FROM.help(WHERE).required(),
         INSTANCE_CREDENTIALS,
-        flag::DATA_DIR.help("the directory to make; it must be missing or empty").required(),
+        flag::DATA_DIR.help("the directory to create; it must be empty or not exist").required(),
         KEY_FILE,
         flag::AT.help("the state at a time, such as 2026-12-21T04:05:06Z or \"10m ago\""),
         flag::REVISION.help("the state at a revision"),
@@ -180,7 +180,7 @@ pub(super) static RESTORE: Command<Run> = Command {
         flag::WAL_DIR.help("directory of the log, if it is not in the data directory"),
         flag::INITIAL_CLUSTER.help("all members of the new cluster: NAME=PEER_URL,...").default("default=http://localhost:2380"),
         flag::INITIAL_CLUSTER_TOKEN.help("token of the new cluster; a unique one by default"),
-        flag::INITIAL_ADVERTISE_PEER_URLS.help("peer URLs of this member, if they are not as in --initial-cluster"),
+        flag::INITIAL_ADVERTISE_PEER_URLS.help("peer URLs of this member, if they differ from --initial-cluster"),
         Flag { help: "file with a key that encrypts the new data directory", ..encryption::KEY_FILE },
         encryption::KEY_COMMAND,
         encryption::KMS_SOCKET,

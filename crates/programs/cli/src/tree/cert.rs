@@ -87,9 +87,9 @@ static EXPORT: Command<Run> = Command {
 static RENEW: Command<Run> = Command {
     name: "renew",
     usage: "[NAME...]",
-    short: "Renew certificates that expire soon, or those named; keys and names stay",
-    long: "Renew certificates that expire soon, or those named, `ca` for the authority. Keys and names stay, so members and clients \
-           take the new files at the next connection, and trust the same authority.",
+    short: "Renew certificates that expire soon, or the named ones; keep keys and names",
+    long: "Renew certificates that expire soon, or the named ones (`ca` is the authority). Keys and names are kept, so members and \
+           clients load the new files at the next connection, and trust the same authority.",
     flags: &[
         DIR,
         DAYS,

@@ -11,8 +11,8 @@ use crate::{
 pub(super) static STATUS: Command<Run> = Command {
     name: "status",
     short: "Show the state of the cluster and of each member",
-    long: "Show the state of the cluster and of each member. The cluster is healthy; degraded, when it works with fewer members \
-           than it should have; read-only, when a database is full; or unavailable. The exit code is 3 for the last two.",
+    long: "Show the state of the cluster and of each member. The cluster is healthy, degraded (it works with fewer members \
+           than it should have), read-only (a database is full) or unavailable. The exit code is 3 for the last two.",
     group: CLUSTER,
     positional: Positional::Never,
     action: run!(status::status),
@@ -23,7 +23,7 @@ pub(super) static TOP: Command<Run> = Command {
     name: "top",
     short: "Show what the cluster is busy with, until interrupted",
     long: "Show what the cluster is busy with, until q is pressed: calls and how long they take, keys that are in use, clients, slow \
-           watchers. For real etcd only the calls are known. Keys and clients are shown to users who may read every key.",
+           watchers. For etcd only the calls are shown. Keys and clients are shown to users who may read every key.",
     group: CLUSTER,
     flags: &[
         flag::INTERVAL.help("time between two updates").default("2s"),
@@ -37,7 +37,7 @@ pub(super) static TOP: Command<Run> = Command {
 pub(super) static HEALTH: Command<Run> = Command {
     name: "health",
     short: "Check that each endpoint answers reads, and that there is no alarm",
-    long: "Check that each endpoint answers linearizable reads, and that there is no alarm. The exit code is 3 if not.",
+    long: "Check that each endpoint answers linearizable reads, and that there is no alarm. The exit code is 3 otherwise.",
     group: CLUSTER,
     positional: Positional::Never,
     action: run!(status::health),
@@ -80,7 +80,7 @@ static REMOVE: Command<Run> = Command {
     name: "remove",
     usage: "MEMBER",
     short: "Remove a member by its id or name",
-    flags: &[YES, flag::IF_EXISTS.help("succeed if a quorum lists no such member")],
+    flags: &[YES, flag::IF_EXISTS.help("succeed if a quorum confirms there is no such member")],
     positional: Positional::Exactly(1),
     action: run!(member::remove),
     ..Command::NEW
@@ -119,7 +119,10 @@ pub(super) static COMPACT: Command<Run> = Command {
     long: "Remove old revisions of keys and free their space: compacts the history, defragments one member after the \
            other, and clears the alarm that stops writes when a database is full.",
     group: CLUSTER,
-    flags: &[flag::KEEP_COUNT.help("number of revisions to keep, for watches and reads in the past"), YES],
+    flags: &[
+        flag::KEEP_COUNT.help("number of revisions to keep, for watches and reads of older revisions"),
+        YES,
+    ],
     positional: Positional::Never,
     action: run!(compact::run),
     ..Command::NEW
@@ -160,12 +163,10 @@ pub(super) static FLEET: Command<Run> = Command {
 pub(super) static DEBUG: Command<Run> = Command {
     name: "debug",
     usage: "[FILE]",
-    short: "Write an archive for a bug report, without values and readable keys",
+    short: "Write an archive for a bug report, without values or readable keys",
     group: CLUSTER,
     flags: &[
-        flag::LOG.help(
-            "file with the log of a member, of which the end is added without texts that could name keys",
-        ),
+        flag::LOG.help("log file of a member; its end is included, without text that could contain keys"),
         METRICS,
     ],
     positional: Positional::Between(0, 1),
@@ -204,12 +205,12 @@ macro_rules! bench {
 }
 
 const BENCH_PREFIX: Flag = flag::KEY_PREFIX
-    .help("prefix of the keys of the run; they are deleted at the end")
+    .help("prefix for the test keys, which are deleted at the end")
     .default("mainstay-bench/");
 const BENCH_FLAGS: &[Flag] = &[
     flag::REQUESTS.help("number of requests").default("10000"),
     flag::CLIENTS.help("connections").default("10"),
-    flag::IN_FLIGHT.help("requests at once on each connection").default("10"),
+    flag::IN_FLIGHT.help("concurrent requests per connection").default("10"),
     flag::VALUE_SIZE.help("size of a value in bytes").default("256"),
     flag::KEYS.help("number of different keys; a list reads all of them").default("1000"),
     BENCH_PREFIX,
@@ -232,8 +233,7 @@ static BENCH_EVERYDAY: Command<Run> = Command {
 static BENCH_PUT: Command<Run> = bench!("put", Put, "Puts of random keys");
 static BENCH_GET: Command<Run> = bench!("get", Get, "Linearizable gets of random keys");
 static BENCH_LIST: Command<Run> = bench!("list", List, "Lists of all keys");
-static BENCH_TXN: Command<Run> =
-    bench!("txn", Txn, "Updates as Kubernetes makes them: if unchanged put, else get");
+static BENCH_TXN: Command<Run> = bench!("txn", Txn, "Updates as in Kubernetes: put if unchanged, else get");
 static BENCH_WATCH: Command<Run> =
     bench!("watch", Watch, "Time from a put to its event, with a watcher for each connection");
 static BENCH_LEASE: Command<Run> = bench!("lease", Lease, "New leases, revoked at the end");
@@ -241,7 +241,7 @@ static BENCH_LEASE: Command<Run> = bench!("lease", Lease, "New leases, revoked a
 static BENCH_DISK: Command<Run> = Command {
     name: "disk",
     usage: "[DIRECTORY]",
-    short: "Measure how long a disk takes to sync small writes, and judge it",
+    short: "Measure how long a disk takes to sync small writes, and rate it",
     flags: &[
         flag::REQUESTS.help("number of writes").default("1000"),
         flag::VALUE_SIZE.help("size of a write in bytes").default("2300"),

@@ -25,7 +25,7 @@ pub(super) static ENCRYPTION: Command<Run> = Command {
     name: "encryption",
     short: "Encrypt data directories, and rotate their keys",
     long: "Encrypt data directories, and rotate their keys. A member with --encryption-key-file, --encryption-key-command or \
-           --encryption-kms-socket writes no keys, values or password hashes in clear. Each member decides that for itself.",
+           --encryption-kms-socket writes no keys, values or password hashes in plaintext. Each member decides that for itself.",
     group: CLUSTER,
     commands: &[&NEW_KEY, &STATUS, &ROTATE, &ENABLE, &DISABLE],
     ..Command::NEW
@@ -45,7 +45,7 @@ static NEW_KEY: Command<Run> = Command {
 static STATUS: Command<Run> = Command {
     name: "status",
     usage: "[DIRECTORY]",
-    short: "Show which key each member uses, or which one a data directory needs",
+    short: "Show which key each member uses, or which key a data directory needs",
     flags: &[HTTP_ENDPOINTS],
     positional: Positional::Between(0, 1),
     action: run!(encryption::status),
@@ -56,7 +56,7 @@ static ROTATE: Command<Run> = Command {
     name: "rotate",
     usage: "[MEMBER...]",
     short: "Encrypt all data again with a new data key, while the members serve",
-    long: "Give every encrypted member, or those that are named, a new data key under the key that its source has now. The old \
+    long: "Give every encrypted member, or only those named, a new data key, encrypted with its source's current key. The old \
            key is not needed from then on. Each member encrypts its data again in the background, and resumes after a restart. \
            With authentication, this needs the role root.",
     flags: &[flag::WAIT.help("wait until no data needs an old data key"), HTTP_ENDPOINTS],

@@ -15,7 +15,7 @@ const TTL: Flag = flag::TTL.help("seconds until it is released if this client fa
 pub(super) static GET: Command<Run> = Command {
     name: "get",
     usage: "KEY [END]",
-    short: "Print a value, or the pairs of a range",
+    short: "Print a value, or a range of keys and values",
     example: "  mainstay get greeting\n  mainstay get --prefix /registry/pods/ --keys-only\n  mainstay get --prefix '' -o jsonl",
     group: KEYS,
     flags: &[
@@ -34,7 +34,7 @@ pub(super) static GET: Command<Run> = Command {
 pub(super) static PUT: Command<Run> = Command {
     name: "put",
     usage: "KEY [VALUE | -]",
-    short: "Write a value, given or from standard input",
+    short: "Write a value, from an argument or standard input",
     example: "  mainstay put greeting hello\n  mainstay put config - < config.json\n  mainstay put greeting hello --if-absent",
     group: KEYS,
     flags: &[
@@ -63,7 +63,7 @@ pub(super) static TXN: Command<Run> = Command {
     usage: "[if CONDITION...] then OPERATION... [else OPERATION...]",
     short: "Run operations in one transaction, depending on conditions",
     long: "Run operations in one transaction, depending on conditions. Conditions are `value|version|create|mod|lease KEY =|!=|<|> X`, \
-           operations `get KEY`, `put KEY VALUE` and `del KEY`; `and` stands between them. The exit code is 1 when the \
+           operations `get KEY`, `put KEY VALUE` and `del KEY`; join them with `and`. The exit code is 1 when the \
            conditions do not hold.",
     example: "  mainstay txn if create lock = 0 then put lock me else get lock",
     group: KEYS,
@@ -76,7 +76,7 @@ pub(super) static WATCH: Command<Run> = Command {
     name: "watch",
     usage: "KEY [END]",
     short: "Print changes as they happen",
-    long: "Print changes as they happen. When a member fails the watch resumes at another one; no change is lost or repeated.",
+    long: "Print changes as they happen. When a member fails the watch resumes on another member; no change is lost or repeated.",
     group: KEYS,
     flags: &[
         PREFIX,
@@ -114,7 +114,7 @@ static IMPORT: Command<Run> = Command {
     usage: "[FILE | -]",
     short: "Write keys and values from JSON lines",
     long: "Write keys and values from JSON lines, as export writes them; what `mainstay get KEY -o json` and `etcdctl get -w \
-           json` print is read as well. Before existing values are overwritten it asks (--yes). Keys that another client \
+           json` print is read as well. It asks before overwriting existing values, unless --yes is given. Keys that another client \
            changes at the same time are left alone. Leases are not imported.",
     flags: &[
         flag::DRY_RUN.help("only show what would be written"),
@@ -191,7 +191,7 @@ pub(super) static LOCK: Command<Run> = Command {
     usage: "NAME [-- COMMAND...]",
     short: "Hold a lock until interrupted, or while a command runs",
     long: "Hold a lock until interrupted, or while a command runs. The command gets MAINSTAY_LOCK_KEY and \
-           MAINSTAY_LOCK_REVISION, the fencing token, and is ended when the lock is lost.",
+           MAINSTAY_LOCK_REVISION, the fencing token, and is terminated when the lock is lost.",
     group: KEYS,
     flags: &[TTL],
     positional: Positional::AtLeast(1),
@@ -202,9 +202,9 @@ pub(super) static LOCK: Command<Run> = Command {
 pub(super) static ELECT: Command<Run> = Command {
     name: "elect",
     usage: "NAME [VALUE]",
-    short: "Become the leader of an election; without VALUE follow who leads",
+    short: "Become the leader of an election; without VALUE, watch the leader",
     group: KEYS,
-    flags: &[TTL, flag::ONCE.help("print who leads now, and stop")],
+    flags: &[TTL, flag::ONCE.help("print the current leader and exit")],
     positional: Positional::Between(1, 2),
     action: run!(locks::elect),
     ..Command::NEW

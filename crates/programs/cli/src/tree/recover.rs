@@ -11,7 +11,7 @@ pub(super) static RECOVER: Command<Run> = Command {
     name: "recover",
     short: "Continue after the loss of most members, with what is left",
     long: "Continue after the loss of most members, with what is left. `plan` compares what the survivors hold, says which one \
-           has the newest data, and prints the commands for each machine; `apply` is one of them. Works with etcd, too.",
+           has the newest data, and prints the commands for each machine; `apply` is one of those commands. Works with etcd, too.",
     group: BACKUPS,
     commands: &[&PLAN, &APPLY],
     ..Command::NEW
@@ -22,7 +22,7 @@ static PLAN: Command<Run> = Command {
     usage: "[SURVIVOR...]",
     short: "Compare survivors, choose one, and print what to do on each machine",
     long: "Compare survivors, choose one, and print what to do on each machine. It writes nothing. A survivor is the data directory \
-           of a member that is stopped, the endpoint of one that runs, or a file: what this command has printed with `-o json` on \
+           of a member that is stopped, the endpoint of a running member, or a file with this command's output from `-o json` on \
            another machine. Without survivors, it asks the members at --endpoints, and says what to do next.",
     example: "  mainstay recover plan\n  mainstay recover plan /var/lib/etcd\n  mainstay recover plan /var/lib/etcd -o json > m2.json     # on another machine\n  mainstay recover plan /var/lib/etcd m2.json",
     flags: &[
@@ -50,7 +50,7 @@ static APPLY: Command<Run> = Command {
         encryption::KEY_COMMAND,
         encryption::KMS_SOCKET,
         encryption::KEY_TIMEOUT,
-        flag::KEEP_REVISIONS.help("continue at the survivor's revision; watchers and caches that have seen later ones then do not notice"),
+        flag::KEEP_REVISIONS.help("continue at the survivor's revision; watchers and caches that have seen later revisions will not notice the recovery"),
     ],
     positional: Positional::Exactly(1),
     action: run!(recover::apply),

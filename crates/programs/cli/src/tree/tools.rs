@@ -67,7 +67,7 @@ pub(super) static DEMO: Command<Run> = Command {
         flag::STAY.help("one member: keep serving until interrupted"),
         flag::NODES.help("number of members, 1 to 7; several of them use TLS").default("1"),
         flag::LOAD.help("puts per second"),
-        flag::KILL_LEADER_EVERY.help("kill the leader again and again; 0 for never"),
+        flag::KILL_LEADER_EVERY.help("kill the leader at this interval; 0 for never"),
         flag::FOR.help("stop after this time; 0 to run until interrupted"),
     ],
     example: "  mainstay demo\n  mainstay demo --nodes 3 --load 500 --kill-leader-every 30s",
@@ -78,7 +78,7 @@ pub(super) static APISERVER: Command<Run> = elsewhere!(
     "apiserver",
     SERVE,
     "[flags of kube-apiserver]",
-    "Serve the Kubernetes API with its own store, or that of a cluster"
+    "Serve the Kubernetes API with its own store, or an existing cluster"
 );
 pub(super) static ETCDCTL: Command<Run> = elsewhere!("etcdctl", TOOLS, "...", "Run etcdctl");
 pub(super) static ETCDUTL: Command<Run> =

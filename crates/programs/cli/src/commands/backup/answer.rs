@@ -161,8 +161,7 @@ pub(crate) async fn verify(context: Context) -> Done {
     let Inspection { coverage, archive } = read_all(&target(&context)?)?;
     let good = archive.map_or(0, |archive| archive.catalogue.objects()) as i64;
     let row = Row::new([("good", json!(good)), ("backup", full_document(&coverage))], vec![good.to_string()]);
-    let plain =
-        format!("{} are as they were written\n{}", output::count(good, "object"), full_text(&coverage));
+    let plain = format!("{} verified as intact\n{}", output::count(good, "object"), full_text(&coverage));
     output::one(context.format, row, plain)?;
     check_intact(&context, &coverage)
 }

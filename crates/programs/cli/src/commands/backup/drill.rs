@@ -116,7 +116,7 @@ pub(crate) async fn run(context: Context) -> Done {
     );
     let proof = match compared {
         Some(revision) => format!("the member has the hash that the cluster had at revision {revision}"),
-        None => "the cluster has left no hash to compare with yet".to_owned(),
+        None => "the backup has no cluster hash to compare with yet".to_owned(),
     };
     let plain = format!(
         "revision {} can be restored: {} served after {}, {} of them for the files\n{proof}\n{}",

@@ -57,7 +57,7 @@ pub(in crate::commands) fn from_metrics(page: &Metrics, now: Time) -> Option<Mem
     let mut summary = Summary::brief(verdict, safe, None, now);
     summary
         .details
-        .push("the member is of an earlier release, which does not check what it has stored".to_owned());
+        .push("the member runs an earlier release, which does not check what it has stored".to_owned());
     Some(MemberAnswer { writes: false, summary })
 }
 

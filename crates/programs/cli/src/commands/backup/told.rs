@@ -67,7 +67,7 @@ impl ProgressPrinter {
 
     pub(super) fn hear(&self, event: &Event) {
         match event {
-            Event::Waits => self.line("another process writes this backup; waiting until it ends"),
+            Event::Waits => self.line("another process writes this backup; waiting until it exits"),
             Event::Begins { lineage, revision, anew: None } => {
                 self.line(&format!("resumes after revision {revision}, in {lineage}"));
             }

@@ -82,12 +82,12 @@ fn settings(context: &Context) -> Done<Undo> {
         "changed" => Ok(Action::ChangeBack),
         "created" => Ok(Action::Delete),
         other => Err(Failed::misused(format!("--only has no {other:?}"))
-            .next("deleted, changed or created, with commas between them")),
+            .next("deleted, changed or created, separated by commas")),
     };
     let actions = flags.get(flag::ONLY).iter().map(action).collect::<Done<Vec<_>>>()?;
     if actions.is_empty() {
         return Err(
-            Failed::misused("--only is empty").next("deleted, changed or created, with commas between them")
+            Failed::misused("--only is empty").next("deleted, changed or created, separated by commas")
         );
     }
     Ok(Undo {

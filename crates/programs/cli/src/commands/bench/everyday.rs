@@ -97,14 +97,14 @@ async fn get(load: Rc<Load>, client: Client) -> Done {
 
 async fn update(load: Rc<Load>, client: Client, idle: Rc<Idle>, newest: Rc<Cell<i64>>) -> Done {
     let Some((key, revision)) = idle.borrow_mut().pop_front() else {
-        let what = "updates of all keys are under way at once: the cluster does not keep up";
+        let what = "every key already has an update in flight: the cluster cannot keep up";
         return Err(Failed::new(what).next("a lower --rate, or more --keys"));
     };
     let begun = Instant::now();
     let reply = client.txn(load.update(key.clone(), revision)).await?;
     load.finished(begun.elapsed());
     if !reply.succeeded {
-        let what = format!("somebody else has written {}", output::shown(&key));
+        let what = format!("another client has written {}", output::shown(&key));
         return Err(Failed::new(what).next("another --prefix"));
     }
     let revision = reply.header.map_or(0, |header| header.revision);

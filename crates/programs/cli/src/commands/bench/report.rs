@@ -52,7 +52,7 @@ impl Spent {
     fn warning(&self) -> Option<String> {
         let share = self.own_share.filter(|share| *share > OWN_SHARE_MAX)?;
         Some(format!(
-            "Warning: this program was the limit, not the cluster: it used {share} % of its one processor. Run several at once, each with its own --prefix, and add up their rates.\n"
+            "Warning: this program was the bottleneck, not the cluster: it used {share} % of one CPU. Run several at once, each with its own --prefix, and add up their rates.\n"
         ))
     }
 

@@ -39,7 +39,7 @@ pub(super) struct Authority {
 }
 
 fn failed(error: rcgen::Error) -> Failed {
-    Failed::new(format!("the certificate cannot be made: {error}"))
+    Failed::new(format!("cannot create the certificate: {error}"))
 }
 
 /// Creates a key on P-256, which every TLS library supports.
@@ -53,7 +53,7 @@ pub(super) fn new_key() -> Done<KeyPair> {
 /// The parameters of a certificate for these hosts that expires at `ends`, in seconds since 1970.
 fn params(hosts: &[String], ends: i64) -> Done<CertificateParams> {
     let mut serial = [0; 16];
-    SystemRandom::new().fill(&mut serial).map_err(|_| Failed::new("the system has no randomness"))?;
+    SystemRandom::new().fill(&mut serial).map_err(|_| Failed::new("cannot get random numbers"))?;
     // The number must be positive, and its encoding must not start with zeros.
     serial[0] = serial[0] & 0x7f | 0x40;
     // The first label may be a wildcard.
@@ -114,7 +114,7 @@ impl Authority {
         let pair = folder.pair(AUTHORITY)?;
         if !pair.certificate.exists() {
             return Err(Failed::new(format!("there is no authority in {folder}"))
-                .next("`mainstay cert init` creates one; --dir names another directory"));
+                .next("`mainstay cert init` creates one; --dir selects another directory"));
         }
         // This also detects a key that belongs to another certificate.
         tls::identity(&pair.certificate, &pair.key).map_err(|error| Failed::new(error.to_string()))?;
@@ -122,7 +122,7 @@ impl Authority {
         let facts = folder.facts(&pair.certificate)?;
         let name = subject(&certificate).ok_or_else(|| {
             let path = pair.certificate.display();
-            Failed::new(format!("the name of the authority in {path} has parts that cannot be written again"))
+            Failed::new(format!("the name of the authority in {path} has parts that cannot be re-encoded"))
                 .next("sign with the tool that made it")
         })?;
         let mut params = authority_params(name, facts.ends)?;
@@ -157,7 +157,7 @@ impl Authority {
     /// Like [`Authority::sign`], and when the subject cannot be reproduced.
     pub(super) fn sign_again(&self, old: &[u8], key: &KeyPair, ends: i64) -> Done<Certificate> {
         let name = subject(old).ok_or_else(|| {
-            Failed::new("its subject has parts that cannot be written again")
+            Failed::new("its subject has parts that cannot be re-encoded")
                 .next("sign with the tool that made it")
         })?;
         self.sign_as(name, &[], key, ends, Some(old))
@@ -190,7 +190,7 @@ impl Authority {
         // Clients find the authority by comparing these names byte by byte.
         match self.has_signed(signed.der()) {
             true => Ok(signed),
-            false => Err(Failed::new("the authority's name is written in a way that cannot be repeated")
+            false => Err(Failed::new("the authority's name has an encoding that cannot be reproduced")
                 .next("sign with the tool that made it")),
         }
     }

@@ -82,7 +82,7 @@ impl Folder {
         match names.is_empty() {
             false => Ok(names),
             true => Err(Failed::new(format!("there are no certificates in {self}"))
-                .next("--dir names another directory; `mainstay cert init` creates one")),
+                .next("--dir selects another directory; `mainstay cert init` creates a CA")),
         }
     }
 

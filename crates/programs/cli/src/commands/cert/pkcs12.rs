@@ -68,7 +68,7 @@ pub(super) fn bundle(name: &str, chain: &[impl AsRef<[u8]>], key: &[u8]) -> Done
 
 fn random<const N: usize>() -> Done<[u8; N]> {
     let mut bytes = [0; N];
-    SystemRandom::new().fill(&mut bytes).map_err(|_| Failed::new("the system has no randomness"))?;
+    SystemRandom::new().fill(&mut bytes).map_err(|_| Failed::new("cannot get random numbers"))?;
     Ok(bytes)
 }
 

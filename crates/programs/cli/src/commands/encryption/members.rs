@@ -72,7 +72,7 @@ async fn report(settings: &Settings, place: &str) -> Result<Report, String> {
     let endpoint = Endpoint::parse(place, settings.secure).map_err(|error| error.to_string())?;
     match fetch(&endpoint, settings, Report::PATH).await.map_err(Failed::from) {
         Ok(text) => {
-            serde_json::from_str(&text).map_err(|error| format!("its answer is not a report: {error}"))
+            serde_json::from_str(&text).map_err(|error| format!("its response is not valid: {error}"))
         }
         // etcd and earlier releases have neither the page nor encryption.
         Err(failed) if failed.reason == Some(Reason::PageNotFound) => Ok(Report::default()),

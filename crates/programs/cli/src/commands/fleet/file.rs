@@ -55,7 +55,7 @@ pub(super) fn read(path: &str, timeout: Duration) -> Done<Vec<Cluster>> {
     };
     let size = fs::metadata(&file).map_err(|error| wrong(error.to_string()))?.len();
     if size > FILE_BYTES_MAX {
-        return Err(wrong(format!("it has {size} bytes, {FILE_BYTES_MAX} are allowed")));
+        return Err(wrong(format!("it has {size} bytes; the limit is {FILE_BYTES_MAX}")));
     }
     let bytes = fs::read(&file).map_err(|error| wrong(error.to_string()))?;
     let root = config::read_document(&bytes).map_err(wrong)?;
@@ -67,7 +67,7 @@ fn clusters(root: &Value, folder: &Path, timeout: Duration) -> Result<Vec<Cluste
     let all = root.get("clusters").and_then(Value::as_array);
     let all = all.filter(|all| !all.is_empty()).ok_or("it has no list `clusters`")?;
     if all.len() > CLUSTERS_MAX {
-        return Err(format!("it names {} clusters, {CLUSTERS_MAX} are allowed", all.len()));
+        return Err(format!("it lists {} clusters; the limit is {CLUSTERS_MAX}", all.len()));
     }
     let mut names = BTreeSet::new();
     let mut clusters = Vec::new();
@@ -90,12 +90,12 @@ fn cluster(
     timeout: Duration,
 ) -> Result<Cluster, String> {
     if let Some(unknown) = one.keys().find(|key| !KEYS.contains(&key.as_str())) {
-        return Err(format!("{unknown:?} is not known; there are {}", KEYS.join(", ")));
+        return Err(format!("{unknown:?} is unknown; valid fields are {}", KEYS.join(", ")));
     }
     let text = |key: &str| match one.get(key) {
         None | Some(Value::Null) => Ok(None),
         Some(Value::String(text)) => Ok(Some(text.as_str())),
-        Some(_) => Err(format!("`{key}` must be a text")),
+        Some(_) => Err(format!("`{key}` must be a string")),
     };
     // Paths are relative to the directory of this file.
     let path = |key: &str| text(key).map(|path| path.map(|path| folder.join(path)));
@@ -103,7 +103,7 @@ fn cluster(
         Some(Value::String(list)) => list.split(',').map(|one| with_usual_port(one.trim())).collect(),
         Some(Value::Array(list)) => {
             let all = list.iter().map(|one| one.as_str().map(with_usual_port));
-            all.collect::<Option<Vec<_>>>().ok_or("`endpoints` must be texts")?
+            all.collect::<Option<Vec<_>>>().ok_or("`endpoints` must be strings")?
         }
         _ => return Err("`endpoints` are missing".into()),
     };
@@ -137,7 +137,7 @@ fn cluster(
     };
     let age = |age: &str| {
         golang::duration::parse_length(age)
-            .ok_or_else(|| format!("`backup-age` {age:?} is not a time such as 26h"))
+            .ok_or_else(|| format!("`backup-age` {age:?} is not a duration such as 26h"))
     };
     let backup_age = text("backup-age")?.map(age).transpose()?;
     let instance_credentials = one.get("instance-credentials").and_then(Value::as_bool).unwrap_or(false);
@@ -193,10 +193,10 @@ mod tests {
             (json!({"endpoints": "a"}), "its `name` is missing"),
             (json!({"name": "a"}), "cluster \"a\": `endpoints` are missing"),
             (json!({"name": "a", "endpoints": []}), "`endpoints` is empty"),
-            (json!({"name": "a", "endpoints": "a", "colour": 1}), "\"colour\" is not known"),
+            (json!({"name": "a", "endpoints": "a", "colour": 1}), "\"colour\" is unknown"),
             (json!({"name": "a", "endpoints": "ftp://a:1"}), "scheme"),
             (json!({"name": "a", "endpoints": "a", "cert": "c"}), "together"),
-            (json!({"name": "a", "endpoints": "a", "backup-age": "soon"}), "is not a time"),
+            (json!({"name": "a", "endpoints": "a", "backup-age": "soon"}), "is not a duration"),
         ] {
             let why = parse(one).unwrap_err();
             assert!(why.contains(reason), "{why}");

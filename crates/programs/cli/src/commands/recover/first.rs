@@ -92,7 +92,7 @@ fn text(live: &[Live], directories: &[String]) -> String {
             mainstay recover plan {places}\n\n   \
             {note}\n   \
             For a survivor on another machine, run `mainstay recover plan DIRECTORY -o json > m2.json` there, copy the file\n   \
-            here, and name it, too.\n\
+            here, and add it to the command.\n\
          3. If no data directory is left: `mainstay restore --from BACKUP --data-dir DIRECTORY`.\n"
     )
 }

@@ -52,7 +52,7 @@ pub(super) fn judge(left: &[Survivor], live: &[Live]) -> Done<Verdict> {
     if clusters.len() > 1 {
         let ids: Vec<&str> = clusters.into_iter().map(String::as_str).collect();
         return Err(Failed::new(format!("these are members of different clusters: {}", ids.join(", ")))
-            .next("the members of one cluster"));
+            .next("specify members of one cluster only"));
     }
     if let Some(member) = live.iter().find(|live| live.has_leader) {
         let name = label(&member.name, &member.id);

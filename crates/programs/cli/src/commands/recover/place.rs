@@ -102,7 +102,7 @@ fn from_file(word: &str, path: &Path) -> Done<Vec<Survivor>> {
     };
     let size = fs::metadata(path).map_err(|error| wrong(error.to_string()))?.len();
     if size > FILE_BYTES_MAX {
-        return Err(wrong(format!("it has {size} bytes, {FILE_BYTES_MAX} are allowed")));
+        return Err(wrong(format!("it has {size} bytes; the limit is {FILE_BYTES_MAX}")));
     }
     let bytes = fs::read(path).map_err(|error| wrong(error.to_string()))?;
     let document = config::read_document(&bytes).map_err(wrong)?;
@@ -118,7 +118,7 @@ fn survivors(document: Value) -> Result<Vec<Survivor>, String> {
     let stopped = all.into_iter().filter(|one| one.get("terms").is_some());
     let found: Vec<Survivor> =
         stopped.map(serde_json::from_value).collect::<Result<_, _>>().map_err(|error| error.to_string())?;
-    if found.is_empty() { Err("it names no data directory of a member".to_owned()) } else { Ok(found) }
+    if found.is_empty() { Err("it describes no member's data directory".to_owned()) } else { Ok(found) }
 }
 
 pub(super) async fn ask(endpoint: &str, context: &Context) -> Done<Live> {

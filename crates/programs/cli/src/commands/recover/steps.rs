@@ -21,7 +21,7 @@ pub(super) fn text(verdict: &Verdict, left: &[Survivor], live: &[Live], key_flag
         Verdict::Stop => format!(
             "{here}, and {} must run. The logs of running members cannot be compared: stop them, and run this command with\n\
              their data directories. On another machine, `mainstay recover plan DIRECTORY -o json > m2.json` prints what this\n\
-             command needs to know; copy the file here, and name it instead of the directory.\n",
+             command needs to know; copy the file here, and pass it instead of the directory.\n",
             all.len() / 2 + 1
         ),
         Verdict::Renew { chosen } => {
@@ -102,7 +102,7 @@ pub(super) fn after_apply(survivor: &Survivor, key_flags: &str) -> String {
     let url = own.client_urls.first();
     if let Some(url) = url.filter(|_| !others.is_empty()) {
         text.push_str(
-            "\nThen, each on its own machine with an empty data directory, the members that join it:\n\n",
+            "\nThen join the other members, each on its own machine with an empty data directory:\n\n",
         );
         for other in others {
             text.push_str(&format!("  {} --join {}{key}\n", start(other, "DIRECTORY"), quoted(url)));
