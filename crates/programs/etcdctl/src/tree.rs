@@ -74,7 +74,7 @@ pub(crate) static PROGRAM: Program<Run> = Program {
 };
 
 const GLOBAL: &[Flag] = &[
-    flag::ENDPOINTS.help("addresses of members, with commas between them").default("127.0.0.1:2379").hidden(),
+    flag::ENDPOINTS.help("addresses of members, separated by commas").default("127.0.0.1:2379").hidden(),
     flag::DEBUG.help("print the variables in effect").hidden(),
     flag::WRITE_OUT
         .help("the format of replies (fields, json, protobuf, simple, table)")
@@ -84,7 +84,10 @@ const GLOBAL: &[Flag] = &[
         .values(&["fields", "json", "protobuf", "simple", "table"]),
     flag::HEX.help("print bytes and ids as hexadecimal numbers").hidden(),
     flag::DIAL_TIMEOUT.help("time limit for connecting and logging in").default("2s").hidden(),
-    flag::COMMAND_TIMEOUT.help("time limit for a command, except those that run on").default("5s").hidden(),
+    flag::COMMAND_TIMEOUT
+        .help("time limit for a command, except long-running commands")
+        .default("5s")
+        .hidden(),
     flag::KEEPALIVE_TIME.help("idle time after which the server is pinged").default("2s").hidden(),
     flag::KEEPALIVE_TIMEOUT.help("time limit for the answer to a ping").default("6s").hidden(),
     flag::MAX_REQUEST_BYTES.help("size limit of a request; 0 leaves it to the server").hidden(),
@@ -129,7 +132,7 @@ static COMPLETION: Command<Run> = Command {
     short: "Prints a completion script",
     long: "Prints a script that completes etcdctl's command lines in a shell.
 
-Bash, in this session or in every one:
+Bash, for this session or permanently:
 
   $ source <(etcdctl completion bash)
   $ etcdctl completion bash > /etc/bash_completion.d/etcdctl
@@ -156,11 +159,11 @@ PowerShell:
 static MIRROR: Command<Run> = Command {
     name: "make-mirror",
     usage: "[options] <destination>",
-    short: "Copies keys to another cluster and keeps them equal",
+    short: "Copies keys to another cluster and keeps them in sync",
     group: UTILITY,
     flags: &[
         flag::KEY_PREFIX.help("copy only keys with this prefix"),
-        flag::REV.help("start with the changes of this revision, without a first copy"),
+        flag::REV.help("start with the changes of this revision, without an initial copy"),
         flag::MAX_TXN_OPS.help("largest number of operations in a transaction").default("128"),
         flag::DEST_PREFIX.help("prefix at the destination, in place of --prefix"),
         flag::NO_DEST_PREFIX.help("remove the prefix at the destination"),
@@ -213,7 +216,7 @@ static PERF: Command<Run> = Command {
     short: "Measures how fast the cluster writes",
     flags: &[
         flag::LOAD.help("the workload: s(small), m(medium), l(large), xl(xLarge)").default("s").values(LOADS),
-        flag::KEY_PREFIX.help("prefix of the keys of the test").default("/etcdctl-check-perf/"),
+        flag::KEY_PREFIX.help("prefix for the test keys").default("/etcdctl-check-perf/"),
         flag::AUTO_COMPACT.help("compact afterwards"),
         flag::AUTO_DEFRAG.help("defragment afterwards"),
     ],
@@ -224,11 +227,11 @@ static PERF: Command<Run> = Command {
 static DATASCALE: Command<Run> = Command {
     name: "datascale",
     usage: "[options]",
-    short: "Measures the memory that keys take in a server",
-    long: "Measures the memory that keys take in the server at the first endpoint.",
+    short: "Measures the memory that keys use in a server",
+    long: "Measures the memory that keys use in the server at the first endpoint.",
     flags: &[
         flag::LOAD.help("the workload: s(small), m(medium), l(large), xl(xLarge)").default("s").values(LOADS),
-        flag::KEY_PREFIX.help("prefix of the keys of the test").default("/etcdctl-check-datascale/"),
+        flag::KEY_PREFIX.help("prefix for the test keys").default("/etcdctl-check-datascale/"),
         flag::AUTO_COMPACT.help("compact afterwards"),
         flag::AUTO_DEFRAG.help("defragment afterwards"),
     ],

@@ -60,7 +60,7 @@ pub(crate) async fn release(patience: Duration, work: impl Future<Output = Resul
         },
         () = interrupt.wait() => "interrupted",
     };
-    Err(Failed::error(format!("not released ({why}): it ends with its lease")))
+    Err(Failed::error(format!("not released ({why}): it expires with its lease")))
 }
 
 async fn hold(
@@ -147,6 +147,6 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let done = runtime.block_on(release(Duration::from_millis(1), std::future::pending()));
         let text = done.unwrap_err().text.unwrap();
-        assert!(text.contains("it ends with its lease"), "{text}");
+        assert!(text.contains("it expires with its lease"), "{text}");
     }
 }

@@ -93,7 +93,7 @@ pub(super) static USER: Command<Run> = Command {
 };
 
 const INTERACTIVE: Flag =
-    flag::INTERACTIVE.help("ask for the password; without, read it from standard input").default("true");
+    flag::INTERACTIVE.help("prompt for the password; if false, read it from standard input").default("true");
 
 static USER_ADD: Command<Run> = Command {
     name: "add",
@@ -148,7 +148,7 @@ pub(super) static ROLE: Command<Run> = Command {
             short: "Grants a permission for keys to a role",
             flags: &[
                 flag::PREFIX.help("all keys with this prefix"),
-                flag::FROM_KEY.help("this key and all greater ones"),
+                flag::FROM_KEY.help("this key and all keys after it"),
             ],
             action: Action::Run(|context| Box::pin(role::grant_permission(context))),
             ..Command::NEW
@@ -159,7 +159,7 @@ pub(super) static ROLE: Command<Run> = Command {
             short: "Revokes a permission for keys from a role",
             flags: &[
                 flag::PREFIX.help("all keys with this prefix"),
-                flag::FROM_KEY.help("this key and all greater ones"),
+                flag::FROM_KEY.help("this key and all keys after it"),
             ],
             action: Action::Run(|context| Box::pin(role::revoke_permission(context))),
             ..Command::NEW

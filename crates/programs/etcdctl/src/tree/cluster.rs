@@ -59,7 +59,7 @@ pub(super) static ENDPOINT: Command<Run> = Command {
         &Command {
             name: "status",
             short: "Shows version, size and Raft state of each endpoint",
-            long: "Shows version, size and Raft state of each endpoint. The format table names the columns.",
+            long: "Shows version, size and Raft state of each endpoint. The table format has column headers.",
             action: Action::Run(|context| Box::pin(endpoint::status(context))),
             ..Command::NEW
         },
@@ -139,7 +139,7 @@ static ADD: Command<Run> = Command {
     usage: "<memberName> [options]",
     short: "Adds a member",
     flags: &[
-        flag::PEER_URLS.help("its peer URLs, with commas between them"),
+        flag::PEER_URLS.help("its peer URLs, separated by commas"),
         flag::LEARNER.help("add it as a learner, without a vote"),
     ],
     action: Action::Run(|context| Box::pin(member::add(context))),
@@ -158,7 +158,7 @@ static UPDATE: Command<Run> = Command {
     name: "update",
     usage: "<memberID> [options]",
     short: "Changes the peer URLs of a member",
-    flags: &[flag::PEER_URLS.help("its peer URLs, with commas between them")],
+    flags: &[flag::PEER_URLS.help("its peer URLs, separated by commas")],
     action: Action::Run(|context| Box::pin(member::update(context))),
     ..Command::NEW
 };
@@ -166,7 +166,7 @@ static UPDATE: Command<Run> = Command {
 static LIST: Command<Run> = Command {
     name: "list",
     short: "Lists all members",
-    long: "Lists all members. The format table names the columns.",
+    long: "Lists all members. The table format has column headers.",
     flags: &[flag::CONSISTENCY.help("Linearizable(l) or Serializable(s)").default("l").values(&["l", "s"])],
     action: Action::Run(|context| Box::pin(member::list(context))),
     ..Command::NEW

@@ -21,16 +21,16 @@ pub(crate) static GET: Command<Run> = Command {
             .values(&["CREATE", "KEY", "MODIFY", "VALUE", "VERSION"]),
         flag::LIMIT.help("largest number of keys"),
         flag::PREFIX.help("all keys with this prefix"),
-        flag::FROM_KEY.help("this key and all greater ones"),
+        flag::FROM_KEY.help("this key and all keys after it"),
         flag::REV.help("read at this revision"),
         flag::KEYS_ONLY.help("keys without values"),
         flag::COUNT_ONLY.help("print only the number of keys"),
-        flag::PRINT_VALUE_ONLY.help("values without keys, in the format simple"),
+        flag::PRINT_VALUE_ONLY.help("values without keys, in the simple format"),
         flag::MIN_CREATE_REV.help("only keys created at this revision or later"),
         flag::MAX_CREATE_REV.help("only keys created at this revision or before"),
         flag::MIN_MOD_REV.help("only keys changed at this revision or later"),
         flag::MAX_MOD_REV.help("only keys changed at this revision or before"),
-        flag::STREAM.help("receive the reply in pieces (RangeStream)"),
+        flag::STREAM.help("receive the reply in chunks (RangeStream)"),
     ],
     action: Action::Run(|context| Box::pin(get::run(context))),
     ..Command::NEW
@@ -64,7 +64,7 @@ pub(crate) static DEL: Command<Run> = Command {
     flags: &[
         flag::PREFIX.help("all keys with this prefix"),
         flag::PREV_KV.help("also show the previous key and value"),
-        flag::FROM_KEY.help("this key and all greater ones"),
+        flag::FROM_KEY.help("this key and all keys after it"),
         flag::RANGE.help("delete [key, range_end) without a delay"),
     ],
     action: Action::Run(|context| Box::pin(delete::run(context))),
@@ -76,7 +76,7 @@ pub(super) static TXN: Command<Run> = Command {
     usage: "[options]",
     short: "Runs several requests in one transaction",
     long: "Reads a transaction from standard input and runs it. It has three blocks, each followed by an empty line:
-compares, requests for the case that all of them are true, requests for the other case.
+compares, requests to run if all compares are true, and requests to run otherwise.
 
 ---
 mod(\"key1\") > \"0\"
@@ -166,7 +166,7 @@ static LIST: Command<Run> = Command {
 static KEEP_ALIVE: Command<Run> = Command {
     name: "keep-alive",
     usage: "[options] <leaseID>",
-    short: "Renews a lease again and again",
+    short: "Renews a lease until interrupted",
     flags: &[flag::ONCE.help("renew it once")],
     action: Action::Run(|context| Box::pin(lease::keep_alive(context))),
     ..Command::NEW
