@@ -122,7 +122,7 @@ const HELP: Command<Run> = Command::help("");
 static PROGRAM: Program<Run> = Program {
     root: &Command {
         name: "bbolt",
-        short: "Looks at files of bbolt, as its own tool does",
+        short: "Inspects bbolt files, like the bbolt tool",
         commands: &[
             &BUCKETS, &CHECK, &DUMP, &GET, &HELP, &INFO, &INSPECT, &KEYS, &PAGE, &PAGE_ITEM, &PAGES, &STATS,
         ],

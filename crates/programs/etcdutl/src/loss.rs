@@ -72,7 +72,7 @@ impl Loss {
             self.lost(&format!("  {} ({})", stretch(gap), gap.what));
         }
         if gaps.len() > LISTED_MAX {
-            self.line(&format!("  and {} more stretches", gaps.len() - LISTED_MAX));
+            self.line(&format!("  and {} more ranges", gaps.len() - LISTED_MAX));
         }
         let index = snapshot.get(bucket::META, bucket::meta::CONSISTENT_INDEX).ok().flatten();
         let applied = index.and_then(|bytes| <[u8; 8]>::try_from(&bytes[..]).ok()).map(u64::from_be_bytes);
@@ -81,7 +81,7 @@ impl Loss {
                 self.line(&format!("  all of it can be read; it holds the log up to index {applied}"));
             }
             Some(applied) => self.line(&format!("  the rest holds the log up to index {applied}")),
-            None => self.lost("  the index up to which it holds the log is lost"),
+            None => self.lost("  the last applied log index is lost"),
         }
         Ok(applied)
     }
@@ -149,7 +149,7 @@ impl Loss {
         let applied = applied.unwrap_or(0);
         let (held, gone): (Vec<u64>, Vec<u64>) = entries.iter().partition(|index| **index <= applied);
         if !held.is_empty() {
-            self.line(&format!("  lost here, and in the database: entries {}", runs(&held)));
+            self.line(&format!("  lost here, but applied to the database: entries {}", runs(&held)));
         }
         if !gone.is_empty() {
             self.lost(&format!("  lost, and possibly acknowledged: entries {}", runs(&gone)));
@@ -175,7 +175,11 @@ fn stretch(gap: &Gap) -> String {
         (Some(from), None) => format!("bucket {name}: everything from {} on is lost", shown(from)),
         (None, Some(to)) => format!("bucket {name}: everything before {} is lost", shown(to)),
         (Some(from), Some(to)) => {
-            format!("bucket {name}: everything from {} up to before {} is lost", shown(from), shown(to))
+            format!(
+                "bucket {name}: everything from {} up to but excluding {} is lost",
+                shown(from),
+                shown(to)
+            )
         }
     }
 }

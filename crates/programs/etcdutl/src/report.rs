@@ -125,12 +125,12 @@ fn origin(
     facts.push(("kind", if file.has_digest { "snapshot" } else { "database file" }.into()));
     let digest = if !file.has_digest {
         remarks.note(
-            "the file carries no SHA-256: restore it with --skip-hash-check, and only if you trust the copy",
+            "the file has no SHA-256: restore it with --skip-hash-check, and only if you trust the copy",
         );
         "none"
     } else if let Err(error) = file.verify(&database.path, &mut Progress::new("reading", file.db_len)) {
         remarks
-            .blocks(format!("the SHA-256 at the end of the snapshot is not that of its contents: {error}"));
+            .blocks(format!("the SHA-256 at the end of the snapshot does not match its contents: {error}"));
         "wrong"
     } else {
         "right"

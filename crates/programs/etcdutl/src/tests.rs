@@ -164,7 +164,7 @@ fn revisions_are_bumped() {
     let found = hash_kv(&bench.path("r/member/snap/db"), 0, None, None).unwrap();
     assert_eq!((found.revision, found.compacted), (1302, 1302));
     let too_far = Restore { bump_revision: u64::MAX, mark_compacted: true, ..bench.restore("s.db", "r2") };
-    assert!(too_far.run(None, Log::Silent).unwrap_err().text.contains("too much"));
+    assert!(too_far.run(None, Log::Silent).unwrap_err().text.contains("too large"));
     let alone = Restore { bump_revision: 1, ..bench.restore("s.db", "r3") };
     assert_eq!(alone.run(None, Log::Silent).unwrap_err().code, Code::BadArgs);
 }

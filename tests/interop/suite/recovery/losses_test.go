@@ -268,7 +268,7 @@ func (h *history) recover(survivor int, warning string) {
 		if plan, warned, err = try(h, "recover", "plan", h.data(survivor)); err != nil {
 			h.Fatalf("recover plan: %v: %s", err, warned)
 		}
-		refused(h, "holds something else", "recover", "apply", h.data(survivor), "--state", "1-1-0")
+		refused(h, "has changed since", "recover", "apply", h.data(survivor), "--state", "1-1-0")
 	})
 	if listing := mainstay(h, "recover", "plan", h.data(survivor), "-o", "json"); regexp.MustCompile(`"outside": ?true`).MatchString(listing) && !strings.Contains(warned, warning) {
 		h.Fatalf("the plan warns %q, not %q", warned, warning)

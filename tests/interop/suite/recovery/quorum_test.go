@@ -64,7 +64,7 @@ func TestLostQuorum(t *testing.T) {
 			if again := printed(said); len(again) != 3 || again[0] != commands[1] {
 				t.Errorf("apply says something else than the plan:\n%s", said)
 			}
-			refused(t, "holds something else than when the plan was made", apply...)
+			refused(t, "has changed since the plan was made", apply...)
 			// The harness still reserves the ports of the lost members, so the new ones must share
 			// them.
 			for _, command := range commands[1:] {

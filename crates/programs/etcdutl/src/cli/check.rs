@@ -12,7 +12,7 @@ const CHECK: Command<Run> = Command {
     name: "check",
     usage: "<data-dir|snapshot>",
     short: "Shows what a data directory or snapshot contains, and what to know before a move",
-    long: "Reads the data directory of a member that is stopped, or a snapshot, of etcd's or ours, and says what it holds and what would surprise when another server takes it over. Never writes.",
+    long: "Reads a snapshot or a stopped member's data directory, from etcd or Mainstay. Reports its contents and any problems to expect when another server takes it over. Never writes.",
     flags: &[
         flag::OUTPUT.help("table or json").default("table").short('o').values(&["table", "json"]),
         flag::WAL_DIR.help("where the log is, if not in the data directory"),

@@ -12,7 +12,7 @@ pub(super) static PROGRAM: Program<Run> = Program {
         name: "mainstay repair",
         usage: "--show-loss <data-dir>",
         short: "Shows what a damaged data directory has lost",
-        long: "Reads the data directory of a member that is stopped and says which rows of the database and which entries of the log cannot be read any more. Never writes.\n\nA member of a cluster needs none of this: when it starts, it takes what it lost from the others. One that is alone refuses to start; what is lost comes back from a snapshot (etcdutl snapshot restore).",
+        long: "Reads the data directory of a member that is stopped and says which rows of the database and which entries of the log cannot be read any more. Never writes.\n\nA member of a cluster needs none of this: when it starts, it fetches the lost data from the others. A single member refuses to start; restore it from a snapshot (etcdutl snapshot restore).",
         flags: &[
             flag::SHOW_LOSS.help("say what is lost"),
             flag::WAL_DIR.help("where the log is, if not in the data directory"),
@@ -39,7 +39,7 @@ pub fn repair(words: &[String]) -> u8 {
 fn run_repair(call: &Call<Run>) -> Result<String, Failure> {
     if !call.flags.get(flag::SHOW_LOSS) {
         return Err(Failure::bad_args(
-            "a member repairs itself from the others when it starts; alone, only --show-loss can be done"
+            "a member repairs itself from the others when it starts; this command only has --show-loss"
                 .to_owned(),
         ));
     }
@@ -49,7 +49,7 @@ fn run_repair(call: &Call<Run>) -> Result<String, Failure> {
     if loss.any {
         print(&loss.text);
         return Err(Failure::new(
-            "something is lost, see above; a snapshot has what was there when it was saved",
+            "something is lost, see above; a snapshot restores the data as of when it was saved",
         ));
     }
     Ok(loss.text)

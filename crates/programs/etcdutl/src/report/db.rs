@@ -102,7 +102,7 @@ fn file(snapshot: &Snapshot, remarks: &mut Remarks) -> Group {
         facts.extend([("free pages", count.into()), ("free in percent", percent.into())]);
         if percent >= FREE_PERCENT && snapshot.size() > SMALL_BYTES {
             remarks.note(format!(
-                "{percent} % of the database are free pages; a defragmentation would give them back"
+                "{percent} % of the database are free pages; defragmentation would release them"
             ));
         }
     }
@@ -140,7 +140,7 @@ fn versions(
     if let Some(downgrade) = downgrade {
         facts.push(("downgrade to", downgrade.target.as_str().into()));
         remarks.surprise(format!(
-            "a downgrade to {} is under way: finish it, or cancel it with `etcdctl downgrade cancel`, before servers are exchanged",
+            "a downgrade to {} is under way: finish it, or cancel it with `etcdctl downgrade cancel`, before replacing servers",
             downgrade.target
         ));
     }
@@ -186,7 +186,7 @@ fn members(small: &SmallState, remarks: &mut Remarks) -> Group {
     let learners: Vec<String> = cluster.learners().map(|member| member.id.to_string()).collect();
     if !learners.is_empty() {
         remarks.surprise(format!(
-            "learners are among the members ({}): promote or remove them first, a snapshot restore makes voters only",
+            "learners are among the members ({}): promote or remove them first, because a snapshot restore creates only voters",
             learners.join(", ")
         ));
     }

@@ -24,7 +24,7 @@ pub(super) fn read(disk: &Arc<dyn Disk>, member: &Config, db: &Facts, remarks: &
             groups.push(log(&recovered, &wal_dir, (db.applied, goes_on), remarks));
         }
         Err(WalError::NotFound { .. }) => remarks.blocks(format!(
-            "there is no log in {}: name it with --wal-dir, or restore the directory from a snapshot",
+            "there is no log in {}: specify it with --wal-dir, or restore the directory from a snapshot",
             wal_dir.display()
         )),
         Err(error) => remarks.blocks(format!("the log cannot be used: {error}")),
@@ -50,13 +50,13 @@ fn log(
     let unreadable = recovered.entries.iter().filter(to_come).filter(|entry| !is_readable(entry)).count();
     if unreadable > 0 {
         remarks.blocks(format!(
-            "{unreadable} entries that the database lacks cannot be applied: they are of another version, or writes of clients of the v2 API; let the server that wrote them start on them and stop once more"
+            "{unreadable} entries that the database lacks cannot be applied: they are from another version, or are v2 API writes; start and stop the server that wrote them once more"
         ));
     }
     let old = recovered.entries.iter().filter(|entry| V2Request::of_client(entry).is_some()).count();
     if old > 0 {
         remarks.surprise(format!(
-            "{old} entries of the log are requests of the v2 API, which are passed over: let etcd 3.5 make a snapshot first"
+            "{old} entries of the log are requests of the v2 API, which are skipped: let etcd 3.5 make a snapshot first"
         ));
     }
     let facts = vec![
@@ -96,13 +96,13 @@ fn judge_pair(
             }
             if goes_on > applied {
                 remarks.note(format!(
-                    "the database is older than its log; a server starts with the one that a leader has sent, and with the log up to index {goes_on}. This report describes the old one"
+                    "the database is older than its log; a server starts with the database that a leader has sent, and with the log up to index {goes_on}. This report describes the old database"
                 ));
             }
             Some(goes_on)
         }
         Err(error) => {
-            remarks.blocks(format!("log and database do not go together: {error}"));
+            remarks.blocks(format!("log and database do not match: {error}"));
             Some(applied)
         }
     }
@@ -144,8 +144,7 @@ fn beside(data_dir: &Path, remarks: &mut Remarks) -> Group {
     let with = |end: &str| names.iter().filter(|name| name.ends_with(end)).count();
     let received = with(".snap.db");
     if received > 0 {
-        remarks
-            .note(format!("{received} databases that were received from a leader lie beside the database"));
+        remarks.note(format!("{received} databases received from a leader are stored next to the database"));
     }
     let broken = with(".broken");
     if broken > 0 {

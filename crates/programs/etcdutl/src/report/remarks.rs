@@ -46,12 +46,12 @@ impl Remarks {
         }
         if storage.is_none() {
             self.surprise(
-                "the storage version is unknown: the file is of etcd 3.4 or older, or its member has never made a snapshot; let etcd 3.5 serve it once",
+                "the storage version is unknown: the file is from etcd 3.4 or older, or its member has never made a snapshot; let etcd 3.5 serve it once",
             );
         }
         if let Some(cluster) = cluster.filter(|cluster| cluster.minor_only() > SERVER.minor_only()) {
             self.blocks(format!(
-                "the cluster version is {cluster}: this server is of {} and must not serve it",
+                "the cluster version is {cluster}: this server is version {} and must not serve it",
                 SERVER.cluster_text()
             ));
         }

@@ -90,7 +90,7 @@ impl Files {
             _ if old.is_some() => None,
             BootError::Wal(WalError::NotFound { .. }) => {
                 return Err(Failure::new(format!(
-                    "there is no log in {}: name its folder with --wal-dir. If it is lost, `etcdutl snapshot restore --skip-hash-check {}` makes a new member of the database alone",
+                    "there is no log in {}: specify its directory with --wal-dir. If it is lost, `etcdutl snapshot restore --skip-hash-check {}` creates a new member from the database alone",
                     member.wal_dir().display(),
                     own.display()
                 )));
@@ -204,7 +204,7 @@ fn separate_log(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<PathBu
     let places = [above, fs::canonicalize(&named).ok()];
     if places.iter().flatten().any(|place| place.starts_with(&member)) {
         let what = format!(
-            "the log is in {}, within {}, which is replaced as a whole: move it to another directory, and name that with --wal-dir",
+            "the log is in {}, within {}, which is replaced as a whole: move it to another directory, and specify that with --wal-dir",
             named.display(),
             member.display()
         );

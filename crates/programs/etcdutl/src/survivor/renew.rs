@@ -61,7 +61,7 @@ impl Renewal {
         let survivor = files.survivor(state_now)?;
         if survivor.state != state {
             return Err(Failure::new(format!(
-                "{} holds something else than when the plan was made: its state is {}, not {state}",
+                "{} has changed since the plan was made: its state is {}, not {state}",
                 data_dir.display(),
                 survivor.state
             )));
@@ -162,7 +162,7 @@ fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
         let what = path_error("copy to", to, &error);
         match error.kind() {
             io::ErrorKind::StorageFull => Failure::new(format!(
-                "{what}: the old database is kept, so there must be space for another one of the same size"
+                "{what}: the old database is kept, so there must be space for a second database of the same size"
             )),
             _ => Failure::new(what),
         }
@@ -197,7 +197,7 @@ fn exchange(new: &Path, old: &Path) -> Result<PathBuf, Failure> {
         let what = path_error("rename", old, &error);
         match error.kind() {
             io::ErrorKind::ResourceBusy => Failure::new(format!(
-                "{what}: it is a mount point. Copy the directory to another place, and name that instead"
+                "{what}: it is a mount point. Copy the directory elsewhere, and specify the copy instead"
             )),
             _ => Failure::new(what),
         }

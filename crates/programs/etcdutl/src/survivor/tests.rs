@@ -108,7 +108,7 @@ fn a_new_cluster_has_all_that_the_survivor_had() {
     // The member has run in the meantime.
     write(&m1, 3, 5, &[("c", "1")]);
     let refused = Renewal::of(&m1, None, &planned.state, None).map(drop).unwrap_err();
-    assert!(refused.text.contains("something else than when the plan was made"), "{refused}");
+    assert!(refused.text.contains("has changed since the plan was made"), "{refused}");
     assert_eq!(fs::read_dir(&m1).unwrap().count(), 1, "nothing is left of it");
 
     let old = Survivor::read(&m1, None, None).unwrap();
