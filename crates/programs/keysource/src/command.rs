@@ -41,7 +41,7 @@ pub(crate) fn output(line: &str, timeout: Duration) -> Result<Output, String> {
             let _ = child.wait();
             return Err(match is_too_long {
                 true => format!("prints more than {INPUT_BYTES_MAX} bytes"),
-                false => format!("has not ended within {timeout:?}"),
+                false => format!("has not exited within {timeout:?}"),
             });
         }
         match child.try_wait().map_err(|error| format!("cannot be waited for: {error}"))? {
@@ -97,7 +97,7 @@ mod tests {
     #[test]
     fn a_command_that_hangs_is_killed() {
         for line in ["sleep 600", "exec >&-; sleep 600"] {
-            assert_eq!(output(line, Duration::from_millis(50)).unwrap_err(), "has not ended within 50ms");
+            assert_eq!(output(line, Duration::from_millis(50)).unwrap_err(), "has not exited within 50ms");
         }
     }
 }

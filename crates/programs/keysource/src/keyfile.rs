@@ -118,7 +118,7 @@ mod tests {
         assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o640);
 
         fs::write(&path, "half").unwrap();
-        assert!(add_key(&path).unwrap_err().to_string().contains("has no key in line 1"));
+        assert!(add_key(&path).unwrap_err().to_string().contains("has no key on line 1"));
         assert_eq!((fs::read(&path).unwrap(), fs::read_dir(&dir).unwrap().count()), (b"half".to_vec(), 1));
     }
 }

@@ -65,7 +65,7 @@ fn from_lines(lines: &[(usize, &str)]) -> Result<Vec<Secret>, String> {
     }
     let each = lines.iter().map(|(number, line)| {
         decode(line).ok_or_else(|| {
-            format!("has no key in line {number}, which has {} characters; {EXPECTED}", line.chars().count())
+            format!("has no key on line {number}, which has {} characters; {EXPECTED}", line.chars().count())
         })
     });
     each.collect::<Result<_, _>>().or_else(|error| {
@@ -141,7 +141,7 @@ mod tests {
         let read = read(format!("{}\n# old\n{BASE64}\n", "ab".repeat(32)).as_bytes());
         assert_eq!(read, Ok(vec![vec![0xab; 32], key()]));
         let error = keys(format!("{HEX}\r\n\r\n{}", &HEX[..20]).as_bytes()).unwrap_err();
-        assert!(error.starts_with("has no key in line 3, which has 20 characters"), "{error}");
+        assert!(error.starts_with("has no key on line 3, which has 20 characters"), "{error}");
     }
 
     #[test]

@@ -52,7 +52,7 @@ impl Source {
             // Later messages name the path.
             (Some(path), None) if !path.exists() && is_key(path.as_os_str().as_encoded_bytes()) => {
                 return Err(
-                    "--encryption-key-file has the key itself: write it to a file, and give its name"
+                    "--encryption-key-file was given the key itself: write it to a file, and give its name"
                         .to_owned(),
                 );
             }

@@ -108,7 +108,7 @@ func TestRefusals(t *testing.T) {
 		"no key was given":        {"--replace-lost-member"},
 		"needs the key " + key.id: {other.flag(), "--replace-lost-member"},
 		"No such file":            {key.flag() + ".missing"},
-		"has no key in line 1":    {"--encryption-key-file", half},
+		"has no key on line 1":    {"--encryption-key-file", half},
 		"key-file is empty":       {"--encryption-key-file="},
 	} {
 		refuses(t, ours(t, flags...), dir, text)
