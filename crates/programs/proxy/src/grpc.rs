@@ -227,7 +227,7 @@ async fn recover_ordering(proxy: &Proxy) {
     let request = RangeRequest { key: "_".into(), keys_only: true, ..RangeRequest::default() };
     while let Err(status) = proxy.store.read(&caller, &request).await {
         if wants_user(&status) {
-            let message = "ordering starts with the first reply, because only users may read";
+            let message = "ordering starts with the first reply, because reads require a login";
             log!(Warn, message, "error" => status.message.to_string());
             return;
         }

@@ -57,7 +57,7 @@ static GRPC_PROXY_START: Command<Run> = Command {
             .help("interval for updating the endpoints from the member list; 0 for never"),
         flag::DIAL_KEEPALIVE_TIME.help("time without data before a member is pinged; 0 for never"),
         flag::DIAL_KEEPALIVE_TIMEOUT.help("time limit for the response to this ping").default("20s"),
-        flag::PERMIT_WITHOUT_STREAM.help("ping members also while there are no calls"),
+        flag::PERMIT_WITHOUT_STREAM.help("ping members even when there are no calls"),
         flag::MAX_SEND_BYTES.help("maximum size of a request to a member, in bytes").default("1572864"),
         flag::MAX_RECV_BYTES.help("maximum size of a reply from a member, in bytes").default("2147483647"),
         flag::CERT
@@ -119,4 +119,4 @@ const DISCOVERY_SRV: Flag =
 const DISCOVERY_SRV_NAME: Flag =
     flag::DISCOVERY_SRV_NAME.help("suffix of the service in SRV records, as in etcd-client-ssl-SUFFIX");
 const INSECURE_DISCOVERY: Flag =
-    flag::INSECURE_DISCOVERY.help("accept discovered endpoints without TLS, and do not check any");
+    flag::INSECURE_DISCOVERY.help("accept discovered endpoints without TLS, and do not validate endpoints");

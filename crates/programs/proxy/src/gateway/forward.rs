@@ -90,7 +90,7 @@ pub(super) async fn run(listener: TcpListener, targets: Vec<Target>, retry_delay
             Ok(client) => {
                 let turn = turns.next().unwrap_or_default();
                 if workers[turn].send(client).is_err() {
-                    return io::Error::other("a thread of the gateway has ended");
+                    return io::Error::other("a gateway thread has exited");
                 }
             }
             Err(error) => {

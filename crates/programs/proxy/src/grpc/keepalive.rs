@@ -90,7 +90,7 @@ pub(crate) async fn serve(proxy: &Arc<Proxy>, caller: &Caller, call: Call) -> Re
     };
     let write = async {
         while let Some(answer) = answers.recv().await {
-            let lost = || Status::new(Code::Unavailable, "the renewal was given up");
+            let lost = || Status::new(Code::Unavailable, "the renewal was abandoned");
             let answer: Answer = answer.await.unwrap_or_else(|_| Err(lost()));
             replies.send(answer?).await?;
         }
