@@ -43,7 +43,7 @@ pub fn check_rows(snapshot: &Snapshot) -> Result<(), Failure> {
             return Err(broken(format!("bucket key: {} is not a revision", golang::hex(key))));
         };
         if last.is_some_and(|last| revision <= last) {
-            return Err(broken(format!("bucket key: revision {revision} comes twice or too late")));
+            return Err(broken(format!("bucket key: revision {revision} is repeated or out of order")));
         }
         if mvcc::KeyValue::decode(row).is_none() {
             return Err(broken(format!("bucket key: the row of revision {revision} cannot be read")));

@@ -33,7 +33,7 @@ pub fn file(path: &Path, key: Key<'_>) -> Result<LocalFile, Failure> {
     let shown = path.display();
     let Some(source) = key else {
         return Err(Failure::new(format!(
-            "{shown} is encrypted: name its key with --encryption-key-file, --encryption-key-command or --encryption-kms-socket"
+            "{shown} is encrypted: specify its key with --encryption-key-file, --encryption-key-command or --encryption-kms-socket"
         )));
     };
     let real = path.canonicalize().unwrap_or_else(|_| path.to_owned());

@@ -14,11 +14,11 @@ const BEGINNINGS: [(&[u8], &str); 12] = [
     (b"Salted__", "encrypted by openssl; decrypt it first"),
     (b"age-encryption.org", "encrypted by age; decrypt it first"),
     (b"-----BEGIN", "a certificate, key or message in PEM"),
-    (b"SQLite format 3", "a database of SQLite"),
+    (b"SQLite format 3", "an SQLite database"),
     (b"\xff\xfe", "text in UTF-16"),
     (b"\xfe\xff", "text in UTF-16"),
     // The length and the padding of a checksum record.
-    (b"\x04\0\0\0\0\0\0\x84", "a segment of a write-ahead log; name the data directory instead"),
+    (b"\x04\0\0\0\0\0\0\x84", "a segment of a write-ahead log; specify the data directory instead"),
 ];
 /// The position and the text of the signature of a tar archive.
 const TAR: (usize, &[u8]) = (257, b"ustar");

@@ -160,7 +160,7 @@ fn bumped(db: &Db, amount: u64, log: Log) -> Result<[Write; 2], Failure> {
     let latest = last.and_then(|(key, _)| Revision::decode(&key)).map_or(0, |(revision, _)| revision.main);
     let Some(next) = i64::try_from(amount).ok().and_then(|amount| latest.checked_add(amount)) else {
         return Err(Failure::new(format!(
-            "--bump-revision {amount} is too much: revisions end at {}, and the latest is {latest}",
+            "--bump-revision {amount} is too large: the maximum revision is {}, and the latest is {latest}",
             i64::MAX
         )));
     };
