@@ -16,15 +16,15 @@ const ADVICE: &[(&str, &str)] = &[
     ),
     (
         "bind: failed to lookup address",
-        "that name has no address here: add it to /etc/hosts or DNS, or give the address itself",
+        "that name does not resolve here: add it to /etc/hosts or DNS, or give the address itself",
     ),
     (
         "bind: permission denied",
-        "ports below 1024 need the capability CAP_NET_BIND_SERVICE; choose a higher port, or give it to the process",
+        "ports below 1024 need the capability CAP_NET_BIND_SERVICE; choose a higher port, or grant the capability to the process",
     ),
     (
         "permission denied",
-        "the path belongs to another user: start as that user, or give it to this one (chown -R USER PATH)",
+        "the path belongs to another user: start as that user, or change its owner (chown -R USER PATH)",
     ),
     (
         "read-only file system",
@@ -42,7 +42,7 @@ const ADVICE: &[(&str, &str)] = &[
     ("too many open files", "raise the limit of open files (LimitNOFILE= for systemd, ulimit -n)"),
     (
         "another process holds the lock",
-        "a member runs on this data directory already: stop it first, or choose another --data-dir",
+        "a member is already using this data directory: stop it first, or choose another --data-dir",
     ),
 ];
 

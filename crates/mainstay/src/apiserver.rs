@@ -44,7 +44,7 @@ pub fn run(mut settings: Settings) -> Result<()> {
     };
     let server = match apiserver::start(settings, endpoints, &|| stop.came().is_some()) {
         Err(StartError::Interrupted) => return store.map_or(Ok(()), |(store, _socket)| store.stop()),
-        started => started.context("the API server does not start")?,
+        started => started.context("cannot start the API server")?,
     };
     writeln!(io::stdout(), "the Kubernetes API is served at {}", server.url())?;
     systemd::notify_ready();
@@ -66,7 +66,7 @@ fn start_store(dir: &Path, stop: &StopSignal) -> Result<Option<(Running, Socket)
     let url = format!("unix://{}", socket.path.display());
     let node = node::Config { advertise_client_urls: vec![url], ..node::Config::new("default", dir) };
     let running = Running::alone(node, Program { doctor: None, ..program() }, &stop.stop)
-        .context("the store does not start")?;
+        .context("cannot start the store")?;
     Ok(running.map(|running| (running, socket)))
 }
 

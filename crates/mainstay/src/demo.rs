@@ -84,7 +84,7 @@ fn one(stay: bool) -> Result<ExitCode> {
         ..node::Config::new("demo", &dir.0)
     };
     let running = Running::alone(node, program(), &Stop::default())?;
-    let running = running.context("the member was stopped while it started")?;
+    let running = running.context("the member was stopped during startup")?;
     say(format_args!("a member serves {client_url} from {}", dir.0.display()))?;
     // Dropping the runtime closes its connections. Otherwise the member would wait for them when it stops.
     runtime::Builder::new_current_thread().enable_all().build()?.block_on(show(client))?;
@@ -112,8 +112,8 @@ async fn show(address: &str) -> Result<()> {
     say(format_args!("put    greeting = hello      at revision {}", revision(reply.header.as_ref())))?;
 
     let reply = client.range(RangeRequest { key: "greeting".into(), ..Default::default() }).await?;
-    let kv = reply.kvs.first().context("the key that was put is not there")?;
-    ensure!(kv.value == "hello", "the value is another one");
+    let kv = reply.kvs.first().context("the key that was put is missing")?;
+    ensure!(kv.value == "hello", "the value is wrong");
     say(format_args!(
         "get    greeting = {}      at revision {}",
         text(&kv.value),
@@ -128,7 +128,7 @@ async fn show(address: &str) -> Result<()> {
     while seen < 2 {
         for event in watches.next().await?.reply.events {
             let what = if event.r#type() == EventType::Put { "put" } else { "delete" };
-            let kv = event.kv.context("an event without a pair")?;
+            let kv = event.kv.context("an event has no key")?;
             say(format_args!(
                 "watch  {} = {}      {what} at revision {}",
                 text(&kv.key),

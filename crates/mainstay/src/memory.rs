@@ -24,7 +24,7 @@ pub(crate) fn lock() -> Result<()> {
             "--memory-mlock: this process may lock {bytes} bytes of memory only; give it the capability CAP_IPC_LOCK, or lift the limit (LimitMEMLOCK=infinity for systemd, ulimit -l unlimited)"
         ),
         Err(LockError::Refused(error)) => {
-            return Err(anyhow!(error).context("--memory-mlock: the system does not lock the memory"));
+            return Err(anyhow!(error).context("--memory-mlock: the system refused to lock memory"));
         }
         Err(LockError::Unsupported) => bail!("--memory-mlock: memory can be locked on Linux only"),
     }

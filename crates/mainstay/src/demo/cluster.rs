@@ -60,7 +60,7 @@ async fn show(plan: &Plan) -> Result<()> {
     say(format_args!("export ETCDCTL_CERT={}", certificates.certificate.display()))?;
     say(format_args!("export ETCDCTL_KEY={}\n", certificates.key.display()))?;
     say(format_args!("see them at {}", cluster.pages().join(" ")))?;
-    say(format_args!("then for example `mainstay status`, or etcdctl; Ctrl-C ends everything"))?;
+    say(format_args!("then for example `mainstay status`, or etcdctl; Ctrl-C stops everything"))?;
 
     let (told, mut puts) = mpsc::channel(1024);
     let writer = Client::open(&Settings { request_timeout: Some(TRY_TIME), ..settings.clone() }).await?;
@@ -319,7 +319,7 @@ impl Cluster {
                 Some(_) => {}
                 None => {
                     if let Some(status) = member.child.try_wait()? {
-                        bail!("m{at} has ended by itself: {status}");
+                        bail!("m{at} exited unexpectedly: {status}");
                     }
                 }
             }
