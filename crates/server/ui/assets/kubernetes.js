@@ -59,7 +59,7 @@ class Reader {
       value |= BigInt(byte & 0x7f) << shift;
       if (byte < 0x80) return BigInt.asIntN(64, value);
     }
-    throw new Error('a number without an end');
+    throw new Error('an unterminated number');
   }
 
   /** @param {number} length */

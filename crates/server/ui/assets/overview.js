@@ -160,7 +160,7 @@ function row(member, { self, members, state, now }) {
       time(facts.up_seconds),
       facts.version,
     ]);
-  } else if (error === null) cells = remark('It answers, but reports no figures, as with etcd.');
+  } else if (error === null) cells = remark('It answers, but reports no statistics. This is normal for etcd.');
   else if (downSince === null) cells = remark(plain(error));
   else cells = remark(`for ${time(Math.max((now - downSince) / 1000, 1))}, since `, when(downSince), ': ', plain(error));
   return h('tr', {}, h('th', { scope: 'row' }, h('strong', {}, plain(member.name)), member.id === self && h('span', { class: 'tag' }, 'this one')),

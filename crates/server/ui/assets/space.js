@@ -72,7 +72,7 @@ async function permitted(user, signal) {
   const weights = await weighAll(spans, signal);
   const all = weights.reduce((sum, { keys, bytes }) => ({ keys: sum.keys + keys, bytes: sum.bytes + bytes }), { keys: 0, bytes: 0 });
   return [
-    heading('Space', 'Of the keys that you may read.'),
+    heading('Space', 'Only keys that you may read are counted.'),
     spans.length === 0 ? empty('You may read no keys', 'None of your roles has a read permission.') : h('ul', { class: 'bars' }, ...spans.map((span, place) =>
       bar(spanText(span), weights[place], all, span.end === endOf(span.from) ? `#/space/${toLink(span.from)}` : null))),
   ];
@@ -98,7 +98,7 @@ async function weighAll(spans, signal) {
 function inUse(signal) {
   const place = h('section', { class: 'sections', 'aria-label': 'Requests to this member' });
   const list = (/** @type {string} */ title, /** @type {[Node, string][]} */ rows) => h('div', {}, h('h3', {}, title),
-    rows.length === 0 ? h('p', { class: 'note' }, 'none in the last seconds') : h('ul', { class: 'pairs' }, ...rows.slice(0, BUSY_MAX).map(([name, what]) =>
+    rows.length === 0 ? h('p', { class: 'note' }, 'none in the last few seconds') : h('ul', { class: 'pairs' }, ...rows.slice(0, BUSY_MAX).map(([name, what]) =>
       h('li', {}, name, h('span', { class: 'count' }, what)))));
   const rate = (/** @type {import('./api.js').Rate} */ { per_second: all, writes_per_second: writes }) =>
     (writes === 0 ? `${number(all)} requests/s` : writes >= all ? `${number(all)} writes/s` : `${number(all)} requests/s, ${number(writes)} writes/s`);

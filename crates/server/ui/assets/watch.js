@@ -63,7 +63,7 @@ export function watch(main, [link], signal) {
     connection = own;
     const missed = mine.next === 0 ? 0 : newestRevision() - mine.next - MISSED_MAX;
     if (missed > 0) mine.next += missed;
-    said.textContent = missed > 0 ? `${counted(missed, 'revision')} passed while this page was hidden, and are left out` : progress(mine.seen);
+    said.textContent = missed > 0 ? `${counted(missed, 'revision')} skipped while this page was hidden` : progress(mine.seen);
     try {
       for await (const reply of stream('watch', { create_request: { ...mine.range, start_revision: mine.next } }, own.signal)) {
         if (reply.compact_revision) {

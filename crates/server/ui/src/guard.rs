@@ -77,8 +77,7 @@ fn text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
 
 /// The refusal if a request names a host other than this member.
 pub(crate) fn refuse_name(names: &Names, secure: bool, request: &Parts) -> Option<Response<Bytes>> {
-    let text =
-        "This member has no such name. Use its address, localhost, or a name of --advertise-client-urls.";
+    let text = "This member does not accept this host name. Use its address, localhost, or a name from --advertise-client-urls.";
     (!names.has(host_of(request), secure)).then(|| refusal(StatusCode::MISDIRECTED_REQUEST, text))
 }
 
