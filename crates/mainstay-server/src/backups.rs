@@ -88,7 +88,7 @@ pub(crate) fn plan(settings: &Settings) -> Result<Option<Plan>> {
 fn read_login(path: &Path) -> Result<(String, String)> {
     let shown = path.display();
     let about = std::fs::metadata(path).with_context(|| format!("{shown} cannot be read"))?;
-    anyhow::ensure!(about.len() <= LOGIN_BYTES_MAX, "{shown} is too large for a name and a password");
+    anyhow::ensure!(about.len() <= LOGIN_BYTES_MAX, "{shown} is too large to be a user name and password");
     let bytes = config::read_file(path).with_context(|| format!("{shown} cannot be read"))?;
     let bytes = config::encoding::to_utf8(&bytes);
     let text = std::str::from_utf8(&bytes).map_err(|_| anyhow!("{shown} is not UTF-8"))?;
@@ -125,8 +125,10 @@ impl Backup {
                 log!(Error, "no backups are kept", "error" => error.as_str());
             }
             // The target is no longer inspected, so the last result must not be kept.
-            let coverage =
-                Coverage::unknown(error.unwrap_or_else(|| "the member stops".to_owned()), backup::clock());
+            let coverage = Coverage::unknown(
+                error.unwrap_or_else(|| "the member is stopping".to_owned()),
+                backup::clock(),
+            );
             known.set_inspection(Arc::new(Inspection { coverage, archive: None }));
             // A full backup that is still being written is abandoned. Incomplete backups are never listed.
             runtime.shutdown_background();

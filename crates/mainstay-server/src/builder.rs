@@ -18,7 +18,7 @@ const REFUSED: [(&str, &str); 6] = [
     ("enable-log-rotation", "use Config::log"),
     ("memory-mlock", "lock the memory of your process yourself"),
     ("ui", "only the program `mainstay` serves the web page"),
-    ("config-file", "it would replace all other settings; give them by Config::flag"),
+    ("config-file", "it would replace all other settings; set them with Config::flag"),
 ];
 
 /// Flags with which the caller, or `--join`, decides where the member listens.
@@ -137,7 +137,9 @@ impl Config {
         let mut args = vec!["mainstay".to_owned(), format!("--data-dir={data_dir}")];
         for (name, value) in &self.flags {
             if let Some((_, advice)) = REFUSED.iter().find(|(start, _)| name.starts_with(start)) {
-                return Err(Error::Config(format!("--{name} is not for an embedded member: {advice}")));
+                return Err(Error::Config(format!(
+                    "--{name} does not apply to an embedded member: {advice}"
+                )));
             }
             args.push(format!("--{name}={value}"));
         }
@@ -149,7 +151,9 @@ impl Config {
         };
         match config::load(&sources) {
             Ok(Command::Start(settings)) => Ok((config::without_passwords(&args), *settings)),
-            Ok(Command::Help | Command::Version) => Err(Error::Config("these flags start no member".into())),
+            Ok(Command::Help | Command::Version) => {
+                Err(Error::Config("these flags do not start a member".into()))
+            }
             Err(LoadError::Logged { notices, .. }) => Err(Error::Config(reason(&notices))),
             Err(error) => Err(Error::Config(error.to_string())),
         }

@@ -133,7 +133,7 @@ impl Checker {
         match judge::initial(me, &own.hash, &asked) {
             Verdict::Corrupt(_) => bail!("{me} found data inconsistency with peers"),
             Verdict::Incomplete => {
-                log!(Warn, "initial corruption check: no other member could be compared with",
+                log!(Warn, "initial corruption check: no other member to compare with",
                 "local-member-id" => me.to_string());
             }
             Verdict::Equal(compared) => log!(Info, "initial corruption checking passed; no corruption",
@@ -160,7 +160,7 @@ impl Checker {
         match judge::periodic(self.me(), &before, &after, &asked) {
             Verdict::Corrupt(ids) => self.raise(&ids).await,
             Verdict::Incomplete => {
-                log!(Warn, "peer corruption check: no other member could be compared with");
+                log!(Warn, "peer corruption check: no other member to compare with");
             }
             Verdict::Equal(compared) => {
                 log!(Info, "finished peer corruption check", "number-of-peers-checked" => compared);

@@ -24,7 +24,7 @@ pub(crate) fn look(config: &Config) {
     for dir in [&config.data_dir, &config.data_dir.join("member"), &config.wal_dir()] {
         if let Some(mode) = open_mode(dir) {
             let what = format!(
-                "{} has mode {mode:04o}: others may read the data; {PRIVATE:04o} keeps them out",
+                "{} has mode {mode:04o}: other users may read the data; use mode {PRIVATE:04o}",
                 dir.display()
             );
             log!(Warn, "check file permission", "error" => what);

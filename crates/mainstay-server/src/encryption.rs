@@ -118,8 +118,8 @@ impl Handle {
             return Err("the data directory is not encrypted".to_owned());
         }
         let (reply, answer) = oneshot::channel();
-        self.requests.try_send(reply).map_err(|_| "other rotations wait for the key source")?;
-        answer.await.unwrap_or_else(|_| Err("the member stops".to_owned()))
+        self.requests.try_send(reply).map_err(|_| "other rotations are waiting for the key source")?;
+        answer.await.unwrap_or_else(|_| Err("the member is stopping".to_owned()))
     }
 
     fn export(&self) {

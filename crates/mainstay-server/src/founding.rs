@@ -138,7 +138,7 @@ pub(crate) fn confirm(
                     "start with --replace-lost-member if this member has lost its data directory"
                 }
             };
-            log!(Warn, "this member has no data, and creates no cluster while other members may have some; waiting for them",
+            log!(Warn, "this member has no data, and will not create a cluster while other members may have data; waiting for them",
                 "members" => reasons, "advice" => advice);
         }
         if pause(PAUSE) {
@@ -154,5 +154,5 @@ fn answer_others(settings: &Settings) -> Result<serve::Server> {
     let routes = Routes::default().page(&[Traffic::Peer], "/members", |_, _| async {
         peer::waiting_page().map(|body| Box::pin(body) as Streamed).into()
     });
-    routes.serve(serve::Config::default(), serve::open(&listen)?).context("the network threads do not start")
+    routes.serve(serve::Config::default(), serve::open(&listen)?).context("cannot start the network threads")
 }

@@ -54,7 +54,7 @@ fn next_step(
         return match member.name.is_empty() || may_replace {
             true => Step::Start,
             false => Step::Refuse(format!(
-                "member {} of the cluster is known at {} already. If it was this one and has lost its data directory, start with --replace-lost-member, too; else choose other addresses, or remove it with `mainstay member remove {:x}`",
+                "member {} of the cluster is already registered at {}. If that is this member and it has lost its data directory, start with --replace-lost-member, too; else choose other addresses, or remove it with `mainstay member remove {:x}`",
                 label(member),
                 own.join(","),
                 member.id
@@ -76,7 +76,7 @@ fn next_step(
         && let Some(member) = members.iter().find(|member| member.peer_ur_ls.iter().all(|url| is_remote(url)))
     {
         return Step::Refuse(format!(
-            "this member advertises {}, which other machines cannot reach, and member {} runs on another machine, at {}: start this one with --listen-peer-urls and --listen-client-urls for addresses that can be reached from there",
+            "this member advertises {}, which other machines cannot reach, and member {} runs on another machine, at {}: start this member with --listen-peer-urls and --listen-client-urls for addresses that can be reached from there",
             own.join(","),
             label(member),
             member.peer_ur_ls.join(",")
@@ -88,7 +88,7 @@ fn next_step(
         && members.iter().flat_map(|m| &m.peer_ur_ls).all(is_secure)
     {
         return Step::Refuse(
-            "the members have certificates for each other: this one needs --certs-dir, or --peer-cert-file, --peer-key-file and --peer-trusted-ca-file".into(),
+            "the members use peer certificates: this member needs --certs-dir, or --peer-cert-file, --peer-key-file and --peer-trusted-ca-file".into(),
         );
     }
     let learners: Vec<&pb::Member> = members.iter().filter(|member| member.is_learner).collect();
@@ -167,7 +167,7 @@ fn advance(
     match next_step(config, &members, may_replace, is_remote) {
         Step::Add => {
             others.check_peers(&members)?;
-            log!(Info, "the cluster is asked to add this member, as a learner",
+            log!(Info, "asking the cluster to add this member as a learner",
                 "peer-urls" => config.advertise_peer_urls.join(","));
             others.add(&client, config)?;
             Ok(None)

@@ -99,7 +99,7 @@ fn reason(stranger: &Stranger, view: &View, phase: Phase) -> Option<&'static str
     if stranger.is_successor && (phase == Phase::Starting || founded_without_it) {
         Some("which was restored or recovered from it, and has replaced it")
     } else if founded_without_it && view.is_empty {
-        Some("while this one is empty, and was created without that member")
+        Some("while this cluster is empty and was created without that member")
     } else {
         None
     }

@@ -159,7 +159,7 @@ impl Maintainer {
                 .await?;
             // Another member may have cleared the alarm first.
             if !reply.alarms.is_empty() {
-                log!(Info, "cleared the alarm NOSPACE: there is room again", "member-id" => id.to_string());
+                log!(Info, "cleared the alarm NOSPACE: there is free space again", "member-id" => id.to_string());
             }
         }
         *waiting = Waiting::default();
@@ -205,7 +205,7 @@ impl Waiting {
 
     fn explain(&mut self, member: MemberId, state: &str, remedy: &'static str) {
         if self.is_news(remedy) {
-            log!(Warn, "the alarm NOSPACE stays until there is room",
+            log!(Warn, "the alarm NOSPACE stays until there is free space",
                 "member-id" => member.to_string(), "state" => state, "do" => remedy);
         }
     }

@@ -58,7 +58,7 @@ pub(crate) fn serve(
         threads.add_current();
         doors()
     };
-    let served = rpc::serve(config, sockets, doors).context("the network threads do not start");
+    let served = rpc::serve(config, sockets, doors).context("cannot start the network threads");
     if served.is_err() {
         log!(Error, "stopping", "local-member-id" => member.handle().summary().member_id.to_string());
     }

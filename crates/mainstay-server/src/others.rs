@@ -191,10 +191,10 @@ impl Others {
         }
         let hint = urls.iter().find_map(|url| self.certificate_fault(url));
         Err(Trouble::Now(format!(
-            "the cluster answers clients, but no member accepts this one at its port for members, so nothing was added ({}). {}",
+            "the cluster answers clients, but no member accepts this member on its peer port, so nothing was added ({}). {}",
             reasons.join("; "),
             hint.as_deref()
-                .unwrap_or("A firewall may block that port, or the members' logs say why they refuse")
+                .unwrap_or("Check whether a firewall blocks that port, and read the members' logs")
         )))
     }
 
@@ -208,7 +208,7 @@ impl Others {
         let from = std::net::SocketAddr::new(source, 0).to_string();
         self.runtime.block_on(serve::check_origin(certificates.first()?, &from)).err().map(|_| {
             format!(
-                "This machine connects from {source}, which {} does not name: make a certificate with that address",
+                "This machine connects from {source}, which is not listed in {}: create a certificate with that address",
                 path.display()
             )
         })

@@ -29,7 +29,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The other members have removed this member.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the member has been permanently removed from the cluster: its data directory must be removed before it can be added anew. If this is an old copy of the directory of a current member, start with --replace-lost-member"
+    "the member has been permanently removed from the cluster: its data directory must be removed before it can be added again. If this is an old copy of the directory of a current member, start with --replace-lost-member"
 )]
 pub(crate) struct Removed;
 
@@ -177,8 +177,11 @@ impl Promotion {
                 match others.promote(id) {
                     Ok(false) => {}
                     Ok(true) => {
-                        let what =
-                            if replaced { "the lost member is replaced" } else { "this member has its vote" };
+                        let what = if replaced {
+                            "the lost member is replaced"
+                        } else {
+                            "this member is now a voter"
+                        };
                         log!(Info, what, "local-member-id" => id.to_string());
                         if replaced && let Err(error) = Note::of(&config, &RealDisk).end() {
                             log!(Warn, "cannot remove the record of the replacement", "error" => error.to_string());

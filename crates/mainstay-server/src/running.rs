@@ -170,7 +170,7 @@ impl Running {
             if member.has_ended() {
                 return Err(match member.stop() {
                     Err(reason) if handle.summary().has_lost_log() => replace::Lost(reason).into(),
-                    Err(reason) => anyhow::anyhow!("the member ended while it started: {reason}"),
+                    Err(reason) => anyhow::anyhow!("the member stopped during startup: {reason}"),
                     // The member was not asked to stop.
                     Ok(()) => replace::Removed.into(),
                 });

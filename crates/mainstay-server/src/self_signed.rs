@@ -45,7 +45,7 @@ pub fn for_proxy(dir: &Path, address: &str, years: u32) -> Result<(PathBuf, Path
     let url = Url::parse(&format!("https://{address}")).map_err(|error| error.to_string())?;
     let mut tls = Tls { auto: true, ..Tls::default() };
     make_for(&mut tls, "proxy", dir, &[&url], years).map_err(|error| format!("{error:#}"))?;
-    tls.cert.zip(tls.key).ok_or_else(|| "no certificate was made".to_owned())
+    tls.cert.zip(tls.key).ok_or_else(|| "no certificate was created".to_owned())
 }
 
 fn make_for(tls: &mut Tls, whom: &str, dir: &Path, urls: &[&Url], years: u32) -> Result<()> {
@@ -64,7 +64,7 @@ fn make_for(tls: &mut Tls, whom: &str, dir: &Path, urls: &[&Url], years: u32) ->
     if !(cert.exists() && key.exists()) {
         let hosts: Vec<&str> = urls.iter().map(|url| url.host()).collect();
         write_pair(dir, &cert, &key, &hosts, years)
-            .with_context(|| format!("cannot make a certificate in {}", dir.display()))?;
+            .with_context(|| format!("cannot create a certificate in {}", dir.display()))?;
     }
     (tls.client_cert, tls.client_key) = (Some(cert.clone()), Some(key.clone()));
     (tls.cert, tls.key) = (Some(cert), Some(key));

@@ -133,7 +133,9 @@ impl TestCluster {
         }
         Err(Error::Failed(match self.has_majority() {
             true => format!("there is no leader after {ELECTION_PATIENCE:?}"),
-            false => "there can be no leader, because no majority runs: restart or resume members".into(),
+            false => {
+                "there can be no leader, because no majority is running: restart or resume members".into()
+            }
         }))
     }
 

@@ -59,7 +59,7 @@ impl Keeper {
     fn change(&self, change: impl FnOnce(&Keys) -> Result<(), KeyError>) -> Result<(), String> {
         let stopped = self.stopped.lock().unwrap_or_else(PoisonError::into_inner);
         if *stopped {
-            return Err("the member stops".to_owned());
+            return Err("the member is stopping".to_owned());
         }
         change(&self.encryption.keys).map_err(|error| error.to_string())
     }

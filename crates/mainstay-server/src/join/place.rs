@@ -182,7 +182,7 @@ fn place(settings: &Settings, peers: bool) -> Result<(ChosenAddress, Held)> {
         let place = ChosenAddress::of(member, ip).filter(|_| settings.cluster.replace_lost_member);
         let Some((held, place)) = place.and_then(|place| Some((hold(ip, place.client_port)?, place))) else {
             anyhow::bail!(
-                "member {} of the cluster belongs to this machine, at {}, and does not run. If it was this one and has lost its data directory, start with --replace-lost-member and the addresses that it had, or remove it with `mainstay member remove {:x}`, and start this one again; to add another member, choose its addresses with --listen-peer-urls and --listen-client-urls",
+                "member {} of the cluster belongs to this machine, at {}, and is not running. If that is this member and it has lost its data directory, start with --replace-lost-member and the addresses that it had, or remove it with `mainstay member remove {:x}`, and start this member again. To add another member, choose its addresses with --listen-peer-urls and --listen-client-urls",
                 member.name,
                 member.peer_ur_ls.join(","),
                 member.id
@@ -199,7 +199,7 @@ fn place(settings: &Settings, peers: bool) -> Result<(ChosenAddress, Held)> {
             && hold(ip, *port).map(|ports| held = ports).is_some()
     };
     let place = ChosenAddress::choose(&host(), ip, take).ok_or_else(|| {
-        anyhow!("the ports that members usually have are in use on {ip}: choose others with --listen-peer-urls, --initial-advertise-peer-urls, --listen-client-urls and --advertise-client-urls")
+        anyhow!("the usual member ports are in use on {ip}: choose others with --listen-peer-urls, --initial-advertise-peer-urls, --listen-client-urls and --advertise-client-urls")
     })?;
     write(&path, &place).with_context(|| format!("cannot write {}", path.display()))?;
     log!(Info, "chose name and ports for this member", "name" => place.name.clone(),

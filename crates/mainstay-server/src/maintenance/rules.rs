@@ -116,11 +116,11 @@ pub(super) enum Room {
 pub(super) fn obstacle(room: Room, is_alarmed: bool, request_bytes_max: u64) -> Option<&'static str> {
     match room {
         Room::Known(size) if !size.has_room(request_bytes_max) => Some(
-            "that member has too little room: unless it has --auto-maintenance, run `etcdctl defrag` with its endpoint; \
+            "that member has too little space: unless it has --auto-maintenance, run `etcdctl defrag` with its endpoint; \
              if that frees too little, run `mainstay compact` or raise its --quota-backend-bytes",
         ),
         Room::Unknown if is_alarmed => Some(
-            "the size of that member cannot be read from /metrics at its client URLs: when it has room, run \
+            "the size of that member cannot be read from /metrics at its client URLs: when it has space, run \
              `etcdctl alarm disarm`",
         ),
         Room::Silent(time) if is_alarmed && time < DOWN_AFTER => {

@@ -60,7 +60,7 @@ impl Others {
             let page = async { client::fetch(&Endpoint::parse(url, false)?, &self.client, "/metrics").await };
             match page.await.map(|page| size_in_metrics(&page, member.id)) {
                 Ok(Some(size)) => return Answer::Size(size),
-                Ok(None) => last = format!("{url}/metrics does not have the size of this member"),
+                Ok(None) => last = format!("{url}/metrics does not report this member's size"),
                 Err(error) => last = format!("{url}/metrics: {error}"),
             }
         }

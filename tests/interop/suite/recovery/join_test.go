@@ -28,7 +28,7 @@ func TestJoin(t *testing.T) {
 			c := dial(t, "127.0.0.1:2379")
 			put(t, c, "k")
 			second := "mainstay server --data-dir m2 --join 127.0.0.1"
-			for _, moment := range []string{"the cluster is asked to add this member", "starting local member", "ready to serve client requests"} {
+			for _, moment := range []string{"asking the cluster to add this member", "starting local member", "ready to serve client requests"} {
 				p := serve(t, dir, second)
 				p.waitForLog(t, moment)
 				p.kill()
