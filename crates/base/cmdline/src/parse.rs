@@ -213,7 +213,7 @@ fn check_args<R>(command: &Command<R>, path: &Path<R>, args: &[String]) -> Resul
         Positional::Never => match args.first() {
             None => true,
             Some(word) if path[0].plain => {
-                return Err(Problem::Other(format!("{} is one argument too many", quote(word))));
+                return Err(Problem::Other(format!("unexpected extra argument {}", quote(word))));
             }
             Some(word) => {
                 return Err(Problem::Other(format!("unknown command {} for {}", quote(word), name())));

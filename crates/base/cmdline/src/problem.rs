@@ -47,14 +47,14 @@ impl Problem {
                     Kind::Bool => "must be true or false",
                     Kind::Int => "must be a whole number",
                     Kind::Uint | Kind::Uint32 => "must be a whole number, 0 or more",
-                    Kind::Duration => "must be a time with its unit, such as 500ms, 5s or 2m",
-                    Kind::Text | Kind::List => "has a quote too many or too few",
+                    Kind::Duration => "must be a duration with a unit, such as 500ms, 5s or 2m",
+                    Kind::Text | Kind::List => "has an unbalanced quote",
                 };
                 format!("--{} {wanted}, not {}", flag.name, quote(text))
             }
             Problem::Count(positional, given) => match extra(*positional, given) {
                 None => "an argument is missing".to_owned(),
-                Some(word) => format!("{} is one argument too many", quote(word)),
+                Some(word) => format!("unexpected extra argument {}", quote(word)),
             },
             Problem::Required(names) => format!("--{} must be given", names.join(" and --")),
             Problem::Other(text) => text.clone(),

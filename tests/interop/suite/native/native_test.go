@@ -109,7 +109,7 @@ func TestCommands(t *testing.T) {
 		{args: "bench foo", code: 2, stderr: []string{"one of put, get"}},
 		{args: "help nosuch", code: 2, stderr: []string{"has no command"}},
 		{args: "repair", code: 2}, {args: "repair x", code: 2}, {args: "migrate check", code: 2},
-		{args: "get a --timeout 5", code: 2, stderr: []string{"a time with its unit"}},
+		{args: "get a --timeout 5", code: 2, stderr: []string{"a duration with a unit"}},
 		{args: "elect nobody --once", code: 1, stderr: []string{"has no leader"}},
 		{args: "member add m2 localhost:1234", code: 2, stderr: []string{"http://localhost:1234"}},
 		{args: "etcdctl get l", stdout: []string{"l\nme\n"}},
