@@ -74,7 +74,7 @@ impl CertsDir {
         let opened = CertsDir { dir: dir.to_owned(), identities };
         if !opened.authority().exists() {
             return Err(format!(
-                "{} is missing: copy it from where `mainstay cert init` has made it",
+                "{} is missing: copy it from the directory that `mainstay cert init` created",
                 opened.authority().display()
             ));
         }
@@ -113,7 +113,7 @@ impl CertsDir {
         };
         if !found.is_member() {
             return Err(format!(
-                "{} is not marked as that of a member, by the organization {MEMBERS}: make it with `mainstay cert member {} HOST --overwrite`",
+                "{} is not a member certificate (it lacks the organization {MEMBERS}): create it with `mainstay cert member {} HOST --overwrite`",
                 found.certificate.display(),
                 found.name
             ));
@@ -125,7 +125,7 @@ impl CertsDir {
         let dir = self.dir.display();
         match found {
             [one] => Ok(one),
-            [] => Err(format!("{dir} has no NAME.crt with its NAME.key: {maker} makes both")),
+            [] => Err(format!("{dir} has no NAME.crt with its NAME.key: {maker} creates both")),
             several => {
                 let names: Vec<_> = several.iter().map(|identity| identity.name.as_str()).collect();
                 Err(format!("{dir} has certificates for {}: choose one with {chooser}", names.join(", ")))
@@ -144,7 +144,7 @@ pub(crate) fn expand(values: &mut Values) -> Result<(), String> {
     }
     // An unset variable in a script must not turn TLS off.
     let dir =
-        values.text_option("certs-dir").ok_or("it is empty: name a directory, or leave the flag out")?;
+        values.text_option("certs-dir").ok_or("the value is empty: specify a directory, or omit the flag")?;
     let dir = CertsDir::open(Path::new(&dir))?;
     let name = values.text_option("name").filter(|_| values.is_set("name"));
     let own = dir.for_member(name.as_deref())?;

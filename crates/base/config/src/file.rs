@@ -77,7 +77,7 @@ fn read_yaml(bytes: &[u8]) -> Result<Json, FileError> {
     let bytes = encoding::to_utf8(bytes);
     let text = std::str::from_utf8(&bytes).map_err(|error| {
         let line = bytes[..error.valid_up_to()].iter().filter(|byte| **byte == b'\n').count() + 1;
-        FileError::Yaml(format!("line {line}: invalid UTF-8: save the file in that encoding"))
+        FileError::Yaml(format!("line {line}: invalid UTF-8: save the file as UTF-8"))
     })?;
     let mut options = serde_saphyr::Options::default();
     options.duplicate_keys = serde_saphyr::DuplicateKeyPolicy::LastWins;

@@ -205,7 +205,7 @@ impl Kind {
         match self {
             Kind::Bool => "bool",
             Kind::Unsigned => "unsigned integer",
-            Kind::Unsigned32 => "unsigned integer of 32 bits",
+            Kind::Unsigned32 => "32-bit unsigned integer",
             Kind::Signed => "integer",
             Kind::Duration => "duration (integer nanoseconds)",
             Kind::List | Kind::Set => "list of strings",

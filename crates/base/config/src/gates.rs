@@ -86,7 +86,7 @@ pub const GATES: &[GateFacts] = &[
         "StopGRPCServiceOnDefrag",
         Stage::Alpha,
         false,
-        Effect::None("a member serves while it is defragmented"),
+        Effect::None("a member keeps serving during defragmentation"),
     ),
     fact(Gate::TxnModeWriteWithSharedBuffer, "TxnModeWriteWithSharedBuffer", Stage::Beta, true, Effect::Full),
 ];

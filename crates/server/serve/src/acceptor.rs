@@ -38,7 +38,7 @@ pub(crate) enum HandshakeError {
     Tls(io::Error),
     #[error("tls: client certificate authentication failed")]
     Name,
-    #[error("tls: the certificate is not that of a member: it lacks the organization {0}")]
+    #[error("tls: the certificate is not a member certificate: it lacks the organization {0}")]
     NoMember(&'static str),
     #[error("{0}")]
     Origin(#[from] OriginError),

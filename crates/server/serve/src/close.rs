@@ -42,7 +42,7 @@ pub(crate) async fn end<T>(thread: &Thread, peer: &Peer, mut link: Link<T>, verd
             traffic: peer.traffic,
             remote: peer.remote.to_string(),
             error: format!(
-                "{} (offence {} of this address)",
+                "{} (violation {} from this address)",
                 goaway_text(verdict).unwrap_or(BROKEN),
                 penalty.offences
             ),

@@ -57,7 +57,7 @@ refused 'permission denied' mainstay --user shop member remove db2 --yes
 ssh root@10.0.0.2 mainstay --certs-dir etc/mainstay/certs put other yes
 peers() { curl -sS --noproxy '*' --cacert certs/ca.crt --cert certs/$1.crt --key certs/$1.key https://10.0.0.1:2380/members; }
 refused curl peers root
-until grep -q 'not that of a member' 10.0.0.1/log; do sleep 0.1; done
+until grep -q 'not a member certificate' 10.0.0.1/log; do sleep 0.1; done
 mainstay cert member here 10.0.0.254
 peers here | grep -q db3
 
@@ -65,7 +65,7 @@ mkdir 10.0.0.4/certs
 cp certs/ca.crt certs/shop.{crt,key} 10.0.0.4/certs
 joins='mainstay server --certs-dir certs --join 10.0.0.1'
 refused 'has no NAME.crt' ssh root@10.0.0.4 $joins
-refused 'not marked as that of a member' ssh root@10.0.0.4 $joins --name shop
+refused 'is not a member certificate (it lacks' ssh root@10.0.0.4 $joins --name shop
 refused 'is empty' ssh root@10.0.0.4 mainstay server --certs-dir=
 mainstay cert member db4 10.0.0.44
 cp certs/db4.{crt,key} 10.0.0.4/certs

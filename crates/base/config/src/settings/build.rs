@@ -319,7 +319,7 @@ fn limits(values: &Values, notices: &mut Vec<Notice>) -> Result<Limits, Problem>
     let threads = values.unsigned("network-threads");
     if threads > THREADS_MAX {
         return Err(Problem::Flags(format!(
-            "--network-threads is {threads}, but at most {THREADS_MAX} are allowed; with 0, the number depends on the processors"
+            "--network-threads is {threads}, but at most {THREADS_MAX} are allowed; with 0, the number depends on the CPU count"
         )));
     }
     let request_bytes_max = values.unsigned("max-request-bytes");

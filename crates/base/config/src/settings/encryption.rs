@@ -36,7 +36,7 @@ impl Encryption {
             // An unset variable in a script must not turn encryption off.
             if let Some(name) = SOURCES.into_iter().find(|name| values.is_set(name)) {
                 return broken(&format!(
-                    "--{name} is empty: name the key, or leave the flag out to store the data in clear"
+                    "--{name} is empty: specify the key, or omit the flag to store the data unencrypted"
                 ));
             }
             return match every {

@@ -131,7 +131,7 @@ fn bootstrap_sources(values: &Values, initial_cluster: &str) -> Result<(), Probl
     }
     if !build::join(values).is_empty() && sources[1..].contains(&true) {
         return broken(
-            "--join finds the members of a running cluster, and discovery those of a new one: choose one of them",
+            "--join is for a running cluster and discovery is for a new cluster: use only one of them",
         );
     }
     if values.text("discovery-token").is_empty() != endpoints.is_empty() {

@@ -26,7 +26,7 @@ pub(super) const CLUSTERING: &[Flag] = &[
         "initial-cluster-token",
         Kind::Text,
         "etcd-cluster",
-        "Text that affects the ids of a new cluster, so that clusters cannot be confused.",
+        "Token from which the ids of a new cluster are derived, to keep clusters distinct.",
     ),
     Flag::new(
         "emulate-version",
@@ -52,7 +52,7 @@ pub(super) const CLUSTERING: &[Flag] = &[
         "discovery-keepalive-time",
         Kind::Duration,
         "2s",
-        "V3 discovery: time without data before a ping.",
+        "V3 discovery: idle time before a keepalive ping.",
     )
     .at("discovery-config.client.keepalive-time"),
     Flag::new(
@@ -73,7 +73,7 @@ pub(super) const CLUSTERING: &[Flag] = &[
     .at("discovery-config.client.secure.insecure-skip-tls-verify"),
     Flag::new("discovery-cert", Kind::Text, "", "V3 discovery: client certificate.")
         .at("discovery-config.client.secure.cert"),
-    Flag::new("discovery-key", Kind::Text, "", "V3 discovery: its key.")
+    Flag::new("discovery-key", Kind::Text, "", "V3 discovery: client key.")
         .at("discovery-config.client.secure.key"),
     Flag::new("discovery-cacert", Kind::Text, "", "V3 discovery: CA of the service's certificate.")
         .at("discovery-config.client.secure.cacert"),
@@ -100,7 +100,7 @@ pub(super) const CLUSTERING: &[Flag] = &[
         "join",
         Kind::Set,
         "",
-        "Members of a running cluster, HOST:PORT or URLs separated by commas: add this member to it, with a vote as soon as it has caught up. Its name and addresses are chosen where they are not set. etcd has no such flag and needs an operator.",
+        "Join the running cluster with these members (HOST:PORT or URLs, separated by commas). This member becomes a voter once it has caught up. Its name and addresses are chosen automatically unless set. In etcd, an operator must do this.",
     ),
     Flag::new(
         "replace-lost-member",
@@ -124,7 +124,7 @@ pub(super) const CLUSTERING: &[Flag] = &[
         "auto-compaction-mode",
         Kind::Text,
         "periodic",
-        "The meaning of the retention: periodic or revision.",
+        "How the retention is interpreted: periodic or revision.",
     ),
     Flag::new(
         "auto-maintenance",

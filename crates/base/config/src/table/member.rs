@@ -104,7 +104,7 @@ pub(super) const MEMBER: &[Flag] = &[
         "backend-batch-limit",
         Kind::Signed,
         "0",
-        "Number of operations that cause an immediate backend commit; 0 for 10000. Large values cause it earlier.",
+        "Number of operations that cause an immediate backend commit; 0 for 10000. Large key values trigger it earlier.",
     ),
     Flag::new(
         "max-txn-ops",
@@ -128,25 +128,25 @@ pub(super) const MEMBER: &[Flag] = &[
         "network-threads",
         Kind::Unsigned32,
         "0",
-        "Number of threads for the connections of clients, at most 256; 0 for two fewer than there are processors, from 1 to 16. Not available in etcd.",
+        "Number of threads for client connections, at most 256; 0 for the number of CPUs minus two (at least 1, at most 16). Not available in etcd.",
     ),
     Flag::new(
         "grpc-keepalive-min-time",
         Kind::Duration,
         "5s",
-        "Minimum interval of pings from clients; more frequent ones end the connection.",
+        "Minimum interval between client pings; a client that pings more often is disconnected.",
     ),
     Flag::new(
         "grpc-keepalive-interval",
         Kind::Duration,
         "2h0m0s",
-        "Time without data before the server pings a client; 0 for never.",
+        "Idle time before the server pings a client; 0 for never.",
     ),
     Flag::new(
         "grpc-keepalive-timeout",
         Kind::Duration,
         "20s",
-        "Maximum time for the response to this ping; 0 disables pings.",
+        "Timeout for the response to a keepalive ping; 0 disables pings.",
     ),
     Flag::new("socket-reuse-port", Kind::Bool, "false", "Set SO_REUSEPORT on listeners.")
         .at("socket-options.reuse-port"),
@@ -154,7 +154,7 @@ pub(super) const MEMBER: &[Flag] = &[
         "socket-reuse-address",
         Kind::Bool,
         "false",
-        "Set SO_REUSEADDR on listeners; they always have it.",
+        "Set SO_REUSEADDR on listeners; it is always set.",
     )
     .at("socket-options.reuse-address"),
     Flag::new("enable-grpc-gateway", Kind::Bool, "true", "Serve JSON over HTTP under /v3/."),

@@ -52,7 +52,7 @@ pub(super) const TRACING: &[Flag] = &[
         "etcd",
         "Service name, the same on all members.",
     ),
-    Flag::new("distributed-tracing-instance-id", Kind::Text, "", "Instance id, different on all members."),
+    Flag::new("distributed-tracing-instance-id", Kind::Text, "", "Instance id, unique to each member."),
     Flag::new(
         "distributed-tracing-sampling-rate",
         Kind::Signed,
@@ -99,7 +99,7 @@ pub(super) const FEATURES: &[Flag] = &[
         "bootstrap-defrag-threshold-megabytes",
         Kind::Unsigned,
         "0",
-        "Minimum number of free megabytes for a defragmentation at the start; 0 disables it.",
+        "Defragment at startup if at least this many megabytes can be freed; 0 disables it.",
     ),
     Flag::new(
         "max-learners",
@@ -117,7 +117,7 @@ pub(super) const FEATURES: &[Flag] = &[
         "downgrade-check-time",
         Kind::Duration,
         "5s",
-        "Interval of checks whether a downgrade is complete.",
+        "How often to check whether a downgrade is complete.",
     )
     .without_effect("the leader notices it immediately"),
     Flag::new(
@@ -175,20 +175,20 @@ pub(super) const BACKUP: &[Flag] = &[
         "backup-keep",
         Kind::Text,
         "last=5,daily=7,weekly=4",
-        "Which full backups are kept. Any moment between the last ones can be restored.",
+        "Which full backups are kept. Any point in time since the oldest backup kept by last=N can be restored.",
     ),
     Flag::new("backup-compress", Kind::Bool, "false", "Compress backups."),
     Flag::new(
         "backup-encrypt-to",
         Kind::Text,
         "",
-        "Public keys (age1...) that backups are encrypted to, or files with keys, separated by commas; empty stores them in clear.",
+        "Public keys (age1...) that backups are encrypted to, or files with keys, separated by commas; if empty, backups are not encrypted.",
     ),
     Flag::new(
         "backup-instance-credentials",
         Kind::Bool,
         "false",
-        "Without other credentials for the bucket, ask the metadata service of this cloud instance.",
+        "If the bucket has no other credentials, get them from this cloud instance's metadata service.",
     ),
     Flag::new(
         "backup-login-file",

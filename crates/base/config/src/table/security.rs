@@ -8,7 +8,7 @@ pub(super) const SECURITY: &[Flag] = &[
         "certs-dir",
         Kind::Text,
         "",
-        "Directory with ca.crt and this member's certificate and key from `mainstay cert member`. Clients and members then need certificates, and the member takes its name and address from its own. Not available in etcd.",
+        "Directory with ca.crt and this member's certificate and key from `mainstay cert member`. Clients and members then need certificates, and the member takes its name and address from its certificate. Not available in etcd.",
     ),
     Flag::new("cert-file", Kind::Text, "", "Server certificate for clients (PEM).")
         .at("client-transport-security.cert-file"),
@@ -117,7 +117,7 @@ pub(super) const AUTH: &[Flag] = &[
         "auth-end-revoked-watches",
         Kind::Bool,
         "false",
-        "End open watches when their user loses the permission to read. Not available in etcd, where they continue.",
+        "End open watches when their user loses the permission to read. Not available in etcd, which keeps them open.",
     ),
 ];
 
@@ -135,7 +135,7 @@ pub(super) const ENCRYPTION: &[Flag] = &[
         "encryption-key-file",
         Kind::Text,
         "",
-        "File with the key that encrypts the data directory: 32 bytes, raw, hex or base64. Of several lines the first key encrypts, and all decrypt.",
+        "File with the key that encrypts the data directory: 32 bytes, raw, hex or base64. With several keys, one per line, the first encrypts and any can decrypt.",
     ),
     Flag::new(
         "encryption-key-command",
@@ -153,7 +153,7 @@ pub(super) const ENCRYPTION: &[Flag] = &[
         "encryption-key-timeout",
         Kind::Duration,
         "10s",
-        "Time limit for the key command, and for each call of the KMS plugin.",
+        "Timeout for the key command, and for each call of the KMS plugin.",
     ),
     Flag::new(
         "encryption-rotate-every",

@@ -137,7 +137,10 @@ async fn a_repeated_flood_is_detected_sooner_and_delayed() {
     let text = std::str::from_utf8(TEXT).unwrap();
     assert_eq!(
         texts,
-        [format!("{text} (offence 1 of this address)"), format!("{text} (offence 2 of this address)")]
+        [
+            format!("{text} (violation 1 from this address)"),
+            format!("{text} (violation 2 from this address)")
+        ]
     );
 }
 
