@@ -346,7 +346,7 @@ impl<T> Reader<T> {
     fn head(&mut self, id: u32, ends_request: bool, block: &[u8]) -> Result<(), Fault> {
         let broken = |_: Malformed| Fault::new(Code::COMPRESSION_ERROR, "the header block cannot be decoded");
         if id.is_multiple_of(2) {
-            return Err(protocol("streams of clients have odd numbers"));
+            return Err(protocol("client stream ids must be odd"));
         }
         if id <= self.last_stream {
             let valid = self.heads.read_trailers(block).map_err(broken)?;

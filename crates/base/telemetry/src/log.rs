@@ -203,7 +203,7 @@ pub fn start(level: Level, format: Format, outputs: &[Output]) -> io::Result<()>
         thread::Builder::new().name("logger".into()).spawn(work)?;
     }
     if let Some(error) = without_journal {
-        let message = "there is no journal of systemd; logging to standard error";
+        let message = "the systemd journal is not available; logging to standard error";
         write(Level::Warn, file!(), line!(), message, &[("error", error.into())]);
     }
     Ok(())

@@ -79,7 +79,7 @@ pub fn answer(path: &str, parameter: &dyn Fn(&str) -> Option<String>, command_li
 const INDEX: &str = "<html><head><title>/debug/pprof/</title></head><body>
 <p>Profiles of this process, for <code>go tool pprof</code>; with <code>?debug=1</code> some of them as text.</p>
 <ul>
-<li><a href=\"profile?seconds=30\">profile</a>: processor time of each thread over <code>seconds</code></li>
+<li><a href=\"profile?seconds=30\">profile</a>: CPU time of each thread over <code>seconds</code></li>
 <li><a href=\"goroutine?debug=1\">goroutine</a>, <a href=\"threadcreate?debug=1\">threadcreate</a>: threads</li>
 <li><a href=\"heap?debug=1\">heap</a>: memory in use, by kind</li>
 <li><a href=\"cmdline\">cmdline</a>: the command line</li>

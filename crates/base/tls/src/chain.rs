@@ -211,7 +211,7 @@ impl Trust {
             if is_constrained(&root) { Some(chain.len()) } else { chain.iter().rposition(is_constrained) };
         if !chain[..top.unwrap_or(0)].iter().all(syntax::has_comparable_names) {
             return Err(refusal(
-                "an authority above it has name constraints, and a name below them is malformed",
+                "a CA in its chain has name constraints, and a name they apply to is malformed",
             ));
         }
         if !policy::allows(&chain) {
@@ -323,7 +323,7 @@ impl SignatureVerificationAlgorithm for OfOriginal<'_> {
 pub fn unusable(certificate: &[u8]) -> Option<String> {
     let certificate = Certificate::parse(certificate)?;
     if certificate.is_version_1 {
-        return Some("the certificate is of X.509 version 1, and version 3 is needed".to_owned());
+        return Some("the certificate is X.509 version 1, but version 3 is required".to_owned());
     }
     der::rsa_bits(&certificate).filter(|bits| *bits < pem::RSA_BITS_MIN).map(pem::short_rsa)
 }
@@ -358,10 +358,10 @@ fn rejection(error: Error) -> rustls::Error {
             return refusal("the certificate that signed it is not an authority (CA:TRUE, keyCertSign)");
         }
         Error::PathLenConstraintViolated => {
-            return refusal("an authority above it does not allow this many authorities below it (pathlen)");
+            return refusal("its chain has more intermediate CAs than a CA in it allows (pathlen)");
         }
         Error::UnsupportedCriticalExtension => {
-            return refusal("it or an authority above it has a critical extension that is not supported");
+            return refusal("it or a CA in its chain has an unsupported critical extension");
         }
         other => CertificateError::Other(OtherError(Arc::new(other))),
     };

@@ -65,7 +65,7 @@ fn blocks(bytes: &[u8]) -> Result<Vec<Block>, String> {
         };
         // The error messages below quote the label, which here would contain the whole key.
         if label.contains("-----") {
-            return Err("the text is in one line: BEGIN and END need lines of their own".to_owned());
+            return Err("the text is all on one line: BEGIN and END need their own lines".to_owned());
         }
         let end = format!("-----END {label}-----");
         let (mut encoded, mut encrypted) = (String::new(), false);
@@ -98,7 +98,7 @@ fn instead(bytes: &[u8], blocks: &[Block], wanted: &str) -> String {
     } else if blocks.iter().any(Block::is_key) {
         "a private key"
     } else if let Some(block) = blocks.first() {
-        return format!("this file has no {wanted}, but a block \"{}\"", block.label);
+        return format!("this file has no {wanted}; found a \"{}\" block", block.label);
     } else if bytes.is_empty() {
         return format!("the file is empty: no {wanted} found");
     } else if der::element(bytes).is_some_and(|(tag, _, rest)| tag == der::SEQUENCE && rest.is_empty()) {

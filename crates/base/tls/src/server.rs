@@ -156,7 +156,7 @@ pub enum TlsError {
     #[error("{0}")]
     Pair(IdentityError),
     /// Clients need a certificate, but there are no trusted authorities.
-    #[error("certificates are demanded, but no trusted CA file is given")]
+    #[error("certificates are required, but no trusted CA file is given")]
     NoTrustedCa(TlsSetting),
     /// A certificate of the CA file or a revocation list is invalid.
     #[error("{0}: {1}")]
@@ -166,7 +166,7 @@ pub enum TlsError {
     HostName(#[from] BadName),
     /// A cipher suite is unknown or not supported.
     #[error(
-        "cipher suite {0:?} is unknown or not supported: only ECDHE with AES-GCM or ChaCha20, and the suites of TLS 1.3, are"
+        "cipher suite {0:?} is unknown or not supported: use ECDHE with AES-GCM or ChaCha20, or a TLS 1.3 suite"
     )]
     CipherSuite(String),
     /// The minimum version is higher than the maximum.

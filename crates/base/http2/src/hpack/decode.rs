@@ -27,7 +27,7 @@ impl Field {
 
 /// The block cannot be decoded. The tables of both ends now differ, so the connection must end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a block of header fields cannot be read")]
+#[error("a header block cannot be decoded")]
 pub struct Malformed;
 
 /// The decoder's table of earlier fields.

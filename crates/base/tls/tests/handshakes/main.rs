@@ -322,7 +322,7 @@ fn errors_in_files_are_reported() {
         (key("short.key"), "short.key: the RSA key has 1024 bits, and at least 2048 are needed"),
         (key("none"), "cannot read "),
         (cert("plain.key"), "plain.key: this is a private key, not a certificate"),
-        (cert("version1.pem"), "version1.pem: the certificate is of X.509 version 1"),
+        (cert("version1.pem"), "version1.pem: the certificate is X.509 version 1"),
         (cert("short.pem"), "short.pem: the RSA key has 1024 bits"),
     ] {
         let error = shake(&case).unwrap_err();

@@ -139,7 +139,7 @@ fn errors_name_the_flag() {
         (Tls { cert: files.path("none"), ..files.tls() }, "--peer-cert-file: cannot read"),
         (Tls { key: files.path("none"), ..files.tls() }, "--peer-key-file: cannot read"),
         (Tls { trusted_ca: Some(files.path("none")), ..files.tls() }, "--peer-trusted-ca-file: cannot read"),
-        (Tls { client_cert_auth: true, ..files.tls() }, "--peer-client-cert-auth: certificates are demanded"),
+        (Tls { client_cert_auth: true, ..files.tls() }, "--peer-client-cert-auth: certificates are required"),
         (Tls { allowed_common_names: vec!["m".into()], ..files.tls() }, "--peer-cert-allowed-cn: "),
         (Tls { allowed_hostnames: vec!["a b".into()], ..files.tls() }, "--peer-cert-allowed-hostname: "),
     ];

@@ -294,7 +294,7 @@ fn unusable_settings_are_refused() {
         (Tls { key: missing("other.key"), ..files.tls() }, "certificate"),
         (
             Tls { client_cert_auth: true, ..files.tls() },
-            "--client-cert-auth: certificates are demanded, but no trusted CA file",
+            "--client-cert-auth: certificates are required, but no trusted CA file",
         ),
         (Tls { allowed_hostnames: vec!["h".into()], ..files.tls() }, "--client-cert-allowed-hostname: "),
         (
