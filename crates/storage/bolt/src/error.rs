@@ -56,7 +56,7 @@ pub enum BoltError {
     Keys(#[from] KeyError),
     /// An earlier write or sync of this process has failed. Nothing more is written, and a sync is never
     /// retried.
-    #[error("an earlier write to the database failed; it takes no more changes")]
+    #[error("an earlier write to the database failed; it accepts no more changes")]
     Poisoned,
     /// The database is open for reading only.
     #[error("the database is open for reading only")]

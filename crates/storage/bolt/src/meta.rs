@@ -114,7 +114,7 @@ impl Meta {
             return Err("freelist lies out of bounds");
         }
         if self.high_water.checked_mul(u64::from(self.page_size)).is_none_or(|len| len > i64::MAX as u64) {
-            return Err("high-water mark is beyond any file");
+            return Err("high-water mark is too large for a file");
         }
         Ok(())
     }

@@ -245,7 +245,7 @@ pub(crate) fn has_meta(file: &PageFile) -> bool {
 fn check_whole(store: &Store, newest: &Newest) -> Result<(), BoltError> {
     let damaged = |page| BoltError::Damaged {
         page,
-        what: "the file is older than a state that was made durable, and is not a complete older copy",
+        what: "the file is older than a synced commit, and is not a complete older copy",
     };
     let in_order = |meta: &Meta| match check_state(store, meta) {
         (problems, used) if problems.is_empty() => Ok(used),

@@ -140,7 +140,7 @@ impl Page {
             return Err(BoltError::corrupt(holder, "inline bucket is cut off"));
         }
         let page = Page::parse(0, value.slice(BUCKET_HEADER_LEN..), 0)
-            .map_err(|_| BoltError::corrupt(holder, "inline bucket breaks the rules of a leaf"))?;
+            .map_err(|_| BoltError::corrupt(holder, "inline bucket is an invalid leaf page"))?;
         if !page.leaf {
             return Err(BoltError::corrupt(holder, "inline bucket is not a leaf"));
         }

@@ -148,7 +148,7 @@ impl SideFile {
         if is_older && !side.is_copy_from_before(db, meta, stamp.store_id, header.writing.txid)? {
             return Err(BoltError::Damaged {
                 page: meta.txid % 2,
-                what: "the newest meta page is older than a state that was made durable",
+                what: "the newest meta page is older than a synced commit",
             });
         }
         side.store_id = side.fresh_store_id(meta, seed)?;

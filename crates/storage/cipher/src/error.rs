@@ -44,7 +44,7 @@ pub enum KeyError {
     },
     /// The key ring is missing or unreadable, or does not match the data.
     #[error(
-        "{}: {what}. Nothing was changed; restore the file member/keyring of this data, or move the directory away and replace the member",
+        "{}: {what}. Nothing was changed; restore this directory's member/keyring file, or move the directory away and replace the member",
         path.display()
     )]
     Ring {

@@ -169,7 +169,7 @@ impl EncryptedFile {
     /// When the file is not open for writing.
     pub fn nonces(&self, count: u64) -> io::Result<Nonces> {
         let Some(next) = &self.next_nonce else {
-            return Err(io::Error::new(io::ErrorKind::PermissionDenied, "the file is open for reading"));
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, "the file is open read-only"));
         };
         let data_key = self.keys.current();
         let cipher = self.cipher(data_key).ok_or_else(|| io::Error::other("the current key is unknown"))?;

@@ -349,7 +349,7 @@ fn refused(key_id: &str, error: WrapError) -> KeyError {
 }
 
 fn another_key(wrapped: &WrappedKey) -> KeyError {
-    let why = "the key source returned another data key than it had wrapped".to_owned();
+    let why = "the key source returned a different data key than it wrapped".to_owned();
     KeyError::WrongKey { key_id: wrapped.key_id.clone(), why }
 }
 

@@ -141,7 +141,7 @@ impl Collector {
         if let Some(other) = self.snapshots.iter().find(differs) {
             return Err(unusable(format!(
                 "wal: snapshot mismatch: there are two snapshot records of the start point, index {}, with terms {} \
-                 and {}: one of them is of another log",
+                 and {}: one of them belongs to another log",
                 start.index, other.term, start.term
             )));
         }
@@ -155,7 +155,7 @@ impl Collector {
         }
         let entries = self.log.above(start.index).map_err(|first| {
             unusable(format!(
-                "wal: slice bounds out of range: entries are missing above the start point {}, the log goes on at \
+                "wal: slice bounds out of range: entries are missing above the start point {}, the log resumes at \
                  {first}",
                 start.index
             ))
@@ -299,6 +299,6 @@ mod tests {
     #[test]
     fn gaps_are_refused() {
         let log = [snapshot(0, 0), entry(1, 1), entry(3, 1), state(1, 1)];
-        assert!(collect(log).unwrap_err().contains("goes on at 3"));
+        assert!(collect(log).unwrap_err().contains("resumes at 3"));
     }
 }

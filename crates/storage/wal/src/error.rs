@@ -112,7 +112,7 @@ impl fmt::Display for DamageCause {
             DamageCause::SyncedLater(what) => {
                 write!(f, "{what}, but later records prove that it had been synced")
             }
-            DamageCause::SideFile(what) => write!(f, "{what}, against the checksums in the side file"),
+            DamageCause::SideFile(what) => write!(f, "{what}, according to the checksums in the side file"),
             DamageCause::Chain(what) => write!(f, "{what}"),
         }
     }
@@ -151,7 +151,7 @@ fn describe_damage(
     format!(
         "WAL damaged: {} at byte {offset}: {cause}. Entries from index {first_lost_index} on are lost or in doubt, \
          and some of them may have been acknowledged, so nothing was truncated.{named} If other members are \
-         healthy, remove this member from the cluster and add it anew with an empty data directory. Do not delete \
+         healthy, remove this member from the cluster and add it again with an empty data directory. Do not delete \
          the damaged files before that.",
         segment.display()
     )

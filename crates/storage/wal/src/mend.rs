@@ -138,7 +138,7 @@ impl<'a> Mending<'a> {
                 ));
             }
         }
-        let cause = DamageCause::BadFrame("the head of the segment cannot be mended".to_owned());
+        let cause = DamageCause::BadFrame("the segment header cannot be repaired".to_owned());
         Err(damaged(segment, 0, cause, Vec::new()))
     }
 
@@ -157,7 +157,9 @@ impl<'a> Mending<'a> {
                 let Next::Frame(frame) =
                     next(&mut window, offset, chain, self.keys.current()).doing("read", &segment.path)?
                 else {
-                    let cause = DamageCause::BadFrame("no row lists the record that was here".to_owned());
+                    let cause = DamageCause::BadFrame(
+                        "the side file does not list the record that was here".to_owned(),
+                    );
                     return Err(damaged(segment, offset, cause, vec![row.lost(segment.name.sequence)]));
                 };
                 self.keys.follow(&frame.record)?;

@@ -53,7 +53,11 @@ pub(crate) fn next_after(
     let remaining = window.len() - offset;
     let Some(number) = window.number(offset)? else {
         let zeros = window.is_zero(offset, window.len())?;
-        return Ok(if zeros { Next::End } else { Next::Bad("the file ends in a length word".to_owned()) });
+        return Ok(if zeros {
+            Next::End
+        } else {
+            Next::Bad("the file ends inside a length word".to_owned())
+        });
     };
     if number == 0 {
         return Ok(Next::End);

@@ -162,7 +162,9 @@ impl Walk<'_> {
                 Next::Frame(Frame { record: Record::Metadata(_, bytes), .. })
                     if bytes != self.done.metadata =>
                 {
-                    break Some("wal: conflicting metadata found: not that of the segment's head".to_owned());
+                    break Some(
+                        "wal: conflicting metadata found: it differs from the segment header".to_owned(),
+                    );
                 }
                 Next::Frame(frame) => {
                     let row = row_of(&frame, offset);
@@ -236,7 +238,7 @@ impl Walk<'_> {
             Next::End | Next::Frame(_) => return bad_head(self, second, "the second record is not metadata"),
         };
         if previous.is_some() && self.done.metadata != metadata {
-            let what = "wal: conflicting metadata found: not that of the segment before";
+            let what = "wal: conflicting metadata found: it differs from the previous segment";
             return bad_head(self, second, what);
         }
         let binding = side::binding(segment.name, &metadata, head_crc);
