@@ -71,7 +71,7 @@ fn parse<M: Message + Default>(
         let message = M::decode(Bytes::copy_from_slice(value));
         let message = message.map_err(|error| corrupt(bucket, key, error.to_string()))?;
         if name(&message) != key {
-            return Err(corrupt(bucket, key, "holds a record of another name".to_owned()));
+            return Err(corrupt(bucket, key, "holds a record with a different name".to_owned()));
         }
         let text = std::str::from_utf8(key).map_err(|error| corrupt(bucket, key, error.to_string()))?;
         Ok((text.to_owned(), message))

@@ -39,7 +39,7 @@ pub enum Failure {
     #[error(transparent)]
     Rejected(#[from] Rejection),
     /// A sorted list needs more memory than is free. This concerns only replies, never the result of an entry.
-    #[error("a sorted list needs more memory than is free")]
+    #[error("not enough free memory to sort the list")]
     OverBudget,
     /// The member cannot continue, because its result could differ from that of other members.
     #[error("{0}")]
