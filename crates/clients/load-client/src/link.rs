@@ -327,10 +327,7 @@ impl Reader {
         match head.kind {
             frame::HEADERS => {
                 if !head.has(frame::END_HEADERS) {
-                    return Err(Fault::new(
-                        Code::INTERNAL_ERROR,
-                        "replies with such long headers are not supported",
-                    ));
+                    return Err(Fault::new(Code::INTERNAL_ERROR, "the reply's headers are too long"));
                 }
                 let status = self.status(payload)?;
                 let Some(stream) = link.streams.get_mut(&id) else { return Ok(()) };
@@ -381,7 +378,7 @@ impl Reader {
             }
             frame::GOAWAY => {
                 let text = String::from_utf8_lossy(payload.get(8..).unwrap_or_default()).into_owned();
-                link.end(&format!("the server closes the connection: {text}"));
+                link.end(&format!("the server is closing the connection: {text}"));
             }
             _ => {}
         }

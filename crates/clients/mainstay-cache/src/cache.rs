@@ -243,11 +243,11 @@ impl Cache {
     /// `Unsupported` if the server cannot report whether the watch is complete.
     fn can_tell(&self) -> Result<(), Error> {
         let reason = if !self.shared.trusted.load(Ordering::Relaxed) {
-            "etcd before 3.5.13 can report too early that a watch is complete: use any() or at_least()"
+            "etcd before 3.5.13 can report watch progress too early: use any() or at_least()"
         } else if self.shared.silent.load(Ordering::Relaxed) {
             // This requests progress again, so that a later call may succeed.
             self.shared.ask.notify_one();
-            "it is unknown whether the watch is complete, as with etcd's gRPC proxy: use any() or at_least()"
+            "the server does not report watch progress, as with etcd's gRPC proxy: use any() or at_least()"
         } else {
             return Ok(());
         };

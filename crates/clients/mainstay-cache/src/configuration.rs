@@ -47,7 +47,7 @@ impl<T> Clone for Configuration<T> {
 
 /// The error for keys that do not form a valid value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the configuration of revision {revision} is refused: {reason}")]
+#[error("the configuration at revision {revision} was rejected: {reason}")]
 pub struct Refused {
     /// The revision of the keys.
     pub revision: Revision,
@@ -119,7 +119,7 @@ impl<T: Send + Sync + 'static> Configuration<T> {
         let (cache, follower) = (cache.clone(), cache.follow(keys.revision()));
         let task = tokio::spawn(async move {
             let error = follow(&cache, follower, read, &tell).await;
-            let reason = format!("it is not followed any more: {error}");
+            let reason = format!("it is no longer being watched: {error}");
             let refused = Refused { revision: cache.any().revision(), reason };
             tell.send_modify(|state| state.refused = Some(refused));
             // Keeps the sender alive. Otherwise `next` would return the same error again and again.

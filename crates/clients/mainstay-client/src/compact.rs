@@ -65,7 +65,7 @@ impl Client {
                 }
             }
         };
-        let late = |_| Err(Error::Unavailable { reason: "the server takes too long".to_owned() });
+        let late = |_| Err(Error::Unavailable { reason: "the server did not answer in time".to_owned() });
         tokio::time::timeout(self.timeout, told).await.unwrap_or_else(late)
     }
 }

@@ -110,7 +110,7 @@ impl From<Failed> for Error {
         let (error, in_doubt) = match failed {
             Failed::Ended { failure, in_doubt } => (failure.into_error(), in_doubt),
             Failed::TimeUp { last, in_doubt } => {
-                let reason = last.unwrap_or_else(|| "the server takes too long".to_owned());
+                let reason = last.unwrap_or_else(|| "the server did not answer in time".to_owned());
                 (Error::Unavailable { reason }, in_doubt)
             }
         };

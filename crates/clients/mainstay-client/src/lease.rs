@@ -108,7 +108,8 @@ pub(crate) async fn finish<T: Send + 'static>(
     tokio::spawn(async move {
         let _ = tell.send(work.await);
     });
-    told.await.unwrap_or_else(|_| Err(Error::Unavailable { reason: "the runtime shuts down".to_owned() }))
+    told.await
+        .unwrap_or_else(|_| Err(Error::Unavailable { reason: "the runtime is shutting down".to_owned() }))
 }
 
 fn seconds_of(ttl: i64) -> Duration {

@@ -98,7 +98,7 @@ impl IntoFuture for WatchOptions {
                 // with the next change must exist before this function returns. Otherwise it would miss later
                 // writes of the caller.
                 if begun.elapsed() >= watch.client.timeout {
-                    let reason = "the server ends the watch at once".to_owned();
+                    let reason = "the server keeps canceling the watch".to_owned();
                     return Err(Error::Unavailable { reason });
                 }
                 watch.open(true).await?;
@@ -253,7 +253,7 @@ impl Watch {
         let Some(Ok(opened)) = self.opening.join_next().await else {
             // A runtime that is shutting down drops this future while it waits here.
             tokio::task::yield_now().await;
-            return Err(Error::Unavailable { reason: "the runtime shuts down".to_owned() });
+            return Err(Error::Unavailable { reason: "the runtime is shutting down".to_owned() });
         };
         let Opened { answered, tells_progress } = opened?;
         self.tells_progress = tells_progress;

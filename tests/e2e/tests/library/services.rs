@@ -27,7 +27,7 @@ fn the_last_valid_configuration_stays() {
         assert_eq!(
             refused.to_string(),
             format!(
-                "the configuration of revision {wrong} is refused: app/limit: invalid digit found in string"
+                "the configuration at revision {wrong} was rejected: app/limit: invalid digit found in string"
             )
         );
         assert_eq!((*followed.current(), followed.refused()), (7, Some(refused)));

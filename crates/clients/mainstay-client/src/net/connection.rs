@@ -41,7 +41,7 @@ const SPARE_STREAMS: usize = 8;
 pub(crate) const SILENT: &str = "it did not answer in time";
 /// The error if a server closes a TLS connection immediately after the handshake.
 const REFUSED: &str =
-    "the server closed the connection at once; perhaps it wants a client certificate, or another one";
+    "the server closed the connection at once; perhaps it wants a client certificate, or rejected ours";
 
 /// How long a server may stay silent before the client reacts.
 #[derive(Clone, Copy, Debug)]

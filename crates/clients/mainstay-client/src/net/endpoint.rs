@@ -29,7 +29,7 @@ impl Endpoint {
         for (scheme, secure) in [("unix:", secure), ("unixs:", true)] {
             let Some(rest) = text.strip_prefix(scheme) else { continue };
             let path = Path::new(rest.strip_prefix("//").unwrap_or(rest));
-            let Some(name) = path.file_name() else { return Err("it names no socket file") };
+            let Some(name) = path.file_name() else { return Err("the socket path is missing") };
             let authority = name.to_string_lossy().into_owned();
             return Ok(Endpoint { secure, authority, socket: Some(path.to_owned()) });
         }

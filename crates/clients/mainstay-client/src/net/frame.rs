@@ -31,7 +31,7 @@ pub(crate) fn framed(message: &impl Message) -> Bytes {
 pub(crate) fn whole(buffer: &mut BytesMut, most: usize) -> Result<Option<Bytes>, Failure> {
     let Some(&[flag, a, b, c, d]) = buffer.first_chunk::<PREFIX>() else { return Ok(None) };
     if flag != 0 {
-        return Err(Failure::Broken("the server compresses its answer".to_owned()));
+        return Err(Failure::Broken("the server sent a compressed reply".to_owned()));
     }
     let bytes = u32::from_be_bytes([a, b, c, d]) as usize;
     if bytes > most {

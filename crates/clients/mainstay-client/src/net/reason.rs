@@ -24,7 +24,7 @@ pub(crate) fn of(error: &io::Error, secure: bool) -> String {
 /// The error if the server closed the connection before it sent any data.
 pub(crate) fn hung_up(secure: bool) -> &'static str {
     match secure {
-        true => "the server closed the connection; it may not speak TLS there (http://)",
+        true => "the server closed the connection; it may not use TLS (http://)",
         false => "the server closed the connection; it may expect TLS (https://)",
     }
 }
@@ -32,7 +32,7 @@ pub(crate) fn hung_up(secure: bool) -> &'static str {
 fn of_tls(error: &rustls::Error) -> String {
     match error {
         rustls::Error::InvalidCertificate(certificate) => of_certificate(certificate),
-        rustls::Error::InvalidMessage(_) => "the server does not speak TLS there (http://)".to_owned(),
+        rustls::Error::InvalidMessage(_) => "the server does not use TLS (http://)".to_owned(),
         rustls::Error::AlertReceived(alert) => match alert {
             Alert::CertificateRequired => {
                 "certificate required: the server wants a client certificate".to_owned()
@@ -40,7 +40,7 @@ fn of_tls(error: &rustls::Error) -> String {
             Alert::UnknownCA => "the server does not know the authority of the client certificate".to_owned(),
             // With TLS 1.2, servers use this alert for a missing client certificate, too.
             Alert::BadCertificate => {
-                "bad certificate: the server refuses the client certificate, or wants one".to_owned()
+                "bad certificate: the client certificate is missing or was rejected".to_owned()
             }
             other => format!("the server refuses the connection: {other:?}"),
         },
@@ -72,8 +72,8 @@ pub(crate) fn of_first_bytes(bytes: &[u8]) -> Option<&'static str> {
     /// The record type of a TLS alert.
     const ALERT: u8 = 21;
     match bytes {
-        [ALERT, ..] => Some("the server speaks TLS there (https://)"),
-        [b'H', ..] => Some("the server speaks HTTP/1 there, not gRPC"),
+        [ALERT, ..] => Some("the server expects TLS (https://)"),
+        [b'H', ..] => Some("the server speaks HTTP/1, not gRPC"),
         _ => None,
     }
 }
@@ -88,7 +88,7 @@ mod tests {
         for (reason, part) in [
             (tls(Certificate::UnknownIssuer.into()), "signed by unknown authority"),
             (tls(rustls::Error::AlertReceived(Alert::CertificateRequired)), "wants a client certificate"),
-            (tls(rustls::InvalidMessage::InvalidContentType.into()), "does not speak TLS"),
+            (tls(rustls::InvalidMessage::InvalidContentType.into()), "does not use TLS"),
             (of(&io::ErrorKind::UnexpectedEof.into(), false), "may expect TLS"),
             (of(&io::Error::from_raw_os_error(111), false), "connection refused"),
             (of(&io::Error::from_raw_os_error(113), false), "No route to host"),
