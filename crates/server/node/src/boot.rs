@@ -121,7 +121,7 @@ pub enum BootError {
     Unconfirmed,
     /// The directory belongs to a member that was removed.
     #[error(
-        "the member has been permanently removed from the cluster; data-dir used by this member must be removed. If this is an old copy of the directory of a current member, start with --replace-lost-member. If the cluster is lost, keep it: `mainstay recover plan` can use its data"
+        "the member has been permanently removed from the cluster; data-dir used by this member must be removed. If this is an old copy of the directory of a current member, start with --replace-lost-member. If the cluster is lost, keep the directory: `mainstay recover plan` can use its data"
     )]
     Removed,
     /// The database is missing, or too old for the log.
@@ -136,7 +136,7 @@ pub enum BootError {
         why: String,
     },
     /// Connections to other members cannot be opened.
-    #[error("cannot speak with other members: {0}")]
+    #[error("cannot connect to other members: {0}")]
     Peers(io::Error),
     /// Raft does not start from this state.
     #[error("raft: {0}")]
@@ -391,7 +391,7 @@ fn open(config: &Config, disk: &Arc<dyn Disk>, has_peers: HasPeers) -> Result<Op
     }
     if state.applied() > 0 {
         return Err(BootError::LogLost(format!(
-            "{} holds data up to log index {}, but there is no write-ahead log in {}; give the right --wal-dir, restore the directory from a snapshot, or, where other members run, start with --replace-lost-member",
+            "{} holds data up to log index {}, but there is no write-ahead log in {}; specify the right --wal-dir, restore the directory from a snapshot, or, if other members are running, start with --replace-lost-member",
             config.db_path().display(),
             state.applied(),
             config.wal_dir().display()
@@ -524,7 +524,7 @@ fn resume(
 ) -> Result<Opened, BootError> {
     let Recovered { start, hard_state, entries, report, .. } = &recovered;
     if let Some(torn) = &report.torn {
-        log!(Warn, "cut off a write that a power loss had torn; it was never acknowledged",
+        log!(Warn, "truncated a write torn by a power loss; it was never acknowledged",
             "segment" => torn.segment.clone(), "offset" => torn.offset, "bytes" => torn.bytes, "what" => torn.what.clone());
     }
     let applied = state.applied();
@@ -622,7 +622,7 @@ fn assemble(
             // Raft continues after `index`, but a start would continue from the stored state.
             let held = state.applied();
             Err(format!(
-                "the database that the leader sent for index {index} holds the log up to index {held}; start again"
+                "the database that the leader sent for index {index} holds the log up to index {held}; restart the member"
             ))
         })
     };

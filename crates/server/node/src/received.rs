@@ -115,6 +115,6 @@ pub fn check_received(disk: Arc<dyn Disk>, path: &Path, index: u64) -> Result<()
     match held.map(u64::from_be_bytes) {
         Some(held) if held >= index => Ok(()),
         Some(held) => Err(format!("it contains the log up to index {held}, not {index}")),
-        None => Err("it has no index of the log".into()),
+        None => Err("it has no log index".into()),
     }
 }

@@ -54,7 +54,7 @@ pub fn next_step(
     }
     if let Some(member) = ours.iter().find(|member| runs(member)) {
         let id = MemberId(member.id);
-        return Step::Refuse(format!("another server runs as member {id}, at the peer URLs of this one"));
+        return Step::Refuse(format!("another server is running as member {id} at this member's peer URLs"));
     }
     // Before the first note, the directory belongs to the member with these URLs, whether it has started or
     // not.
@@ -64,7 +64,7 @@ pub fn next_step(
         (None, Some(new)) if new.name.is_empty() => return Step::Join(MemberId(new.id)),
         (None, Some(other)) => {
             let id = MemberId(other.id);
-            let why = format!("another member, {id}, has started at the peer URLs of this one");
+            let why = format!("another member, {id}, has started at this member's peer URLs");
             return Step::Refuse(why);
         }
         (None, None) if had.is_empty() => {
@@ -156,7 +156,7 @@ pub(crate) fn begin(config: &Config, disk: &dyn Disk, id: MemberId) -> Result<()
     let had = noted(config, note.ids())?;
     if had.contains(&id) {
         return Err(BootError::LogLost(format!(
-            "member {id} has lost its log and is being replaced; start with --replace-lost-member to continue its replacement, or remove {} and add the member anew",
+            "member {id} has lost its log and is being replaced; start with --replace-lost-member to continue its replacement, or remove {} and add the member again",
             config.data_dir.join(NOTE).display()
         )));
     }

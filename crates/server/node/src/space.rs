@@ -326,7 +326,7 @@ impl Space {
                 log!(Warn, "the disk is almost full; writes that need space are refused until there is more", "free-bytes" => free, "reserve-bytes" => held);
             }
             Level::Starved | Level::Stalled => {
-                log!(Warn, "the disk is full and the reserve almost spent; only reads, compactions and alarms are served", "free-bytes" => free, "reserve-bytes" => held);
+                log!(Warn, "the disk is full and the reserve is almost used up; only reads, compactions and alarms are served", "free-bytes" => free, "reserve-bytes" => held);
             }
         }
     }

@@ -67,7 +67,7 @@ pub(crate) async fn save(shared: &Shared, index: u64, first: Bytes, mut body: Po
         (Err(error), _) if error.kind() != io::ErrorKind::BrokenPipe => return Err(error),
         (_, Err(error)) | (Err(error), Ok(_)) => return Err(error),
         (Ok(received), Ok(written)) if received != written => {
-            return Err(io::Error::other(format!("{received} bytes came and {written} were written")));
+            return Err(io::Error::other(format!("{received} bytes were received and {written} written")));
         }
         (Ok(len), Ok(_)) => len,
     };
@@ -82,7 +82,7 @@ pub(crate) fn compare(trailers: Option<&HeaderMap>, came: u32) -> io::Result<()>
     if told == Some(came) {
         return Ok(());
     }
-    Err(io::Error::other("the file was damaged on its way: its checksum differs from the one that was sent"))
+    Err(io::Error::other("the file was damaged in transit: its checksum differs from the sender's"))
 }
 
 /// A file that is removed unless it is renamed to its final name.

@@ -116,7 +116,7 @@ fn answer(body: &Bytes) -> io::Result<SystemTime> {
         return Err(io::Error::other("the member reports that it is unhealthy"));
     }
     let now = value["Now"].as_str().and_then(moment);
-    now.ok_or_else(|| io::Error::other("the answer has no time"))
+    now.ok_or_else(|| io::Error::other("the answer has no timestamp"))
 }
 
 /// Parses a time such as `2006-01-02T15:04:05.999999999+07:00`.

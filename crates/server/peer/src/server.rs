@@ -38,7 +38,7 @@ pub struct Server {
 enum Unread {
     #[error("{0}")]
     Broken(String),
-    #[error("too much is being received already")]
+    #[error("too much data is already being received")]
     TooMuch,
 }
 

@@ -302,7 +302,7 @@ impl Shared {
             }
             Decoded::Ignored { kind, from } => {
                 count(from);
-                log!(Debug, "ignored a message that members do not send", "message-type" => kind);
+                log!(Debug, "ignored a message of an unexpected type", "message-type" => kind);
                 None
             }
             Decoded::Message(message) => {

@@ -63,7 +63,7 @@ pub(crate) fn refuses_site(thread: &Thread, peer: &Peer, request: &Parts) -> Opt
     let host = authority.or_else(|| text(HOST)).unwrap_or_default();
     let allowed = origin.strip_prefix("https://") == Some(host)
         || thread.common.pages.cors.iter().any(|allowed| allowed == origin);
-    (!allowed).then_some("Other sites may not use the certificate of a browser; --cors names those that may.")
+    (!allowed).then_some("Other sites may not use a browser's client certificate unless --cors lists them.")
 }
 
 /// Answers a request. Dropping the answer cancels the call.

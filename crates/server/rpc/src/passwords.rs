@@ -103,7 +103,7 @@ impl Passwords {
             Ok(()) => {}
             Err(TrySendError::Full(_)) => return Err(Reason::TooManyRequests),
             Err(TrySendError::Disconnected(_)) => {
-                return Err(Reason::Other("no thread could be started for passwords".into()));
+                return Err(Reason::Other("cannot start a password hashing thread".into()));
             }
         }
         answer.await.map_err(|_| Reason::Other("checking a password has failed".into()))

@@ -127,7 +127,7 @@ impl Sender {
             }
             let dropped = self.tracer.take_dropped();
             if dropped > 0 {
-                log!(Warn, "dropped spans of traces", "count" => dropped);
+                log!(Warn, "dropped trace spans", "count" => dropped);
             }
             if self.is_closing() && batch.is_empty() {
                 return;
@@ -172,11 +172,11 @@ impl Sender {
                 Ok(reply) => {
                     if let Some(refused) = reply.partial_success.filter(|refused| refused.rejected_spans > 0)
                     {
-                        log!(Warn, "the collector refused spans of traces",
+                        log!(Warn, "the collector rejected trace spans",
                             "count" => refused.rejected_spans, "error" => refused.error_message);
                     }
                     if std::mem::take(&mut self.is_failing) {
-                        log!(Info, "the collector takes traces again");
+                        log!(Info, "the collector accepts traces again");
                     }
                     return;
                 }

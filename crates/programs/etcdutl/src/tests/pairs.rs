@@ -88,7 +88,7 @@ fn a_database_of_another_cluster() {
     let other = Restore { initial_cluster_token: "other".into(), ..member.bench.restore("s.db", "other") };
     other.run(None, Log::Silent).unwrap();
     fs::copy(member.bench.path("other/member/snap/db"), member.db()).unwrap();
-    assert!(member.blocks().contains("they are of different members or clusters"), "{}", member.blocks());
+    assert!(member.blocks().contains("come from different members or clusters"), "{}", member.blocks());
 }
 
 #[test]

@@ -24,7 +24,7 @@ pub enum Error {
     #[error("the transaction was applied, but its reply is not sent: {}", Error::SortTooLarge)]
     AppliedButSortTooLarge,
     /// The puts of a transaction would write too much with `ignore_value`.
-    #[error("the values that the transaction keeps with ignore_value exceed {bytes_max} bytes; split it")]
+    #[error("the values kept with ignore_value exceed {bytes_max} bytes; split the transaction")]
     KeptValuesTooLarge {
         /// The limit.
         bytes_max: usize,

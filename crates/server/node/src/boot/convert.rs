@@ -135,7 +135,7 @@ impl Note {
         let mut notes =
             (0..4).map(|bits| Note { encrypts: bits & 1 != 0, is_old_log_removed: bits & 2 != 0 });
         let note = notes.find(|note| note.text().as_bytes() == text);
-        note.map(Some).ok_or_else(|| at(&path)(io::Error::other("the note of a conversion is damaged")))
+        note.map(Some).ok_or_else(|| at(&path)(io::Error::other("the conversion's progress file is damaged")))
     }
 
     fn write(self, config: &Config, disk: &dyn Disk) -> Result<(), BootError> {
@@ -184,7 +184,7 @@ fn build(config: &Config, from: &Arc<dyn Disk>, to: &Arc<dyn Disk>) -> Result<()
     let state = open_state(config, &db)?;
     if config.judge_pair(from, DbFacts::of(&state), &log)? != state.applied() {
         return Err(BootError::Mismatch(format!(
-            "{} was installing a database of its leader when it stopped. Nothing was changed; start the member once, stop it, and convert it then",
+            "{} was installing a database from its leader when it stopped. Nothing was changed; start the member once, stop it, and then convert it",
             config.data_dir.display()
         )));
     }

@@ -58,7 +58,7 @@ impl Founding {
         }
         if cluster.len() > 1 && has_peers == HasPeers::No {
             return refuse(format!(
-                "--initial-cluster names {} members; this version forms clusters of one only",
+                "--initial-cluster names {} members; this version only forms single-member clusters",
                 cluster.len()
             ));
         }
@@ -129,7 +129,7 @@ impl Founding {
             return Ok(founding);
         }
         Err(BootError::Mismatch(format!(
-            "the log in {} is empty and belongs to member {} of cluster {}, but the flags describe member {} of cluster {}; remove the empty directory to start anew",
+            "the log in {} is empty and belongs to member {} of cluster {}, but the flags describe member {} of cluster {}; remove the empty directory to start over",
             config.wal_dir().display(),
             metadata.node_id,
             metadata.cluster_id,
@@ -177,10 +177,10 @@ fn check_new(config: &Config, running: &RunningCluster, own: Metadata) -> Result
         let remedy = match listed {
             Some(id) if running.started.contains(&id) => bootstrapped(id),
             Some(id) => format!(
-                "it has member {id} at the peer URLs of this one: start with --replace-lost-member, or, if that member was just added, with --initial-cluster-state=existing"
+                "that cluster has member {id} at this member's peer URLs: start with --replace-lost-member, or, if that member was just added, with --initial-cluster-state=existing"
             ),
             None => format!(
-                "it has no member at the peer URLs of this one, so --replace-lost-member has none to replace: start with --join {address} to add this one"
+                "that cluster has no member at this member's peer URLs, so --replace-lost-member cannot be used: start with --join {address} to join it"
             ),
         };
         let text = format!(
@@ -205,7 +205,7 @@ fn check_new(config: &Config, running: &RunningCluster, own: Metadata) -> Result
 /// The error for a member that has run before. It begins with etcd's text.
 fn bootstrapped(id: MemberId) -> String {
     format!(
-        "member {id} has already been bootstrapped, and its data directory is empty: start it with --replace-lost-member, which has the other members replace it, or remove it from the cluster by the API of another member and add it anew, which gives it a new id"
+        "member {id} has already been bootstrapped, and its data directory is empty: start it with --replace-lost-member to have the other members replace it. Or remove it from the cluster through another member's API and add it again with a new id"
     )
 }
 

@@ -146,7 +146,7 @@ pub(super) fn check_pair(
                 "adjusted-commit-index" => applied, "last-wal-entry-index" => last);
         }
         return Err(BootError::LogLost(format!(
-            "database file ({} index {applied}) is ahead of the write-ahead log, which ends at index {last}: acknowledged writes are missing from the log; restore both from one backup, or, where other members run, start with --replace-lost-member",
+            "database file ({} index {applied}) is ahead of the write-ahead log, which ends at index {last}: acknowledged writes are missing from the log; restore both from one backup, or, if other members are running, start with --replace-lost-member",
             path.display()
         )));
     }
@@ -158,7 +158,7 @@ pub(super) fn check_pair(
     let listed = is_removed || cluster.member(log.metadata.node_id).is_some();
     if applied > 0 && !listed && !membership::follows_from(cluster, log, applied) {
         return Err(BootError::Mismatch(format!(
-            "database file ({}) does not list member {}, to which the write-ahead log belongs: they are of different members or clusters",
+            "database file ({}) does not list member {}, to which the write-ahead log belongs: they come from different members or clusters",
             path.display(),
             log.metadata.node_id
         )));
@@ -192,7 +192,7 @@ pub(super) fn check_not_restored(config: &Config, disk: &dyn Disk, applied: u64)
         return Ok(());
     }
     Err(BootError::Mismatch(format!(
-        "{} was restored from a snapshot, and has a log of its own in {}. The one in {} is older: its entries would undo the restore. Move it away, and put the segments of the restored log in its place, or start without --wal-dir",
+        "{} was restored from a snapshot, and has its own log in {}. The log in {} is older: its entries would undo the restore. Move it away, and put the segments of the restored log in its place, or start without --wal-dir",
         config.data_dir.display(),
         own_dir.display(),
         config.wal_dir().display()

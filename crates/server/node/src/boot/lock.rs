@@ -35,12 +35,12 @@ pub(super) fn open_when_free<T, E>(
         let goes_on = config.start_ends.as_ref().is_some_and(|ends| !ends.load(Ordering::Relaxed));
         if !goes_on || begun.elapsed() > patience || !opened.as_ref().is_err_and(&is_locked) {
             if waits && opened.is_ok() {
-                log!(Info, "the other process has ended", "took" => log::duration(begun.elapsed()));
+                log!(Info, "the other process has exited", "took" => log::duration(begun.elapsed()));
             }
             return opened;
         }
         if !waits {
-            log!(Warn, "the data directory is in use by another process; waiting for that process to end",
+            log!(Warn, "the data directory is in use by another process; waiting for that process to exit",
                 "path" => path.display().to_string());
             waits = true;
         }

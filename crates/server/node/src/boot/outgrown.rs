@@ -39,14 +39,14 @@ pub(super) fn check(config: &Config, state: &State, log: &Recovered) -> Result<(
     let request = RepairRequest { cluster: log.metadata.cluster_id, member: own, urls };
     if let Some(url) = donors.successor(&request) {
         return Err(BootError::LogLost(format!(
-            "the member at {url} belongs to a cluster that was restored or recovered from the one in {}, and has replaced it. Start with --replace-lost-member if that cluster lists this member; else move the data directory away, and start with --join {url}. If this directory has the right data, stop the other cluster first",
+            "the member at {url} belongs to a new cluster that was restored or recovered from the cluster in {} and has replaced it. Start with --replace-lost-member if the new cluster lists this member; otherwise move the data directory away, and start with --join {url}. If this directory has the right data, stop the other cluster first",
             config.data_dir.display()
         )));
     }
     match donors.voters(&request).into_iter().find(|id| *id != own && !cluster.is_removed(*id)) {
         None => Ok(()),
         Some(voter) => Err(BootError::LogLost(format!(
-            "according to {} this member is the only voter, but member {voter} votes in its cluster, too: the directory is an old copy, and would be served as a second cluster. Start with --replace-lost-member",
+            "according to {} this member is the only voter, but member {voter} is also a voter in its cluster: the directory is an old copy, and would be served as a second cluster. Start with --replace-lost-member",
             config.data_dir.display()
         ))),
     }

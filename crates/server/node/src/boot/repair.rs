@@ -140,7 +140,7 @@ impl Repair<'_> {
                 Ok(0) => return Err(Unrepaired::Why("no side file lists the missing part".into())),
                 Ok(mended) => {
                     self.repairs.records += mended;
-                    log!(Warn, "repaired the write-ahead log: every byte is as written",
+                    log!(Warn, "repaired the write-ahead log: it matches the original exactly",
                         "records" => mended, "entries-of-other-members" => entries.len());
                     return Ok(());
                 }
@@ -194,7 +194,7 @@ impl Repair<'_> {
         self.set_aside()?;
         let (_db, state) = take_received(self.config, self.disk, index)?;
         self.repairs.databases += 1;
-        log!(Warn, "replaced the damaged database by one of another member",
+        log!(Warn, "replaced the damaged database with a copy from another member",
             "index" => state.applied(), "revision" => state.store().revision(),
             "damaged-file" => self.config.side_dir().join(SET_ASIDE).display().to_string());
         Ok(())

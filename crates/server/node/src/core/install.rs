@@ -87,7 +87,7 @@ impl Core {
             && last >= commit
         {
             installation.has_handed_over = true;
-            log!(Info, "the leader transfers leadership: it is still installing a database",
+            log!(Info, "transferring leadership: this leader is still installing a database",
                 "local-member-id" => self.local.member_id.to_string());
             begin_transfer(target, Cause::HandedOver, &mut self.raft, &self.local);
         }

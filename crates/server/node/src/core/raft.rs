@@ -210,7 +210,7 @@ impl Core {
         self.persist.held_by_all.hear(&mut message);
         if message.from != self.raft.leader() && self.is_outgrown(&message) {
             return self.lose_log(&format!(
-                "member {} leads this cluster, in which this member is the only voter according to its log",
+                "member {} leads this cluster, but the local log says that this member is the only voter",
                 MemberId(message.from)
             ));
         }
@@ -277,7 +277,7 @@ impl Core {
             // The other members may have lost their directories and started over. This member then has the only
             // copy, and must not be replaced automatically.
             Err(Error::Diverged(error @ Divergence::CommittedEntry { .. })) => self.fault(format!(
-                "raft cannot continue: {error}: this member and the leader have different histories. If the data of the others is right, move this data directory away, and start with --replace-lost-member; if not, stop them, and see `mainstay recover plan`"
+                "raft cannot continue: {error}: this member and the leader have different histories. If the other members' data is right, move this data directory away, and start with --replace-lost-member; if not, stop them, and see `mainstay recover plan`"
             )),
             Err(error @ Error::Store(_)) => self.fault(format!("raft cannot continue: {error}")),
             Err(error @ (Error::Malformed { .. } | Error::ConfChange(_))) => {

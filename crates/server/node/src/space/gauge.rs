@@ -149,7 +149,7 @@ impl Gauge {
     /// Counts a write that waits for space until the result is dropped.
     pub(super) fn begin_waiting(&self) -> WaitingWrite<'_> {
         if self.0.waiting.fetch_add(1, Ordering::Relaxed) == 0 {
-            log!(Error, "no space left on the disk; a write waits for space, and only reads are served");
+            log!(Error, "no space left on the disk; a write is waiting for space, and only reads are served");
         }
         WaitingWrite(self)
     }
@@ -188,7 +188,7 @@ pub(super) struct WaitingWrite<'a>(&'a Gauge);
 impl Drop for WaitingWrite<'_> {
     fn drop(&mut self) {
         if self.0.0.waiting.fetch_sub(1, Ordering::Relaxed) == 1 {
-            log!(Info, "no write waits for space any more");
+            log!(Info, "writes are no longer waiting for space");
         }
     }
 }

@@ -162,7 +162,7 @@ impl RepairSource {
                         why
                     }
                 };
-                log!(Warn, "a member does not send the lost data",
+                log!(Warn, "a member did not send the lost data",
                     "remote-peer-url" => url.to_string(), "error" => why.clone());
                 told.push(format!("{url}: {why}"));
             }
@@ -230,7 +230,7 @@ impl Asker<'_> {
         let text = self.runtime.block_on(refusal(response.into_body()));
         Err(match status {
             StatusCode::NOT_FOUND => {
-                Asked::Never("this member does not support repairs, like those of etcd".into())
+                Asked::Never("this member does not support repairs (etcd members do not)".into())
             }
             StatusCode::SERVICE_UNAVAILABLE | StatusCode::FORBIDDEN => Asked::NotNow(text),
             _ => Asked::Never(format!("unexpected status {status}: {text}")),

@@ -41,7 +41,7 @@ pub(crate) async fn page(
         return Err(refuse(StatusCode::FORBIDDEN, "the sender is not a member of the cluster"));
     }
     let path = head.uri.path();
-    log!(Info, "another member requests its lost data", "remote-peer-id" => from, "path" => path);
+    log!(Info, "another member is requesting data that it lost", "remote-peer-id" => from, "path" => path);
     match path {
         ENTRIES => {
             allow_only(head, Method::POST, "POST")?;
@@ -83,6 +83,6 @@ async fn database(shared: &Shared, donor: Arc<dyn Donor>) -> Result<Response<Bod
 
 fn broken(why: String) -> Refusal {
     let why = io::Error::other(why);
-    log!(Warn, "cannot send another member its lost data", "error" => why.to_string());
+    log!(Warn, "cannot send repair data to another member", "error" => why.to_string());
     refuse(StatusCode::INTERNAL_SERVER_ERROR, why.to_string())
 }

@@ -175,7 +175,7 @@ fn a_file_that_was_damaged_in_transit_is_refused() {
     let mut came = sent.clone();
     came[1234] ^= 4;
     let answer = post(&came);
-    assert!(answer.starts_with("HTTP/1.1 500 ") && answer.contains("damaged on its way"), "{answer}");
+    assert!(answer.starts_with("HTTP/1.1 500 ") && answer.contains("damaged in transit"), "{answer}");
     assert!(a.inputs.try_recv().is_err(), "raft got no message");
     until("no file is left", || a.snap_files().is_empty());
     let answer = post(&sent);

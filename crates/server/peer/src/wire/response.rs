@@ -21,7 +21,11 @@ pub(crate) fn parse_head(bytes: &[u8]) -> io::Result<Option<Response<Framing>>> 
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut parsed = httparse::Response::new(&mut headers);
     if parsed.parse(bytes).map_err(invalid)?.is_partial() {
-        return if bytes.len() < HEAD_BYTES_MAX { Ok(None) } else { Err(invalid("its head is too long")) };
+        return if bytes.len() < HEAD_BYTES_MAX {
+            Ok(None)
+        } else {
+            Err(invalid("its headers are too long"))
+        };
     }
     let mut head = Response::new(());
     *head.status_mut() = StatusCode::from_u16(parsed.code.unwrap_or(0)).map_err(invalid)?;
@@ -66,7 +70,7 @@ impl Framing {
                     let end = bytes.iter().position(|byte| *byte == b'\n');
                     let used = end.map_or(bytes.len(), |end| end + 1);
                     if line.len() + used > HEAD_BYTES_MAX {
-                        return Err(invalid("the size of a chunk is too long"));
+                        return Err(invalid("a chunk size line is too long"));
                     }
                     // It nearly always arrives in one piece, which needs no copy.
                     if end.is_none() || !line.is_empty() {
