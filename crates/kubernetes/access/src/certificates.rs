@@ -35,7 +35,7 @@ pub enum CertificateError {
     #[error(transparent)]
     File(#[from] FileError),
     /// A key or a name cannot be used.
-    #[error("a certificate cannot be made: {0}")]
+    #[error("cannot create a certificate: {0}")]
     Make(#[from] rcgen::Error),
 }
 

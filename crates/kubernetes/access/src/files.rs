@@ -39,8 +39,7 @@ pub fn text(path: &Path) -> Result<String, FileError> {
         [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8(rest.to_vec()).ok(),
     };
     let text = text.filter(|text| !text.contains('\0'));
-    let text =
-        text.ok_or_else(|| FileError::new(path, "it is not text in UTF-8: save it in that encoding"))?;
+    let text = text.ok_or_else(|| FileError::new(path, "it is not valid UTF-8: save it as UTF-8"))?;
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 

@@ -254,7 +254,7 @@ fn custom(engine: &Engine, catalog: &Catalog, resource: &Resource) -> Vec<Resour
         let definition = codec::load(resource, raw(entry));
         match definition.map_err(|status| status.message).and_then(|own| definitions::resources(&own)) {
             Ok(resources) => custom.extend(resources),
-            Err(why) => log!(Warn, "a definition is not served", "error" => why),
+            Err(why) => log!(Warn, "a CRD cannot be served", "error" => why),
         }
     }
     custom

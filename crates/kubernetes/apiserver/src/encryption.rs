@@ -40,13 +40,13 @@ impl Pattern {
             _ if name == "*" => {
                 "use '*.' to encrypt all the resources from core API group or *.* to encrypt all resources"
             }
-            (_, "events.k8s.io") => "events of events.k8s.io are stored in the core group: take events",
+            (_, "events.k8s.io") => "events of events.k8s.io are stored in the core group: specify events",
             (_, "extensions") => "'extensions' group has been removed and cannot be used for encryption",
             ("apiserveripinfo" | "serviceipallocations" | "servicenodeportallocations", "") => {
                 "resources which do not have REST API/s cannot be encrypted"
             }
             (plural, "*") if plural != "*" => {
-                "encrypting the same resource across groups is not supported: name its group"
+                "encrypting the same resource across groups is not supported: specify its group"
             }
             _ => return Ok(Pattern { plural: plural.to_owned(), group: group.to_owned() }),
         };
@@ -89,7 +89,7 @@ impl Encryption {
                 twice.name
             ));
         }
-        if encryption.0.is_empty() { Err("it names no resources".to_owned()) } else { Ok(encryption) }
+        if encryption.0.is_empty() { Err("it lists no resources".to_owned()) } else { Ok(encryption) }
     }
 
     /// Adds a rule. If an earlier rule names the same resource, the new providers are appended to that rule's
@@ -98,7 +98,7 @@ impl Encryption {
         check_fields(rule, &["resources", "providers"])?;
         let names = list(rule, "resources")
             .iter()
-            .map(|name| name.as_str().ok_or_else(|| format!("{name} is not a name")));
+            .map(|name| name.as_str().ok_or_else(|| format!("{name} is not a resource name")));
         let patterns = names.map(|name| Pattern::parse(name?)).collect::<Result<Vec<_>, String>>()?;
         let mut providers = Vec::new();
         for (index, provider) in list(rule, "providers").iter().enumerate() {

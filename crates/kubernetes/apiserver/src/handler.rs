@@ -344,7 +344,7 @@ fn time_of(query: &Query, most: Duration) -> Result<Duration> {
 async fn read_all(mut body: RequestBody) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     while let Some(piece) =
-        body.next().await.map_err(|_| Status::bad_request("the body of the request has broken off"))?
+        body.next().await.map_err(|_| Status::bad_request("the request body ended unexpectedly"))?
     {
         if bytes.len() + piece.len() > BODY_MAX {
             return Err(Status::too_large(BODY_MAX));

@@ -154,6 +154,7 @@ async fn run(engine: &Engine, page: &str, check: Check) -> Result<(), String> {
 
 async fn ask_store(engine: &Engine, number: usize, patience: Duration) -> Result<(), String> {
     let asked = engine.store.all().nth(number).ok_or("there is no such store")?.answers();
-    let answered = tokio::time::timeout(patience, asked).await.map_err(|_| "the store takes too long")?;
+    let answered =
+        tokio::time::timeout(patience, asked).await.map_err(|_| "the store did not answer in time")?;
     answered.map_err(|error| error.to_string())
 }

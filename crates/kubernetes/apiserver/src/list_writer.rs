@@ -181,7 +181,7 @@ impl<'r> ListWriter<'r> {
 fn meta_type(name: &str) -> Result<TypeId> {
     TYPES
         .named(&format!("meta.v1.{name}"))
-        .ok_or_else(|| Status::internal(format!("{name} has no form in protobuf")))
+        .ok_or_else(|| Status::internal(format!("{name} has no protobuf encoding")))
 }
 
 #[cfg(test)]

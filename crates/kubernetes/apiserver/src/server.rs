@@ -59,7 +59,7 @@ pub enum StartError {
     #[error("{0}")]
     Certificates(String),
     /// `--write-kubeconfig` is used together with `--client-ca-file`.
-    #[error("--write-kubeconfig needs an authority of the server's own: leave out --client-ca-file")]
+    #[error("--write-kubeconfig needs the server's own CA: omit --client-ca-file")]
     ForeignAuthority,
     /// The file of tokens cannot be read.
     #[error("--token-auth-file: {0}")]
@@ -389,7 +389,7 @@ fn begin(
             Err(mpsc::RecvTimeoutError::Timeout) if is_interrupted() => return Err(StartError::Interrupted),
             Err(mpsc::RecvTimeoutError::Timeout) => {}
             Err(mpsc::RecvTimeoutError::Disconnected) => {
-                return Err(io::Error::other("the store's thread has ended").into());
+                return Err(io::Error::other("the store's thread has exited").into());
             }
         }
     }

@@ -201,7 +201,7 @@ impl Settings {
                 "works" => given.entry(name.to_owned()).or_default().push(value),
                 "refused" if !value.is_empty() => {
                     return Err(format!(
-                        "--{name} is not supported yet, and would restrict or protect: leave it out"
+                        "--{name} is not supported yet, and ignoring it would be unsafe: remove it"
                     ));
                 }
                 _ => ignored.push(name.to_owned()),
@@ -295,7 +295,7 @@ impl Given {
             addresses: self.parsed(
                 "service-cluster-ip-range",
                 "10.0.0.0/24",
-                "a network with at least four addresses such as 10.0.0.0/24, or one of IPv4 and one of IPv6",
+                "a network with at least four addresses such as 10.0.0.0/24, or one IPv4 and one IPv6 network",
             )?,
             node_ports: self.parsed("service-node-port-range", "30000-32767", "ports such as 30000-32767")?,
             encryption: self.path("encryption-provider-config"),
@@ -331,11 +331,11 @@ impl Given {
         // As in Kubernetes: with `AlwaysAllow`, anonymous requests would have all rights.
         settings.anonymous &= !settings.authorization.contains(&Authorization::AlwaysAllow);
         if settings.audit.policy.is_some() != settings.audit.log.is_some() {
-            return Err("--audit-policy-file and --audit-log-path go together".to_owned());
+            return Err("--audit-policy-file and --audit-log-path must be used together".to_owned());
         }
         match (&settings.data_dir, settings.etcd_servers.is_empty()) {
-            (None, true) => Err("where is the store? Give --etcd-servers or --data-dir".to_owned()),
-            (Some(_), false) => Err("--etcd-servers and --data-dir exclude each other".to_owned()),
+            (None, true) => Err("no store: specify --etcd-servers or --data-dir".to_owned()),
+            (Some(_), false) => Err("--etcd-servers and --data-dir are mutually exclusive".to_owned()),
             _ => Ok(settings),
         }
     }
@@ -358,7 +358,10 @@ impl Given {
     fn token_time_max(&mut self) -> Result<Duration, String> {
         let time = duration::parse_length(&self.text("service-account-max-token-expiration", "0"));
         time.filter(|time| time.is_zero() || (TOKEN_TIME_LEAST..=TOKEN_TIME_MOST).contains(time)).ok_or_else(
-            || "--service-account-max-token-expiration must be a time between 1h and 2^32 seconds".to_owned(),
+            || {
+                "--service-account-max-token-expiration must be a duration between 1h and 2^32 seconds"
+                    .to_owned()
+            },
         )
     }
 
@@ -389,7 +392,7 @@ fn help(program: Program) -> String {
         Program::Kubernetes => "kube-apiserver",
     };
     let mut text = format!(
-        "Serves the Kubernetes API on a store of etcd's v3 API.\n\nUsage:\n  {name} [flags]\n\nExample:\n  \
+        "Serves the Kubernetes API from a store with etcd's v3 API.\n\nUsage:\n  {name} [flags]\n\nExample:\n  \
          mainstay apiserver --data-dir DIR --write-kubeconfig FILE\n\nFlags:\n"
     );
     for row in rows(FLAGS).filter(|row| row.get(2) == "works") {
@@ -399,7 +402,7 @@ fn help(program: Program) -> String {
         "\nEnvironment:\n      {CONTROLLERS_VARIABLE:<30} collect garbage, empty deleted namespaces, release claims, count quotas (default {})\n",
         program == Program::Mainstay
     ));
-    text.push_str("\nOther flags of kube-apiserver have no effect here, and are accepted with a warning; those that would restrict\nor protect something are refused.\n");
+    text.push_str("\nOther flags of kube-apiserver have no effect here and are accepted with a warning. Flags that would restrict\nor protect something are refused.\n");
     text
 }
 
@@ -446,27 +449,24 @@ mod tests {
     fn unsupported_and_invalid_flags_are_refused() {
         for (words, part) in [
             ("--data-dir d --oidc-issuer-url https://x", "need --oidc-issuer-url and --oidc-client-id"),
-            ("--data-dir d --audit-webhook-config-file=f", "would restrict or protect"),
+            ("--data-dir d --audit-webhook-config-file=f", "ignoring it would be unsafe"),
             ("--data-dir d --authorization-mode ABAC", "use RBAC"),
-            ("--data-dir d --authorization-config f --authorization-mode RBAC", "exclude each other"),
+            ("--data-dir d --authorization-config f --authorization-mode RBAC", "mutually exclusive"),
             ("--data-dir d --authorization-mode Webhook", "needs --authorization-webhook-config-file"),
             ("--data-dir d --authorization-webhook-config-file f", "needs Webhook"),
-            ("--data-dir d --authentication-config f --oidc-client-id c", "exclude each other"),
+            ("--data-dir d --authentication-config f --oidc-client-id c", "mutually exclusive"),
             ("--data-dir d --enable-admission-plugins=AlwaysPullImages", "AlwaysPullImages is not supported"),
             ("--data-dir d --admission-control=AlwaysDeny", "AlwaysDeny is not supported"),
             ("--data-dir d --tls-min-version 1.3", "VersionTLS12 or VersionTLS13"),
             ("--data-dir d --tls-sni-cert-key a.crt:example.com", "CERT,KEY"),
-            (
-                "--data-dir d --etcd-servers-overrides=/events#e:1,/secrets#e:2",
-                "cannot have a store of its own",
-            ),
+            ("--data-dir d --etcd-servers-overrides=/events#e:1,/secrets#e:2", "cannot have its own store"),
             ("--data-dir d --runtime-config=batch/v1=off", "true or false"),
             ("--data-dir d --no-such-flag", "unknown flag: --no-such-flag"),
-            ("--data-dir d --etcd-servers e:1", "exclude each other"),
-            ("", "where is the store?"),
+            ("--data-dir d --etcd-servers e:1", "mutually exclusive"),
+            ("", "no store: specify"),
             ("--data-dir", "flag needs an argument"),
             ("--data-dir d --secure-port 70000", "a port between"),
-            ("--data-dir d --tls-cert-file x", "go together"),
+            ("--data-dir d --tls-cert-file x", "must be used together"),
             ("--data-dir d --event-ttl soon", "--event-ttl"),
             ("--data-dir d --service-account-max-token-expiration 59m", "between 1h and"),
             ("--data-dir d --service-cluster-ip-range 10.0.0.0/31", "at least four addresses"),

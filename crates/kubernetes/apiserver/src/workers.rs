@@ -109,7 +109,7 @@ impl Workers {
             // The caller may have stopped waiting for the result.
             drop((ended.map(|ended| done.send(ended)), running));
         });
-        result.await.map_err(|_| Status::internal("the work has failed: the log says why"))?
+        result.await.map_err(|_| Status::internal("the request failed: see the server's log"))?
     }
 
     /// Waits until no job is running.

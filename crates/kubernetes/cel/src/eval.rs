@@ -137,7 +137,7 @@ impl<'v> Run<'v> {
         match (optional, value) {
             (false, value) => Ok(Some(value)),
             (true, Val::Optional(value)) => Ok(value.map(|value| (*value).clone())),
-            (true, _) => Err("cannot initialize an optional element from a value that is none".into()),
+            (true, _) => Err("cannot initialize an optional element from a non-optional value".into()),
         }
     }
 

@@ -49,7 +49,7 @@ impl Writer {
         self.left = self
             .left
             .checked_sub(bytes + 8)
-            .ok_or_else(|| format!("a mutation may give {BYTES_MAX} bytes at most"))?;
+            .ok_or_else(|| format!("a mutation may produce at most {BYTES_MAX} bytes"))?;
         Ok(match value {
             Val::Null => Value::Null,
             Val::Bool(flag) => Value::Bool(*flag),
@@ -64,7 +64,7 @@ impl Writer {
                 Value::Array(items.collect::<Result<_, _>>()?)
             }
             Val::Map(map) => self.map(map, place)?,
-            other => return Err(format!("a value of the type {} has no form in JSON", other.kind())),
+            other => return Err(format!("a value of type {} cannot be converted to JSON", other.kind())),
         })
     }
 
@@ -99,7 +99,7 @@ fn double(number: f64) -> Result<Value, String> {
     if number.fract() == 0.0 && number.abs() <= EXACT {
         return Ok((number as i64).into());
     }
-    let number = Number::from_f64(number).ok_or_else(|| format!("{number} has no form in JSON"))?;
+    let number = Number::from_f64(number).ok_or_else(|| format!("{number} cannot be converted to JSON"))?;
     Ok(Value::Number(number))
 }
 
@@ -132,7 +132,7 @@ mod tests {
             ("dyn({'a': 1})", "unsupported return type"),
             ("Invalid{}", "undeclared reference to 'Invalid'"),
             ("Object{a: {1: 2}}", "not string"),
-            ("Object{a: int}", "has no form in JSON"),
+            ("Object{a: int}", "cannot be converted to JSON"),
         ] {
             let error = made(source, OBJECT).unwrap_err();
             assert!(error.contains(why), "{source}: {error}");

@@ -87,9 +87,8 @@ impl<'a> Lexer<'a> {
             return Ok(Token::Name(rest[..word].to_owned()));
         }
         if let Some(quoted) = rest.strip_prefix('`') {
-            let end = quoted
-                .find('`')
-                .ok_or_else(|| Fault::new(self.at, "Syntax error: the backtick has no end"))?;
+            let end =
+                quoted.find('`').ok_or_else(|| Fault::new(self.at, "Syntax error: unterminated backtick"))?;
             self.at += end + 2;
             return Ok(Token::Quoted(quoted[..end].to_owned()));
         }
@@ -157,7 +156,7 @@ impl<'a> Lexer<'a> {
         loop {
             let rest = &body[at..];
             let letter = rest.chars().next().filter(|letter| *letter != '\n' || quote.len() == 3);
-            let letter = letter.ok_or_else(|| Fault::new(start, "Syntax error: the text has no end"))?;
+            let letter = letter.ok_or_else(|| Fault::new(start, "Syntax error: unterminated string"))?;
             if rest.starts_with(quote) {
                 break;
             }

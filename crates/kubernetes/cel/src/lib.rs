@@ -131,7 +131,7 @@ impl Program {
             eval::Run { names: names.to_vec(), meter: meter::Meter::new(limit, std::mem::take(patterns)) };
         let value = run.eval(&self.root).and_then(|value| match value.fits(LEVELS_MAX) {
             true => Ok(value),
-            false => Err(format!("the value is nested too deeply: it may have {LEVELS_MAX} levels").into()),
+            false => Err(format!("the value is nested too deeply: the limit is {LEVELS_MAX} levels").into()),
         });
         // The cost of the last comparison has not been checked yet.
         let paid = run.pay(0);

@@ -29,7 +29,7 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
     if let ("lists.range", [Val::Int(number)]) = (name, args) {
         let number = usize::try_from(*number).ok().filter(|number| *number <= RANGE_MAX);
         let list = number.map(|number| Val::list((0..number).map(|at| Val::Int(at as i64)).collect()));
-        return Some(list.ok_or_else(|| format!("a range has up to {RANGE_MAX} numbers").into()));
+        return Some(list.ok_or_else(|| format!("a range may have at most {RANGE_MAX} numbers").into()));
     }
     let [Val::List(list), rest @ ..] = args else { return None };
     let items = || list.iter().collect::<Vec<_>>();
@@ -124,5 +124,5 @@ pub(super) fn sorted<'v>(mut pairs: Vec<(Val<'v>, Val<'v>)>) -> Outcome<'v> {
 }
 
 fn no_order() -> Trouble {
-    "no such overload: elements that have no order".into()
+    "no such overload: the elements cannot be ordered".into()
 }

@@ -70,7 +70,7 @@ pub(super) fn call<'v>(meter: &mut Meter, name: &str, args: &[Val<'v>]) -> Optio
 }
 
 fn too_long() -> Trouble {
-    format!("a text may have {LENGTH_MAX} bytes").into()
+    format!("a string may have at most {LENGTH_MAX} bytes").into()
 }
 
 fn bounded<'v>(text: String) -> Outcome<'v> {

@@ -68,7 +68,7 @@ fn part<'v>(name: &str, time: Moment) -> Outcome<'v> {
     let text = time.text();
     let digits = |from: usize, to: usize| {
         let digits = text.get(from..to).and_then(|digits| digits.parse::<i64>().ok());
-        digits.ok_or_else(|| Trouble::from("the time has no date"))
+        digits.ok_or_else(|| Trouble::from("the timestamp has no valid date"))
     };
     let day = time.seconds.div_euclid(DAY);
     Ok(Val::Int(match name {
@@ -80,7 +80,7 @@ fn part<'v>(name: &str, time: Moment) -> Outcome<'v> {
         "getDayOfWeek" => (day + 4).rem_euclid(7),
         "getDayOfYear" => {
             let first = text.get(..4).and_then(|year| Moment::parse(&format!("{year}-01-01T00:00:00Z")));
-            day - first.ok_or("the time has no date")?.seconds.div_euclid(DAY)
+            day - first.ok_or("the timestamp has no valid date")?.seconds.div_euclid(DAY)
         }
         "getHours" => digits(11, 13)?,
         "getMinutes" => digits(14, 16)?,

@@ -47,7 +47,7 @@ pub fn write(media: Media, object: &Value, pretty: bool) -> Result<Vec<u8>> {
                 true => TYPES.named(&format!("meta.v1.{kind}")),
                 false => TYPES.of_kind(group, number, kind),
             };
-            let id = id.ok_or_else(|| Status::internal(format!("{kind} has no form in protobuf")))?;
+            let id = id.ok_or_else(|| Status::internal(format!("{kind} has no protobuf encoding")))?;
             Ok(envelope(kind, version, &protobuf::encode(id, object)))
         }
     }

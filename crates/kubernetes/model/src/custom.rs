@@ -58,7 +58,7 @@ impl Schema {
         match fill_in(&self.root, object, true) {
             true => Ok(()),
             false => Err(format!(
-                "its defaults take more than {} MiB: it needs fewer empty objects",
+                "its defaults take more than {} MiB: use fewer empty objects",
                 DEFAULTS_MAX >> 20
             )),
         }

@@ -215,7 +215,7 @@ impl<'de> Visitor<'de> for Node<'_> {
         while let Some(key) = access.next_key::<String>()? {
             if self.0.path.len() + key.len() > PATH_MAX {
                 return Err(A::Error::custom(format!(
-                    "names of fields within each other have {PATH_MAX} bytes at most"
+                    "the path of a nested field may have at most {PATH_MAX} bytes"
                 )));
             }
             let dot = if self.0.path.is_empty() { "" } else { "." };

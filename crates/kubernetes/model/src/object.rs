@@ -139,7 +139,7 @@ pub fn check_depth_at(above: usize, value: &Value) -> Result<(), String> {
     }
     match DEPTH_MAX.checked_sub(above).is_some_and(|levels| fits(value, levels)) {
         true => Ok(()),
-        false => Err(format!("the object is nested too deeply: it may have {DEPTH_MAX} levels")),
+        false => Err(format!("the object is nested too deeply: the limit is {DEPTH_MAX} levels")),
     }
 }
 
@@ -147,7 +147,7 @@ pub fn check_depth_at(above: usize, value: &Value) -> Result<(), String> {
 pub fn check_paths_at(above: usize, value: &Value) -> Result<(), String> {
     match PATH_MAX.checked_sub(above).is_some_and(|left| has_short_paths(value, left)) {
         true => Ok(()),
-        false => Err(format!("names of fields within each other have {PATH_MAX} bytes at most")),
+        false => Err(format!("the path of a nested field may have at most {PATH_MAX} bytes")),
     }
 }
 

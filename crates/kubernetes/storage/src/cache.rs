@@ -136,11 +136,11 @@ impl Cache {
 
     fn can_tell(&self) -> Result<(), Error> {
         let reason = if !self.shared().trusted.load(Ordering::Relaxed) {
-            "etcd before 3.5.13 can report too early that a watch is complete: upgrade the store"
+            "etcd before 3.5.13 can report watch progress too early: upgrade the store"
         } else if self.shared().silent.load(Ordering::Relaxed) {
             // This requests progress again, so that a later call may succeed.
             self.shared().ask.notify_one();
-            "the store does not report that a watch is complete, as with etcd's gRPC proxy: connect to its members"
+            "the store does not report watch progress, as with etcd's gRPC proxy: connect to its members"
         } else {
             return Ok(());
         };

@@ -91,7 +91,7 @@ fn collect(schema: Schema<'_>, patterns: &mut BTreeMap<String, Pattern>) -> Resu
             .map_err(|error| format!("{pattern:?} is not a supported regular expression: {error}"))?;
         patterns.insert(pattern.to_owned(), regex);
         if patterns.len() > PATTERNS_MAX {
-            return Err(format!("a schema has no more than {PATTERNS_MAX} regular expressions"));
+            return Err(format!("a schema may have at most {PATTERNS_MAX} regular expressions"));
         }
     }
     children(schema).into_iter().try_for_each(|child| collect(child, patterns))

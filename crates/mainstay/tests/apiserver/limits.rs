@@ -61,7 +61,7 @@ fn refuses_mutations_that_grow_without_end(api: &Api) {
     assert!(code == 201 && twice.pointer(&format!("/spec{}", "/x".repeat(101))).is_some(), "{twice}");
     assert_refused(under(vec![apply; 3], 0), 403, "nested too deeply");
     assert_eq!(under(vec![patch.clone()], 10).0, 201);
-    assert_refused(under(vec![patch], 10_000), 403, "bytes at most");
+    assert_refused(under(vec![patch], 10_000), 403, "may produce at most");
 }
 
 #[test]

@@ -79,7 +79,7 @@ fn each_health_check_of_a_silent_store_has_its_own_timeout() {
         let api = Api::with(&[], &[&flag, &timeouts[0], &timeouts[1]]);
         other.stop();
         let answer = api.exchange(true, "GET", &format!("/readyz/{check}"), "", "");
-        assert!(answer.contains("the store takes too long"), "{answer}");
+        assert!(answer.contains("the store did not answer in time"), "{answer}");
     }
 }
 

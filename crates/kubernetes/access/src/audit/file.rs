@@ -34,7 +34,7 @@ impl LogFile {
             }
         };
         if let Err(error) = &written {
-            log!(Error, "a request is missing in the audit log", "error" => error.to_string());
+            log!(Error, "a request is missing from the audit log", "error" => error.to_string());
         }
         written.is_ok()
     }

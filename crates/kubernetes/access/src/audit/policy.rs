@@ -60,7 +60,7 @@ impl Treatment {
     fn with_omissions(mut self, holder: &Value) -> Result<Treatment, String> {
         for stage in strings(holder, "omitStages")? {
             let known = STAGES.iter().position(|known| *known == stage);
-            let wrong = || format!("omitStages has {stage:?}, and may have {}", STAGES.join(", "));
+            let wrong = || format!("omitStages contains {stage:?}; valid stages are {}", STAGES.join(", "));
             self.omitted_stages[known.ok_or_else(wrong)?] = true;
         }
         match &holder["omitManagedFields"] {
@@ -164,7 +164,7 @@ impl Rule {
         warn_of_others(rule, &known);
         let level = Level::ALL.into_iter().find(|known| rule["level"] == known.name());
         let level = level.ok_or_else(|| {
-            format!("level is {}, and must be None, Metadata, Request or RequestResponse", rule["level"])
+            format!("level is {}, but must be None, Metadata, Request or RequestResponse", rule["level"])
         })?;
         let resources = match &rule["resources"] {
             Value::Null => &[][..],

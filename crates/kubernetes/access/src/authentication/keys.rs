@@ -12,8 +12,7 @@ use signing::{Algorithm, KeyType, PrivateKey};
 use crate::files::{self, FileError};
 
 const NOT_PEM: &str = "this is not PEM, which is base64 between a line with BEGIN and a line with END";
-const KNOWN: &str =
-    "it is neither RSA nor on the curve P-256 or P-384, which are the keys that can sign tokens";
+const KNOWN: &str = "only RSA keys and keys on the curves P-256 and P-384 can sign tokens";
 
 /// A private key.
 pub(super) struct Signer {
@@ -196,7 +195,7 @@ mod tests {
         };
         assert!(wrong("").contains("no key and no certificate"));
         assert!(
-            wrong("-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n").contains("neither RSA")
+            wrong("-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n").contains("only RSA keys")
         );
         assert!(
             wrong(&rcgen::KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap().serialize_pem())

@@ -41,7 +41,7 @@ impl TokenAuthenticator for TokenWebhook {
         Box::pin(async move {
             let answer = self.reviewer.ask(&json!({"token": token, "audiences": audiences})).await;
             let answer = answer
-                .inspect_err(|why| log!(Warn, "the webhook for tokens has failed", "error" => why.as_str()))
+                .inspect_err(|why| log!(Warn, "the token webhook failed", "error" => why.as_str()))
                 .unwrap_or_default();
             let status = TokenReviewStatus::of(&answer);
             let (given, named) = (status.user(), owned(status.audiences()));

@@ -56,7 +56,7 @@ fn authorizer(own: &Value) -> Result<Entry, String> {
     check_fields(own, &["type", "name", "webhook"])?;
     let name = text(own, "name");
     if !Format::DnsSubdomain.fits(name) {
-        return Err("name must consist of small letters, digits, '-' and '.'".to_owned());
+        return Err("name must consist of lowercase letters, digits, '-' and '.'".to_owned());
     }
     let mode = match text(own, "type") {
         "Webhook" => return webhook(name, &own["webhook"]).map_err(|why| format!("webhook: {why}")),
@@ -67,12 +67,12 @@ fn authorizer(own: &Value) -> Result<Entry, String> {
         _ => return Err("type must be Node, RBAC, Webhook, AlwaysAllow or AlwaysDeny".to_owned()),
     };
     if name != mode.name() {
-        return Err(format!("the name of this type must be {}", mode.name()));
+        return Err(format!("for this type, the name must be {}", mode.name()));
     }
     if own["webhook"].is_null() {
         Ok(Entry::Mode(mode))
     } else {
-        Err("webhook needs the type Webhook".to_owned())
+        Err("webhook requires type: Webhook".to_owned())
     }
 }
 
@@ -152,6 +152,6 @@ fn one_of(holder: &Value, field: &str, words: &[&'static str]) -> Result<&'stati
 fn duration(holder: &Value, field: &str) -> Result<Option<Duration>, String> {
     let Some(value) = holder.get(field) else { return Ok(None) };
     let time = value.as_str().and_then(golang::duration::parse_length);
-    let time = time.ok_or_else(|| format!("{field} must be a time such as 30s"))?;
+    let time = time.ok_or_else(|| format!("{field} must be a duration such as 30s"))?;
     Ok(Some(time).filter(|time| !time.is_zero()))
 }

@@ -82,7 +82,7 @@ impl Held {
     /// Checks that these rights include all of `rules`. An error lists the missing rights.
     fn cover(&self, rules: &[Rule], user: &User, resource: Named<'_>) -> std::result::Result<(), String> {
         let lacking = if rules.iter().map(Rule::count).fold(0, usize::saturating_add) > RIGHTS_MAX {
-            format!("more than {RIGHTS_MAX} single rights, which are too many to compare")
+            format!("more than {RIGHTS_MAX} individual permissions, too many to compare")
         } else {
             let rights = rules.iter().flat_map(Rule::rights);
             describe(

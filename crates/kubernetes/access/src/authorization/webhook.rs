@@ -73,8 +73,8 @@ impl AccessWebhook {
     }
 
     fn failure(&self, why: &str) -> Decision {
-        log!(Warn, "the webhook for authorization has failed", "error" => why);
-        let why = "the webhook for authorization has failed: the server's log says why".to_owned();
+        log!(Warn, "the authorization webhook failed", "error" => why);
+        let why = "the authorization webhook failed: see the server's log".to_owned();
         if self.policy.denies_on_failure { Decision::Aborted(why) } else { Decision::Failed(why) }
     }
 }

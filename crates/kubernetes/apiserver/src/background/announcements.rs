@@ -29,7 +29,7 @@ pub(super) async fn run(engine: &Arc<Engine>) {
     loop {
         let written = announce(engine).await;
         if let Err(status) = &written {
-            log!(Warn, "extension servers may not know whom to trust", "error" => status.message.as_str());
+            log!(Warn, "cannot publish the authentication settings for extension servers", "error" => status.message.as_str());
         }
         tokio::time::sleep(if written.is_ok() { PAUSE } else { SHORT_PAUSE }).await;
     }

@@ -66,7 +66,7 @@ async fn check(engine: &Engine, remote: &Remote, path: String) -> bool {
         changed(&remote.object).and(catalog.resource("apiregistration.k8s.io", "v1", "apiservices"))
         && let Err(status) = engine::write_status(engine, resource, remote.name(), changed).await
     {
-        log!(Warn, "the status of an API service is not written yet", "error" => status.message);
+        log!(Warn, "the status of an APIService has not been written yet", "error" => status.message);
     }
     availability.is_available
 }

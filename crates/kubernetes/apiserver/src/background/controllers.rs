@@ -228,7 +228,7 @@ impl Controllers {
             Err(status) => {
                 let pause = self.queue.retry(work, now);
                 if status.code != 409 {
-                    log!(Warn, "background work has failed, and will be repeated", "work" => format!("{work:?}"), "in" => format!("{pause:?}"), "error" => status.message);
+                    log!(Warn, "background work failed and will be retried", "work" => format!("{work:?}"), "in" => format!("{pause:?}"), "error" => status.message);
                 }
             }
         }

@@ -108,7 +108,7 @@ fn restored(mut new: Value, old: &Value, wanted: &str) -> std::result::Result<Va
             Some(value) if value.as_object().is_some_and(|map| map.values().all(Value::is_string)) => {
                 set(&mut new, &path, value.clone());
             }
-            Some(_) => return Err(format!("{path} must have texts as values")),
+            Some(_) => return Err(format!("{path} must have string values")),
             None => drop(remove(&mut new, &path)),
         }
     }
@@ -255,7 +255,7 @@ mod tests {
             (
                 "convertedObjects",
                 json!([{"apiVersion": "g/v2", "kind": "T", "metadata": {"name": "a", "uid": "u", "labels": {"a": 1}}}]),
-                "must have texts",
+                "must have string values",
             ),
             (
                 "convertedObjects",

@@ -113,7 +113,7 @@ impl Envelope {
         let timeout = if settings["timeout"].is_null() { "3s" } else { text(settings, "timeout") };
         let timeout = duration::parse_length(timeout)
             .filter(|time| !time.is_zero())
-            .ok_or("the timeout of kms must be a time such as 3s")?;
+            .ok_or("the kms timeout must be a duration such as 3s")?;
         let plugin = Kms::new(endpoint, timeout).ok().filter(|_| endpoint.starts_with("unix://"));
         Ok(Envelope::new(
             name,

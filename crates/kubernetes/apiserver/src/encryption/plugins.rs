@@ -68,7 +68,7 @@ impl Gate for Plugins {
                 let (own, source) = (Arc::clone(&envelope), source.clone());
                 let Ok(Err(why)) = spawn_blocking(move || own.learn(&source)).await else { return };
                 if attempt == 0 {
-                    log!(Warn, "an object waits for the KMS plugin", "provider" => envelope.name.as_str(), "error" => why);
+                    log!(Warn, "an object is waiting for the KMS plugin", "provider" => envelope.name.as_str(), "error" => why);
                 }
                 sleep(SHORT_PAUSE).await;
             }

@@ -81,7 +81,7 @@ fn rules_name_resources() {
     for (providers, part) in [
         ("[{kms: {name: a, endpoint: 'unix:///a'}}]", "apiVersion: v2"),
         ("[{kms: {apiVersion: v2, name: a, endpoint: 'https://a.test'}}]", "a Unix socket"),
-        ("[{kms: {apiVersion: v2, name: a, endpoint: 'unix:///a', timeout: 3}}]", "a time"),
+        ("[{kms: {apiVersion: v2, name: a, endpoint: 'unix:///a', timeout: 3}}]", "a duration"),
         ("[&a {kms: {apiVersion: v2, name: a, endpoint: 'unix:///a'}}, *a]", "two kms providers"),
         ("[{secretbox: {keys: [{name: a, secret: BwcHBwcHBwcHBwcHBwcHBw==}]}}]", "must be 32 bytes"),
         ("[]", "needs resources and providers"),
@@ -94,7 +94,7 @@ fn rules_name_resources() {
         assert!(config(providers).unwrap_err().contains(part), "{providers}");
     }
     let events = "{kind: EncryptionConfiguration, apiVersion: apiserver.config.k8s.io/v1, resources: [{resources: [events.events.k8s.io]}]}";
-    assert!(Encryption::parse(events).unwrap_err().contains("take events"));
+    assert!(Encryption::parse(events).unwrap_err().contains("specify events"));
     assert!(Encryption::parse("kind: Other").unwrap_err().contains("not an EncryptionConfiguration"));
 }
 

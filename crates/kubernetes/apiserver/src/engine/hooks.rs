@@ -121,7 +121,7 @@ pub(super) async fn after_removal(call: &Call<'_>, old: &Value) {
 /// The request has succeeded anyway. A controller, or the next write, tries again.
 fn report(written: Result<()>) {
     if let Err(status) = written {
-        telemetry::log!(Warn, "the status of a definition or an API service is not written yet", "error" => status.message);
+        telemetry::log!(Warn, "the status of a CRD or APIService has not been written yet", "error" => status.message);
     }
 }
 

@@ -116,7 +116,7 @@ impl Deletion {
     pub(crate) fn read(call: &Call<'_>, body: Option<&Value>) -> Result<Deletion> {
         if let Some(kind) = body.map(kind_of).filter(|kind| !["", "DeleteOptions"].contains(kind)) {
             return Err(Status::bad_request(format!(
-                "the body of a deletion is DeleteOptions, and not {kind}"
+                "the body of a delete must be DeleteOptions, not {kind}"
             )));
         }
         Deletion::of_tree(call, body)

@@ -49,7 +49,7 @@ pub(super) async fn review(call: &Call<'_>, mut review: Value) -> Result<Value> 
             let answer = access.authenticators.review(&call.engine.cluster, &review).await?;
             with_sent_status(answer, TokenReview::of(&review).status())
         }
-        other => return Err(Status::not_implemented(format!("a {other} is not answered here"))),
+        other => return Err(Status::not_implemented(format!("{other} is not supported here"))),
     };
     if kind_of(&review).ends_with("AccessReview") {
         let answered = SubjectAccessReview::of(&review);

@@ -59,7 +59,7 @@ impl Links {
         let mut unpacked = Vec::new();
         if is_gzip {
             let read = GzDecoder::new(body).take(PAGE_BYTES_MAX as u64 + 1).read_to_end(&mut unpacked);
-            read.map_err(|error| format!("the page cannot be unpacked: {error}"))?;
+            read.map_err(|error| format!("the page cannot be decompressed: {error}"))?;
         }
         let page = if is_gzip { &unpacked } else { body };
         let prefix = attribute_text(&self.prefix);
@@ -147,7 +147,7 @@ mod tests {
         packer.write_all(&b"<a href=/a>".repeat(20)).unwrap();
         let packed = packer.finish().unwrap();
         assert_eq!(links("/p").page(&packed, true).unwrap(), b"<a href=/p/a>".repeat(20));
-        assert!(links("/p").page(&packed[1..], true).unwrap_err().contains("unpacked"));
+        assert!(links("/p").page(&packed[1..], true).unwrap_err().contains("decompressed"));
         assert!(links(&"p".repeat(1 << 20)).page(&packed, true).unwrap_err().contains("larger"));
     }
 }

@@ -48,7 +48,7 @@ pub(super) fn uncached_paths(settings: &Settings, built_in: &Catalog) -> Vec<Str
         let wanted = name.split_once('.').unwrap_or((name, ""));
         let resource = built_in.preferred().find(|own| (own.plural.as_str(), own.group.as_str()) == wanted);
         if resource.is_none() {
-            log!(Warn, "--watch-cache-sizes names no built-in resource", "resource" => name.as_str());
+            log!(Warn, "unknown built-in resource in --watch-cache-sizes", "resource" => name.as_str());
         }
         resource.map(|resource| resource.storage.path.clone())
     };

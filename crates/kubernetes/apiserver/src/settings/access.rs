@@ -33,7 +33,7 @@ pub(super) fn issuers(given: &mut Given) -> Result<Option<Issuers>, String> {
     };
     match given.path("authentication-config") {
         Some(_) if has_flags => {
-            Err("--authentication-config and the flags --oidc-* exclude each other".to_owned())
+            Err("--authentication-config and --oidc-* flags are mutually exclusive".to_owned())
         }
         Some(path) => Ok(Some(Issuers::File(path))),
         None if !has_flags => Ok(None),
@@ -73,7 +73,7 @@ pub(super) fn modes(given: &mut Given, default: &str) -> Result<Vec<Mode>, Strin
             .keys()
             .find(|name| *name == "authorization-mode" || name.starts_with("authorization-webhook-"));
         return other.map_or(Ok(Vec::new()), |name| {
-            Err(format!("--authorization-config and --{name} exclude each other"))
+            Err(format!("--authorization-config and --{name} are mutually exclusive"))
         });
     }
     let (mut modes, mut config) = (Vec::new(), given.path(FILE));

@@ -41,7 +41,7 @@ impl Given {
         match (self.path(certificate), self.path(key)) {
             (Some(certificate), Some(key)) => Ok(Some((certificate, key))),
             (None, None) => Ok(None),
-            _ => Err(format!("--{certificate} and --{key} go together")),
+            _ => Err(format!("--{certificate} and --{key} must be used together")),
         }
     }
 
@@ -57,7 +57,7 @@ impl Given {
 
     pub(super) fn time(&mut self, name: &str, default: &str) -> Result<Duration, String> {
         duration::parse_length(&self.text(name, default))
-            .ok_or_else(|| format!("--{name} must be a time such as {default}"))
+            .ok_or_else(|| format!("--{name} must be a duration such as {default}"))
     }
 
     pub(super) fn switch(&mut self, name: &str, default: bool) -> Result<bool, String> {

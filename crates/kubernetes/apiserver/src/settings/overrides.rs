@@ -42,7 +42,9 @@ pub(super) fn read(given: &mut Given, ignored: &mut Vec<String>) -> Result<Vec<O
         }
         let Some((_, path)) = MOVABLE.iter().find(|(name, _)| *name == resource) else {
             let names = MOVABLE.map(|(name, _)| name).join(", ");
-            return Err(format!("--{FLAG}: {resource:?} cannot have a store of its own; these can: {names}"));
+            return Err(format!(
+                "--{FLAG}: {resource:?} cannot have its own store; supported resources: {names}"
+            ));
         };
         // The last override wins.
         overrides.iter_mut().for_each(|other| other.paths.retain(|own| own != path));

@@ -42,7 +42,7 @@ pub const ENVELOPE_TAIL: &[u8] = b"\x1a\0\x22\0";
 pub(super) type Parts<'a> = (Option<Cow<'a, str>>, Option<Cow<'a, str>>, &'a [u8]);
 
 pub(super) fn parts_of(bytes: &[u8]) -> Result<Parts<'_>, String> {
-    let bytes = bytes.strip_prefix(MAGIC).ok_or("it does not begin with k8s and a zero")?;
+    let bytes = bytes.strip_prefix(MAGIC).ok_or("it does not begin with k8s and a zero byte")?;
     let (mut message, mut version, mut kind) = (&[][..], None, None);
     for field in Fields(bytes) {
         match field? {

@@ -10,7 +10,7 @@ pub(super) const METADATA: &str = "Standard object's metadata, such as its name,
 /// The description of a field of `ObjectMeta`.
 pub(super) fn of_metadata(field: &str) -> Option<&'static str> {
     Some(match field {
-        "annotations" => "Texts that tools attach to the object. Selectors do not see them.",
+        "annotations" => "Strings that tools attach to the object. Selectors ignore them.",
         "creationTimestamp" => {
             "CreationTimestamp is a timestamp that the server sets once, when it first stores the object."
         }
@@ -21,20 +21,20 @@ pub(super) fn of_metadata(field: &str) -> Option<&'static str> {
         "finalizers" => {
             "Clean-up that controllers still have to do. A deleted object stays until this list is empty."
         }
-        "generateName" => "If there is no name, the server makes one of this prefix and a random suffix.",
+        "generateName" => {
+            "If there is no name, the server generates one from this prefix and a random suffix."
+        }
         "generation" => "Counts the changes of the desired state. The server sets it.",
         "labels" => "Keys and values by which selectors find the object.",
         "managedFields" => "Which client has set which field, for server-side apply.",
         "name" => "Unique among the objects of this resource in a namespace. It cannot change.",
-        "namespace" => {
-            "Where the object belongs; empty for resources of the whole cluster. It cannot change."
-        }
+        "namespace" => "Where the object belongs; empty for cluster-scoped resources. It cannot change.",
         "ownerReferences" => "The garbage collector deletes the object when all of these are gone.",
         "resourceVersion" => {
-            "Changes with each write. An update that sends an older one is refused as a conflict."
+            "Changes with each write. An update with an older version is refused as a conflict."
         }
         "selfLink" => "Deprecated, and always empty.",
-        "uid" => "Tells the object from earlier ones with the same name. The server sets it.",
+        "uid" => "Distinguishes the object from earlier objects with the same name. The server sets it.",
         _ => return None,
     })
 }

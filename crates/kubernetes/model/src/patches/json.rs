@@ -24,16 +24,14 @@ impl Budget {
     fn copy(&mut self, value: &Value) -> Result<(), String> {
         let rest = self.copied_bytes.checked_sub(value.to_string().len());
         self.copied_bytes = rest.ok_or_else(|| {
-            format!("Unable to complete the copy: a patch may copy and move {COPIED_MAX} bytes in all")
+            format!("Unable to complete the copy: a patch may copy and move at most {COPIED_MAX} bytes")
         })?;
         Ok(())
     }
 
     fn shift(&mut self, elements: usize) -> Result<(), String> {
         self.shifted_elements = self.shifted_elements.checked_sub(elements).ok_or_else(|| {
-            format!(
-                "a patch may shift {SHIFTED_MAX} elements of lists in all: replace the whole list instead"
-            )
+            format!("a patch may shift at most {SHIFTED_MAX} list elements: replace the whole list instead")
         })?;
         Ok(())
     }
@@ -107,7 +105,7 @@ fn check_limits(path: &str, value: &Value) -> Result<(), String> {
 fn apply(object: &mut Value, operation: &Value, budget: &mut Budget) -> Result<(), Fault> {
     let text = |name: &str| operation.get(name).and_then(Value::as_str);
     let path = text("path").ok_or("an operation has no path")?;
-    let from = || text("from").ok_or("an operation has no from");
+    let from = || text("from").ok_or("an operation has no \"from\"");
     let value = &operation["value"];
     match text("op").unwrap_or_default() {
         "add" => add(object, path, value.clone(), budget)?,
@@ -244,7 +242,7 @@ mod tests {
             assert!(patch(&mut object.clone(), &wrong).is_err(), "{wrong}");
         }
         let doubling = vec![json!({"op": "copy", "from": "/l", "path": "/l/-"}); 64];
-        assert!(patch(&mut object.clone(), &doubling.into()).unwrap_err().contains("bytes in all"));
+        assert!(patch(&mut object.clone(), &doubling.into()).unwrap_err().contains("copy and move at most"));
     }
 
     #[test]
@@ -279,7 +277,7 @@ mod tests {
         let named = |bytes: usize| json!([{"op": "add", "path": format!("/{}", "n".repeat(bytes)), "value": {"a": 1}}]);
         assert_eq!(patch(&mut json!({}), &named(crate::object::PATH_MAX - 1)), Ok(()));
         assert!(
-            patch(&mut json!({}), &named(crate::object::PATH_MAX)).unwrap_err().contains("names of fields")
+            patch(&mut json!({}), &named(crate::object::PATH_MAX)).unwrap_err().contains("a nested field")
         );
     }
 

@@ -191,7 +191,7 @@ pub(super) fn read(kind: &Kind, value: Wire<'_>, room: Room<'_>) -> Result<Value
             _ => Value::Null,
         },
         (Kind::SchemaOr(instead), Wire::Bytes(bytes)) => schema_or(*instead, bytes, room)?,
-        _ => return Err("a field is of another kind".to_owned()),
+        _ => return Err("a field has the wrong wire type".to_owned()),
     })
 }
 

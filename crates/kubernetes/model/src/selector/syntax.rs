@@ -11,7 +11,11 @@ const LENGTH_MAX: usize = 64 << 10;
 const SYMBOLS: [&str; 9] = ["!=", "==", "!", "=", "(", ")", ",", "<", ">"];
 
 fn check_length(text: &str) -> Result<(), String> {
-    if text.len() > LENGTH_MAX { Err(format!("a selector has at most {LENGTH_MAX} bytes")) } else { Ok(()) }
+    if text.len() > LENGTH_MAX {
+        Err(format!("a selector may have at most {LENGTH_MAX} bytes"))
+    } else {
+        Ok(())
+    }
 }
 
 /// The words and symbols of a label selector. An empty string marks the end.

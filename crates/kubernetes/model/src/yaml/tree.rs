@@ -77,7 +77,7 @@ impl<'a> Builder<'a> {
         match self.size.nodes <= NODES_MAX && self.size.bytes <= SCALAR_BYTES_MAX {
             true => Ok(()),
             false => Err(format!(
-                "yaml: with its aliases expanded, a document may have {NODES_MAX} values and {} MiB of text",
+                "yaml: with its aliases expanded, a document may have at most {NODES_MAX} values and {} MiB of text",
                 SCALAR_BYTES_MAX >> 20
             )),
         }
@@ -87,7 +87,7 @@ impl<'a> Builder<'a> {
         self.copied += size.nodes;
         if self.copied > COPIED_MAX {
             return Err(format!(
-                "yaml: document contains excessive aliasing: aliases may copy {COPIED_MAX} values"
+                "yaml: document contains excessive aliasing: aliases may copy at most {COPIED_MAX} values"
             ));
         }
         self.grow(size)
@@ -104,7 +104,10 @@ impl<'a> Builder<'a> {
             }
             Event::Alias(id) => self.alias(id, depth)?,
             Event::SequenceStart(..) | Event::MappingStart(..) if depth >= DEPTH_MAX => {
-                return Err(format!("yaml: line {}: a document may have {DEPTH_MAX} levels", self.line));
+                return Err(format!(
+                    "yaml: line {}: a document may have at most {DEPTH_MAX} levels",
+                    self.line
+                ));
             }
             Event::SequenceStart(..) => self.list(depth + 1)?,
             Event::MappingStart(..) => self.map(depth + 1)?,

@@ -85,9 +85,7 @@ async fn replay(source: &Source, prefix: &str, gap: &Gap) -> Result<Replayed, Er
     let mut replayed = Replayed { after: gap.after, changes: VecDeque::new(), bytes: gap.bytes };
     loop {
         if !watch.tells_progress() {
-            return Err(Error::Unsupported {
-                reason: "the store cannot tell when a watch is complete".to_owned(),
-            });
+            return Err(Error::Unsupported { reason: "the store does not report watch progress".to_owned() });
         }
         let Ok(changes) = timeout(ASK_AGAIN, watch.next()).await else {
             watch.ask_progress();

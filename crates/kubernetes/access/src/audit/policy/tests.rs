@@ -68,7 +68,7 @@ fn wildcards_match_as_in_kubernetes() {
 fn rules_that_would_match_other_requests_are_refused() {
     for (rule, part) in [
         ("users: admin", "rules[0].users must be a list"),
-        ("omitStages: [Received]", "rules[0].omitStages has \"Received\""),
+        ("omitStages: [Received]", "rules[0].omitStages contains \"Received\""),
         ("omitManagedFields: 1", "true or false"),
         ("nonResourceURLs: ['/a*b']", "only at its end"),
         ("resources: [secrets]", "must be a list such as"),

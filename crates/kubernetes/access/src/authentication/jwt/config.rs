@@ -120,7 +120,7 @@ fn anonymous(config: &Value) -> Result<(bool, Vec<String>), String> {
         (Value::Bool(false) | Value::Null, Value::Null | Value::Array(_)) if paths.is_empty() => {
             Ok((false, paths))
         }
-        _ => Err("conditions must be a list of paths, and need enabled: true".to_owned()),
+        _ => Err("conditions must be a list of paths and requires enabled: true".to_owned()),
     }
 }
 

@@ -130,7 +130,7 @@ fn read_extra(extra: &Value) -> Result<(String, Source), String> {
         || [".k8s.io", ".kubernetes.io"].iter().any(|own| format!(".{domain}").ends_with(own))
     {
         return Err(format!(
-            "the key {key:?} must be like example.com/name, in lower case, and not of Kubernetes' domains"
+            "the key {key:?} must be lowercase, like example.com/name, and outside Kubernetes' domains"
         ));
     }
     Ok((key.to_owned(), Source::Expression(compile(text(extra, "valueExpression"), "claims", "")?)))
@@ -142,7 +142,7 @@ impl Rule {
         match (text(rule, "claim"), text(rule, "expression")) {
             ("", "") => Err("claim or expression is required".to_owned()),
             (_, "") if !rule["requiredValue"].is_string() && !rule["requiredValue"].is_null() => {
-                Err("requiredValue must be a text in quotes".to_owned())
+                Err("requiredValue must be a quoted string".to_owned())
             }
             (claim, "") => {
                 Ok(Rule::Equals { claim: claim.to_owned(), value: text(rule, "requiredValue").to_owned() })
@@ -150,7 +150,7 @@ impl Rule {
             ("", expression) if text(rule, "requiredValue").is_empty() => {
                 compile(expression, "claims", "bool").map(Rule::Expression)
             }
-            _ => Err("expression excludes claim and requiredValue".to_owned()),
+            _ => Err("expression cannot be used with claim or requiredValue".to_owned()),
         }
     }
 }
@@ -172,7 +172,7 @@ impl Source {
             ("", expression, None) => {
                 compile(expression, "claims", "").map(|program| Some(Source::Expression(program)))
             }
-            _ => Err("expression excludes claim and prefix".to_owned()),
+            _ => Err("expression cannot be used with claim or prefix".to_owned()),
         }
     }
 

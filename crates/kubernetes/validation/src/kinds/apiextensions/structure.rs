@@ -167,7 +167,7 @@ impl Walk {
         }
         if self.patterns.len() > PATTERNS_MAX {
             self.found
-                .forbidden(pattern, format!("a schema has no more than {PATTERNS_MAX} regular expressions"));
+                .forbidden(pattern, format!("a schema may have at most {PATTERNS_MAX} regular expressions"));
         }
     }
 }
