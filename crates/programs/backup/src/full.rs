@@ -28,7 +28,7 @@ pub(crate) const DIGEST_LEN: u64 = 32;
 /// Full backups up to this size are verified in memory, and larger ones as files.
 const IN_MEMORY_BYTES: u64 = 4 << 20;
 
-/// A full backup that is to be taken.
+/// The parameters of a full backup.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Order {
     pub(crate) lineage: Lineage,
@@ -56,8 +56,8 @@ pub(crate) fn take(
         .map_err(file(Path::new("the event loop")))?;
     let source = runtime.block_on(Source::patient(settings))?;
     let source = if without_quorum { source.without_quorum() } else { source };
-    // The answer proves that this member is up to date. The next calls use the same connection: another member may be
-    // partitioned and behind.
+    // A reply proves that this member is up to date. The following calls reuse the connection, because another member
+    // may be partitioned and behind.
     let now = runtime.block_on(source.ask())?;
     if now.cluster != lineage.cluster {
         let what = format!("cluster {:x} has replaced {:x}", now.cluster.0, lineage.cluster.0);
@@ -92,7 +92,7 @@ fn pack(target: &Target, plain: Draft, seal: Seal) -> Result<(Draft, Seal)> {
     if !form.age {
         return Ok((draft, seal));
     }
-    // The checksums of an encrypted full backup would allow guessing values, so they are removed or masked.
+    // The checksums of an encrypted full backup would let an attacker guess values, so they are removed or masked.
     let hash = seal.hash.map(|hash| HashRecord { hash: 0, ..hash });
     Ok((draft, Seal { hash, told: target.mask(seal.told), ..seal }))
 }
@@ -144,7 +144,7 @@ fn digest(snapshot: &LocalFile) -> std::result::Result<String, String> {
     Ok(packing::hexadecimal(&whole.sha256))
 }
 
-/// The version of the users in a database.
+/// The auth revision in a database, and whether authentication is enabled.
 fn users(db: &bolt::Db, path: &Path) -> Result<UsersVersion> {
     let read = |key| {
         let stored = db.snapshot().get(bucket::AUTH, key);
@@ -173,7 +173,8 @@ pub(crate) fn write_document(target: &Target, name: &Name, document: &impl serde
     target.write(&name.to_string(), &to_json(target, name, document)?)
 }
 
-/// Writes a small document unless another one has this name. Returns whether the target now has this document.
+/// Writes a small document unless a different one exists under this name. Returns whether the target now has this
+/// document.
 pub(crate) fn create_document(
     target: &Target,
     name: &Name,
@@ -204,7 +205,7 @@ pub(crate) fn fetch(target: &Target, full: &Full, to: &LocalFile) -> Result<()> 
 fn check_inside(target: &Target, full: &Full, snapshot: &LocalFile) -> Result<()> {
     let damaged = |reason| target.damaged(&full.object(), reason);
     digest(snapshot).map_err(damaged)?;
-    // Seals of the first release do not say which name they belong to.
+    // Seals written by the first release do not contain the backup's name, so the revision is compared with the name.
     match Extent::of(&database::open(snapshot, false)?)?.revision {
         revision if revision == full.revision() => Ok(()),
         revision => Err(damaged(format!("it has revision {revision}, which does not match its name"))),
@@ -236,8 +237,8 @@ pub(crate) fn compare(target: &Target, full: &Full, mut stored: impl Read) -> Re
     }
 }
 
-/// Reads a stored full backup, and compares it with its seal. `is_deep` also checks what is inside, unless that needs a private
-/// key that is missing. Nothing is written to the target.
+/// Reads a stored full backup, and compares it with its seal. `is_deep` also checks its pages and rows, unless the
+/// private key to decrypt them is missing. Nothing is written to the target.
 ///
 /// # Errors
 /// `Object` if it has changed since it was stored.
@@ -247,7 +248,7 @@ pub(crate) fn verify(target: &Target, full: &Full, is_deep: bool) -> Result<()> 
         target.directory().filter(|_| full.form == Form::default()).map(|directory| directory.join(&name));
     if let (true, Some(path)) = (is_deep, local) {
         compare(target, full, target.open_object(&name)?)?;
-        // A writer may remove it meanwhile.
+        // A writer may remove the file during the check.
         check_inside(target, full, &LocalFile::clear(path))
             .map_err(|error| target.open_object(&name).err().unwrap_or(error))
     } else if is_deep && target.reads(full.form) {

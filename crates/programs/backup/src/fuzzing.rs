@@ -25,7 +25,7 @@ const NAME: DeltaName = DeltaName {
     is_thinned: false,
 };
 
-/// Nothing is read from it or written to it.
+/// A dummy target, which is never read or written.
 fn target(is_compressed: bool) -> Target {
     let packing = Packing::new(is_compressed, "").expect("there are no keys to parse");
     Target::open("/nowhere").expect("it is a path").packed(packing)
@@ -89,7 +89,7 @@ pub fn encrypted(file: &[u8]) {
     let _ = (Identity::parse(&text), crate::Recipient::parse(&text));
 }
 
-/// Judges and prunes a target. Each line has the name of an object, a space, and its contents.
+/// Evaluates and prunes a target. Each line has the name of an object, a space, and its contents.
 pub fn listing(text: &str) {
     let objects: BTreeMap<&str, &str> = text.lines().filter_map(|line| line.split_once(' ')).collect();
     let listed = objects.iter().map(|(name, text)| Listed {

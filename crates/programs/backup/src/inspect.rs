@@ -23,31 +23,33 @@ use crate::{
     target::{Listed, Target},
 };
 
-/// Maximum number of listings in one inspection. A listing is not atomic, and writers join and remove objects at any
+/// Maximum number of listings in one inspection. A listing is not atomic, and writers merge and remove objects at any
 /// time, so a loss only counts if two listings in a row show it.
 const LISTINGS_MAX: usize = 4;
 /// If more objects than this cannot be read, the failure is attributed to the target, not to the objects.
 const FAILURES_MAX: usize = 3;
-/// Milliseconds by which a current backup can lag, in addition to three writes of changes: its progress is recorded
-/// every ten seconds, and another writer needs just as long to take over.
+/// Milliseconds by which a backup may lag and still count as current, on top of three write intervals. The writer
+/// records its progress every ten seconds, and a failover to another writer takes another ten.
 const LAG: u64 = 30_000;
 
 /// How much an inspection reads. Every inspection lists all objects, reads the documents, and compares the sizes of
 /// full backups with their seals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
-    /// The newest objects, up to the limits of an inspection. For the rest, it trusts the findings of other processes.
+    /// The newest objects, up to the limits of an inspection. For the rest, the findings of other processes are
+    /// trusted.
     Newest,
-    /// Also, in the background, all that a restore of the newest state needs, and each object that has changed.
+    /// Also, in the background, every object that is needed to restore the newest state, and every changed object.
     Needed,
-    /// Everything, including the pages and rows of full backups, and what is inside encrypted objects if there is a key.
+    /// Everything, including the pages and rows of full backups, and the plaintext of encrypted objects if a key is
+    /// given.
     All,
 }
 
 /// The limits of one inspection.
 #[derive(Clone, Copy, Debug)]
 struct Limits {
-    /// Milliseconds between inspections by a process that keeps the backup.
+    /// Milliseconds between inspections while a continuous backup runs.
     every: u64,
     /// Total size of the newest objects that are read.
     bytes: u64,
@@ -62,9 +64,9 @@ const BUCKET: Limits = Limits { every: 60_000, bytes: 4 << 20, reads: 32 };
 /// The result of an inspection.
 #[derive(Clone, Debug)]
 pub struct Inspection {
-    /// The answer.
+    /// What can be restored.
     pub coverage: Coverage,
-    /// What it was computed from, without the damaged objects; `None` if the target could not be read.
+    /// The archive that `coverage` was computed from, without damaged objects; `None` if the target could not be read.
     pub archive: Option<Archive>,
 }
 
@@ -77,7 +79,7 @@ pub struct Inspector {
     full_age_max: Option<u64>,
     /// The contents of documents, by name.
     documents: BTreeMap<String, (Listed, Vec<u8>)>,
-    /// What is known about each object, as it was listed last.
+    /// The findings for each object, with its entry in the last listing.
     findings: BTreeMap<Name, (Listed, Finding)>,
     /// The damage that was noted in the target at the last inspection.
     noted: Damage,
@@ -110,7 +112,7 @@ impl Inspector {
         Inspector { limits: Limits { bytes: u64::MAX, reads: usize::MAX, ..self.limits }, ..self }
     }
 
-    /// Milliseconds between inspections by a process that keeps the backup.
+    /// Milliseconds between inspections while a continuous backup runs.
     pub(crate) fn every(&self) -> u64 {
         self.limits.every
     }
@@ -146,7 +148,7 @@ impl Inspector {
             };
             let is_well = coverage.is_intact() && coverage.repair.is_none();
             if is_settled && (is_well || before.is_some_and(is_confirmed)) || listings == LISTINGS_MAX {
-                // It may hold an intact backup that this process is not allowed to read.
+                // The target may hold an intact backup that this process is not allowed to read.
                 if let Some(error @ Error::Target { .. }) =
                     found.archive.as_ref().filter(|_| coverage.ranges.is_empty()).map(Archive::nothing)
                     && coverage.repair.is_none()
@@ -162,19 +164,19 @@ impl Inspector {
         }
     }
 
-    /// Like [`Inspector::look`], with an error as the verdict.
+    /// Like [`Inspector::look`], but reports an error as the verdict.
     pub fn answer(&mut self, depth: Depth, expected: Option<Expected>, now: Time) -> Inspection {
         let failed =
             |error: Error| Inspection { coverage: Coverage::unknown(error.to_string(), now), archive: None };
         self.look(depth, expected, now, &|_, _, _| {}).unwrap_or_else(failed)
     }
 
-    /// Lists the target, and forgets what is gone or has changed.
+    /// Lists the target, and drops the cached results for objects that were removed or changed.
     fn list(&mut self, is_repeated: bool) -> Result<Archive> {
         let mut known = std::mem::take(&mut self.documents);
         let listing = Listing::new(self.target.list()?, &mut |object| {
-            // A state that is read after the listing can name revisions that were stored after the listing. A state
-            // that was read earlier cannot.
+            // A state document that is read after the listing can refer to revisions that the listing lacks. A repeated
+            // listing therefore reuses the copy that was read before.
             let is_kept = is_repeated && matches!(Name::parse(&object.name), Some(Name::State(_)));
             let (listed, bytes) = match known.remove(&object.name) {
                 Some((listed, bytes)) if listed == *object || is_kept => (listed, bytes),
@@ -183,7 +185,7 @@ impl Inspector {
             self.documents.insert(object.name.clone(), (listed, bytes.clone()));
             Ok(bytes)
         });
-        // Another process may have found an object intact that was damaged here.
+        // Another process may have found an object intact that this process had found damaged.
         let is_revised = std::mem::replace(&mut self.noted, listing.documents.damage.clone()) != self.noted;
         let mut findings = std::mem::take(&mut self.findings);
         for (name, object) in
@@ -237,7 +239,7 @@ impl Inspector {
             *reads -= 1;
             progress(&object.name, at, names.len());
             match read::object(archive, name, depth)? {
-                // It was also missing after the previous listing.
+                // The object was also missing after the previous listing.
                 Reading::Gone if *finding == Finding::Gone => {
                     *finding = Finding::Failed("it is listed, but cannot be read".to_owned());
                 }
@@ -309,7 +311,7 @@ impl Inspector {
             os::process::lower_thread_priority();
             let read = |(name, object)| match read::object(&archive, &name, Depth::Needed) {
                 Ok(Reading::Done(finding)) => Some((name, object, finding)),
-                // It is retried after the next inspection.
+                // The read is retried after the next inspection.
                 _ => None,
             };
             due.into_iter().filter_map(read).collect()
@@ -334,7 +336,7 @@ impl Inspector {
     pub fn note_damage(&mut self, inspection: &Inspection) -> Result<()> {
         let Some(archive) = &inspection.archive else { return Ok(()) };
         let noted = |(name, reason): (&Name, &String)| {
-            // A read error may be temporary, and a wrong size shows in every listing.
+            // Read errors are not recorded, as they may be temporary. Nor are wrong sizes, which every listing reveals.
             let (Listed { name, bytes, version }, finding) = self.findings.get(name)?.clone();
             let is_lasting = match finding {
                 Finding::Failed(_) => false,
@@ -356,7 +358,8 @@ impl Inspector {
 }
 
 impl Inspection {
-    /// Describes what is wrong, with object names and error texts. `None` if the only problem is lateness or a drill.
+    /// Describes what is wrong, with object names and error texts. `None` if the only problem is that the backup is
+    /// late, or that the last restore drill failed.
     #[must_use]
     pub fn problem(&self) -> Option<String> {
         let coverage = &self.coverage;

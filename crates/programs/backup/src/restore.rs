@@ -35,20 +35,20 @@ pub enum Until {
 pub struct Restore {
     /// Where the backup is.
     pub target: Target,
-    /// The state to restore. Must be `Newest` with an existing plan, which contains the state.
+    /// The state to restore. Must be `Newest` if an existing plan is given, because the plan determines the state.
     pub until: Until,
     /// The lineage to restore; `None` for the newest one that has the state.
     pub lineage: Option<String>,
     /// Keeps the old revision numbers instead of raising them by a large amount. Clients that have seen later revisions
     /// then do not notice the restore.
     pub keep_revisions: bool,
-    /// The plan that the restore of the first member has printed, or `new` for a new plan.
+    /// The plan that was printed when the first member was restored, or `new` for a new plan.
     pub plan: Option<String>,
     /// The member to create. If its cluster token is empty, a unique one is generated.
     pub member: NewMember,
 }
 
-/// Maximum number of attempts to read a target that other processes change.
+/// Maximum number of attempts to read a target while other processes modify it.
 const TRIES: u32 = 3;
 
 /// The result of a restore.
@@ -65,7 +65,7 @@ pub struct Restored {
     /// The last time at which the restored revision was the newest, up to the requested time; `None` if no time was
     /// requested.
     pub time: Option<Time>,
-    /// The time until which every write was restored, if it is known.
+    /// The point in time up to which all writes were restored, if known.
     pub until: Option<Time>,
     /// A hash of the old cluster that the restored keys match, if there was one to compare with.
     pub compared: Option<HashRecord>,
@@ -73,7 +73,7 @@ pub struct Restored {
 
 /// Name of the directory with the files of a running restore. If the restore is interrupted, the next one removes them.
 const WORKSHOP: &str = "backup.restore.tmp";
-/// Name of the database in it.
+/// Name of the database file in that directory.
 const DATABASE: &str = "db";
 
 /// Creates the data directory for a member of a new cluster. It only reads the backup. `tell` receives lines to print.
@@ -137,7 +137,7 @@ pub(crate) fn database(
     Ok(Database { file: built.file, lineage: plan.lineage, revision: plan.revision, time })
 }
 
-/// Chooses the state, and builds its database. Starts over if a writer joins or removes files meanwhile, or if an
+/// Chooses the state, and builds its database. Starts over if a writer merges or removes files meanwhile, or if an
 /// object is damaged and other objects can restore the same state.
 fn gather(restore: &Restore, database: &LocalFile, tell: &dyn Fn(&str)) -> Result<(Chosen, Built)> {
     let (mut tries, mut damaged) = (1, Vec::new());
@@ -240,7 +240,7 @@ impl Workshop {
 
 impl Drop for Workshop {
     fn drop(&mut self) {
-        // The next restore removes it.
+        // If this fails, the next restore removes the directory.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }

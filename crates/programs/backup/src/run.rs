@@ -37,16 +37,16 @@ pub struct Settings {
     pub client: client::Settings,
     /// Where the backup is stored.
     pub target: Target,
-    /// When fulls are taken.
+    /// When full backups are taken.
     pub schedule: Schedule,
-    /// How many fulls are kept.
+    /// How many full backups are kept.
     pub retention: Retention,
-    /// How often a member's hash is recorded, which makes it read all keys.
+    /// How often a member's hash is recorded. The member reads all keys to compute it.
     pub check_every: Duration,
 }
 
 impl Settings {
-    /// Checks that the settings fit together.
+    /// Validates that the settings are consistent.
     ///
     /// # Errors
     /// `Misused`.
@@ -77,25 +77,25 @@ pub enum Event {
         /// Why a new lineage was begun; `None` if the last one continues.
         anew: Option<String>,
     },
-    /// The writer has ended.
+    /// The writer has stopped.
     Ends,
-    /// The target was looked at. This happens at intervals, also while another process writes.
+    /// The target was inspected. This happens periodically, even while another process is the writer.
     Inspected(Arc<Inspection>),
-    /// The cluster has no quorum. The changes that a member still had are stored.
+    /// The cluster has no quorum. The remaining changes were read from a single member and stored.
     CaughtUp {
-        /// The last one of them.
+        /// The revision of the last stored change.
         revision: i64,
     },
-    /// A full has begun.
+    /// A full backup has started.
     FullBegins,
-    /// A part of the full was received.
+    /// A part of the full backup was received.
     FullGrows {
         /// Bytes received so far.
         bytes: u64,
         /// Bytes left.
         left: u64,
     },
-    /// A full was checked and stored.
+    /// A full backup was verified and stored.
     Full {
         /// The last revision in it.
         revision: i64,
@@ -104,16 +104,16 @@ pub enum Event {
         /// How long it took.
         took: Duration,
     },
-    /// The state of the cluster at a time is stored.
+    /// The backup now covers the cluster's state up to a point in time.
     Safe {
         /// The time.
         time: Time,
         /// The newest revision at that time.
         revision: i64,
     },
-    /// This many objects were removed that the retention does not keep.
+    /// This many objects were removed under the retention policy.
     Pruned(usize),
-    /// An operation failed, and will be repeated.
+    /// An operation failed, and will be retried.
     Trouble(String),
 }
 
@@ -123,7 +123,7 @@ pub type Report = Arc<dyn Fn(Event) + Send + Sync>;
 /// Runs a backup until `stop` completes. Before it returns, it stores the changes received so far.
 ///
 /// # Errors
-/// `Misused`. All other errors are reported as events, and the operation is repeated.
+/// `Misused`. All other errors are reported as events, and the operation is retried.
 pub async fn run(settings: Settings, report: Report, stop: impl Future<Output = ()>) -> Result<()> {
     settings.check()?;
     let monitor = Monitor::default();
@@ -138,7 +138,7 @@ enum Held {
     Stopped,
     /// The lock was lost.
     CutOff,
-    /// The lock can be had again.
+    /// The cluster can grant the lock again.
     Retry,
 }
 
@@ -152,7 +152,7 @@ async fn keep(
     tokio::pin!(stop);
     let mut pause = PAUSE_MIN;
     loop {
-        // While a call to the target hangs, a new writer would hang, too, and would block other processes with its lock.
+        // While a call to the target hangs, a new writer would hang too, and would keep the lock from other processes.
         while settings.target.is_busy() {
             tokio::select! {
                 () = stop.as_mut() => return Ok(()),
@@ -184,7 +184,7 @@ fn lock_name(target: &Target) -> String {
     format!("mainstay/backup/{:08x}", crc32c::crc32c(target.url().as_bytes()))
 }
 
-/// Writes the backup in the way that the state of the cluster allows.
+/// Writes the backup with or without the lock, depending on the state of the cluster.
 async fn attempt(
     settings: &Settings,
     monitor: &Monitor,
@@ -206,14 +206,14 @@ async fn attempt(
         }
         Err(Error::Cluster(error)) if error.is_unanswered() => tokio::select! {
             () = stop.as_mut() => Ok(Held::Stopped),
-            // If that fails, too, the first error says more.
+            // If catching up fails too, the first error is the more informative one.
             _ = unlocked::catch_up(settings, &source, report) => Err(error.into()),
         },
         ended => ended,
     }
 }
 
-/// Waits for the lock, and writes the backup while it holds it.
+/// Acquires the lock, and writes the backup while the lock is held.
 async fn hold(
     settings: &Settings,
     source: &Source,
@@ -229,7 +229,7 @@ async fn hold(
     let waits = async {
         tokio::time::sleep(PAUSE_MIN).await;
         report(Event::Waits);
-        // A process that is refused gives up the lock sooner.
+        // If the target rejected the lock holder, it would have released the lock by the end of this pause.
         tokio::time::sleep(PAUSE_MAX).await;
         monitor.forget_refusal();
         std::future::pending::<()>().await;
@@ -252,10 +252,10 @@ async fn hold(
     ended
 }
 
-/// Takes one full now, even while another process writes the backup, and also from a member that has no quorum.
+/// Takes one full backup now. Works even while another process writes the backup, or if the member has no quorum.
 ///
 /// # Errors
-/// If no full could be taken.
+/// If no full backup could be taken.
 pub async fn now(settings: Settings, report: Report) -> Result<Full> {
     let mut source = Source::new(Client::open(&settings.client).await?);
     match source.ask().await {
@@ -288,7 +288,7 @@ pub async fn now(settings: Settings, report: Report) -> Result<Full> {
     in_background("full-backup", move || full::take(&settings.client, &target, order, &report)).await
 }
 
-/// Runs long work on a thread with this name and a low priority. If it hangs, the process can still end.
+/// Runs long work on a low-priority thread with this name. The process can exit even if the work hangs.
 async fn in_background<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> Result<T> + Send + 'static,
@@ -303,7 +303,7 @@ async fn in_background<T: Send + 'static>(
     ended.await.map_err(|_| Error::Damaged("a task of the backup has failed".to_owned()))?
 }
 
-/// Runs work with files on another thread, so that connections are not blocked.
+/// Runs blocking file I/O on another thread, so that connections are not blocked.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
     match tokio::task::spawn_blocking(work).await {
         Ok(done) => done,

@@ -49,7 +49,7 @@ pub fn thin(archive: &Archive, until: Time, every: u64, now: Time) -> Result<usi
     archive.thin_until(until, every, now)
 }
 
-/// The same target, as written by the cluster that owns it. `owner` identifies the cluster.
+/// The same target, with new objects stamped as belonging to the cluster `owner`.
 #[must_use]
 pub fn owned(mut target: Target, owner: &str) -> Target {
     target.origin = Some(Origin::of_owner(owner));

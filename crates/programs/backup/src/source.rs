@@ -29,7 +29,7 @@ pub(crate) struct Source {
     pub(crate) is_without_quorum: bool,
 }
 
-/// The version of users, and the index of the log before it was read.
+/// The `UsersVersion`, and the raft index just before it was read.
 pub(crate) type UsersSeen = (UsersVersion, Option<u64>);
 
 /// The newest revision of a cluster at a time.
@@ -131,8 +131,8 @@ impl Source {
         Ok(reply.granted_ttl)
     }
 
-    /// The version of users. Reading it adds an entry to the cluster's log. If the cluster seems idle, pass what was seen last:
-    /// it is not read again while that entry is the only new one.
+    /// Reads the `UsersVersion`, which adds an entry to the cluster's log. If the cluster seems idle, pass the previous
+    /// result as `last`. It is reused as long as the entry of that read is the only new log entry.
     pub(crate) async fn users(&self, is_idle: bool, last: Option<UsersSeen>) -> Result<UsersSeen> {
         let index =
             if is_idle { Some(self.client.status(pb::StatusRequest {}).await?.raft_index) } else { None };
@@ -145,8 +145,8 @@ impl Source {
         Ok((UsersVersion { revision: status.auth_revision, is_enabled: status.enabled }, index))
     }
 
-    /// Writes a member's snapshot to a file. Calls `tell` with the bytes received and the bytes left. Returns the time at
-    /// which the first piece arrived.
+    /// Writes a member's snapshot to a file. Calls `tell` with the bytes received and the bytes left. Returns the time
+    /// at which the first chunk arrived.
     pub(crate) async fn snapshot(&self, to: &LocalFile, mut tell: impl FnMut(u64, u64)) -> Result<Time> {
         let mut pieces: Replies<pb::SnapshotResponse> = self.client.snapshot().await?;
         let mut out = to.create().map_err(file(&to.path))?;
@@ -155,7 +155,7 @@ impl Source {
         while let Some(piece) = pieces.next().await? {
             begun.get_or_insert_with(now);
             out.write_all(&piece.blob).map_err(file(&to.path))?;
-            // The last piece is the digest of all previous ones.
+            // The last chunk is the digest of all previous chunks.
             hash.update(&std::mem::replace(&mut last, piece.blob.clone()));
             bytes += piece.blob.len() as u64;
             tell(bytes, piece.remaining_bytes);

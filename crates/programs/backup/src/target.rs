@@ -85,7 +85,7 @@ pub trait Store: Send + Sync {
     fn draft(&self) -> io::Result<LocalFile>;
     /// Removes the unfinished files of killed writers.
     fn tidy(&self) -> io::Result<()>;
-    /// Milliseconds between two writes of changes, depending on their cost.
+    /// Milliseconds between two writes of changes. Stores with expensive writes use a longer interval.
     fn pace(&self) -> u64;
     /// The directory in which the objects are files, if there is one.
     fn directory(&self) -> Option<&Path> {
@@ -93,7 +93,7 @@ pub trait Store: Send + Sync {
     }
 }
 
-/// Where the credentials for an object store may come from, besides variables and files.
+/// Where the credentials for an object store may come from, besides environment variables and files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Access {
     /// Whether the metadata service of the cloud instance may be asked.
@@ -110,9 +110,9 @@ pub struct Target {
     packing: Arc<Packing>,
     /// For files that must not be stored in the target.
     scratch: Arc<Scratch>,
-    /// The name of the key that makes a cluster the owner. It is kept so that all attempts use the same name.
+    /// The name of the etcd key that makes a cluster the owner. It is cached so that all attempts use the same name.
     pub(crate) claim: Arc<OnceLock<String>>,
-    /// For the stamps of new objects.
+    /// The origin with which new objects are stamped.
     pub(crate) origin: Option<Origin>,
 }
 
@@ -142,7 +142,7 @@ impl Target {
     /// Opens a target from a path, `file://FOLDER`, `s3://BUCKET/FOLDER`, `az://CONTAINER/FOLDER`, or `gs://BUCKET/FOLDER`.
     ///
     /// # Errors
-    /// `Misused` for other texts, and for invalid settings of an object store.
+    /// `Misused` for any other URL, and for invalid settings of an object store.
     pub fn open(url: &str) -> Result<Target> {
         Target::open_with(url, Access::default())
     }
@@ -152,7 +152,7 @@ impl Target {
     /// # Errors
     /// As [`Target::open`].
     pub fn open_with(url: &str, access: Access) -> Result<Target> {
-        // Some tools accept an access key before the name. It must not appear in logs.
+        // Some tools accept an access key in front of the bucket name. The key must not appear in logs.
         let shown = match (url.split_once("://"), url.rsplit_once('@')) {
             (Some((scheme, _)), Some((_, place))) => format!("{scheme}://...@{place}"),
             _ => url.to_owned(),
@@ -293,7 +293,8 @@ impl Target {
         self.call("cannot create a temporary file", |store| store.draft().map(Draft))
     }
 
-    /// Like [`Target::draft`], for the snapshot that becomes an object with this form.
+    /// Like [`Target::draft`], but for the plaintext snapshot. If `form` is encrypted, the file is kept outside the
+    /// target.
     pub(crate) fn plain_draft(&self, form: Form) -> Result<Draft> {
         if form.age { self.scratch() } else { self.draft() }
     }

@@ -34,7 +34,7 @@ pub struct Undo {
     pub target: Target,
     /// The state to go back to.
     pub until: Until,
-    /// The lineage that has it; `None` for the newest one.
+    /// The lineage that contains that state; `None` for the newest lineage.
     pub lineage: Option<String>,
     /// Only keys with this prefix are compared.
     pub prefix: Vec<u8>,
@@ -66,9 +66,9 @@ pub enum Outcome {
     Pending,
     /// The key has its earlier state.
     Written,
-    /// Left out from the start: its lease has expired, and without a lease the key would stay forever.
+    /// Excluded from the start: the key's lease has expired, and without a lease the key would stay forever.
     LeaseExpired,
-    /// Left out from the start: the key now has another lease, whose holder relies on it.
+    /// Excluded from the start: the key now has another lease, whose holder relies on the key.
     Leased,
     /// Skipped: the key was changed after the comparison.
     Conflict,
@@ -89,7 +89,7 @@ pub struct Change {
     pub outcome: Outcome,
 }
 
-/// Numbers of differences.
+/// The number of differences for each action and outcome.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Totals([[u64; journal::OUTCOMES.len()]; journal::ACTIONS.len()]);
 
@@ -118,7 +118,7 @@ pub enum Progress {
 pub struct Changes {
     /// The revision of the state.
     pub revision: i64,
-    /// The last time at which it was the newest, if it is known.
+    /// The last time at which that revision was the newest, if known.
     pub time: Option<Time>,
     earlier: Earlier,
     journal: Journal,
@@ -213,7 +213,7 @@ impl Undo {
         Ok(Changes { revision, time: None, earlier, journal })
     }
 
-    /// Reads within the prefix, which may be all that the user may read.
+    /// Gets a response header with a read inside the prefix, because the user may have no other read permission.
     async fn header(&self, client: &Client) -> Result<pb::ResponseHeader> {
         let request = pb::RangeRequest {
             key: compare::first_key(&self.prefix),

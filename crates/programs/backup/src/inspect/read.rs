@@ -13,13 +13,13 @@ use crate::{
 pub(super) enum Finding {
     /// It was only listed.
     Unread,
-    /// It has not been read since it changed.
+    /// The object has changed, and has not been read since.
     Changed,
     /// It was listed, and did not exist a moment later.
     Gone,
     /// It could not be read, for this reason. The next check tries again.
     Failed(String),
-    /// It is as it was written. The contents are empty for a full backup.
+    /// The object is unchanged since it was written. `Contents` is empty for a full backup.
     Intact(Contents),
     /// It is damaged, for this reason.
     Damaged(String),

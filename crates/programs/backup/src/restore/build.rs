@@ -21,7 +21,7 @@ use crate::{
     full,
 };
 
-/// TTL in seconds of leases whose own TTL is not in the backup.
+/// TTL in seconds for leases whose original TTL is not in the backup.
 const LEASE_SECS: i64 = 3600;
 
 /// A database that a new member can start from.
@@ -32,9 +32,9 @@ pub(super) struct Built {
     pub(super) last_row: i64,
     /// See [`super::Restored::compared`].
     pub(super) compared: Option<HashRecord>,
-    /// The time of the full backup that its users come from.
+    /// The time of the full backup from which the users were restored.
     pub(super) users_time: Time,
-    /// The last known time at which its revision was the newest.
+    /// The last known time at which the restored revision was the newest.
     pub(super) time: Option<Time>,
 }
 
@@ -59,8 +59,8 @@ pub(super) fn build(
     let extent = Extent::of(&db)?;
     let hash = told.hash.filter(|hash| hash.compacted >= extent.compacted);
     let mut writes = leases(&db, &keys, &told.granted, path)?;
-    // The cluster may have been compacted between the full backup and its hash. Only a member with the same compacted
-    // revision returns that hash.
+    // The cluster may have been compacted after the full backup, but before the hash was taken. The restored member
+    // needs the same compacted revision to return the same hash.
     if let Some(hash) = hash.or(choice.full.seal.hash).filter(|hash| hash.compacted > extent.compacted) {
         let revision = Revision::new(hash.compacted, 0).encode().to_vec();
         writes.push(Write::put(bucket::META, meta::SCHEDULED_COMPACT, revision));

@@ -15,7 +15,7 @@ use crate::{
     error::{Error, Result},
 };
 
-/// How far revisions are raised above the newest in the backup: more than any cluster writes after its last backup.
+/// How far revisions are raised above the newest backed-up revision. No cluster writes this many after its last backup.
 const RAISED_BY: i64 = 1_000_000_000;
 /// Value of `--plan` for a new plan.
 const ANOTHER: &str = "new";
@@ -144,7 +144,7 @@ fn make(restore: &Restore, archive: &Archive) -> Result<Chosen> {
 }
 
 impl Chosen {
-    /// Completes a new plan once the users are chosen. Returns its word if the cluster has other members.
+    /// Completes a new plan once the users are chosen. Returns the encoded plan if the cluster has other members.
     pub(super) fn finish(&mut self, restore: &Restore, users_time: Time) -> Option<String> {
         if self.id.is_some() {
             return self.id.clone();

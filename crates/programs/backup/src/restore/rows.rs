@@ -13,7 +13,7 @@ use crate::{
     error::{Error, Result},
 };
 
-/// Size of the changes after which the database commits.
+/// The database commits after this many bytes of changes.
 const COMMIT_BYTES: usize = 64 << 20;
 
 /// The information in deltas other than changes.
@@ -55,9 +55,9 @@ pub(crate) fn add(archive: &Archive, choice: &Choice, db: &mut Db) -> Result<Del
 }
 
 impl DeltaMetadata {
-    /// Processes what the records of a delta say about users.
+    /// Collects the information about users from the records of a delta.
     pub(crate) fn hear_users(&mut self, records: &[Record<'_>]) {
-        // The first release, whose deltas have no stamps, did not check the users at each moment.
+        // Deltas without stamps come from the first release, which did not check the users whenever it recorded a time.
         let is_checked = matches!(records.last(), Some(Record::Stamp(_)));
         for record in records {
             self.users.add(record);

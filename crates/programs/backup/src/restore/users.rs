@@ -14,7 +14,8 @@ use crate::{
     full,
 };
 
-/// Maximum number of deltas after the restored revision that are read: the first release noticed changes ten seconds late.
+/// Maximum number of deltas to read beyond the restored revision. The first release noticed changes of users up to ten
+/// seconds late.
 const AHEAD_MAX: usize = 16;
 
 /// Which users to restore.

@@ -1,4 +1,4 @@
-//! Receives the changes of a cluster. When a watch breaks, the next one continues, perhaps at another member.
+//! Receives the changes of a cluster. When a watch breaks, a new watch resumes from there, possibly on another member.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::{
 
 /// The pause before a broken watch is opened again.
 const PAUSE: Duration = Duration::from_millis(200);
-/// The interval at which members send changes. With a reply for each change, a backup would cost them much more.
+/// The interval at which members send batched changes. One reply per change would put much more load on them.
 const GATHERED: Duration = Duration::from_millis(100);
 
 /// Why no further changes can be received.
@@ -57,14 +57,14 @@ impl Watched {
         Watched { source, feed, watch: None, opening: JoinSet::new() }
     }
 
-    /// Opens a new watch, perhaps at another member, because the current one sends nothing.
+    /// Opens a new watch, possibly on another member, because the current watch has stalled.
     pub(crate) fn reopen(&mut self) {
         self.watch = None;
         self.opening = JoinSet::new();
     }
 
-    /// Waits for the next revision, also while no member can be reached. Returns it with the leases that its keys name. May be
-    /// dropped and called again.
+    /// Waits for the next revision, even while no member is reachable. Returns it with the leases that its keys are
+    /// attached to. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Result<(Whole, Vec<i64>), Ended> {
         loop {
             if let Some(next) = self.feed.take() {

@@ -51,7 +51,7 @@ pub(super) async fn look_after(client: &Client, target: &Target, name: &str, own
     }
 }
 
-/// What changes with every write to the backup: the objects of lineages.
+/// The listing of all lineages' objects. It changes with every write to the backup.
 type Signs = Vec<Listed>;
 
 fn signs(target: &Target) -> Result<Signs> {

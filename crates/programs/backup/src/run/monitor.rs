@@ -1,5 +1,5 @@
-//! Inspects the target at intervals, even if this process is not the writer or the cluster does not answer. Reports
-//! what can be restored, and tells the writer when the target lacks what it has stored.
+//! Inspects the target periodically, even if this process is not the writer or the cluster does not answer. Reports
+//! what can be restored, and notifies the writer when data that it stored is missing from the target.
 
 use std::{
     convert::Infallible,
@@ -83,7 +83,7 @@ impl Monitor {
         }
     }
 
-    /// Sets what the writer has stored so far.
+    /// Records how much the writer has stored so far.
     pub(super) fn expect(&self, expected: Option<Expected>) {
         self.shared().expected = expected;
     }
@@ -92,7 +92,7 @@ impl Monitor {
         self.is_due.notify_one();
     }
 
-    /// Waits until the target lacks something that the writer has stored. May be dropped and called again.
+    /// Waits until the target lacks something that the writer has stored. Cancel-safe.
     pub(super) async fn loss(&self) -> String {
         loop {
             if let Some(loss) = self.shared().loss.take() {
@@ -106,7 +106,8 @@ impl Monitor {
     pub(super) async fn run(&self, target: &Target, report: &Report) -> Infallible {
         let mut inspector = Inspector::new(target);
         let every = Duration::from_millis(inspector.every());
-        // Without the cluster's id, another cluster's backup could pass. But the cluster may be down.
+        // Wait for the cluster's id, or another cluster's backup could pass the inspection. The wait has a timeout,
+        // because the cluster may be down.
         let _ = timeout(FIRST_ANSWER, self.is_due.notified()).await;
         let mut reported = None;
         let mut tell = |found: Inspection| {
@@ -132,7 +133,7 @@ impl Monitor {
                 let depth = if is_writing { Depth::Needed } else { Depth::Newest };
                 let found = inspector.answer(depth, expected, crate::clock());
                 if is_writing {
-                    // If this fails, so do the writer's own writes, which report it.
+                    // If this write fails, the writer's own writes fail too, and report the error.
                     let _ = inspector.note_damage(&found);
                 }
                 Ok((inspector, found))
@@ -152,7 +153,7 @@ impl Monitor {
         }
     }
 
-    /// Tells the writer of a loss. Returns the findings as they concern this cluster.
+    /// Notifies the writer of a loss. Returns the findings from this cluster's point of view.
     fn pass_on(&self, writer: u64, found: Inspection) -> Inspection {
         let mut shared = self.shared();
         if shared.writer == writer && found.coverage.repair.is_some() {

@@ -1,10 +1,10 @@
 //! Decides which clusters may write to a target: the first cluster that wrote to it, and clusters created from its
 //! data.
 //!
-//! The first cluster gets a key with a random name, which a document in the target records. The value of the key is a secret,
-//! and is never stored there unencrypted. A cluster that is restored from a backup, or recovered from one member, gets the key
-//! with the data, or is recognised by its rows if the data is older than the key. Other clusters never have it, even if the
-//! first one stopped writing long ago.
+//! The first cluster gets an etcd key with a random name, which is recorded in a document in the target. The key's
+//! value is a secret that is never stored in the target unencrypted. A cluster that is restored from a backup, or
+//! recovered from one member, inherits the key with the data. If the data is older than the key, the cluster is
+//! recognised by its rows. Other clusters never have the key, even if the first cluster stopped writing long ago.
 
 use bytes::Bytes;
 
@@ -31,7 +31,7 @@ const FREE: &str = "owner/free";
 
 /// Whether a cluster may write to a target.
 pub(super) struct Claim {
-    /// `None` if the target has no owner, and this cluster cannot become it because it rejects writes.
+    /// `None` if the target has no owner, and this cluster cannot claim the target because the cluster rejects writes.
     owner: Option<Owner>,
     /// The value of the key; `None` when this cluster does not have it.
     secret: Option<Bytes>,
@@ -58,8 +58,8 @@ impl Claim {
                 check_unowned(source, archive, at).await?;
                 let cluster = format!("{:x}", at.cluster.0);
                 let key_name = random()?;
-                // All attempts use the same name. Otherwise each one would leave another key while the target cannot be
-                // written.
+                // All attempts use the same name. Otherwise every attempt would leave a new key behind while the target
+                // is not writable.
                 let key_name = target.claim.get_or_init(|| key_name).clone();
                 let owner = Owner { format: FORMAT, time: at.time, cluster, key: key_name };
                 // The key is written first: a document without it would lock this cluster out.
@@ -80,8 +80,8 @@ impl Claim {
         self.secret.as_ref().map_or(target.clone(), |secret| target.masked(Mask::new(secret)))
     }
 
-    /// Must only be called if the cluster has the history that the target ends with, or was created from its data. Writes the
-    /// key if it is missing.
+    /// Writes the owner's key if it is missing. Must only be called if the cluster continues the newest history in the
+    /// target, or was created from the target's data.
     pub(super) async fn renew(mut self, source: &Source, target: Target) -> Result<Target> {
         if self.secret.is_none()
             && let Some(owner) = &self.owner
@@ -132,9 +132,9 @@ async fn check_unowned(source: &Source, archive: &Archive, at: &Now) -> Result<(
     checked
 }
 
-/// The backups of the owner, and of clusters that were created from them. An operator may have reassigned the target,
-/// so earlier backups can belong to other clusters. If there is no owner, the cluster that wrote last counts as the
-/// owner.
+/// The backups of the owner, and of clusters that were restored from those backups. An operator may have reassigned the
+/// target, so earlier backups can belong to other clusters. If there is no owner, the cluster that wrote last counts as
+/// the owner.
 fn family(archive: &Archive, owner: Option<&Owner>) -> Archive {
     let mut archive = archive.clone();
     let lineages = &mut archive.catalogue.lineages;
@@ -145,7 +145,7 @@ fn family(archive: &Archive, owner: Option<&Owner>) -> Archive {
     archive
 }
 
-/// Whether a cluster without the owner's key was created from these backups. They can be older than the key.
+/// Whether a cluster without the owner's key was restored from these backups, which may predate the key.
 async fn is_descendant(source: &Source, archive: Archive, at: &Now) -> Result<bool> {
     let keys = {
         let (archive, revision) = (archive.clone(), at.revision);
@@ -198,7 +198,7 @@ fn create(target: &Target, owner: Owner) -> Result<Owner> {
     }
 }
 
-/// A random text that cannot be guessed.
+/// A random string that cannot be guessed.
 fn random() -> Result<String> {
     let bytes = age::random::<16>().map_err(|error| Error::Misused(error.to_string()))?;
     Ok(hexadecimal(&bytes))

@@ -23,14 +23,14 @@ use super::{
 
 /// A cluster that has written to a target within this many milliseconds still uses it.
 const IN_USE: u64 = 60_000;
-/// Maximum time until a member has sent the newest revisions of the backup again, for comparison.
+/// Timeout for a member to resend the backup's newest revisions, so that they can be compared.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// After this many failed reads the newest changes count as lost.
 const READS: u32 = 5;
 /// The pause between two of these reads.
 const READ_PAUSE: Duration = Duration::from_secs(5);
 
-/// The state with which a writer starts.
+/// The initial state of a writer.
 pub(crate) struct Start {
     /// The target, with the cluster's secret as its mask.
     pub(crate) target: Target,
@@ -42,7 +42,7 @@ pub(crate) struct Start {
     pub(crate) anew: Option<String>,
     /// The newest full backup of the lineage.
     pub(crate) full: Option<Full>,
-    /// What the previous writer recorded last.
+    /// The last state that the previous writer recorded.
     pub(crate) state: Option<State>,
 }
 
@@ -80,8 +80,8 @@ pub(crate) async fn start(source: &Source, target: &Target) -> Result<Start> {
     })
 }
 
-/// Fails if another cluster uses the target, such as the cluster that this one was restored from: they would remove
-/// each other's backups.
+/// Fails if another cluster still uses the target, such as the cluster that this one was restored from. The two
+/// clusters would remove each other's backups.
 fn check_unused(archive: &Archive, at: &Now) -> Result<()> {
     let other = archive.catalogue.lineages.iter().find(|history| {
         history.lineage.cluster != at.cluster
@@ -161,8 +161,8 @@ async fn go_on(
     })
 }
 
-/// The last revisions of a lineage. The inner error says why they can never be read. The caller then begins a new lineage,
-/// which needs none of the old files.
+/// The last revisions of a lineage. The inner error means that they are permanently unreadable, and says why. The
+/// caller then begins a new lineage, which needs none of the old files.
 async fn last_told(
     archive: &Archive,
     history: &History,

@@ -1,5 +1,5 @@
-//! Keeps the backup running while the cluster cannot grant the lock to a writer: when its database is full, or it has
-//! no quorum.
+//! Keeps the backup running while the cluster cannot grant the writer lock, because its database is full or it has no
+//! quorum.
 
 use std::{
     hash::{BuildHasher, RandomState},
@@ -22,13 +22,13 @@ use crate::{
 const HEARTBEAT: &str = "checks/writer";
 /// A writer whose heartbeat has not changed in this many intervals is gone.
 const BEATS_MISSED: u32 = 3;
-/// Maximum time until a member without a quorum sends the next revision that it has.
+/// Timeout for a member without a quorum to send its next revision.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// While catching up, changes are stored whenever they reach this size.
 const DELTA_BYTES: usize = 32 << 20;
 
-/// Writes the backup of a cluster that refuses new leases and keys, until it accepts them again. The processes agree on the
-/// writer through the target. If two write for a moment, their deltas overlap, which does no harm.
+/// Writes the backup of a cluster that refuses new leases and keys, until it accepts them again. The processes elect a
+/// writer through the target. If two of them write briefly, their deltas overlap, which is harmless.
 pub(super) async fn write(
     settings: &Settings,
     source: &Source,
@@ -54,7 +54,7 @@ pub(super) async fn write(
         tokio::pin!(end);
         writer::write(settings, source, monitor, report, end).await
     };
-    // If this fails, the next writer waits for three beats.
+    // If this fails, the next writer waits for three missed heartbeats.
     let _ = timeout(beat.every, beat.release()).await;
     ended.map(|()| if is_stopped { Held::Stopped } else { Held::Retry })
 }
@@ -64,7 +64,7 @@ async fn has_lock_again(source: &Source, every: Duration) {
     loop {
         sleep(every).await;
         if let Ok(session) = Session::open(&source.client, LOCK_SECS).await {
-            // Otherwise the lease expires.
+            // If closing fails, the lease expires by itself.
             let _ = session.close().await;
             return;
         }
@@ -101,14 +101,15 @@ impl Heartbeat {
         blocking(move || target.write(HEARTBEAT, text.as_bytes())).await
     }
 
-    /// Waits until no other process is writing, with or without the lock, and this process made the latest claim.
+    /// Waits until no other process is writing, with or without the lock, and the latest heartbeat is this process's
+    /// own.
     async fn win(&self, source: &Source, report: &Report) -> Result<()> {
         let (mut seen, mut missed, mut has_waited) = (None, 0, false);
         loop {
             let other = self.other().await?;
             missed = if other == seen { missed + 1 } else { 0 };
             seen = other;
-            // A writer that had the lock before the database was full keeps it.
+            // A writer that acquired the lock before the database filled up still holds it.
             let is_free = (seen.is_none() || missed >= BEATS_MISSED)
                 && !source.has_keys(&lock_name(&self.target)).await?;
             if is_free {
@@ -126,7 +127,7 @@ impl Heartbeat {
     /// Writes heartbeats until another process has taken over.
     async fn keep(&self) {
         for number in 1.. {
-            // The writer itself reports a target that fails.
+            // Target errors are ignored here, because the writer reports them.
             if self.other().await.is_ok_and(|other| other.is_some()) {
                 return;
             }
@@ -144,14 +145,14 @@ impl Heartbeat {
     }
 }
 
-/// Stores the changes that a member without a quorum has and the backup lacks. Everything that it has applied is
-/// committed, so any number of processes may do this at once. No time is recorded, because other members may have newer
-/// revisions.
+/// Stores the changes that a member without a quorum has and the backup lacks. Everything that the member has applied
+/// is committed, so any number of processes may do this concurrently. No time is recorded, because other members may
+/// have newer revisions.
 pub(super) async fn catch_up(settings: &Settings, source: &Source, report: &Report) -> Result<()> {
     let source = source.without_quorum();
     let mut start = resume::start(&source, &settings.target).await?;
     let known = start.state.map(|state| state.time).max(start.full.as_ref().map(crate::Full::time));
-    // If the lineage does not continue, the member may only be behind.
+    // A lineage that cannot be resumed may just mean that this member is behind, so no new lineage is begun.
     let Some(time) = known.filter(|_| start.anew.is_none()) else { return Ok(()) };
     let newest = source.ask().await?.revision;
     let mut delta = Builder::default();

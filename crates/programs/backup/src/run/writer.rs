@@ -1,4 +1,4 @@
-//! Runs the writer of a backup: carries out its work in parallel tasks, and reports the results to it.
+//! Drives the `Writer` of a backup: runs its jobs in parallel tasks, and feeds the results back to it.
 
 use std::{pin::Pin, time::Duration};
 
@@ -23,7 +23,7 @@ use crate::{
     source::{Now, Source, UsersSeen},
 };
 
-/// Maximum time to write the last changes before the writer stops, because a target can hang.
+/// Timeout for writing the last changes at shutdown, because a target can hang.
 const LAST: Duration = Duration::from_secs(30);
 
 /// The result of a task.
@@ -45,7 +45,7 @@ struct Shell<'a> {
     writer: Writer,
     tasks: JoinSet<Done>,
     begun: Instant,
-    /// The last time that is known from before `begun`.
+    /// The latest known time before `begun`.
     known: Time,
     /// The revision of the last answer, and the users at that time.
     seen: Option<(i64, UsersSeen)>,
@@ -55,7 +55,7 @@ struct Shell<'a> {
 
 /// Why a writer has stopped by itself.
 enum Ended {
-    /// The target lacks something that it had stored.
+    /// Data that the writer had stored is missing from the target.
     Loss(String),
     Failed(Error),
 }
@@ -66,8 +66,8 @@ impl<E: Into<Error>> From<E> for Ended {
     }
 }
 
-/// Writes the backup until `stop` completes. After data loss in the target, it restarts from what is left there: it
-/// stores the lost changes again if the cluster still has them, and takes a full backup.
+/// Writes the backup until `stop` completes. After data loss in the target, the writer restarts from the remaining
+/// data: it stores the lost changes again if the cluster still has them, and takes a full backup.
 ///
 /// # Errors
 /// If a new writer must start, because further changes do not continue this lineage.
@@ -242,8 +242,8 @@ impl Shell<'_> {
                     let order = full::Order { lineage, follows, without_quorum: false };
                     let full = full::take(&settings.client, &settings.target, order, &report);
                     if full.is_err() {
-                        // Files of killed processes may occupy the space that it needs. Errors are ignored: they would
-                        // occur again with the next full backup.
+                        // Leftover files of killed processes may occupy the space that the full backup needs. Errors
+                        // are ignored: they would occur again with the next full backup.
                         let _ = settings.target.tidy();
                     }
                     full
@@ -277,7 +277,7 @@ impl Shell<'_> {
 
     /// Stores all changes received so far.
     async fn finish(mut self) -> Result<()> {
-        // A running write must end before the same job is started again.
+        // A running write must finish before the same job is started again.
         while self.writer.is_storing()
             && let Some(done) = self.tasks.join_next().await
         {
@@ -326,7 +326,7 @@ async fn ask(
     Ok((Answer { time, revision, cluster, next: question.next, leases, users: Some(users.0) }, users))
 }
 
-/// Removes the objects that the retention does not keep.
+/// Removes the objects that the retention policy no longer keeps.
 fn prune(settings: &Settings, now: Time) -> Result<usize> {
     let read = || Archive::read(&settings.target);
     let mut removed = sweep(&read()?, settings.retention, now)?;
@@ -336,7 +336,7 @@ fn prune(settings: &Settings, now: Time) -> Result<usize> {
         removed += sweep(&read()?, settings.retention, now)?;
     }
     settings.target.tidy()?;
-    // Otherwise a missing delete permission would only show up when the first full backup expires.
+    // Probes the delete permission. Otherwise its absence would only show when the first full backup expires.
     settings.target.remove("probes/delete")?;
     Ok(removed)
 }

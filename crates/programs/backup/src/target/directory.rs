@@ -66,7 +66,7 @@ fn make_file(path: &Path) -> io::Result<File> {
     File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
 }
 
-/// Makes names in a directory durable.
+/// Syncs a directory, so that its entries are durable.
 fn sync(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
@@ -132,7 +132,8 @@ impl Store for Directory {
 
     fn create(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
         let path = self.path.join(name);
-        // If two processes create it at the same time, only one can create the link. Some network mounts do not support links.
+        // If two processes create the object at the same time, only one can create the hard link. Some network mounts
+        // do not support links.
         let draft = self.prepare(bytes)?;
         if let Some(folder) = path.parent() {
             make_folder(folder)?;

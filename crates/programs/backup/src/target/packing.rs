@@ -30,7 +30,7 @@ pub struct Packing {
     is_compressed: bool,
     recipients: Vec<Recipient>,
     identities: Vec<Identity>,
-    /// Masks the checksums that are stored unencrypted with encrypted objects.
+    /// Masks the checksums that are stored in plaintext alongside encrypted objects.
     mask: Option<Mask>,
 }
 

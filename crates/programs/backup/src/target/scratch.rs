@@ -25,8 +25,8 @@ pub(super) struct Scratch {
 
 impl Scratch {
     pub(super) fn new() -> Scratch {
-        // A random name: other users can write to the temporary directory, and could make a directory with a known name
-        // first.
+        // The name is random, because other users can write to the temporary directory and could create a predictable
+        // name first.
         let name = format!("{SCRATCH}{:016x}", RandomState::new().hash_one(0_u8));
         Scratch { path: std::env::temp_dir().join(name), drafts: AtomicU64::new(0) }
     }
@@ -71,7 +71,7 @@ pub(super) fn sweep() -> io::Result<()> {
     Ok(())
 }
 
-/// Whether it belongs to the user of this process.
+/// Whether the file belongs to the user that runs this process.
 fn is_own(about: &fs::Metadata) -> bool {
     about.uid() == rustix::process::geteuid().as_raw()
 }

@@ -50,7 +50,8 @@ pub(super) async fn compare(
     let (mut next, mut limit, mut compared) = (Some(first_key(&undo.prefix)), PAGE_KEYS_FIRST, 0);
     while let Some(from) = next {
         let mut rows = index.rows(from.clone(), end.clone(), limit)?;
-        // The page ends where the backup's rows end. With an open end, etcd would count all later keys for each page.
+        // The requested range ends at the last backup row of this page. With an open end, etcd would count all later
+        // keys for each page.
         let mut bytes = 0;
         let is_full = |row: &RowRef| {
             bytes += row.row_len as usize;

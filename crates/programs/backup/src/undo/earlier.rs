@@ -25,7 +25,7 @@ pub(super) struct Earlier {
 /// The keys of an [`Earlier`] in their order.
 pub(super) struct Index(Store);
 
-/// Runs work that reads the target on another thread, so that the caller can be interrupted.
+/// Runs blocking reads of the target on another thread, so that the caller can be interrupted.
 pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
@@ -64,7 +64,7 @@ impl Earlier {
 }
 
 impl Index {
-    /// The first `limit` keys from `from` to before `end`.
+    /// The first `limit` keys from `from` (inclusive) to `end` (exclusive).
     pub(super) fn rows(&self, from: Bytes, end: Bytes, limit: usize) -> Result<Vec<RowRef>> {
         Ok(self.0.first_rows(&KeyRange::new(from, end), 0, limit, Keys::Include).map_err(damaged)?.rows)
     }

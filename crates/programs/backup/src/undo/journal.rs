@@ -2,8 +2,8 @@
 //!
 //! It begins with [`Header`] as JSON, padded with spaces. Each entry then has one byte for its outcome and one for its
 //! action, five big-endian 64-bit numbers (`shown`, the two parts of `row`, `lease`, the length of `key`), and the key.
-//! Keys and values of the backup are not in it, because the backup may be encrypted. If the user names a key, the
-//! header is followed by a data key, with which the keys of the entries are encrypted (`sealing`).
+//! The journal has no keys or values from the backup, because the backup may be encrypted. If the user supplies an
+//! encryption key, the header is followed by a data key, which encrypts the keys of the entries (`sealing`).
 //!
 //! Outcomes are not synced. If an outcome is lost, its write is repeated, and finds that the key is already restored.
 
@@ -86,7 +86,7 @@ pub(super) struct Draft {
     at: u64,
 }
 
-/// A complete journal. Until [`Journal::keep`] its file has no name. From then on it is locked.
+/// A complete journal. Its file is unlinked until [`Journal::keep`], and locked from then on.
 pub(super) struct Journal {
     pub(super) header: Header,
     file: File,
@@ -159,7 +159,7 @@ impl Journal {
         };
         lock(&opened, &path)?;
         if opened.metadata().map_err(file(&path))?.nlink() == 0 {
-            // Its undo has just finished.
+            // The undo that owned the journal has just finished.
             return Ok(None);
         }
         let mut bytes = Vec::new();
@@ -172,7 +172,7 @@ impl Journal {
         Ok(Some(Journal { header, file: opened, path, is_kept: true, sealing: None }))
     }
 
-    /// Loads the data key of a kept journal, if it has one. Its entries cannot be read until then.
+    /// Loads the data key of a kept journal, if it has one. The entries cannot be read before this call.
     pub(super) fn unlock(&mut self, key: Option<&KeySource>) -> Result<()> {
         if self.header.data_key_bytes > 0 {
             let mut stored = Vec::new();
@@ -183,7 +183,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Copies the file to its path. The header is written last, and makes it valid.
+    /// Copies the file to its path. The header is written last, so that a partial copy is invalid.
     pub(super) fn keep(&mut self) -> Result<()> {
         if self.is_kept {
             return Ok(());

@@ -1,4 +1,4 @@
-//! The directory of a user's undos, in the temporary directory. It holds journals, and for a moment the encrypted
+//! A per-user directory for undos, inside the temporary directory. It holds journals and, briefly, the encrypted
 //! database of a backup.
 
 use std::{
@@ -29,7 +29,7 @@ pub(super) struct Private(PathBuf);
 /// A directory that is removed when this is dropped. If the process is killed, its guard or the next undo removes it.
 pub(super) struct Scratch {
     pub(super) path: PathBuf,
-    /// Its lock shows that the process still runs.
+    /// The lock on this file shows that the owning process is still running.
     _locked: File,
     guard: Option<Child>,
 }
@@ -51,7 +51,7 @@ impl Private {
             }
             _ => {}
         }
-        // The name is known, so another user may have created it first.
+        // The name is predictable, so another user may have created the directory first.
         let about = fs::symlink_metadata(&path).map_err(file(&path))?;
         if !about.is_dir() || about.uid() != user || about.mode() & 0o077 != 0 {
             return Err(unusable("it is not a directory private to this user"));
@@ -61,7 +61,7 @@ impl Private {
         Ok(private)
     }
 
-    /// Keeps other processes from sweeping while a scratch directory exists without its lock.
+    /// Keeps other processes from cleaning up while a new scratch directory is not locked yet.
     fn lock(&self) -> Result<File> {
         File::open(&self.0).and_then(|dir| dir.lock().map(|()| dir)).map_err(file(&self.0))
     }
@@ -129,7 +129,7 @@ impl Drop for Scratch {
     fn drop(&mut self) {
         // The next undo tries again, and reports the error.
         let _ = remove(&self.path);
-        // Waiting closes its input first.
+        // `wait` first closes the guard's standard input.
         let _ = self.guard.as_mut().map(Child::wait);
     }
 }

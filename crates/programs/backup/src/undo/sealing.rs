@@ -22,7 +22,7 @@ fn of_source((WrapError::WrongKey(why) | WrapError::Unavailable(why)): WrapError
     failed(why)
 }
 
-/// Each position of a journal is written once.
+/// The nonce is the entry's position. It is never reused, because each position of a journal is written only once.
 fn nonce(at: u64) -> Nonce {
     let mut nonce = [0; NONCE_LEN];
     nonce[..8].copy_from_slice(&at.to_be_bytes());

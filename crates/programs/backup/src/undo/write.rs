@@ -16,8 +16,8 @@ use super::{
 };
 use crate::error::{Error, Result};
 
-/// Limits of a transaction that servers accept by default. Servers do not tell their limits, so these are halved when
-/// one refuses a transaction.
+/// Transaction limits that servers accept by default. Servers do not report their limits, so these values are halved
+/// when a server rejects a transaction.
 const BATCH_KEYS: usize = 128;
 const BATCH_BYTES: usize = 1 << 20;
 
@@ -115,7 +115,7 @@ fn refusal(error: &Error) -> Option<Refusal> {
     }
 }
 
-/// Writes all keys of a batch, or none. If one has changed, the others stay pending.
+/// Writes all keys of a batch, or none. If any key has changed, the unchanged keys stay pending.
 async fn attempt(client: &Client, batch: &[Write]) -> Result<Vec<Outcome>> {
     let operations = |of: fn(&Write) -> Request| {
         batch.iter().map(|write| pb::RequestOp { request: Some(of(write)) }).collect()
@@ -147,7 +147,7 @@ impl Write {
         })
     }
 
-    /// The key is in the condition, too.
+    /// The key counts twice, because it is also in the comparison.
     fn size(&self) -> usize {
         2 * self.key.len() + self.value.as_ref().map_or(0, Bytes::len)
     }
@@ -179,7 +179,8 @@ impl Write {
         Request::RequestRange(pb::RangeRequest { key: self.key.clone(), ..Default::default() })
     }
 
-    /// The outcome, given the key as it is now. If it is as it was, an earlier attempt has lost only its reply.
+    /// The outcome, given the key's current state. If the key is already restored, an earlier attempt succeeded and
+    /// only its reply was lost.
     fn judge(&self, live: Option<&KeyValue>) -> Outcome {
         let wanted = self.value.as_ref().map(|value| (value, self.entry.lease));
         if live.map_or(0, |live| live.mod_revision) == self.entry.shown {

@@ -1,20 +1,20 @@
-//! A plan encoded as a single word, which the first restored member prints for the others. A restore does not write to
-//! the backup.
+//! A plan encoded as a single word, because a restore does not write to the backup. The restore of the first member
+//! prints the word, and the user passes it to the restores of the other members.
 
 use crate::{Plan, Time};
 
-/// The contents of the word. The members are not included, but its checksum covers them.
+/// The contents of the word. The member list is not included, but the word's checksum covers it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Word {
     pub(super) revision: i64,
     pub(super) full_time: Time,
     pub(super) users_time: Time,
     pub(super) raised_to: Option<i64>,
-    /// The cluster token is derived from it.
+    /// The number from which the cluster token is derived.
     pub(super) token: u64,
 }
 
-/// Separates the numbers. The names of plans that the first release stored do not contain it.
+/// Separates the numbers. It never occurs in the names of plans that the first release stored.
 const SEPARATOR: char = '.';
 
 /// Whether a value of `--plan` is such a word, and not the name of a stored plan.
@@ -50,7 +50,7 @@ impl Word {
         format!("{numbers}.{}", checksum(&numbers, cluster))
     }
 
-    /// `None` if the word was changed, or is for other members.
+    /// `None` if the word was altered, or was made for a different member list.
     pub(super) fn read(text: &str, cluster: &str) -> Option<Word> {
         let (numbers, sum) = text.trim().rsplit_once(SEPARATOR)?;
         let mut parts = numbers.split(SEPARATOR);

@@ -70,12 +70,12 @@ struct Authorizer {
     /// `None` unless the user allows it.
     metadata: Option<MetadataService>,
     network: Network,
-    /// The text of the file when it was last read, and the provider for it, which keeps its token.
+    /// The file's contents when it was last read, and the provider built from them, which caches its token.
     last: Mutex<Option<(Option<String>, GcpCredentialProvider)>>,
 }
 
 impl Authorizer {
-    /// The current source of tokens, and its name for messages. The file is read each time, because keys are renewed.
+    /// The current source of tokens, and its name for messages. The file is read each time, because keys are rotated.
     fn provider(&self) -> Result<(String, GcpCredentialProvider), String> {
         let file = match (&self.named_file, &self.usual_file) {
             (Some(path), _) => Some((path, read_text(path).map_err(|error| error.to_string())?)),
@@ -112,7 +112,7 @@ impl Authorizer {
     }
 }
 
-/// The settings for a credentials file. With either kind of file, the library never queries the instance.
+/// The settings for a credentials file. With both supported types, the library never queries the metadata service.
 fn of_file(path: &Path, text: &str) -> Result<GoogleCloudStorageBuilder, String> {
     let shown = path.display();
     let file: serde_json::Value =

@@ -7,7 +7,7 @@ use object_store::path::Path;
 
 /// The elements of a listing in one protocol.
 pub(super) struct Format {
-    /// The parameter by which a request asks for a listing.
+    /// The query parameter that marks a request as a listing.
     parameter: &'static str,
     root: &'static str,
     object: &'static str,
@@ -29,7 +29,7 @@ impl Format {
     /// Returns the page without the objects whose names are not valid paths. No backup has such a name.
     ///
     /// # Errors
-    /// If the document is not a listing, or is incomplete and does not say where it continues.
+    /// If the document is not a listing, or is truncated and has no continuation token.
     pub(super) fn check(&self, page: &[u8]) -> Result<Bytes, String> {
         let page = String::from_utf8_lossy(page);
         if !page.contains(&format!("<{}", self.root)) {
@@ -56,7 +56,7 @@ impl Format {
     }
 }
 
-/// The text of the first element with this name, as it is written.
+/// The raw text of the first element with this name.
 fn text<'a>(document: &'a str, name: &str) -> Option<&'a str> {
     let (_, behind) = document.split_once(&format!("<{name}>"))?;
     behind.split('<').next()

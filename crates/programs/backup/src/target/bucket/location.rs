@@ -61,7 +61,7 @@ pub(super) struct Endpoint {
 impl Endpoint {
     pub(super) fn parse(url: &str) -> Result<Endpoint, String> {
         let parsed = || {
-            // `object_store` expects that both parsers accept it.
+            // `object_store` expects both URL parsers to accept the URL.
             let (uri, _) = (url.parse::<Uri>().ok()?, reqwest::Url::parse(url).ok()?);
             let (scheme, usual) = match uri.scheme_str()? {
                 "http" => ("http", 80),

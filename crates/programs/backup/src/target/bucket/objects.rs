@@ -29,7 +29,7 @@ use crate::{Time, decide::names::Name, target::Listed};
 const PIECE: u64 = 8 << 20;
 /// Maximum number of parts of an object.
 const PARTS_MAX: u64 = 10_000;
-/// Milliseconds after which unfinished uploads of backups are removed: none takes this long.
+/// Milliseconds after which unfinished uploads of backups are removed. No upload takes this long.
 const UNFINISHED: u64 = 24 * 3600 * 1000;
 
 /// A client of `object_store`.
@@ -101,7 +101,7 @@ impl Objects {
             let page = page.map_err(self.failed(Action::List))?;
             for object in page.result.objects {
                 let Some(name) = self.name(object.location.as_ref()).map(str::to_owned) else { continue };
-                // Timestamps may only have a resolution of seconds, and some servers list no tags.
+                // Timestamps may only have a resolution of seconds, and some servers list no ETags.
                 let tag = crc32c::crc32c(object.e_tag.unwrap_or_default().as_bytes());
                 let version =
                     object.last_modified.timestamp_millis().cast_unsigned() ^ (u64::from(tag) << 32);
@@ -175,7 +175,7 @@ impl Objects {
             .await;
         let Err(failure) = created.map_err(Failure::from) else { return Ok(()) };
         match failure.refusal().map(|refusal| (refusal.status, refusal.code.as_str())) {
-            // An earlier attempt may have created it, and its response was lost.
+            // An earlier attempt whose response was lost may have created the object.
             Some(
                 (StatusCode::PRECONDITION_FAILED | StatusCode::NOT_MODIFIED, _) | (_, "BlobAlreadyExists"),
             ) => self.compare(name, &body).await,
@@ -185,7 +185,7 @@ impl Objects {
         }
     }
 
-    /// Fails with `AlreadyExists` if an object has other contents.
+    /// Fails with `AlreadyExists` if the object has different contents.
     async fn compare(&self, name: &str, body: &[u8]) -> io::Result<()> {
         let mut there = Vec::new();
         self.get(name, &mut there).await?;
@@ -229,7 +229,7 @@ impl Objects {
         let Err(failure) = client.complete_multipart(path, id, parts).await.map_err(Failure::from) else {
             return Ok(());
         };
-        // An earlier attempt may have completed it, and its response was lost.
+        // An earlier attempt whose response was lost may have completed the upload.
         let is_over = failure
             .refusal()
             .is_some_and(|refusal| ["NoSuchUpload", "InvalidBlockList"].contains(&&*refusal.code));
@@ -260,7 +260,7 @@ impl Objects {
 
     /// Removes the uploaded parts of killed writers.
     pub(super) async fn abort_unfinished(&self) -> io::Result<()> {
-        // Azure removes them itself.
+        // Azure removes unfinished uploads by itself.
         if self.provider == Provider::Azure {
             return Ok(());
         }
@@ -284,7 +284,7 @@ impl Objects {
     }
 }
 
-/// The next bytes of a file; fewer at its end.
+/// Reads up to `most` bytes of a file; fewer only at end of file.
 fn read_piece(file: &mut Stream, most: u64) -> io::Result<Bytes> {
     let mut piece = Vec::new();
     file.take(most).read_to_end(&mut piece)?;

@@ -91,7 +91,7 @@ impl Refusal {
         }
     }
 
-    /// What the server said.
+    /// The server's error message.
     fn reason(&self) -> String {
         let Refusal { status, code, message, .. } = self;
         let first = if code.is_empty() { format!("the server answers {status}") } else { code.clone() };
@@ -206,7 +206,7 @@ impl Failure {
         }
     }
 
-    /// The failure of a request for credentials, as a failure of the request that needed them.
+    /// Converts the failure to fetch credentials into a failure of the request that needed them.
     pub(super) fn of_credentials(source: &str, error: object_store::Error) -> Failure {
         let failure = Failure::from(error);
         let text = format!("no credentials from {source}: {failure}");

@@ -1,4 +1,4 @@
-//! The settings for S3 and other servers with its protocol, from the variables and files that AWS's tools read.
+//! The settings for S3 and S3-compatible servers, from the variables and files that AWS's tools read.
 
 mod credentials;
 mod profile;
@@ -23,7 +23,7 @@ use crate::Access;
 
 /// The default region.
 const REGION: &str = "us-east-1";
-/// Length of a key for encryption that the customer provides.
+/// Length of a customer-provided encryption key (SSE-C).
 const CUSTOMER_KEY_BYTES: usize = 32;
 
 pub(super) fn service(bucket: &str, variables: &Variables, access: Access) -> Result<Service, String> {
@@ -57,7 +57,7 @@ pub(super) fn service(bucket: &str, variables: &Variables, access: Access) -> Re
     })
 }
 
-/// The URL of a bucket: its name is in the path, or before the host.
+/// The URL of a bucket, in path style or virtual-hosted style.
 fn bucket_url(profile: &Profile, endpoint: &Endpoint, bucket: &str) -> Result<String, String> {
     let is_virtual = match profile.setting(&["AWS_S3_ADDRESSING_STYLE"], "s3.addressing_style")? {
         None | Some("auto" | "path") => false,
@@ -69,7 +69,7 @@ fn bucket_url(profile: &Profile, endpoint: &Endpoint, bucket: &str) -> Result<St
     let is_label = |label: &str| {
         !label.is_empty() && label.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-')
     };
-    // An address has no subdomains, and the names of some old buckets are not valid in DNS.
+    // An IP address has no subdomains, and the names of some old buckets are not valid in DNS.
     if !is_virtual || endpoint.is_address || !bucket.split('.').all(is_label) {
         return Ok(format!("{}/{bucket}", endpoint.url()));
     }
@@ -77,7 +77,8 @@ fn bucket_url(profile: &Profile, endpoint: &Endpoint, bucket: &str) -> Result<St
     Endpoint::parse(&format!("{scheme}://{bucket}.{authority}{path}")).map(|bucket| bucket.url())
 }
 
-/// Adds the settings of server-side encryption. A key implies its kind of encryption, so that it is never ignored.
+/// Adds the settings of server-side encryption. A configured key selects the matching encryption type, so that the key
+/// is never ignored.
 fn encryption(builder: AmazonS3Builder, variables: &Variables) -> Result<AmazonS3Builder, String> {
     const KIND: &str = "AWS_SERVER_SIDE_ENCRYPTION";
     let kms_key = variables.first(&["AWS_SSE_KMS_KEY_ID"])?;

@@ -34,7 +34,7 @@ use super::{
 
 /// Timeout for a new connection.
 const CONNECT: Duration = Duration::from_secs(10);
-/// Timeout for a new connection to a service of the instance. Outside a cloud nothing answers there.
+/// Timeout for a new connection to an instance-local service. Outside a cloud, nothing answers at those addresses.
 const CONNECT_LOCAL: Duration = Duration::from_secs(2);
 /// Maximum time without received data.
 const SILENCE: Duration = Duration::from_secs(15);
@@ -53,10 +53,10 @@ const PROXIES: [[&str; 4]; 2] = [
     ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"],
 ];
 
-/// What one service needs in addition to the requests of `object_store`.
+/// Provider-specific processing of the requests and responses of `object_store`.
 #[async_trait]
 pub(super) trait Hook: Send + Sync {
-    /// Completes a request before each attempt. Its body is in one piece.
+    /// Completes a request before each attempt. The request's body is one contiguous buffer.
     async fn prepare(&self, _request: &mut HttpRequest) -> Result<(), Failure> {
         Ok(())
     }
@@ -67,7 +67,7 @@ pub(super) trait Hook: Send + Sync {
     }
 }
 
-/// For a service that needs nothing.
+/// A hook that does nothing.
 pub(super) struct Unchanged;
 
 impl Hook for Unchanged {}
@@ -93,7 +93,7 @@ impl Network {
                 if text.contains("://") { Url::parse(text) } else { Url::parse(&format!("http://{text}")) };
             match url.ok().filter(|url| ["http", "https"].contains(&url.scheme())) {
                 Some(url) => Ok(Some(url)),
-                // That variable often names a SOCKS proxy for other programs.
+                // An unsupported `ALL_PROXY` is ignored: it often names a SOCKS proxy for other programs.
                 None if variables.first(&names[..2])?.is_none() => Ok(None),
                 None => Err(format!("{} is not an HTTP proxy: write it as http://HOST:PORT", names[0])),
             }
@@ -223,7 +223,7 @@ impl Transport {
         Transport { network, hook: Arc::new(hook), clients: Arc::default() }
     }
 
-    /// Sends a request without a body that `object_store` cannot make.
+    /// Sends a bodyless request that `object_store` does not support.
     pub(super) async fn request(&self, method: Method, url: &Url) -> Result<Bytes, Failure> {
         let request = http::Request::builder().method(method).uri(url.as_str()).body(Bytes::new().into());
         let request = request.map_err(|error| Failure::Invalid(error.to_string()))?;
@@ -252,7 +252,7 @@ impl Transport {
         let mut response =
             self.exchange(request, if is_completion { SILENCE_COMPLETING } else { SILENCE }).await?;
         self.hook.inspect(&mut response)?;
-        // A completion can fail after the server has sent the status, so the body contains the error.
+        // Completing an upload can fail after the server has sent the status. The error is then in the body.
         let is_late = is_completion && response.body().windows(7).any(|part| part == b"<Error>");
         if is_late || !response.status().is_success() {
             return Err(Failure::Refused(Refusal::new(&response)));
@@ -264,7 +264,7 @@ impl Transport {
         if response.status() == StatusCode::OK && response.headers().contains_key(CONTENT_RANGE) {
             *response.status_mut() = StatusCode::PARTIAL_CONTENT;
         }
-        // `object_store` needs it, and a proxy may have sent the body in chunks.
+        // `object_store` needs `Content-Length`, which is missing if a proxy has sent the body in chunks.
         let length = response.body().len();
         response.headers_mut().insert(CONTENT_LENGTH, length.into());
         Ok(response)

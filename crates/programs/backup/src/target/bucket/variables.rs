@@ -42,12 +42,12 @@ impl Variables {
     }
 }
 
-/// Removes what editors and `echo` put around a secret.
+/// Strips the whitespace and byte order mark that editors and `echo` add to a secret.
 pub(super) fn trim(text: &str) -> &str {
     text.trim_matches(|character: char| character.is_whitespace() || character == '\u{feff}')
 }
 
-/// Refuses a value that does not fit into a header. The error shows `name`, but not the value, which may be a secret.
+/// Rejects a value that is not valid in a header. The error shows `name`, but not the value, which may be a secret.
 pub(super) fn one_line<'a>(name: &str, value: &'a str) -> Result<&'a str, String> {
     if value.contains(char::is_control) {
         return Err(format!("{name} contains a line break or another control character"));

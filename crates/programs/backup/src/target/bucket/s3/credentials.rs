@@ -27,7 +27,7 @@ use crate::Access;
 
 /// The names of a key's parts in files. The variables have the same names in upper case.
 const PARTS: [&str; 3] = ["aws_access_key_id", "aws_secret_access_key", "aws_session_token"];
-/// Settings by which a profile gets its key in ways that are not supported.
+/// Profile settings that select unsupported credential sources.
 const UNSUPPORTED: [&str; 5] =
     ["source_profile", "credential_source", "credential_process", "sso_session", "sso_start_url"];
 /// The addresses at which ECS and EKS serve the credentials of containers.
@@ -58,7 +58,7 @@ impl Credentials {
         let in_variables = key(|name| variables.first(&[&name.to_ascii_uppercase()]))?;
         let role = match Role::find(profile, region, network, access) {
             _ if in_variables.is_some() => None,
-            // The settings of a role do not matter to a profile with a key.
+            // Errors in the role settings are ignored if the profile has its own access key.
             Err(_) if in_files(profile).is_ok_and(|key| key.is_some()) => None,
             found => found?,
         };
@@ -105,7 +105,7 @@ fn in_files(profile: &Profile) -> Result<Option<Arc<AwsCredential>>, String> {
             return Ok(Some(key));
         }
     }
-    // A role of the container or instance would be a different identity from what the profile specifies.
+    // Falling back to the container's or instance's role would use a different identity than the profile specifies.
     match UNSUPPORTED.iter().find(|name| profile.sections.iter().any(|section| section.contains_key(**name)))
     {
         Some(name) => Err(format!(
@@ -144,7 +144,8 @@ impl Role {
                 token_file: variables.first(&["AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"])?.map(PathBuf::from),
                 token: variables.first(&["AWS_CONTAINER_AUTHORIZATION_TOKEN"])?.map(str::to_owned),
             };
-            // Without a file the library would ask the instance. The hook sets the token, which need not be in a file.
+            // Without a token file, the library would query the instance's metadata service. The hook sets the actual
+            // token, which need not come from a file.
             let builder = builder
                 .with_config(Key::ContainerCredentialsFullUri, url)
                 .with_config(Key::ContainerAuthorizationTokenFile, "/dev/null");
@@ -246,8 +247,8 @@ impl Hook for ContainerAgent {
 struct MetadataService;
 
 impl Hook for MetadataService {
-    /// The library puts a token and a role's name into its next requests, and panics if they are invalid. Outside EC2,
-    /// any server may answer at that address.
+    /// The library puts the returned token and role name into its next requests, and panics if they are invalid.
+    /// Outside EC2, any server may answer at the metadata address.
     fn inspect(&self, response: &mut Response<Bytes>) -> Result<(), Failure> {
         let body = response.body().slice_ref(response.body().trim_ascii());
         let is_word = body.len() <= 4096

@@ -14,16 +14,16 @@ pub(super) type Section = BTreeMap<String, String>;
 pub(super) struct Profile {
     pub(super) variables: Variables,
     pub(super) name: String,
-    /// Its sections in the credentials file and in the config file, in that order.
+    /// The profile's sections in the credentials file and in the config file, in that order.
     pub(super) sections: [Section; 2],
-    /// The section of the config file that its setting `services` names.
+    /// The section of the config file that the profile's `services` setting refers to.
     services: Section,
 }
 
 impl Profile {
     /// # Errors
-    /// If a file cannot be read, or a named section does not exist. Requests would otherwise go to AWS, whatever was
-    /// intended.
+    /// If a file cannot be read, or a named section does not exist. Ignoring this would send requests to AWS, even if
+    /// another server was intended.
     pub(super) fn read(variables: &Variables) -> Result<Profile, String> {
         let name = variables.first(&["AWS_PROFILE", "AWS_DEFAULT_PROFILE"])?.unwrap_or("default");
         let read = |variable: &str, usual: &str| {

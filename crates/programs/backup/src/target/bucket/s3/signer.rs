@@ -48,7 +48,7 @@ impl Hook for Signer {
     async fn prepare(&self, request: &mut HttpRequest) -> Result<(), Failure> {
         let key = self.credentials.get().await?;
         if request.method() == Method::DELETE {
-            // The library asks for encryption when it aborts an upload. That call has no such headers.
+            // The library adds encryption headers when it aborts an upload, but that API call does not take them.
             request.headers_mut().clear();
         }
         add_checksum(request)?;
@@ -75,8 +75,8 @@ impl Hook for Signer {
     }
 }
 
-/// Gives a signed request another time, and the signature for it. The library signs only with the local time, and a restore
-/// must work on a machine whose clock is wrong.
+/// Changes the timestamp of a signed request, and signs it again. The library signs only with the local time, and a
+/// restore must work on a machine whose clock is wrong.
 fn redate(request: &mut HttpRequest, key: &AwsCredential, region: &str, now: Time) -> Result<(), Failure> {
     let time = now.to_string().replace(['-', ':'], "");
     set_header(request, HeaderName::from_static("x-amz-date"), &time)?;
