@@ -1,4 +1,4 @@
-//! Errors of commands. Their messages and exit codes are those of etcdctl.
+//! Errors of commands. Their messages and exit codes match etcdctl's.
 
 use std::fmt::Display;
 
@@ -75,7 +75,7 @@ pub(crate) fn reason(error: &Error) -> Option<&str> {
     }
 }
 
-/// Prints the cause of an error whose message the command prints itself. etcdctl prints log lines for this.
+/// Prints the cause of an error when the command prints the error message itself. etcdctl logs such causes.
 pub(crate) fn tell_reason(reason: Option<&str>) {
     if let Some(reason) = reason {
         tell(&format!("Warning: {reason}\n"));

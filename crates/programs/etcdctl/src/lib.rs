@@ -64,7 +64,7 @@ pub fn run(words: &[String], usual: Vec<(String, String)>) -> ExitCode {
 /// Parses the words after the name of the program, without running the command.
 ///
 /// # Errors
-/// Why they would be refused.
+/// The reason why the command line is invalid.
 pub fn check_words(words: &[String]) -> Result<(), String> {
     match tree::PROGRAM.parse(words) {
         Outcome::Failed(failure) => Err(failure.error),

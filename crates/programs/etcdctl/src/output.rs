@@ -12,7 +12,7 @@ const CLOSED_PIPE: u8 = 141;
 /// Writes to standard output.
 ///
 /// # Errors
-/// When it cannot be written. Without a message if a pipe was closed.
+/// When the write fails. The error has no message if the pipe was closed.
 pub(crate) fn say(text: impl AsRef<[u8]>) -> Done {
     let mut out = io::stdout().lock();
     out.write_all(text.as_ref()).and_then(|()| out.flush()).map_err(|error| match error.kind() {

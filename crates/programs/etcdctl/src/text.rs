@@ -86,8 +86,8 @@ pub(crate) fn words(line: &str) -> Result<Vec<String>, String> {
     Ok(words)
 }
 
-/// Escapes line breaks. Go does not accept them between quotes, but here a value can have several lines. A line break
-/// after a backslash stays, and is refused as an unknown escape sequence.
+/// Escapes line breaks. Go does not accept them inside quotes, but here a value can span several lines. A line break
+/// after a backslash is left as is, and is later rejected as an unknown escape sequence.
 fn one_line(word: &str) -> String {
     let (mut line, mut escaped) = (String::with_capacity(word.len()), false);
     for c in word.chars() {

@@ -1,5 +1,5 @@
-//! The read-only commands of bbolt's tool, with the same flags and output. Like bbolt, they lock the file for
-//! shared access.
+//! The read-only commands of bbolt's tool, with the same flags and output. Like bbolt, they take a shared lock on the
+//! file.
 
 mod format;
 mod pages;

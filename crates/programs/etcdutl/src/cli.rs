@@ -56,7 +56,7 @@ pub fn run(words: &[String]) -> u8 {
 /// Parses a command line without running it. `program` is `etcdutl`, `migrate` or `repair`.
 ///
 /// # Errors
-/// Why the program would refuse the words.
+/// The reason why the program would reject the command line.
 pub fn check_words(program: &str, words: &[String]) -> Result<(), String> {
     let program = match program {
         "migrate" => &check::PROGRAM,
@@ -199,7 +199,7 @@ fn snapshot_status(
 /// Runs `snapshot status` for another tool. Returns the text for standard output.
 ///
 /// # Errors
-/// Contains the exit code.
+/// The error contains the exit code.
 pub fn snapshot_status_with(write_out: &str, args: &[String]) -> Result<String, Failure> {
     snapshot_status(write_out, Some(Duration::from_secs(10)), None, args)
 }
@@ -217,7 +217,7 @@ pub const fn snapshot_restore_flags() -> &'static [Flag] {
 /// Runs `snapshot restore` with these flags. All flags in [`snapshot_restore_flags`] must be declared.
 ///
 /// # Errors
-/// Contains the exit code.
+/// The error contains the exit code.
 pub fn snapshot_restore_with(flags: &Flags, args: &[String]) -> Result<(), Failure> {
     let [snapshot] = args else {
         return Err(Failure::bad_args("snapshot restore requires exactly one argument"));

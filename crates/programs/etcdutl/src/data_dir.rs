@@ -21,7 +21,8 @@ pub(crate) fn for_writing(member: &node::Config, key: Key<'_>) -> Result<Arc<dyn
         .map_err(|error| Failure::new(error.to_string()))
 }
 
-/// The disk for reading a data directory. The key is ignored for an unencrypted directory, because members may differ.
+/// The disk for reading a data directory. The key is ignored for an unencrypted directory, because some members of a
+/// cluster may be encrypted and others not.
 pub(crate) fn for_reading(member: &node::Config, key: Key<'_>) -> Result<Arc<dyn Disk>, Failure> {
     let is_clear =
         matches!(cipher::stored_status(&*dbfile::disk(), &member.data_dir.join("member")), Ok(None))

@@ -1,4 +1,4 @@
-//! `defrag`: rewrites a database file to return free space.
+//! `defrag`: rewrites a database file to reclaim free space.
 //!
 //! The rows are written to a new file, which then replaces the old file. If the process dies at any point, one of
 //! the two files is complete.
@@ -61,7 +61,7 @@ fn replace(disk: Arc<dyn Disk>, path: &Path, patience: Patience, log: Log) -> Re
             return Err(failed(error));
         }
     };
-    // Only root can do this. Other users defragment their own files.
+    // Only root can change the owner. Other users can only defragment their own files, so the error is ignored.
     let _ = keep_owner(path, &building);
     forget_sums(&*disk, path)?;
     let renamed = disk.rename(&building, path).and_then(|()| disk.sync_dir(dir));
@@ -155,8 +155,8 @@ fn keep_owner(old: &Path, new: &Path) -> io::Result<()> {
     fchown(file, Some(about.uid()), Some(about.gid()))
 }
 
-/// Removes the checksums of the old file. With them, the new file would be reported as damaged. The member
-/// creates new checksums when it starts.
+/// Removes the checksums of the old file, which would make the new file look damaged. The member creates new checksums
+/// when it starts.
 fn forget_sums(disk: &dyn Disk, db: &Path) -> Result<(), Failure> {
     let Some(dir) = dbfile::side_dir(db) else { return Ok(()) };
     let sums = dir.join(bolt::SUMS_FILE_NAME);

@@ -8,7 +8,7 @@
 //!
 //! They are built on the crate `snapshots`.
 //!
-//! Some commands of etcdutl write to files that they should only read, or write before they have made all checks.
+//! Some commands of upstream's etcdutl write to files that they should only read, or write before all checks are done.
 //! Here, read commands never write, and the other commands write only after all checks have passed
 //! (contract/deviations.tsv).
 

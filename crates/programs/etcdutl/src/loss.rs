@@ -107,8 +107,8 @@ impl Loss {
         Ok(())
     }
 
-    /// Checks that the log and the database match. Both can be intact while one lacks data that the other needs. A
-    /// server does not start with such files.
+    /// Checks that the log and the database match. Even if both are intact, there can be a gap between them. A server
+    /// does not start with such files.
     fn readable_log(
         &mut self,
         disk: &Arc<dyn Disk>,

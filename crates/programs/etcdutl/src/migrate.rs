@@ -183,8 +183,8 @@ fn lowest_reader(entries: &[Entry]) -> Result<Option<Version>, Failure> {
     Ok(lowest)
 }
 
-/// The version that an entry requires, if the lowest target version cannot read it. There is only one such
-/// request. It is used by etcd's own tests, and contains its version.
+/// The version that an entry requires, if the lowest target version cannot read the entry. This applies to only one
+/// request type, which etcd's own tests use and which states the required version.
 fn needed_by(entry: &Entry) -> Result<Option<Version>, Failure> {
     if entry.kind != EntryKind::Normal {
         return Ok(None);

@@ -37,7 +37,7 @@ pub(crate) struct Remark {
     pub(crate) text: String,
 }
 
-/// A group of facts. They consist of names and values, and are in order.
+/// An ordered group of facts, each with a name and a value.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Group {
     pub(crate) name: &'static str,
@@ -74,7 +74,7 @@ impl Default for Start<'_> {
     }
 }
 
-/// Reads a data directory or a file. Locks the database for shared access, and writes nothing.
+/// Reads a data directory or a file. Takes a shared lock on the database, and writes nothing.
 ///
 /// # Errors
 /// When the database cannot be read at all. Other problems are part of the report.

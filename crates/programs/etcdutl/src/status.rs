@@ -92,7 +92,7 @@ fn of(snapshot: &Snapshot) -> Result<Status, Failure> {
     Ok(status)
 }
 
-/// The keys that exist after the rows that were processed.
+/// The keys that are live after the rows processed so far.
 #[derive(Default)]
 struct Keys {
     alive: HashSet<Bytes>,

@@ -44,7 +44,7 @@ pub struct Survivor {
     pub compacted: i64,
     /// Number of existing keys.
     pub keys: u64,
-    /// Identifies the content of the directory. It changes whenever the content does.
+    /// A fingerprint of the directory's content. It changes whenever the content does.
     pub state: String,
     /// When the log was last written, in seconds since 1970; 0 if that is unknown.
     #[serde(default)]
@@ -66,7 +66,8 @@ pub struct Peer {
     pub name: String,
     /// Whether the member is a learner.
     pub learner: bool,
-    /// Whether it is not a member: it was removed, or has not finished joining. Only set for the survivor itself.
+    /// Whether this node is not in the cluster: it was removed, or has not finished joining. Only set for the survivor
+    /// itself.
     #[serde(default)]
     pub outside: bool,
     /// URLs for other members.
@@ -100,7 +101,7 @@ impl Survivor {
         shared.max().unwrap_or(0).max(self.committed.min(other.committed))
     }
 
-    /// Number of entries that this member has and the other lacks.
+    /// Number of log entries that this member has and `other` lacks.
     pub fn surplus(&self, other: &Survivor) -> u64 {
         self.last().1.saturating_sub(self.common(other))
     }

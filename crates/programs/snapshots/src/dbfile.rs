@@ -35,7 +35,7 @@ pub enum For {
     Writing,
 }
 
-/// The disk of this machine, without keys. `keys` has those with which databases and logs are opened.
+/// This machine's disk, without encryption. The `keys` module provides the disks that decrypt databases and logs.
 pub fn disk() -> Arc<dyn Disk> {
     Arc::new(RealDisk)
 }
@@ -60,7 +60,7 @@ pub fn db_path(data_dir: &str) -> PathBuf {
     PathBuf::from(golang::join(data_dir, "member/snap/db"))
 }
 
-/// Reads a member's log, and compares it with its checksums if it has them.
+/// Reads a member's log, and verifies it against its checksum files if there are any.
 ///
 /// # Errors
 /// As [`wal::read`].
@@ -80,7 +80,7 @@ pub fn side_dir(db: &Path) -> Option<PathBuf> {
 /// Opens an existing file.
 ///
 /// # Errors
-/// With the message of bbolt, if it has one.
+/// With bbolt's message, if bbolt has one for this error.
 pub fn open(file: &LocalFile, purpose: For, patience: Patience) -> Result<Db, Failure> {
     open_raw(file, purpose, patience).map_err(|error| {
         let text = text_of(&error);
@@ -93,7 +93,7 @@ pub fn open(file: &LocalFile, purpose: For, patience: Patience) -> Result<Db, Fa
 /// Like [`open`].
 ///
 /// # Errors
-/// Those of `bolt`.
+/// The errors of `bolt`.
 pub fn open_raw(file: &LocalFile, purpose: For, patience: Patience) -> Result<Db, BoltError> {
     let begun = Instant::now();
     loop {
@@ -117,7 +117,7 @@ pub fn open_raw(file: &LocalFile, purpose: For, patience: Patience) -> Result<Db
     }
 }
 
-/// bbolt's message for an error, or else that of `bolt`.
+/// bbolt's message for an error, or else the message of the `bolt` crate.
 pub fn text_of(error: &BoltError) -> String {
     match error {
         BoltError::Locked { path } => {

@@ -29,7 +29,7 @@ pub struct SnapshotFile {
     pub has_digest: bool,
 }
 
-/// Where its bytes come from.
+/// The source of a snapshot file's bytes.
 enum Contents {
     File(Arc<dyn File>),
     Image(Box<bolt::Image>),
@@ -101,7 +101,7 @@ impl SnapshotFile {
         Ok(hash.finalize().into())
     }
 
-    /// Computes the digest of the database, without comparing it with the one in the file.
+    /// Computes the digest of the database, without comparing it with the digest stored in the file.
     ///
     /// # Errors
     /// When the file cannot be read.
@@ -109,7 +109,7 @@ impl SnapshotFile {
         self.read_db(progress, |_, _| Ok(())).map_err(|e| Failure::new(path_error("read", path, &e)))
     }
 
-    /// Compares the digest in the file with that of the database, and returns it.
+    /// Compares the stored digest with the computed digest of the database, and returns the digest.
     ///
     /// # Errors
     /// With etcdutl's message if they differ, or when the file cannot be read.

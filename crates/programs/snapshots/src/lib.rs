@@ -1,7 +1,7 @@
 //! Snapshot and database files on this machine: opens and checks them, and builds a member's data directory from them.
 //!
-//! Backups and the commands of `etcdutl` share this. Errors have etcdutl's texts. Nothing here starts a member, so
-//! the tests that start one from restored files are in `etcdutl`.
+//! Backups and the commands of `etcdutl` share this crate. Errors have etcdutl's texts. Nothing here starts a member,
+//! so the tests that start a member from restored files are in `etcdutl`.
 
 pub mod dbfile;
 pub mod digest;

@@ -24,7 +24,7 @@ impl fmt::Debug for LocalFile {
 }
 
 impl LocalFile {
-    /// An ordinary file.
+    /// An unencrypted file.
     pub fn clear(path: impl Into<PathBuf>) -> LocalFile {
         LocalFile::on(Arc::new(RealDisk), path)
     }
@@ -43,23 +43,23 @@ impl LocalFile {
         Ok(LocalFile::on(cipher::scratch(Arc::new(RealDisk)).map_err(io::Error::other)?, path))
     }
 
-    /// Another file of the same kind, whose name has one more extension.
+    /// A sibling file on the same disk, whose name has an additional extension.
     #[must_use]
     pub fn beside(&self, extension: &str) -> LocalFile {
         LocalFile { path: self.path.with_added_extension(extension), ..self.clone() }
     }
 
-    /// Whether other processes can read its contents at its path.
+    /// Whether the file is unencrypted, so that other processes can read it directly.
     pub fn is_clear(&self) -> bool {
         cipher::keys_of(&*self.disk).is_none()
     }
 
-    /// The disk with which `bolt` opens it.
+    /// The disk through which `bolt` opens the file.
     pub fn disk(&self) -> &Arc<dyn Disk> {
         &self.disk
     }
 
-    /// Opens its contents.
+    /// Opens the file, decrypting it if necessary.
     ///
     /// # Errors
     /// Any disk error.
@@ -67,7 +67,7 @@ impl LocalFile {
         cipher::open(&*self.disk, &self.path, mode)
     }
 
-    /// Opens it for reading from its beginning.
+    /// Opens the file for reading from the beginning.
     ///
     /// # Errors
     /// Any disk error.
@@ -75,12 +75,12 @@ impl LocalFile {
         Ok(Stream { file: self.open_as(OpenMode::Read)?, at: 0 })
     }
 
-    /// Creates or empties it. Only its owner can read a new file.
+    /// Creates or truncates the file. A new file is readable only by its owner.
     ///
     /// # Errors
     /// Any disk error.
     pub fn create(&self) -> io::Result<Stream> {
-        // An existing file may be encrypted with a different key.
+        // Truncates first, because an existing file may be encrypted with a different key.
         self.disk.open(&self.path, OpenMode::Create)?.set_len(0)?;
         Ok(Stream { file: self.open_as(OpenMode::Create)?, at: 0 })
     }

@@ -1,9 +1,9 @@
 //! `snapshot restore`: creates the data directory of a new cluster from a snapshot file.
 //!
-//! All checks come first: the flags, the target directories, the digest, every page and every row. Then the
-//! complete log is moved to its place, together with the `.snap` file. The database is built next to them
-//! under a temporary name, and is renamed last. No server starts with a log that has no database. A crash
-//! therefore never leaves a directory in which a server would create a new cluster.
+//! All checks come first: the flags, the target directories, the digest, every page and every row. Then the complete
+//! log is moved into place, together with the `.snap` file. The database is built next to them under a temporary name,
+//! and is renamed last. A server refuses to start if it finds a log but no database. A crash therefore never leaves a
+//! directory in which a server would create a new cluster.
 
 pub mod build;
 mod member;

@@ -150,7 +150,7 @@ async fn prepare(context: &mut Context, workload: &Workload) -> Result<(Reach, V
 }
 
 /// # Errors
-/// When there are keys below the prefix, since the check would delete them.
+/// When keys with the prefix already exist, because the check would delete them.
 async fn check_empty(client: &Client, prefix: &str, mark: char) -> Done {
     let request = pb::RangeRequest {
         key: prefix.as_bytes().to_vec().into(),

@@ -14,7 +14,7 @@ use crate::{
     output::tell,
 };
 
-/// Time for the user to abort before a range is deleted that was specified without `--range`.
+/// Grace period in which the user can abort a range deletion that was requested without `--range`.
 const SECOND_THOUGHTS: Duration = Duration::from_secs(2);
 
 pub(crate) async fn run(mut context: Context) -> Done {

@@ -50,7 +50,7 @@ async fn campaign(client: &Client, printer: &Printer, name: &str, proposal: &str
     let election = tokio::select! {
         candidate = Election::campaign(&session, to_bytes(name), to_bytes(proposal)) => candidate?,
         () = interrupt.wait() => {
-            // The candidate may have been written already, and would win later.
+            // The candidate's key may already exist, and would win the election later.
             let _ = release(PATIENCE, session.close()).await;
             return Err(Failed::error("context canceled"));
         }

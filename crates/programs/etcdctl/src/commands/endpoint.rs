@@ -39,7 +39,7 @@ async fn health_of(endpoint: String, settings: Settings) -> Result<Health, Faile
         |error: String| Health { endpoint: endpoint.clone(), health: false, took: String::new(), error };
     let client = match open(&settings).await {
         Ok(client) => client,
-        // Invalid flags end the command.
+        // Invalid flags abort the command.
         Err(failed) if failed.code == crate::fail::BAD_ARGS => return Err(failed),
         Err(failed) => {
             tell_reason(failed.reason.as_deref());
@@ -50,7 +50,7 @@ async fn health_of(endpoint: String, settings: Settings) -> Result<Health, Faile
     let asked = client.range(pb::RangeRequest { key: "health".into(), ..Default::default() }).await;
     let took = took(start);
     let error = match asked {
-        // A refusal because of missing permissions is also an answer, so the endpoint is healthy.
+        // A permission error still proves that the endpoint responds, so it counts as healthy.
         Err(error) if error.reason() != Some(Reason::PermissionDenied) => {
             tell_reason(reason(&error));
             text(&error)
@@ -120,7 +120,7 @@ pub(crate) fn for_one(context: &Context, reach: &Reach, endpoint: &str) -> Setti
     Settings { request_timeout: Some(context.command_timeout()), ..reach.settings.only(endpoint) }
 }
 
-/// Returns the given endpoints, or those of all members.
+/// Returns the given endpoints, or the endpoints of all members.
 ///
 /// # Errors
 /// When the members cannot be listed.

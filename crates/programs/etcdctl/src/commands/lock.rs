@@ -85,7 +85,8 @@ async fn hold(
     }
 }
 
-/// Runs a command while the lock is held. The command receives signals as well, and decides how to react.
+/// Runs a command while the lock is held. Signals are ignored here: the command receives them too, and decides how to
+/// react.
 async fn execute(command: &[String], mutex: &Mutex, interrupt: &mut Interrupt) -> Done {
     let variables = [
         ("ETCD_LOCK_KEY", to_os(&from_bytes(mutex.key()))),

@@ -24,7 +24,7 @@ use crate::{
     text::took,
 };
 
-/// The pages are followed by a checksum. Their total size is a multiple of this.
+/// A snapshot consists of pages followed by a checksum. The pages' total size is a multiple of this value.
 const SECTOR_BYTES: u64 = 512;
 const CHECKSUM_BYTES: u64 = 32;
 
@@ -188,7 +188,7 @@ async fn save_to(reach: &Reach, place: &Destination) -> Result<String, Failed> {
 fn open_through(path: &Path) -> std::io::Result<File> {
     let number = ["/dev/fd", "/proc/self/fd"].iter().find_map(|folder| path.strip_prefix(folder).ok());
     let number = number.and_then(Path::to_str);
-    // The existing descriptors are used instead of opening the file again. Later writes then follow the
+    // Reuse the existing descriptors instead of reopening the file, so that later writes are appended after the
     // snapshot.
     if path == Path::new("/dev/stdout") || number == Some("1") {
         return Ok(std::io::stdout().as_fd().try_clone_to_owned()?.into());

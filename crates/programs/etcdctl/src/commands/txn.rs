@@ -49,7 +49,7 @@ struct Lines {
     input: Box<dyn BufRead>,
     /// Lines that were already read to find the end of a quoted value.
     ahead: VecDeque<Result<String, Failed>>,
-    /// Whether a user types the lines. Each line is then answered before the next one is read.
+    /// Whether a user is typing the lines. Each line is then processed before the next one is read.
     interactive: bool,
 }
 
@@ -68,7 +68,7 @@ impl Lines {
         Ok(if line.is_empty() { None } else { Some(line.to_owned()) })
     }
 
-    /// The number of lines up to the one that closes a quote. `None` if there is none.
+    /// The number of lines up to and including the line that closes `quote`. `None` if no line closes it.
     fn lines_to(&mut self, quote: char) -> Option<usize> {
         for at in 0.. {
             if at == self.ahead.len() {

@@ -10,7 +10,7 @@ use proto::{
 use super::{Fields, NO_FIELDS, Printer};
 use crate::fail::Done;
 
-/// Prints replies that consist of a header only.
+/// Prints replies that contain only a header.
 macro_rules! header_only {
     ($($name:ident: $reply:ident,)*) => {$(
         pub(crate) fn $name(&self, text: String, reply: &pb::$reply) -> Done {

@@ -1,5 +1,5 @@
-//! Prints leases. In JSON, they have the form of structs in Go's client, which contain the fields of the
-//! header directly. For the same reason, the message formats print only the header.
+//! Prints leases. The JSON output mirrors the structs of Go's client, which embed the header's fields. Because of that
+//! embedding, the encoded-message formats print only the header.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use prost::Message;

@@ -104,7 +104,7 @@ pub(super) static SNAPSHOT: Command<Run> = Command {
             action: Action::Run(|context| Box::pin(snapshot::save(context))),
             ..Command::NEW
         },
-        // Both belong to etcdutl since 3.6, but scripts still use them.
+        // These two commands moved to etcdutl in 3.6, but scripts still use them.
         &Command {
             name: "status",
             usage: "<filename>",

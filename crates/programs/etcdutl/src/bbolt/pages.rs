@@ -209,7 +209,7 @@ pub(super) fn page_item(call: &Call<Run>, out: &mut dyn Write) -> Result<(), Fai
         return Err(Failure::new("the --key-only or --value-only flag may be set, but not both"));
     }
     let page = read(&file(&call.args[0])?, page_id)?;
-    // bbolt uses the lower sixteen bits.
+    // bbolt truncates the item id to its low 16 bits.
     let index = item_id as u16;
     if index >= page.count() {
         return Err(Failure::new(format!(

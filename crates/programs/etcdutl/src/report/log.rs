@@ -33,8 +33,8 @@ pub(super) fn read(disk: &Arc<dyn Disk>, member: &Config, db: &Facts, remarks: &
     groups
 }
 
-/// Collects facts about a log. The database contains its entries up to `applied`. A starting server resumes after
-/// `goes_on`.
+/// Collects facts about a log. The database contains the entries up to index `applied`. A starting server resumes after
+/// index `goes_on`.
 fn log(
     recovered: &Recovered,
     wal_dir: &Path,

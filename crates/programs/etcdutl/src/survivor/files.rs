@@ -27,7 +27,7 @@ use super::{Peer, Survivor, identity, salvage};
 pub(super) struct Files {
     /// The configuration with which a member would start.
     pub(super) member: node::Config,
-    /// The disk with the keys of the directory, if it has any.
+    /// The disk, with the directory's encryption keys if it is encrypted.
     pub(super) disk: Arc<dyn Disk>,
     /// Prevents members from starting.
     _lock: Db,
@@ -49,7 +49,7 @@ impl Files {
         key: Key<'_>,
     ) -> Result<(Files, State), Failure> {
         dbfile::check_data_dir(data_dir).map_err(|error| {
-            // A starting server knows how to finish an `apply` that was interrupted before its last step.
+            // If an `apply` was interrupted before its last step, the server's startup check explains how to finish it.
             match node::is_new(&crate::data_dir::member(data_dir, wal_dir), &*dbfile::disk()) {
                 Err(BootError::Mismatch(why)) => Failure::new(why),
                 _ => error,
@@ -112,7 +112,7 @@ impl Files {
         }
     }
 
-    /// Describes the contents of these files. `state` is that of the database.
+    /// Describes the contents of these files. `state` is the state read from the database.
     ///
     /// # Errors
     /// As [`replay`].
@@ -177,7 +177,7 @@ fn state_in(disk: &Arc<dyn Disk>, database: &Path) -> Result<State, Failure> {
 }
 
 /// The directory of a log outside its default location. `None` for the default location, even if the user named it
-/// explicitly: the log is then replaced together with the member.
+/// explicitly: the log is then replaced together with the `member` directory.
 ///
 /// # Errors
 /// When the directory cannot be exchanged separately: it has no name, or is elsewhere within the member's

@@ -1,10 +1,10 @@
 //! Converts one survivor to a new cluster, in its own directory. The old files are kept unchanged next to the
 //! new ones.
 //!
-//! The slow steps use a temporary directory. A copy of the database receives the rest of the log, and becomes
-//! the database of a new cluster, as in `snapshot restore`. Then the old and the new directory are exchanged
-//! in a single step. A crash therefore never leaves a directory without a member, in which a server would
-//! create an empty cluster. Some file systems need two steps; between them, servers refuse to start.
+//! The slow steps use a temporary directory. The rest of the log is applied to a copy of the database, which then
+//! becomes the database of a new cluster, as in `snapshot restore`. Then the old and the new directory are swapped
+//! atomically. A crash therefore never leaves a data directory without `member`, in which a server would create an
+//! empty cluster. Some file systems need two renames; between them, servers refuse to start.
 
 use std::{
     fs, io,
@@ -34,7 +34,7 @@ const WORKSHOP: &str = node::Config::RENEWAL_DIR;
 /// Number of writes per commit.
 const COMMIT_WRITES: usize = 50_000;
 
-/// A survivor that is being converted to a new cluster. While this exists, no member can start with its
+/// A survivor that is being converted to a new cluster. While this value exists, no member can start on the survivor's
 /// directory.
 pub struct Renewal {
     files: Files,
@@ -79,8 +79,7 @@ impl Renewal {
     /// it is 0, revisions are unchanged. Returns the paths of the old files.
     ///
     /// # Errors
-    /// When a file cannot be written. The old files are then in their place, unless only the last sync has
-    /// failed.
+    /// When a file cannot be written. The old files are then still in place, unless only the last sync has failed.
     pub fn run(self, token: &str, raised_by: u64) -> Result<Vec<PathBuf>, Failure> {
         let node::Config { data_dir, wal_dir, .. } = &self.files.member;
         let workshop = Workshop::new(data_dir)?;
@@ -93,7 +92,7 @@ impl Renewal {
         let renew = || exchange(&workshop.0.join("new/member"), &place);
         let aside = match wal_dir {
             None => vec![renew()?],
-            // The log comes first, since a server refuses to start if it does not match the database.
+            // The log is swapped first, because a server refuses to start while the log does not match the database.
             Some(wal_dir) => {
                 let old_log = exchange(member.wal_dir.as_ref(), wal_dir)?;
                 match sync_parent(wal_dir).and_then(|()| renew()) {
@@ -115,7 +114,7 @@ impl Renewal {
         let urls = survivor.itself().map(|member| member.peer_urls.clone()).unwrap_or_default();
         let pairs: Vec<String> = urls.iter().map(|url| format!("{name}={url}")).collect();
         let wal_dir = self.files.member.wal_dir.as_ref().map(|dir| dir.with_added_extension(WORKSHOP));
-        // An interrupted run may have left it.
+        // An interrupted run may have left this directory behind.
         if let Some(dir) = &wal_dir {
             let _ = fs::remove_dir_all(dir);
         }
@@ -149,7 +148,7 @@ impl Workshop {
 
 impl Drop for Workshop {
     fn drop(&mut self) {
-        // If there is no member next to this directory, the member inside it must be kept.
+        // If the data directory has no `member` directory, the new one inside this directory must be kept.
         if self.0.with_file_name("member").exists() {
             // If this fails, the next run removes it.
             let _ = fs::remove_dir_all(&self.0);

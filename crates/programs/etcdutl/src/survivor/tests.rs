@@ -261,7 +261,7 @@ fn an_interrupted_exchange_is_explained() {
     Renewal::of(&m1, Some(&log.join("x/..")), &old.state, None).unwrap().run("new", 0).unwrap();
     assert!(old_log.join("x").exists());
 
-    // The directories after a power loss between the two exchanges.
+    // Recreates the directories as they would be after a power loss between the two swaps.
     fs::rename(m1.join("member"), m1.join("new")).unwrap();
     fs::rename(m1.join("member.lost-1"), m1.join("member")).unwrap();
     let refused = Survivor::read(&m1, Some(&log), None).unwrap_err().text;

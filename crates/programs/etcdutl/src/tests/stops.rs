@@ -1,5 +1,5 @@
-//! Tests interrupted restores. Each is stopped before one of its changes to the disk, or because the snapshot
-//! has changed.
+//! Tests interrupted restores. Each restore is stopped just before one of its disk writes, or by a change of the
+//! snapshot file.
 
 use std::sync::{
     Arc,

@@ -36,8 +36,8 @@ const TERM: u64 = 1;
 /// it is moved, and must already be encrypted like the other files.
 ///
 /// # Errors
-/// When a file cannot be written. The files that exist so far are kept: no server starts with a log that has
-/// no database, but in an empty directory it would create a new cluster.
+/// When a file cannot be written. The files written so far are kept: a server refuses to start with a log and no
+/// database, whereas in an empty directory it would create a new cluster.
 pub fn build(
     restore: &Restore,
     members: &[Member],
@@ -87,8 +87,8 @@ fn copy(from: &LocalFile, to: &LocalFile, checked: [u8; 32]) -> Result<(), Failu
     }
 }
 
-/// Converts the database to that of the new cluster: sets the new members, the last index of the log, and the
-/// requested revisions.
+/// Converts the database for the new cluster: sets the new members, the last index of the log, and the requested
+/// revisions.
 fn edit(
     restore: &Restore,
     database: &LocalFile,
@@ -151,7 +151,7 @@ fn disarmed(db: &Db, members: &[Member], log: Log) -> Result<Vec<Write>, Failure
     Ok(writes)
 }
 
-/// Adds an invisible row with a much higher revision, and a compaction up to it. Clients then never see
+/// Adds an invisible row with a much higher revision, and a compaction up to that revision. Clients then never see
 /// different data at the same revision.
 fn bumped(db: &Db, amount: u64, log: Log) -> Result<[Write; 2], Failure> {
     let mut cursor = db.snapshot().cursor(bucket::KEY).map_err(|e| Failure::new(text_of(&e)))?;

@@ -33,7 +33,7 @@ pub struct NewMember {
 }
 
 impl NewMember {
-    /// The same member with new data keys, if there is a key to encrypt them. Writes nothing.
+    /// The same member with new data keys, if `key` is given to encrypt them. Writes nothing.
     ///
     /// # Errors
     /// When the source has no key.
@@ -42,7 +42,7 @@ impl NewMember {
         Ok(NewMember { keys, ..self })
     }
 
-    /// A file in which to build its database, encrypted with its keys.
+    /// A file in which to build the member's database, encrypted with the member's keys.
     pub fn file(&self, path: PathBuf) -> LocalFile {
         LocalFile::on(keys::disk(self.keys.clone()), path)
     }

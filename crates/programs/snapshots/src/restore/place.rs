@@ -1,9 +1,9 @@
-//! Moves the log of a restored member to its place.
+//! Moves the log of a restored member into place.
 //!
-//! The log must be complete before the database exists. If a log starts after its first entries, a server
-//! refuses to start without a database (contract/semantics.md 14.13). Without a log, it would create a new,
-//! empty cluster. The data directory and the log therefore appear in a single step. If a restore is
-//! interrupted before this step, it leaves nothing that a server would use, and can be repeated.
+//! The log must be complete before the database exists. If a log does not begin at the first entry, a server refuses to
+//! start without a database (contract/semantics.md 14.13). Without a log, the server would create a new, empty cluster.
+//! The data directory and the log therefore appear atomically. A restore that is interrupted before that point leaves
+//! nothing that a server would use, and can be repeated.
 
 use std::{
     io,

@@ -121,7 +121,7 @@ impl Writer {
     }
 }
 
-/// Spreads consecutive numbers like random keys. Multiplying by an odd number keeps them distinct.
+/// Maps consecutive numbers to random-looking keys. Multiplying by an odd number keeps them distinct.
 fn scattered(number: u64) -> [u8; 8] {
     const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
     number.wrapping_mul(ODD).to_be_bytes()

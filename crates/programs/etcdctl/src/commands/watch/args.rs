@@ -52,7 +52,7 @@ pub(super) fn from_line(line: &[String], args: &[String], variables: &[String]) 
     let Some(at) = separator else {
         return Ok(Asked { words: [variables, args].concat(), command: Vec::new() });
     };
-    // The flags before the separator are missing from `args`. The command after it is unchanged.
+    // `args` does not include the flags before the separator. The command after the separator is taken verbatim.
     let command = raw[at + 1..].to_vec();
     let range = args.len().saturating_sub(command.len());
     if range > 0 && !variables.is_empty() {
