@@ -23,7 +23,7 @@ impl fmt::Display for ClientEndpoint {
 /// Looks up `_etcd-client-ssl[-SUFFIX]._tcp.DOMAIN` and `_etcd-client[-SUFFIX]._tcp.DOMAIN`.
 ///
 /// # Errors
-/// Returns the text of etcd if there are no records.
+/// Returns etcd's error message if there are no records.
 pub async fn client_endpoints(
     names: &impl Names,
     domain: &str,

@@ -1,9 +1,8 @@
 //! Finds the members of a new cluster if no flag lists them.
 //!
-//! [`join`] uses a discovery service, which can be any cluster with the v3 API. Each member registers below a
-//! token, until there are as many members as the token's size. [`from_dns`] looks up SRV records. Both return
-//! the text for `--initial-cluster` (contract/semantics.md 8.11, 8.12). [`client_endpoints`] looks up the
-//! addresses for clients.
+//! [`join`] uses a discovery service, which can be any cluster with the v3 API. Each member registers under a token,
+//! until the cluster size stored for that token is reached. [`from_dns`] looks up SRV records. Both return the text for
+//! `--initial-cluster` (contract/semantics.md 8.11, 8.12). [`client_endpoints`] looks up the addresses for clients.
 
 mod clients;
 #[cfg(feature = "fuzzing")]

@@ -1,4 +1,4 @@
-//! A cluster that stores the members of new clusters.
+//! The client of a discovery service: a cluster in which the members of new clusters register.
 
 use std::time::Duration;
 
@@ -114,7 +114,7 @@ impl Service<'_> {
         }
     }
 
-    /// The inner error may be temporary.
+    /// The inner error may be transient, and is subject to retries.
     async fn look_once(&mut self) -> Result<Result<Found, (&'static str, Error)>, DiscoveryError> {
         let (size_key, prefix) = (self.keys.size(), self.keys.members());
         let client = match self.client().await {
@@ -176,7 +176,7 @@ impl Service<'_> {
             ..WatchCreateRequest::default()
         };
         if self.follow(create, found).await.is_err() {
-            // A service may end each watch at once.
+            // Avoids a busy loop if the service closes every watch immediately.
             tokio::time::sleep(WATCH_PAUSE).await;
             *found = self.look().await?;
         }

@@ -105,7 +105,7 @@ pub fn preferred(addresses: impl Iterator<Item = IpAddr>) -> Option<IpAddr> {
 /// The members in DNS.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Found {
-    /// `name=url`. The local member has its name, and the others have numbers instead.
+    /// `name=url` for each member. The local member has its own name; the other members are numbered.
     pub members: Vec<String>,
     /// Errors, which only matter if there are no members.
     pub problems: Vec<String>,

@@ -36,7 +36,7 @@ pub(crate) fn output(line: &str, timeout: Duration) -> Result<Output, String> {
     let is_too_long = printed.as_ref().is_some_and(|bytes| bytes.len() > INPUT_BYTES_MAX);
     let status = loop {
         if printed.is_none() || is_too_long || Instant::now() >= deadline {
-            // The shell has not been waited for, so its id still names this group.
+            // The shell has not been reaped, so its pid still identifies the process group.
             let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
             let _ = child.wait();
             return Err(match is_too_long {

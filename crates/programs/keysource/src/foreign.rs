@@ -5,8 +5,8 @@ const CHARS_MAX: usize = 300;
 /// Minimum length of a word that may be a key or a token.
 const SECRET_CHARS_MIN: usize = 24;
 
-/// Shortens a message, and leaves out control characters and words that may be secrets: shells repeat the
-/// words of a command that they do not understand.
+/// Truncates a message, and removes control characters and words that may be secrets. Shells echo the words of a
+/// command that they cannot run.
 pub(crate) fn text(message: &str) -> String {
     let is_suspect = |word: &str| {
         let mut runs = word.split(|letter: char| !letter.is_ascii_alphanumeric() && !"+/-_".contains(letter));

@@ -55,7 +55,7 @@ pub fn add_key(path: &Path) -> io::Result<String> {
         let (about, old) = (fs::metadata(&path)?, read_file(&path)?);
         let keys = parse::keys(&old).map_err(|why| io::Error::other(format!("it {why}")))?;
         let mut text = Zeroizing::new([&line(&key)[..], &config::encoding::to_utf8(&old)].concat());
-        // Comments are kept, unless the key is raw or has several lines.
+        // Comments are kept, unless the old key is raw bytes or spans several lines.
         if !parse::keys(&text).is_ok_and(|all| all.get(1..) == Some(&keys[..])) {
             text = line(&key);
             keys.iter().for_each(|key| text.extend_from_slice(&line(key)));

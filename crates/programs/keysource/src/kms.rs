@@ -22,7 +22,7 @@ const ANNOTATIONS_BYTES_MAX: usize = 32 << 10;
 /// A KMS plugin. Calls block for at most its timeout.
 #[derive(Debug)]
 pub struct Kms {
-    /// As the user wrote it.
+    /// The address as the user wrote it.
     address: String,
     socket: PathBuf,
     timeout: Duration,
@@ -128,10 +128,10 @@ fn is_field(bytes: &[u8]) -> bool {
     (1..=FIELD_BYTES_MAX).contains(&bytes.len())
 }
 
-/// A name for one call, which plugins log.
+/// An id for one call, which plugins log.
 fn uid() -> String {
     let mut bytes = [0; 16];
-    // The call works without a unique name.
+    // The call works even if the id is not unique.
     let _ = cipher::system_randomness().fill(&mut bytes);
     format!("mainstay-{:032x}", u128::from_be_bytes(bytes))
 }

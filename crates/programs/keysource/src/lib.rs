@@ -1,8 +1,8 @@
 //! The sources of the key that encrypts a directory's data keys: a file, a command, or a plugin of Kubernetes'
 //! KMS protocol (docs/encryption.md).
 //!
-//! A [`Source`] keeps no key. It asks its file, command or plugin each time, so the key can change while a member
-//! serves. All calls block, for a limited time. No message contains a key, or the text of the command.
+//! A [`Source`] caches no key. It queries its file, command or plugin each time, so the key can change while a member
+//! is running. All calls block, with a timeout. No message contains a key, or the text of the command.
 
 mod command;
 mod flags;

@@ -1,5 +1,5 @@
-//! What a member reports about its encryption, to commands and to other members. Like the metrics, it contains
-//! nothing confidential: the reasons of errors are only in the member's log.
+//! The encryption status that a member reports to commands and to other members. Like the metrics, it contains nothing
+//! confidential: error details are only in the member's log.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct Report {
     /// `None` if its directory is unencrypted.
     pub key: Option<KeyReport>,
-    /// Whether it keeps a backup that is not encrypted.
+    /// Whether the member writes an unencrypted backup.
     pub backup_in_clear: bool,
 }
 
@@ -53,7 +53,7 @@ impl From<cipher::Status> for KeyReport {
     }
 }
 
-/// What is wrong with the source of a member's key. The member serves with the data keys in its memory.
+/// A problem with the source of a member's key. The member keeps serving with the data keys in its memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Problem {

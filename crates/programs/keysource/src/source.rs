@@ -22,8 +22,8 @@ const SAMPLES_MAX: usize = 16;
 pub struct Source {
     kms: Option<Kms>,
     local: Option<Local>,
-    /// For each recently used key: a data key that it encrypted, and the digest of that data key. The most recently
-    /// used key comes last.
+    /// For each recently used key: a data key encrypted with that key, and the digest of the data key. The most
+    /// recently used key comes last.
     samples: Mutex<VecDeque<(WrappedKey, Digest)>>,
 }
 
@@ -49,7 +49,7 @@ impl Source {
                     "--encryption-key-file and --encryption-key-command cannot be given together".to_owned()
                 );
             }
-            // Later messages name the path.
+            // Rejects a key that was passed as the path, because later error messages would print it.
             (Some(path), None) if !path.exists() && is_key(path.as_os_str().as_encoded_bytes()) => {
                 return Err(
                     "--encryption-key-file was given the key itself: write it to a file, and give its name"
@@ -109,7 +109,7 @@ impl Source {
     }
 
     fn decrypt(&self, wrapped: &WrappedKey) -> Result<KeyBytes, WrapError> {
-        // A plugin's ids may have the same prefix.
+        // The prefix alone is not enough, because a plugin's ids may start with it too.
         let is_local = wrapped
             .key_id
             .strip_prefix(LOCAL)

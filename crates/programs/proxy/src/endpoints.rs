@@ -50,8 +50,8 @@ impl Target {
     }
 }
 
-/// Splits a text like Go's `SplitHostPort`: it needs exactly one colon outside brackets, and brackets around
-/// an IPv6 address.
+/// Splits an address like Go's `SplitHostPort`: it needs exactly one colon outside brackets, and brackets around an
+/// IPv6 address.
 pub(crate) fn split_host_port(text: &str) -> Option<(&str, &str)> {
     if let Some(rest) = text.strip_prefix('[') {
         let (host, port) = rest.split_once("]:")?;
@@ -97,7 +97,7 @@ fn texts(endpoints: &[ClientEndpoint]) -> Vec<String> {
     endpoints.iter().map(ToString::to_string).collect()
 }
 
-/// Returns the usable endpoints, and the errors of the others.
+/// Returns the usable endpoints, and an error for each unusable endpoint.
 async fn validate(
     found: Vec<ClientEndpoint>,
     domain: &str,
@@ -132,8 +132,8 @@ fn connector(authorities: &Path) -> Result<TlsConnector, String> {
     Ok(TlsConnector::from(Arc::new(config)))
 }
 
-/// Checks that an endpoint answers and, with `tls`, that its certificate is for the domain or for its own
-/// name.
+/// Checks that an endpoint answers and, with `tls`, that its certificate is valid for the domain or for the endpoint's
+/// host name.
 async fn check(endpoint: &ClientEndpoint, domain: &str, tls: Option<&TlsConnector>) -> io::Result<()> {
     let place = (endpoint.service.target.as_str(), endpoint.service.port);
     let Some(tls) = tls else { return TcpStream::connect(place).await.map(drop) };
@@ -148,8 +148,8 @@ async fn check(endpoint: &ClientEndpoint, domain: &str, tls: Option<&TlsConnecto
     checked
 }
 
-/// Whether a server has refused the connection because the proxy has not sent a certificate. A server does
-/// this only after the proxy has accepted its certificate.
+/// Whether a server has refused the connection because the proxy sent no client certificate. That happens only after
+/// the proxy has accepted the server's certificate.
 fn wants_certificate(error: &io::Error) -> bool {
     use AlertDescription::{BadCertificate, CertificateRequired};
     let tls = error.get_ref().and_then(|error| error.downcast_ref::<rustls::Error>());

@@ -1,4 +1,4 @@
-//! `etcd gateway start`: forwards TCP connections to the members of a cluster in rotation.
+//! `etcd gateway start`: forwards TCP connections to the members of a cluster, round-robin.
 
 mod forward;
 mod probe;

@@ -219,8 +219,8 @@ async fn prepare(flags: &Flags, threads: usize) -> Result<Arc<Proxy>, Failure> {
     }))
 }
 
-/// Reads the cluster's revision. No later reply may be older. If only users may read, the first reply to one of
-/// them sets this limit, because the proxy itself is no user.
+/// Reads the cluster's revision, which becomes the lower bound for all later replies. If reads require a login, the
+/// first reply to a client sets the bound instead, because the proxy has no credentials.
 async fn recover_ordering(proxy: &Proxy) {
     log!(Info, "waiting for linearized read from cluster to recover ordering");
     let caller = Caller { thread: proxy.store.upstream.background(), ..Caller::default() };
@@ -236,7 +236,7 @@ async fn recover_ordering(proxy: &Proxy) {
     }
 }
 
-/// Whether a member refuses a call because it has no user, or this user has no permission.
+/// Whether a member refused a call because the caller is not authenticated or lacks permission.
 fn wants_user(status: &Status) -> bool {
     let codes = [Code::Unauthenticated, Code::PermissionDenied];
     codes.contains(&status.code) || Reason::of(&status.message) == Some(Reason::NoUser)

@@ -20,7 +20,7 @@ use std::{
 use cmdline::{Flags, Outcome};
 use failure::Failure;
 
-/// Creates a certificate for the host of an address, and its key, unless they exist in the directory. The
+/// Creates a certificate and a private key for the host of an address, unless they already exist in the directory. The
 /// last argument is the validity in years.
 pub type Certify = fn(&Path, &str, u32) -> Result<(PathBuf, PathBuf), String>;
 

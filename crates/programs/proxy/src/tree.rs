@@ -90,7 +90,7 @@ static GRPC_PROXY_START: Command<Run> = Command {
         flag::MAX_CONCURRENT_STREAMS
             .help("maximum number of concurrent calls on a connection of a client; 0 for no limit")
             .default("4294967295"),
-        // Flags for the view that clients have.
+        // Flags that determine what clients see.
         flag::ADVERTISE_CLIENT_URL
             .help("address of this proxy in the member list for clients")
             .default("127.0.0.1:23790"),

@@ -45,7 +45,7 @@ pub(super) fn call<R: Message + Default>(
             tokio::time::timeout(timeout, exchange(socket, method, frame)).await.unwrap_or_else(late)
         })
     };
-    // The caller's thread may have an event loop already.
+    // Uses a separate thread, because the caller's thread may already run an async runtime.
     let reply = thread::scope(|scope| {
         let thread = thread::Builder::new().name("kms".into()).spawn_scoped(scope, run).map_err(broken)?;
         thread.join().unwrap_or_else(|_| Err(broken("the call has panicked")))

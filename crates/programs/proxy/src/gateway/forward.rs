@@ -39,7 +39,7 @@ const KEEPALIVE: Duration = Duration::from_secs(15);
 /// How long data sent to an endpoint may stay unacknowledged. Otherwise the kernel would retransmit for 15 minutes
 /// after a machine is lost, and the client would wait just as long.
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(20);
-/// How long one side can continue to send after the other has closed its direction. etcd closes both at once.
+/// How long one side may keep sending after the other side has half-closed. etcd closes both sides immediately.
 const LAST_WORDS: Duration = Duration::from_secs(10);
 /// Pause after a failed accept. The usual reason is that file descriptors have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -49,9 +49,9 @@ struct Shared {
     remotes: Mutex<Remotes>,
     retry_delay: Duration,
     roster: Mutex<Roster>,
-    /// The start of the roster's clock.
+    /// Time zero for `roster`.
     begun: Instant,
-    /// By the index of the endpoint.
+    /// Indexed like the endpoints.
     links: Vec<Link>,
 }
 
@@ -59,7 +59,7 @@ struct Shared {
 #[derive(Default)]
 struct Link {
     traffic: Traffic,
-    /// Closes them all, so that their clients connect again and reach a member that can serve.
+    /// Closes all these connections, so that their clients reconnect and reach a healthy member.
     close: Notify,
 }
 
@@ -138,7 +138,7 @@ impl Shared {
         }
     }
 
-    /// Connects to the next endpoint in rotation. Unreachable ones are marked as out of service. If all
+    /// Connects to the next endpoint in round-robin order. Unreachable endpoints are marked as out of service. If all
     /// endpoints are out of service, each is tried once more before the client is refused.
     async fn connect(&self) -> Option<(usize, TcpStream)> {
         loop {

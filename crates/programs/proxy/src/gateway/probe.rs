@@ -18,7 +18,7 @@ const UNANSWERED_MAX: u32 = 2;
 /// Whether an endpoint's clients have sent data since its last reply.
 #[derive(Debug, Default)]
 pub(super) struct Traffic {
-    /// 0 if they have not; otherwise it grows with each interval.
+    /// 0 if nothing is unanswered; otherwise incremented at each check interval.
     unanswered: AtomicU32,
 }
 
@@ -80,8 +80,8 @@ impl Probe {
         Health::Serving
     }
 
-    /// If an endpoint requires a client certificate, a refused handshake is the only sign that it is not frozen. It
-    /// logs each refusal, so this is tried only if its clients get no replies.
+    /// If an endpoint requires a client certificate, a rejected handshake is the only sign that it is not hung. The
+    /// endpoint logs each rejection, so the handshake is only tried while its clients get no replies.
     async fn check_handshake(&self, traffic: &Traffic) -> Health {
         if !traffic.is_overdue() {
             return Health::Serving;

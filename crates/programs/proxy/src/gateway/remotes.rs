@@ -16,8 +16,8 @@ struct Remote {
     target: Target,
     in_service: bool,
     health: Health,
-    /// Grows by the weight with each choice, and decreases by the sum of all weights when the endpoint is
-    /// chosen. This distributes the choices evenly.
+    /// Smooth weighted round-robin: grows by the endpoint's weight with each selection, and drops by the sum of all
+    /// weights when this endpoint is selected.
     credit: i64,
 }
 

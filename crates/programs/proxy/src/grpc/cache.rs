@@ -29,22 +29,22 @@ const AGE_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of writes without a reply that are tracked individually.
 const DOUBTS_MAX: usize = 256;
 
-/// The token of a caller, and its request. Each token has its own entries, because other callers may not have
-/// the permission to read them.
+/// The cache key: a caller's token and request. Each token has separate entries, because other callers may not have
+/// permission to read them.
 type Question = (Option<String>, Vec<u8>);
 
 /// The cache. See the module's documentation.
 #[derive(Debug, Default)]
 pub(crate) struct RangeCache {
     entries: HashMap<Question, Entry>,
-    /// Entries by their last use.
+    /// Cache keys ordered by last use, for LRU eviction.
     uses: BTreeMap<u64, Question>,
     next_use: u64,
     bytes: usize,
     writes: Writes,
     /// The revision of the newest write through this proxy.
     written: i64,
-    /// Keys and ranges of writes without a reply, and the time until which each write may still happen.
+    /// Keys and ranges of writes without a reply, and the time until which each write may still take effect.
     doubts: VecDeque<(Instant, Bytes, Bytes)>,
     /// Revisions below this one are compacted.
     compacted: i64,
@@ -81,7 +81,7 @@ impl RangeCache {
         now: Instant,
     ) -> Result<Option<Bytes>, Compacted> {
         if !std::mem::replace(&mut self.wanted, true) {
-            // Writes have not been recorded until now.
+            // Writes were not tracked before this point, so replies to requests in flight must not be cached.
             self.clear();
         }
         if request.revision > 0 && request.revision < self.compacted {
@@ -166,8 +166,8 @@ impl RangeCache {
         self.written = self.written.max(revision);
     }
 
-    /// Records a write without a reply. It may still happen, so nothing in its range is cached until that is
-    /// impossible.
+    /// Records a write that got no reply. The write may still take effect, so nothing in its range is cached until that
+    /// is no longer possible.
     pub(crate) fn doubt(&mut self, key: &Bytes, end: &Bytes, now: Instant) {
         while self.doubts.front().is_some_and(|(until, ..)| *until <= now) {
             self.doubts.pop_front();
@@ -191,8 +191,8 @@ impl RangeCache {
         self.invalidate(&Bytes::from_static(b"\0"), &Bytes::from_static(b"\0"));
     }
 
-    /// Removes all entries, and ignores replies to requests that are still running: callers may have other
-    /// permissions now.
+    /// Removes all entries, and ignores replies to requests that are still in flight, because permissions may have
+    /// changed.
     pub(crate) fn clear(&mut self) {
         self.entries.clear();
         self.uses.clear();

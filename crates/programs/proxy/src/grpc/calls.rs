@@ -1,4 +1,4 @@
-//! Calls the method for each request, counts the calls, and logs their messages if that is enabled.
+//! Dispatches each request to its method, counts the calls, and logs their messages if logging is enabled.
 
 use std::{
     fmt::Write,

@@ -1,5 +1,6 @@
-//! Lease renewals. All clients with the same identity share a stream. Concurrent renewals of a lease share one
-//! upstream request. It must be sent after all of them, because each client counts the TTL from its own request.
+//! Lease renewals. All clients with the same identity share a stream. Concurrent renewals of a lease share one upstream
+//! request. That request must be sent after all of those renewals have arrived, because each client counts the TTL from
+//! its own request.
 
 use std::{
     collections::BTreeMap,
@@ -29,7 +30,7 @@ use super::{
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 /// A stream without renewals is closed after this time.
 const IDLE: Duration = Duration::from_secs(60);
-/// How long a member may leave renewals without a reply. If only its process hangs, the connection stays open.
+/// Timeout for a member's reply to a renewal. It is needed because a hung process keeps its connection open.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// Pause before a broken stream is opened again.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -65,7 +66,7 @@ impl KeepAlives {
             }
         }
         let (stream, asks) = unbounded_channel();
-        // The receiver exists.
+        // Cannot fail: the receiver is still alive.
         let _ = stream.send(ask);
         streams.insert(identity.clone(), stream);
         proxy.background.spawn(run(Arc::clone(proxy), identity.clone(), asks));
@@ -96,18 +97,18 @@ pub(crate) async fn serve(proxy: &Arc<Proxy>, caller: &Caller, call: Call) -> Re
         }
         Ok(())
     };
-    // A client that has closed its direction still gets the remaining replies.
+    // A client that has half-closed its stream still gets the remaining replies.
     tokio::try_join!(read, write).map(|((), ())| ())
 }
 
 /// Waiting clients, by lease.
 type Pending = BTreeMap<i64, Vec<oneshot::Sender<Answer>>>;
 
-/// The waiting clients of an open stream. At most one request for each lease is under way.
+/// The waiting clients of an open stream. At most one request for each lease is in flight.
 #[derive(Default)]
 struct Renewals {
     sent: Pending,
-    /// Clients that asked while a request for their lease was under way.
+    /// Clients that asked while a request for their lease was in flight.
     unsent: Pending,
 }
 
@@ -178,7 +179,7 @@ async fn run(proxy: Arc<Proxy>, identity: Identity, mut asks: UnboundedReceiver<
             Err(_) => None,
         };
         match ended {
-            // Another stream may work. It goes to the next member.
+            // Retries with a new stream, which goes to the next member.
             None => sleep(PAUSE).await,
             Some(status) if status.code == Code::Unavailable => sleep(PAUSE).await,
             // A refusal ends the whole stream, and does not identify the lease. If only one lease is pending, that
@@ -222,7 +223,7 @@ async fn open(
     let requests = || {
         let (sender, receiver) = unbounded_channel();
         for lease in &leases {
-            // The receiver exists.
+            // Cannot fail: the receiver is still alive.
             let _ = sender.send(request(*lease));
         }
         *latest.lock().unwrap_or_else(PoisonError::into_inner) = Some(sender);

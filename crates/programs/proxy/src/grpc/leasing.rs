@@ -1,9 +1,9 @@
 //! `--experimental-leasing-prefix`: answers linearizable reads without a request to etcd.
 //!
-//! A proxy that owns a key answers reads of it from memory. It owns a key while the key `PREFIX` + key exists
-//! and is attached to the proxy's lease. Another proxy that wants to write the key first puts `REVOKE` there,
-//! and waits until the owner has deleted it. etcd's own proxies use the same keys, so both kinds can serve
-//! one cluster.
+//! A proxy that owns a key answers reads of that key from memory. It owns the key while the *ownership key*, `PREFIX` +
+//! key, exists and is attached to the proxy's lease. Another proxy that wants to write the key first sets the ownership
+//! key to `REVOKE`, and waits until the owner has deleted it. etcd's own proxies use the same keys, so both kinds can
+//! serve one cluster.
 //!
 //! Calls with a token are always forwarded, since only etcd can check their permissions.
 
@@ -67,8 +67,8 @@ impl Leasing {
         (self.place(key), end)
     }
 
-    /// Answers a range. If this proxy owns the key, the reply comes from memory. Otherwise the proxy tries to
-    /// take the key.
+    /// Answers a range. If this proxy owns the key, the reply comes from memory. Otherwise the proxy tries to take
+    /// ownership of the key.
     pub(crate) async fn range(
         &self,
         store: &Store,
@@ -105,11 +105,11 @@ impl Leasing {
         };
         let (key, place) = (request.key.clone(), self.place(&request.key));
         let is_free = created_before(place.clone(), Bytes::new(), 1);
-        // A key with a lease is deleted when the lease expires or is revoked, and the key's owner is not notified.
+        // Keys with a lease are never owned: the owning proxy would not be notified when the lease deletes the key.
         let stays = held_by(key.clone(), Bytes::new(), 0);
         let put = PutRequest { key: place.clone(), lease, ..PutRequest::default() };
         let txn = TxnRequest {
-            // With lease 0, the ownership key would never expire.
+            // Not sent if `lease` is 0 (see below), because the ownership key would never expire.
             compare: vec![is_free, stays],
             success: vec![get(key.clone(), Bytes::new()), op(Request::RequestPut(put))],
             failure: vec![get(key.clone(), Bytes::new()), get(place, Bytes::new())],

@@ -25,7 +25,7 @@ use super::{Proxy, namespace::Namespace};
 /// Pause after a failure to register or to read the registrations.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The address of this proxy and those of the others.
+/// The addresses of this proxy and of the other proxies.
 pub(crate) struct Members {
     /// `--advertise-client-url`; if empty, clients see the members of the cluster.
     advertised: String,
@@ -57,7 +57,7 @@ impl Members {
         Members { advertised: advertised.to_owned(), prefix: prefix.to_owned(), registered: Mutex::default() }
     }
 
-    /// The member list for clients, or `None` if they should see etcd's own.
+    /// The member list for clients, or `None` if they should see the cluster's real member list.
     pub(crate) fn list(&self) -> Option<Bytes> {
         if self.advertised.is_empty() {
             return None;

@@ -157,7 +157,7 @@ mod tests {
                 "{key:?} {end:?}"
             );
         }
-        // No key can follow this namespace.
+        // No key sorts after this namespace.
         let last = Namespace(Bytes::from_static(b"\xff\xff"));
         assert_eq!(last.end(&bytes("\0")), bytes("\0"));
     }

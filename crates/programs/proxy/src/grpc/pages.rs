@@ -63,7 +63,7 @@ pub(crate) fn add(
     })
 }
 
-/// Serves a profile of this process. The request can specify how long a profile takes.
+/// Serves a profile of this process. The request can specify the profiling duration.
 async fn profile(request: &Request<RequestBody>) -> Answer {
     let query = request.uri().query().unwrap_or_default();
     let parameter = |name: &str| {

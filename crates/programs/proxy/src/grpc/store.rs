@@ -68,7 +68,7 @@ impl Store {
         self.translated(caller, DELETE, false, message, there, Namespace::deleted).await
     }
 
-    /// Sends a transaction. `reads` says that it does not write.
+    /// Sends a transaction. `reads` is true if the transaction is read-only.
     pub(crate) async fn txn(&self, caller: &Caller, message: Bytes, reads: bool) -> Result<Bytes, Status> {
         let there = |ns: &Namespace, request: &mut TxnRequest| {
             require_all(request)?;
@@ -116,7 +116,7 @@ impl Store {
     }
 
     /// If ordering is enabled, retries a read until the reply is at least as new as all earlier replies. Writes are
-    /// never retried. After a restore from a backup, every reply is too old.
+    /// never retried. If the cluster was restored from a backup, all its replies count as too old.
     async fn ordered(
         &self,
         caller: &Caller,

@@ -22,8 +22,8 @@ const RECONNECT: Duration = Duration::from_secs(5);
 /// Request metadata that is passed on to etcd.
 const PASSED_ON: [&str; 4] = ["token", "authorization", "hasleader", "client-api-version"];
 
-/// Connections to the members. Each network thread has its own, so that a call stays on its thread.
-/// Background tasks have their own as well.
+/// Connections to the members. Each network thread has its own connections, so that a call stays on its thread.
+/// Background tasks have a separate set.
 #[derive(Debug)]
 pub(crate) struct Upstream {
     clients: RwLock<Vec<Client>>,
@@ -192,7 +192,7 @@ async fn open_all(settings: &Settings, threads: usize) -> Result<Vec<Client>, cl
 pub(crate) struct Replies(RelayedReplies);
 
 impl Replies {
-    /// The next reply; `None` after the last. May be dropped and called again.
+    /// The next reply; `None` after the last. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         self.0.next().await.map_err(status_of)
     }

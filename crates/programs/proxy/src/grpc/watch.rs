@@ -5,9 +5,9 @@
 //! The sources of one [`Identity`] share a stream to etcd, called a *session*. If that stream breaks, its
 //! sources continue on a new one, and clients do not notice.
 //!
-//! A watcher that starts at the current or a past revision gets its own source. When that source has caught up with
-//! the *main* source of the range, its watchers move there. If a client does not keep up, its watchers leave their
-//! sources, and get new sources after the client has read its queue. This limits the memory for a slow client.
+//! A watcher that starts at the current or a past revision gets its own source. When that source has caught up with the
+//! range's *main* source, its watchers move to the main source. If a client does not keep up, its watchers leave their
+//! sources, and get new sources after the client has drained its queue. This bounds the memory for a slow client.
 //!
 //! Nothing here does I/O. Callers pass etcd's replies to [`Hub::receive`]. Requests to etcd go into the
 //! channel from [`Hub::connect`]. [`Hub::take`] returns the replies for clients.
@@ -25,5 +25,5 @@ pub(crate) use hub::{Hub, Identity};
 pub(crate) type ClientId = u64;
 /// A watch stream to etcd.
 pub(crate) type SessionId = u64;
-/// A watch at etcd. Also its watch id there, which is above 0.
+/// A watch at etcd. The value is also used as the watch id at etcd, and is always positive.
 pub(crate) type SourceId = i64;

@@ -1,11 +1,11 @@
-//! Recent writes. They show whether the reply to a running read may be stale.
+//! Tracks recent writes, to decide whether the reply to an in-flight read may be stale.
 
 use std::{collections::VecDeque, time::Duration};
 
 use bytes::Bytes;
 use serve::{Code, Status};
 
-/// Time within which a write without a reply may still happen.
+/// Time within which a write without a reply may still take effect.
 pub(crate) const DOUBT: Duration = Duration::from_secs(10);
 /// Maximum number of writes that are kept.
 const KEPT: usize = 256;
@@ -47,7 +47,7 @@ impl Writes {
     }
 }
 
-/// Whether the result of a write is known. If not, the write may still happen.
+/// Whether the result of a write is known. If not, the write may still take effect.
 pub(crate) fn is_certain<T>(reply: &Result<T, Status>) -> bool {
     let uncertain = [Code::Unavailable, Code::DeadlineExceeded, Code::Canceled, Code::Unknown];
     match reply {
@@ -56,7 +56,7 @@ pub(crate) fn is_certain<T>(reply: &Result<T, Status>) -> bool {
     }
 }
 
-/// Whether two ranges contain a common key. They have the form that requests use.
+/// Whether two ranges overlap. Each is a `key` and a `range_end`, as in requests.
 pub(crate) fn overlap(one: (&Bytes, &Bytes), other: (&Bytes, &Bytes)) -> bool {
     let begins_in = |(key, _): (&Bytes, &Bytes), (from, to): (&Bytes, &Bytes)| match &to[..] {
         [] => key == from,

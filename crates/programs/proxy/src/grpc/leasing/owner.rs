@@ -77,8 +77,8 @@ impl Leasing {
                 _ = renewals.tick() => {
                     let asked = Instant::now();
                     let renewed = client.keep_alive_once(granted.id).await?;
-                    // This is refused once authentication is enabled. The proxy must then not answer calls
-                    // without a token either.
+                    // This read fails once authentication is enabled. The proxy then gives up its keys, so that it
+                    // stops answering calls without a token from memory.
                     let key = folder.clone();
                     client.range(RangeRequest { key, serializable: true, ..RangeRequest::default() }).await?;
                     self.state().lease = Some((granted.id, lives(asked, renewed.ttl)));

@@ -24,7 +24,7 @@ pub(super) fn get(key: Bytes, range_end: Bytes) -> RequestOp {
     op(Request::RequestRange(RangeRequest { key, range_end, ..RangeRequest::default() }))
 }
 
-/// Compares that all keys of a range are attached to a lease. A missing key has lease 0.
+/// A comparison that holds if all keys of a range are attached to `lease`. A missing key has lease 0.
 pub(super) fn held_by(key: Bytes, range_end: Bytes, lease: i64) -> Compare {
     Compare {
         result: CompareResult::Equal.into(),
@@ -35,8 +35,8 @@ pub(super) fn held_by(key: Bytes, range_end: Bytes, lease: i64) -> Compare {
     }
 }
 
-/// Compares that everything in a range was created before a revision. With revision 1, this means that no key
-/// exists.
+/// A comparison that holds if all keys of a range were created before `revision`. With revision 1, this means that no
+/// key exists.
 pub(super) fn created_before(key: Bytes, range_end: Bytes, revision: i64) -> Compare {
     Compare {
         result: CompareResult::Less.into(),

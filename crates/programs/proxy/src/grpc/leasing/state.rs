@@ -11,7 +11,7 @@ use tokio::time::{Duration, Instant};
 
 use crate::grpc::writes::{DOUBT, Ticket, Writes, overlap};
 
-/// How long a released key is not taken again, because other clients write it.
+/// How long the proxy waits before it reacquires a released key, because other clients are writing that key.
 const REST: Duration = Duration::from_secs(2);
 /// Maximum number of owned keys.
 const KEYS_MAX: usize = 10_000;
@@ -20,7 +20,7 @@ const LEASE_DIGITS_MAX: usize = 16;
 
 #[derive(Default)]
 pub(super) struct State {
-    /// The lease of the owned keys, and the time until which it certainly exists.
+    /// The lease of the owned keys, and the time until which the lease is guaranteed to exist.
     pub(super) lease: Option<(i64, Instant)>,
     pub(super) owned: HashMap<Bytes, Owned>,
     /// Keys that were released or must not be taken, with the time when that happened.
@@ -42,7 +42,7 @@ pub(super) struct Owned {
 }
 
 impl State {
-    /// Returns the lease while it certainly exists.
+    /// Returns the lease while it is guaranteed to exist.
     pub(super) fn lease(&self, now: Instant) -> Option<i64> {
         self.lease.filter(|(_, until)| now < *until).map(|(lease, _)| lease)
     }
@@ -77,7 +77,7 @@ impl State {
         self.last_write
     }
 
-    /// Records the end of a write. A write without a reply may still happen.
+    /// Records the end of a write. A write without a reply may still take effect.
     pub(super) fn end(&mut self, write: u64, answered: bool, now: Instant) {
         let written = self.writing.remove(&write).unwrap_or_default();
         self.forget_copies(&written);
@@ -102,7 +102,8 @@ impl State {
         }
     }
 
-    /// Records that a lease owns a key, with the key's value unless a write may have changed it since.
+    /// Records that this proxy owns a key under `lease`. Also caches the value, unless a write may have changed it
+    /// since `ticket`.
     pub(super) fn keep(
         &mut self,
         ticket: Ticket,
@@ -130,7 +131,7 @@ impl State {
         self.leave_alone(key, now);
     }
 
-    /// Does not take a key for some time. Reads of it are sent to etcd.
+    /// Stops acquiring a key for some time. Reads of the key are sent to etcd.
     pub(super) fn leave_alone(&mut self, key: &Bytes, now: Instant) {
         if self.given_up.len() >= KEYS_MAX {
             self.given_up.clear();
@@ -139,8 +140,8 @@ impl State {
     }
 }
 
-/// Whether the key may belong to a lock or an election. Such keys have the form `NAME/LEASE`, with the lease
-/// in hexadecimal. etcd writes them itself, without notice to the owner.
+/// Whether the key may belong to a lock or an election. Such keys have the form `NAME/LEASE`, with the lease in
+/// hexadecimal. etcd writes them itself, without notifying the owning proxy.
 fn is_of_session(key: &[u8]) -> bool {
     let Some(slash) = key.iter().rposition(|byte| *byte == b'/') else { return false };
     let lease = &key[slash + 1..];

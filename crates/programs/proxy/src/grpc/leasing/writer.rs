@@ -123,15 +123,16 @@ impl Leasing {
         }
     }
 
-    /// Builds the comparisons that no other proxy owns a written key: its ownership key does not exist, or
-    /// belongs to this proxy.
+    /// Builds the comparisons which ensure that no other proxy owns a written key: the ownership key must be absent, or
+    /// belong to this proxy.
     fn guards(&self, written: &[Range], places: &[Range]) -> Vec<Compare> {
         let state = self.state();
         let mut guards = Vec::new();
         for ((key, end), (place, place_end)) in written.iter().zip(places) {
             let within = |other: &Bytes| overlap((other, &Bytes::new()), (key, end));
             let guard = match state.lease {
-                // Other proxies may have taken keys of the range before this proxy took its own.
+                // Compares leases, not revisions: other proxies may have acquired keys in the range before this proxy
+                // did.
                 Some((lease, _)) if !end.is_empty() && state.owned.keys().any(within) => {
                     held_by(place.clone(), place_end.clone(), lease)
                 }
@@ -193,7 +194,7 @@ impl Leasing {
         let create = Bytes::from(create.encode_to_vec());
         // The request stream stays open, because closing it could end the watch.
         let requests = || once(create.clone()).chain(pending());
-        // Only the caller may have the permission to read the key.
+        // Watches as the caller, because the proxy itself may not have permission to read the key.
         let mut replies = store.upstream.stream(caller, WATCH, requests).await?;
         while let Some(reply) = replies.next().await? {
             let reply: WatchResponse = decode_reply(reply)?;

@@ -15,10 +15,10 @@ use tokio::sync::Notify;
 
 use super::{SessionId, SourceId, reply::View};
 
-/// Maximum number of bytes in a client's queue. Watchers whose events do not fit leave their source, and
-/// continue later from the same revision.
+/// Maximum number of bytes in a client's queue. Watchers whose events do not fit leave their source, and resume later
+/// from the same revision.
 const QUEUE_BYTES_MAX: usize = 4 << 20;
-/// Memory of a queued reply in addition to its bytes.
+/// Memory overhead of a queued reply, on top of its payload.
 const REPLY_BYTES: usize = 128;
 /// Approximate size of a fragment, for clients that request fragments. It is the same as in etcd with default
 /// settings.
@@ -43,7 +43,7 @@ pub(crate) struct Client {
     pub(crate) wake: Arc<Notify>,
 }
 
-/// A queued reply. All clients that get the same events share them.
+/// A queued reply. The encoded events are shared by all clients that receive them.
 #[derive(Debug)]
 struct Waiting {
     head: Vec<u8>,

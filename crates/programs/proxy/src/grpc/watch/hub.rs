@@ -29,8 +29,8 @@ use crate::grpc::namespace::Namespace;
 /// etcd's message for a watch id that the client has already used.
 const DUPLICATE: &str = "mvcc: duplicate watch ID provided on the WatchStream";
 
-/// The permissions that a request to etcd uses. Callers with different identities never share watches, so
-/// etcd checks the permissions of each.
+/// The credentials with which a request is sent to etcd. Callers with different identities never share watches, so etcd
+/// checks each identity's permissions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Identity {
     pub(crate) token: Option<String>,
@@ -59,7 +59,7 @@ impl Hub {
         Hub { namespace, ..Hub::default() }
     }
 
-    /// Opens a watch stream for a client. If its session is new, the caller has to run it.
+    /// Opens a watch stream for a client. If this creates a new session, the caller has to run that session.
     pub(crate) fn open(&mut self, identity: Identity) -> (ClientId, Arc<Notify>, Option<SessionId>) {
         self.last_id += 1;
         let id = self.last_id;
@@ -154,8 +154,8 @@ impl Hub {
         client.tell(&header, watcher, reply);
     }
 
-    /// Returns the notification for the end of a session, or `None` if it has already ended. Members keep a
-    /// stream open after its requests have ended, so the caller must close it.
+    /// Returns the `Notify` that signals the end of a session, or `None` if the session has already ended. Members keep
+    /// a stream open after its last request, so the caller must close the stream.
     pub(crate) fn over(&self, id: SessionId) -> Option<Arc<Notify>> {
         self.sessions.get(&id).map(|session| Arc::clone(&session.over))
     }
@@ -218,7 +218,7 @@ impl Hub {
         self.attached - self.sources.len()
     }
 
-    /// Number of replies sent to such watchers.
+    /// Number of replies sent to watchers that share a source.
     pub(crate) fn replies_shared(&self) -> u64 {
         self.replies_shared
     }

@@ -64,7 +64,7 @@ impl Reply {
         Ok(Reply { head: WatchResponse::decode(head)?, events: Some(events) })
     }
 
-    /// Decodes a reply whose events are not together at its end, or that has none.
+    /// Decodes a reply that has no events, or whose events are not contiguous at the end of the message.
     fn decoded(mut head: WatchResponse, namespace: &Namespace) -> Reply {
         let mut all = std::mem::take(&mut head.events);
         all.iter_mut().for_each(|event| namespace.happened(event));
@@ -93,7 +93,7 @@ fn find_events(message: &Bytes) -> Result<Option<(usize, i64, i64)>, DecodeError
         }
         let length = usize::try_from(decode_varint(&mut rest)?).unwrap_or(usize::MAX);
         if length > rest.remaining() {
-            // The complete decoder reports the error.
+            // The full decoder will report the error.
             return Ok(None);
         }
         let event = rest.split_to(length);
@@ -130,8 +130,8 @@ impl Events {
         if let Some((_, fields)) = self.views.iter().find(|(known, _)| *known == view) {
             return fields.clone();
         }
-        // The events were decoded before, or their fields could be skipped. If they cannot be decoded now,
-        // they are forwarded unchanged.
+        // So far, the events may only have been skipped over, not decoded. If they turn out to be malformed, they are
+        // forwarded unchanged.
         let Ok(WatchResponse { mut events, .. }) = WatchResponse::decode(self.fields.clone()) else {
             return self.fields.clone();
         };

@@ -87,7 +87,7 @@ impl Hub {
             let Some(watcher) = client.watchers.get_mut(&watcher_id) else { continue };
             watcher.source = None;
             if head.compact_revision > 0 && watcher.next >= head.compact_revision {
-                // This watcher starts at a later revision than the others that shared the source, so it can
+                // Unlike the other watchers of the source, this watcher needs no compacted revision, so it can
                 // continue.
                 self.attach(client_id, watcher_id);
             } else {
@@ -151,8 +151,8 @@ impl Hub {
         self.join_main(id);
     }
 
-    /// Handles the reply to a progress request, which applies to all watches of a session. It does not apply
-    /// to watches that are being created again. Their clients get the reply to the next request.
+    /// Handles the reply to a progress request, which covers all watches of a session except those being recreated.
+    /// Clients with such a watch get the reply to the next progress request instead.
     fn all_progressed(&mut self, id: SessionId, header: &ResponseHeader) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         let creating = &session.creating;

@@ -25,7 +25,7 @@ pub(super) struct Session {
     pub(super) identity: Identity,
     /// The channel for requests. `None` while there is no stream to etcd.
     pub(super) requests: Option<UnboundedSender<Bytes>>,
-    /// Sources that etcd has not created yet. It replies in this order.
+    /// Sources whose creation etcd has not confirmed yet, in the order in which etcd will reply.
     pub(super) creating: VecDeque<SourceId>,
     pub(super) groups: BTreeMap<Range, Group>,
     pub(super) clients: BTreeSet<ClientId>,
@@ -40,7 +40,7 @@ pub(super) struct Session {
 /// The sources of one range.
 #[derive(Debug, Default)]
 pub(super) struct Group {
-    /// The source that the others join when they have caught up.
+    /// The source into which the range's other sources are merged once they have caught up.
     pub(super) main: Option<SourceId>,
     /// The newest source.
     pub(super) latest: Option<SourceId>,
@@ -104,8 +104,8 @@ impl Hub {
         let Some(watcher) = client.watchers.get_mut(&watcher_id) else { return };
         let Some(session) = self.sessions.get_mut(&client.session) else { return };
         let group = session.groups.entry(watcher.range.clone()).or_default();
-        // A watch without a start revision begins later than a source that etcd may have created in the
-        // meantime.
+        // A watch without a start revision cannot join an existing source while connected: etcd may already have
+        // created that source, at an earlier revision.
         let may_share = watcher.next > 0 || session.requests.is_none();
         let found = [group.main, group.latest].into_iter().flatten().filter(|_| may_share).find(|source| {
             self.sources.get(source).is_some_and(|source| source.fits(watcher.next, watcher.prev_kv))
@@ -181,7 +181,7 @@ impl Hub {
         source.watchers
     }
 
-    /// Moves the watchers of a source to the main source of its range, if it has caught up.
+    /// Once a source has caught up, moves its watchers to the main source of its range.
     pub(super) fn join_main(&mut self, id: SourceId) {
         let Some(source) = self.sources.get(&id) else { return };
         let Some(session) = self.sessions.get_mut(&source.session) else { return };
