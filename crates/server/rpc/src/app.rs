@@ -22,8 +22,8 @@ use crate::{
 const LEADERLESS_TIMEOUTS_MAX: u32 = 3;
 
 impl Thread {
-    /// Whether a service in [`crate::Config::routes`] answers a request. Returns the request, too, because a
-    /// future keeps room for whatever it has borrowed.
+    /// Whether a service in [`crate::Config::routes`] handles a request. Takes and returns the request by value,
+    /// because borrowing it would enlarge the caller's future.
     fn judge(&self, request: http2::Request<Opening>) -> (http2::Request<Opening>, bool) {
         let opening = request.head.note.get_or_init(|| Opening::of(self, &request.head.parts));
         let is_mounted = matches!(opening, Opening::Mounted);
@@ -51,7 +51,7 @@ impl App for Thread {
         if is_mounted {
             return Box::pin(self.common.routes.call(net, peer, request)).await;
         }
-        // The call stays where it was written, because it is large.
+        // The `Call` is large, so it is used in place instead of being moved.
         let mut call = Call::open(self, &peer, request);
         if let Some(call) = &mut call {
             service::run(call).await;
@@ -73,7 +73,8 @@ impl App for Thread {
         ));
         tasks.spawn_local(Rc::clone(&self).follow_outages());
         while let Some(ended) = tasks.join_next().await {
-            // After a panic, calls would wait forever. This one ends the thread, which is noticed.
+            // If a background task panics, calls would wait forever. Propagating the panic ends the thread, which the
+            // server detects.
             if let Err(Ok(panic)) = ended.map_err(JoinError::try_into_panic) {
                 std::panic::resume_unwind(panic);
             }
@@ -81,12 +82,12 @@ impl App for Thread {
     }
 }
 
-/// Changes `lost` whenever the member was without a leader for too long (contract/semantics.md 5.16).
+/// Updates `lost` whenever the member has been without a leader for too long (contract/semantics.md 5.16).
 async fn watch_leader(summary: Summary, election_timeout: Duration, lost: watch::Sender<u64>) {
     let pause = election_timeout.max(Duration::from_millis(2));
     loop {
         summary.has_leader().changed(true).await;
-        // etcd checks all the time, so on average its first check comes this long after the loss.
+        // etcd checks periodically, so on average its first check comes half a period after the leader is lost.
         sleep(pause / 2).await;
         let mut without = 0;
         while summary.leader().is_none() {
@@ -94,7 +95,7 @@ async fn watch_leader(summary: Summary, election_timeout: Duration, lost: watch:
             if without >= LEADERLESS_TIMEOUTS_MAX {
                 lost.send_modify(|count| *count += 1);
             }
-            // Not an interval: after a pause of the process, that would make up for all missed checks at once.
+            // Not an `interval`, which would fire all missed ticks in a burst after the process was paused.
             sleep(pause).await;
         }
     }
@@ -106,7 +107,7 @@ mod tests {
 
     use super::*;
 
-    /// For example after the machine was suspended. The member may then have no leader for a moment.
+    /// A process is paused when its machine is suspended, for example. The member may then briefly have no leader.
     #[tokio::test]
     async fn a_pause_of_the_process_counts_as_one_check() {
         let (timeout, lost) = (Duration::from_millis(20), watch::Sender::new(0));

@@ -65,8 +65,8 @@ struct Shared {
 }
 
 impl AuditLog {
-    /// Opens the log. With `redact_keys`, keys are shown as hashes, which only tell whether two keys are
-    /// equal. They are different after each restart.
+    /// Opens the log. With `redact_keys`, keys are shown as hashes, which only reveal whether two keys are equal. The
+    /// hashes change with each restart.
     ///
     /// # Errors
     /// Fails if the file cannot be opened, or the system provides no random numbers.

@@ -12,7 +12,7 @@ use crate::{port::RangeReply, slow};
 
 /// A message of a known length that is read while it is sent.
 pub(crate) trait Body {
-    /// Its length, and what the log of slow calls says about it.
+    /// The message's length, and its summary for the log of slow calls.
     fn for_log(&self) -> slow::Reply<'_>;
 
     /// See [`node::RangeReply::fill`].
@@ -39,7 +39,7 @@ impl Body for Box<StreamedReply> {
     }
 }
 
-/// The remaining time of a lease, with its keys. To encode a million of them at once would delay other calls.
+/// A `LeaseTimeToLiveResponse` with its keys. Encoding a million keys in one go would delay other calls.
 pub(crate) struct LeaseKeys {
     len: usize,
     /// Encoded, but not returned yet.

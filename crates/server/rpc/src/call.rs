@@ -184,7 +184,7 @@ impl Call {
 }
 
 impl Drop for Call {
-    /// A call that is dropped before its end has lost its connection.
+    /// A call that is dropped before it finishes has lost its connection.
     fn drop(&mut self) {
         if self.started.is_none() && self.trail.is_none() {
             return;

@@ -62,9 +62,8 @@ pub struct Limits {
     pub header_bytes_max: u32,
     /// Memory for requests, replies and open calls, over all connections, in bytes.
     pub bytes_in_flight_max: usize,
-    /// Timeout for a client that has stopped reading a range, a snapshot or the reply to a unary call. Then
-    /// the call ends, because the reply occupies memory, and a large range or a snapshot also keeps deleted
-    /// data alive.
+    /// Timeout for a client that has stopped reading a range, a snapshot or the reply to a unary call. The call is then
+    /// aborted, because the reply occupies memory, and a large range or a snapshot also pins deleted data.
     pub reader_patience: Duration,
     /// Timeout for the rest of a message that a client has begun to send, because the received part occupies
     /// memory. The timer restarts after each 256 KiB. In a call with only one request, it also limits the

@@ -17,19 +17,18 @@ use serve::{
     patience::Patience,
 };
 
-/// Maximum ratio between the length of JSON and that of its message: base64 turns three bytes into four
-/// characters, and each of these may be written as an escape sequence of six.
+/// Maximum ratio of a message's JSON length to its protobuf length: base64 turns three bytes into four characters, and
+/// each character may be written as a six-byte escape sequence.
 pub(crate) const JSON_FACTOR: usize = 8;
-/// Between two messages, a client may be idle without a timeout if at most this many bytes are stored for it.
-/// The limit is not zero, because even white space after a message counts, and an open call needs more memory
+/// Between two messages, a client may be idle without a timeout if at most this many of its bytes are buffered. The
+/// limit is not zero, because whitespace after a message is buffered too, and an open call needs more memory than this
 /// anyway.
 const RESTING_BYTES_MAX: usize = 1 << 10;
 
 /// The body of a request.
 pub(crate) enum Inbound {
     Http(RequestBody),
-    /// The messages of a WebSocket, each with its memory reservation. There is no end while the socket is
-    /// open.
+    /// The messages of a WebSocket, each with its memory reservation. This body does not end until the socket closes.
     Socket(mpsc::Receiver<(Bytes, Option<Hold>)>),
 }
 
@@ -81,7 +80,7 @@ impl Documents {
     /// empty body stands for an empty message.
     ///
     /// # Errors
-    /// Returns the answer if the request is invalid.
+    /// Returns the error status if the request is invalid.
     pub(crate) async fn read_only(&mut self, thread: &Thread) -> Result<(), Status> {
         let read = async {
             let value = match self.whole_body().await {
@@ -129,8 +128,8 @@ impl Documents {
         }
     }
 
-    /// The next piece of the body; `None` at the end. If the client `may_rest`, the timeout applies only
-    /// while more than [`RESTING_BYTES_MAX`] are stored for it.
+    /// The next piece of the body; `None` at the end. With `may_rest`, the timeout applies only while more than
+    /// [`RESTING_BYTES_MAX`] bytes are buffered.
     async fn next_piece(&mut self, may_rest: bool) -> Result<Result<Option<Bytes>, Gone>, Status> {
         let Some(body) = &mut self.body else { return Ok(Ok(None)) };
         if may_rest && self.values.held() <= RESTING_BYTES_MAX {

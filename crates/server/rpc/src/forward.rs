@@ -11,7 +11,7 @@ use crate::{errors::Reason, port::Summary};
 
 /// Pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(50);
-/// Pause between two checks whether the member that was asked still leads.
+/// Interval between checks whether the member that was asked is still the leader.
 const LOOK: Duration = Duration::from_millis(100);
 
 /// The result of a forwarded request. `None`: there was no usable answer, so the request may be retried.
@@ -34,7 +34,7 @@ pub trait AskLeader: Send + Sync {
     fn promote(&self, leader: MemberId, id: u64, token: Option<String>) -> Asked<Vec<Member>>;
 }
 
-/// Forwards requests for a member that does not lead.
+/// Forwards requests when this member is not the leader.
 #[derive(Clone)]
 pub(crate) struct Forward {
     pub(crate) ask: Arc<dyn AskLeader>,
@@ -47,14 +47,14 @@ pub(crate) struct Forward {
 /// What happens if a request is executed twice.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Repeat {
-    /// Nothing changes. An attempt is therefore abandoned when the member that was asked no longer leads.
+    /// Nothing changes. An attempt is therefore abandoned when the member that was asked loses leadership.
     Harmless,
     /// The result may differ. An attempt is therefore never abandoned early.
     Harmful,
 }
 
 impl Forward {
-    /// Asks the leader until there is an answer. If this member itself leads, calls `own`.
+    /// Asks the leader until there is an answer. If this member is the leader, calls `own`.
     pub(crate) async fn run<T>(
         &self,
         summary: &Summary,

@@ -35,8 +35,7 @@ pub(crate) use routes::is_ours;
 #[cfg(test)]
 pub(crate) use routes::route_of;
 
-/// Marks an answer that keeps an old state of the store alive. The client must therefore read each piece in
-/// time.
+/// Marks a response that pins an old state of the store. The client must therefore read each piece within a timeout.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct InTime;
 
@@ -49,9 +48,9 @@ pub(crate) fn refuses(thread: &Thread, peer: &Peer) -> Option<&'static str> {
     )
 }
 
-/// Why the gateway refuses a browser's request: another site has caused it. Browsers send their certificates
-/// with requests from any site, and any site can read WebSockets, but the certificate is meant for the
-/// built-in page. Sites in `--cors` are allowed.
+/// Why the gateway refuses a browser's request: it is cross-site. Browsers send their certificates with requests from
+/// any site, and any site can read WebSockets, but the certificate is meant for the built-in page. Sites in `--cors`
+/// are allowed.
 pub(crate) fn refuses_site(thread: &Thread, peer: &Peer, request: &Parts) -> Option<&'static str> {
     if thread.common.page_calls.is_none() || peer.certificate.is_none() {
         return None;
@@ -93,7 +92,7 @@ pub(crate) async fn serve_as(
                 Kind::ServerStream | Kind::BidiStream => {
                     let mut response = answer::stream(running, reply, share).await;
                     if method == Method::Snapshot {
-                        // The answer keeps an old state of the file alive until it was read.
+                        // The response pins an old state of the database file until the client has read it.
                         response.extensions_mut().insert(InTime);
                     }
                     response
@@ -114,7 +113,7 @@ async fn translate(
     let method = routes::method_of(&request.method, request.uri.path())?;
     let refused = |status: Status| (errors::http_status(status.code), status);
     let head = metadata::parse(&request.headers).map_err(refused)?;
-    // This reservation is for the time until the body has arrived. The call makes its own.
+    // This reservation lasts until the body has arrived. The call then makes a separate reservation.
     let _hold = thread.net.share.hold(call::cost(&head)).ok_or_else(|| refused(Status::over_budget()))?;
     let mut documents = Documents::new(thread, types_of(method).0, body);
     if method.kind() != Kind::BidiStream {

@@ -29,7 +29,7 @@ pub(crate) struct Head {
 /// Reads the headers.
 ///
 /// # Errors
-/// Returns the answer if the headers are invalid.
+/// Returns the error response if the headers are invalid.
 pub(crate) fn parse(parts: &Parts) -> Result<Head, NotGrpc> {
     let serve::head::Head { timeout, encoding, content_type } = serve::head::parse(parts)?;
     let mut head = Head { timeout, encoding, content_type, ..Head::default() };

@@ -34,7 +34,7 @@ pub enum Shown {
         /// Whether keys and clients are included, because the caller may read every key.
         with_keys: bool,
     },
-    /// The space of the keys in a range that the caller may read.
+    /// The storage used by the keys in a range that the caller may read.
     Space(Totals),
 }
 

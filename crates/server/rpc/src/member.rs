@@ -1,4 +1,4 @@
-//! A running member, as used by the calls of one network thread.
+//! The interface through which the calls of one network thread reach the running member.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,15 +22,14 @@ pub struct MemberClient {
 }
 
 impl MemberClient {
-    /// A client for the calling thread. If this member does not lead, requests that only the leader can
-    /// answer are refused.
+    /// A client for the calling thread. If this member is not the leader, requests that only the leader can answer are
+    /// refused.
     pub fn new(handle: &NodeHandle) -> MemberClient {
         let (port, summary) = connect(handle);
         MemberClient::of(port, summary)
     }
 
-    /// Like [`MemberClient::new`], but forwards requests that only the leader can answer to it, for at most
-    /// `patience`.
+    /// Like [`MemberClient::new`], but forwards leader-only requests to the leader, with the timeout `patience`.
     pub fn forwarding(handle: &NodeHandle, ask: Arc<dyn AskLeader>, patience: Duration) -> MemberClient {
         let member_id = handle.summary().member_id;
         MemberClient { forward: Some(Forward { ask, patience, member_id }), ..MemberClient::new(handle) }
@@ -46,7 +45,7 @@ impl MemberClient {
         Ok(status.header.unwrap_or_default())
     }
 
-    /// Renews a lease once. Its TTL is 0 when it is gone.
+    /// Renews a lease once. The returned TTL is 0 if the lease no longer exists.
     ///
     /// # Errors
     /// Returns why the request failed.
@@ -89,8 +88,8 @@ impl MemberClient {
         let ask = |ask: &dyn AskLeader, leader| ask.time_to_live(leader, asked());
         let reply = forward.run(&self.summary, Repeat::Harmless, own, ask).await?;
         if keys && self.summary.auth_enabled() {
-            // The leader answers without checking permissions. This member did that above, but may not have
-            // known all keys of the lease yet. After a linearizable read it knows every key in the reply.
+            // The leader answers without checking permissions. This member checked them above, but may not have known
+            // all keys of the lease yet. After a linearizable read it knows every key in the reply, and checks again.
             let barrier = pb::MemberListRequest { linearizable: true };
             self.port.member_list(Caller::internal(), barrier).await?;
             match self.port.lease_time_to_live(caller, request).await {

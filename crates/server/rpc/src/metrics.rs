@@ -1,7 +1,7 @@
 //! Counters of this crate, which `telemetry` renders with etcd's names.
 //!
-//! Each network thread has its own [`Shard`] and is the only writer of it, so counting is a plain load and
-//! store. Readers add up the shards. Counters are never reset.
+//! Each network thread is the only writer of its own [`Shard`], so counting is a plain load and store. Readers add up
+//! the shards. Counters are never reset.
 
 use std::{
     sync::{

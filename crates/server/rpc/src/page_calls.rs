@@ -1,9 +1,8 @@
 //! API calls that built-in pages make on behalf of their user.
 //!
-//! They are ordinary calls of the JSON gateway, with two differences. First, the page's own rules decide
-//! whether the request is allowed at all, because a browser also sends its certificate with requests that
-//! another site has caused. Second, if it is allowed, the name in the certificate identifies the user, as in
-//! gRPC.
+//! They are ordinary calls of the JSON gateway, with two differences. First, the page's own rules decide whether the
+//! request is allowed at all, because a browser also sends its certificate with cross-site requests. Second, if the
+//! request is allowed, the name in the certificate identifies the user, as in gRPC.
 
 use std::sync::Arc;
 

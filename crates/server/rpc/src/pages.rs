@@ -141,7 +141,7 @@ pub(crate) async fn respond(thread: &Thread, peer: &Peer, request: &Parts) -> Tu
     Turn::Page(page)
 }
 
-/// Pages that all listeners for clients have.
+/// Pages that are served on every client listener.
 async fn common_page(thread: &Thread, request: &Parts) -> Option<Page> {
     match request.uri.path() {
         "/metrics" => Some(metrics(thread, request).await),

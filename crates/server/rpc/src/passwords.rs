@@ -1,9 +1,9 @@
 //! Hashes and compares passwords. This takes tens of milliseconds of CPU time, so it runs on a
 //! few threads with low priority and a bounded queue. Many logins thus delay only other logins.
 //!
-//! Verified combinations of password and stored hash are remembered, so that repeated logins cost next to
-//! nothing. Each is stored as a keyed hash with a secret of this process. It includes the stored hash, so it
-//! becomes invalid when the password changes.
+//! Verified pairs of password and stored hash are cached, so that repeated logins cost next to nothing. Each cache
+//! entry is a hash of the pair, keyed with a per-process secret. Because the stored hash is part of the input, the
+//! entry stops matching when the password changes.
 
 use std::{
     collections::{HashSet, VecDeque},
@@ -36,7 +36,7 @@ pub(crate) struct Passwords {
     /// bcrypt's cost factor for new hashes.
     cost: u32,
     verified: Arc<Verified>,
-    /// Created with the threads when first needed. The threads exit when it is dropped.
+    /// Created on first use, together with the threads. The threads exit when the sender is dropped.
     queue: OnceLock<SyncSender<Job>>,
 }
 

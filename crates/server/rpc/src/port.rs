@@ -1,7 +1,7 @@
 //! The types through which calls reach the member.
 //!
-//! Calls use the types of `node` directly. In tests, a scripted member may take its place: `tests::port` has
-//! types of the same names that can be either.
+//! Calls use the types of `node` directly. In tests, `tests::port` provides types with the same names, which wrap
+//! either a real member or a scripted one.
 
 #[cfg(test)]
 pub(crate) use crate::tests::port::{

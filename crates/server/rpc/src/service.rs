@@ -50,7 +50,7 @@ async fn dispatch(call: &mut Call) -> Result<(), End> {
             let check = |request: &_| validate::txn(request, ops_max);
             streamed(call, Form::txn(), check, Port::txn_streamed).await
         }
-        // Boxed, because the state of rare calls would otherwise enlarge that of frequent ones.
+        // Boxed, because the futures of rare calls would otherwise enlarge the future of every frequent call.
         _ => Box::pin(dispatch_rare(call)).await,
     }
 }
@@ -142,8 +142,8 @@ async fn delete_range(call: &mut Call) -> Result<(), End> {
     streamed(call, Form::decoded(), validate::delete_range, Port::delete_range_streamed).await
 }
 
-/// Returns a request if it is valid. Handlers do not look at their requests themselves, because a future keeps
-/// room for whatever it has borrowed.
+/// Returns a request if it is valid. Handlers do not inspect their requests themselves, because a borrowed value would
+/// take up space in the handler's future.
 fn checked<Q>(request: Q, check: impl FnOnce(&Q) -> Result<(), Reason>) -> Result<Q, Reason> {
     check(&request)?;
     Ok(request)
@@ -155,12 +155,12 @@ async fn put(call: &mut Call) -> Result<(), End> {
     let answer = propose(call, put)?;
     let answer = call.exchange.wait(pin!(answer)).await?;
     let Some(framed) = call.answer(append_put, &answer.map_err(Reason::from)?)? else { return Ok(()) };
-    // Boxed, because its state would otherwise enlarge that of all calls.
+    // Boxed, because this future would otherwise enlarge the future of every call.
     Box::pin(call.send_framed(framed)).await
 }
 
-/// Sends a put to the member. Its message is neither decoded nor shared: it is copied into the entry for the
-/// log, and then kept in case the call is slow.
+/// Sends a put to the member. The message is neither decoded nor shared: it is copied into the raft entry, and then
+/// kept for the log of slow calls.
 fn propose(
     call: &mut Call,
     put: EncodedPut,

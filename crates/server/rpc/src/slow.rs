@@ -55,8 +55,8 @@ pub(crate) struct Reply<'a> {
 pub(crate) enum Asked {
     /// It is decoded only if the call turns out to be slow.
     Later(Bytes),
-    /// A long request is summarised at once, because its bytes must not be kept for as long as the call
-    /// takes. `None` for a request that is not shown.
+    /// A long request is summarised immediately, so that its bytes are not kept for the whole call. `None` for a
+    /// request that is not shown.
     Already(Option<Box<Summary>>),
 }
 

@@ -25,7 +25,8 @@ pub(crate) struct Thread {
     pub(crate) leaderless: watch::Sender<u64>,
     /// Why this member cannot serve, for streams that report it.
     pub(crate) outage: watch::Sender<Option<Outage>>,
-    /// Cache for [`Thread::is_late`]: the time of the last check, and the cutoff before which a call's start is late.
+    /// Cache for [`Thread::is_late`]: the time of the last check, and the cutoff. Calls that started before the cutoff
+    /// are slow.
     late_since: Cell<(Instant, Option<Instant>)>,
     /// Memory for a short reply. Only the call that is being polled uses it.
     pub(crate) spare: Cell<Vec<u8>>,
@@ -59,7 +60,7 @@ impl Thread {
         since.is_some_and(|since| started < since)
     }
 
-    /// Ends a stream on shutdown, or, if its client requires a leader, when there is none.
+    /// Ends a stream on shutdown. If the client requires a leader, also ends it when there is no leader.
     pub(crate) fn stream_cut(&self, needs_leader: bool) -> Cut {
         let net = Rc::clone(&self.net);
         let mut leaderless = self.leaderless.subscribe();

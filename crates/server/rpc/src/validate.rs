@@ -83,7 +83,7 @@ pub fn encoded_put(put: &EncodedPut) -> Checked {
     ignored((put.ignore_value(), put.value()), (put.ignore_lease(), put.lease()))
 }
 
-/// A put that keeps the old value or lease must not have a new one.
+/// A put that keeps the old value or lease must not also specify a new value or lease.
 fn ignored((ignore_value, value): (bool, &[u8]), (ignore_lease, lease): (bool, i64)) -> Checked {
     if ignore_value && !value.is_empty() {
         return Err(Reason::ValueProvided);
@@ -105,14 +105,15 @@ pub fn delete_range(request: &DeleteRangeRequest) -> Checked {
 /// Checks a transaction, including nested ones. `ops_max` is `--max-txn-ops`.
 ///
 /// # Errors
-/// `TooManyOps`, `KeyNotFound` for an empty operation, `DuplicateKey`, and those of its operations.
+/// `TooManyOps`, `KeyNotFound` for an empty operation, `DuplicateKey`, and the errors of its operations.
 pub fn txn(request: &TxnRequest, ops_max: usize) -> Checked {
     operations(request, ops_max)?;
     duplicates::check(&request.success)?;
     duplicates::check(&request.failure)
 }
 
-/// The longest list counts towards `budget`. Nested transactions share the rest.
+/// The longest of the compare, success and failure lists counts towards `budget`. Each nested transaction gets the
+/// remainder.
 fn operations(request: &TxnRequest, budget: usize) -> Checked {
     let longest = request.compare.len().max(request.success.len()).max(request.failure.len());
     let Some(left) = budget.checked_sub(longest) else {

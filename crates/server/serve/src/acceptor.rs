@@ -53,7 +53,7 @@ impl From<io::Error> for HandshakeError {
 /// The client's identity according to the handshake.
 #[derive(Debug, Default)]
 pub(crate) struct Identity {
-    /// The common name in the verified certificate, if the server takes users from certificates.
+    /// The common name in the verified certificate, if the server authenticates users by certificate.
     pub(crate) common_name: Option<String>,
     /// The names in the verified certificate.
     pub(crate) certificate: Option<der::Names>,
@@ -76,7 +76,7 @@ pub(crate) struct Acceptor {
 struct Current {
     /// Has verifiers only if certificates are verified after the handshake.
     loaded: DeferredTls,
-    /// Why changed files could not be loaded, until it is reported.
+    /// The error from loading changed files. It is kept until it has been reported.
     error: Option<TlsError>,
     seen: Vec<Option<Stamp>>,
     /// When to load the files again, after they could not be loaded.
@@ -189,8 +189,8 @@ impl Acceptor {
     }
 }
 
-/// Where a certificate is one of several ways to authenticate, a bad one must not fail the handshake. It becomes a
-/// [`Credential`].
+/// Where a certificate is one of several ways to authenticate, a bad certificate must not fail the handshake. It is
+/// kept as a [`Credential`] and verified later.
 fn load(tls: &ServerTls, extras: &Extras, side: TlsSide) -> Result<DeferredTls, TlsError> {
     if tls.cert_optional {
         tls.deferred(side, extras)

@@ -32,7 +32,7 @@ pub trait App: 'static {
     /// Answers any other request. The future is dropped when the client disconnects.
     async fn answer(self: Rc<Self>, peer: Rc<Peer>, request: Request<RequestBody>) -> Answer;
 
-    /// Runs beside the connections, and is dropped when the thread ends.
+    /// Runs alongside the connections, and is dropped when the thread exits.
     async fn run(self: Rc<Self>) {}
 }
 
@@ -55,8 +55,8 @@ pub enum Upgrade {
 pub struct Answer {
     /// Head and body.
     pub response: Response<Streamed>,
-    /// Whether the client may pause only for [`crate::Limits::reader_patience`] while it reads the answer,
-    /// because the answer holds a resource that others need.
+    /// Whether reading the answer is subject to the timeout [`crate::Limits::reader_patience`], because the answer
+    /// holds a shared resource.
     pub in_time: bool,
     /// Takes over the connection after the answer. Only used over HTTP/1.1.
     pub upgrade: Option<Upgrade>,

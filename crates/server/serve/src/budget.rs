@@ -1,8 +1,8 @@
 //! Limits the memory of requests, replies and open calls, over all connections.
 //!
-//! Each thread takes memory from the budget in slabs of 1 MiB, so that most calls do not write to memory that
-//! all threads share. A thread may therefore find the budget exhausted although others still have some unused
-//! memory, less than two slabs each.
+//! Each thread takes memory from the budget in slabs of 1 MiB, so that most calls do not write to memory that all
+//! threads share. A thread may therefore find the budget exhausted although other threads still have unused memory,
+//! less than two slabs each.
 
 use std::{
     cell::Cell,
@@ -51,15 +51,15 @@ impl Share {
         Rc::new(Share { common, free: Cell::new(0) })
     }
 
-    /// Reserves `bytes` until the hold is dropped; `None` when the budget is exhausted.
+    /// Reserves `bytes` until the `Hold` is dropped; `None` when the budget is exhausted.
     pub fn hold(self: &Rc<Self>, bytes: usize) -> Option<Hold> {
         let mut hold = Hold { share: Rc::clone(self), bytes: 0 };
         hold.resize(bytes).then_some(hold)
     }
 
-    /// Like [`Share::hold`], for a new request of a connection with `open` requests in progress, including
-    /// this one. A request may stay open for days without a message. Therefore, the requests of one
-    /// connection get no more memory than they leave free for others.
+    /// Like [`Share::hold`], for a new request of a connection with `open` requests in progress, including this one. A
+    /// request may stay open for days without a message. Therefore, the requests of one connection get no more memory
+    /// than they leave free for other connections.
     pub fn hold_request(self: &Rc<Self>, bytes: usize, open: usize) -> Option<Hold> {
         // Assumes that every open request has headers of this size.
         let missing = bytes.saturating_mul(open).saturating_sub(self.free.get());

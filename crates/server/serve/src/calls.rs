@@ -22,7 +22,7 @@ use crate::{
 const IDLE_MAX: usize = 64;
 /// After this time without calls, a connection drops all its workers.
 const IDLE_TIME: Duration = Duration::from_secs(10);
-/// Number of calls in a turn for which a connection keeps memory.
+/// Maximum capacity that a connection retains for the list of calls to poll.
 const DUE_MAX: usize = 256;
 
 /// The calls of one connection. Each is polled when it starts, and again in the turn after each wake-up.
@@ -54,7 +54,7 @@ struct Slot<F> {
     alarm: Option<Instant>,
 }
 
-/// Where the workers of a connection get their requests. Only the worker that is being polled uses it.
+/// The slot through which a connection hands requests to its workers. Only the worker that is being polled uses it.
 pub(crate) struct Seat<R> {
     request: Cell<Option<R>>,
     /// Whether that worker waits for its next request.
@@ -232,7 +232,7 @@ struct List {
     places: Vec<usize>,
     /// For each slot, whether it is in `places`.
     is_woken: Vec<bool>,
-    /// Whether adding the next slot wakes the connection.
+    /// Whether the next slot that is added must wake the connection.
     wakes: bool,
     /// Wakes the connection.
     waker: Option<Waker>,
@@ -291,7 +291,7 @@ mod tests {
     #[test]
     fn only_woken_calls_are_polled() {
         let (wakers, polls, goal) = (Cell::new(None), Cell::new(0), Cell::new(3));
-        // A request says whether the call keeps its waker.
+        // Here, a request is a flag: whether the call keeps its waker.
         let hire = |seat: Rc<Seat<bool>>| {
             let (wakers, polls, goal) = (&wakers, &polls, &goal);
             async move {
@@ -361,7 +361,8 @@ mod tests {
 
     #[tokio::test]
     async fn connections_keep_few_workers() {
-        // A request says whether the call is long-lived. Other calls wait once, so that all of them are open together.
+        // Here, a request is a flag: whether the call is long-lived. Other calls wait once, so that all of them are
+        // open together.
         let hire = |seat: Rc<Seat<bool>>| async move {
             loop {
                 if seat.next(|_| true).await.0 {

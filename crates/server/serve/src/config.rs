@@ -76,7 +76,7 @@ pub enum Address {
 pub enum Traffic {
     /// gRPC and web pages. The client's first bytes show which one it wants.
     All,
-    /// Only gRPC (`--listen-client-urls` beside `--listen-client-http-urls`).
+    /// Only gRPC (`--listen-client-urls` when `--listen-client-http-urls` is also set).
     Grpc,
     /// Only web pages (`--listen-client-http-urls`).
     Http,
@@ -152,8 +152,8 @@ pub struct Limits {
     pub message_bytes_max: usize,
     /// Memory for requests, replies and open calls together, over all connections, in bytes.
     pub bytes_in_flight_max: usize,
-    /// Some answers hold a resource that others need. If the client reads nothing of such an answer for this
-    /// long, the answer is aborted.
+    /// Some answers hold a shared resource. If the client reads nothing of such an answer for this long, the answer is
+    /// aborted.
     pub reader_patience: Duration,
     /// Timeout for the rest of a message that a client has begun to send, because the received part occupies
     /// memory. The timer restarts after each 256 KiB. In a call with only one request, it also limits the

@@ -32,10 +32,10 @@ const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(60);
 const STREAM_WINDOW: u32 = 256 << 10;
 /// Flow-control window of a connection, in bytes. All its requests share it.
 ///
-/// A client that opens as many streams as it may, with the longest headers, and reads nothing, occupies about
-/// 2.5 MiB for each connection: this window, 512 KiB of replies (then nothing more is read from it), 80 KiB
-/// of an unfinished header block, eight cached header blocks, and one page. All other memory of its requests and
-/// replies is in the budget that all clients share ([`crate::Limits::bytes_in_flight_max`]).
+/// In the worst case, a client opens the maximum number of streams with the longest headers, and reads nothing. It then
+/// occupies about 2.5 MiB per connection: this window, 512 KiB of replies (after which the server stops reading), 80
+/// KiB of an unfinished header block, eight cached header blocks, and one page. All other memory of its requests and
+/// replies is charged to the budget that all clients share ([`crate::Limits::bytes_in_flight_max`]).
 const CONNECTION_WINDOW: u32 = 1 << 20;
 
 /// An accepted connection.
@@ -100,7 +100,7 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, incoming: Inco
 /// Returns `None` if the server stops before `work` is done, so that silent clients do not delay the stop.
 async fn until_stop<T>(thread: &Thread, work: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
-        // What has arrived already is answered.
+        // Polls `work` first, so that data which has already arrived is still answered.
         biased;
         done = work => Some(done),
         () = thread.draining() => None,
@@ -117,7 +117,7 @@ async fn handshake(
         return Ok((socket, Identity::default()));
     };
     let begun = Instant::now();
-    // The handshake reports a client that is silent or gone.
+    // Errors are ignored here: the handshake below reports a client that is silent or gone.
     let _ = timeout(HANDSHAKE_TIMEOUT, socket.begins_tls()).await;
     let patience = HANDSHAKE_TIMEOUT.saturating_sub(begun.elapsed());
     thread.handshake_turn().await;
@@ -162,7 +162,8 @@ async fn serve_http2<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>, soc
     });
     let grpc_only = !peer.secure || peer.traffic == Traffic::Grpc;
     if grpc_only {
-        // Only for gRPC, because readers of web pages may pause, as in `curl | less`.
+        // The timeout for unacknowledged data is only set for gRPC, because readers of web pages may pause, as in `curl
+        // | less`.
         socket.demand_acknowledgement(thread.common.keepalive);
     }
     let (open_pages, patience) = (Rc::new(()), limits.reader_patience);

@@ -1,7 +1,7 @@
 //! Sends a long-lived HTTP/1.1 body from the threads that produce it ([`crate::Answer::direct`]).
 //!
-//! Waking the network thread for a small piece costs more than writing it. So the waker of the body writes the
-//! piece. Large pieces, a full socket and the end are left to the task of the connection.
+//! Waking the network thread for a small piece costs more than writing the piece, so the body's waker writes it
+//! directly. The connection's task handles large pieces, a full socket, and the end of the body.
 
 use std::{
     future::poll_fn,
@@ -21,11 +21,11 @@ use tokio::{
 
 use crate::wire::Socket;
 
-/// A body that any thread may poll. The lower bound of its size says how much is ready. While it calls a
-/// waker, it must not hold a lock that polling needs.
+/// A body that any thread may poll. The lower bound of its size hint is the number of bytes that are ready. The
+/// producer must not call a waker while holding a lock that polling needs.
 pub type DirectBody = Pin<Box<dyn Body<Data = Bytes, Error = io::Error> + Send>>;
 
-/// If more is ready, the producer does not write it, so that the threads work in parallel.
+/// If more bytes are ready, the producer leaves the write to the network thread, so that both work in parallel.
 const SMALL_BYTES: u64 = 32 << 10;
 const LINE_END: &[u8] = b"\r\n";
 
@@ -37,7 +37,7 @@ pub(crate) async fn send(socket: Socket, body: DirectBody, patience: Duration) -
         Writer { socket, body, unsent: chunk(None), has_ended: false, has_failed: false, written: 0 };
     let owner = Owner(Arc::new(Shared { writer: Mutex::new(Some(writer)), task }));
     let waker = Waker::from(Arc::clone(&owner.0));
-    // Runs while the socket is full, with the number of bytes written before.
+    // The write timeout. It runs while the socket is full, and is paired with the bytes written when it started.
     let mut timer: Option<(u64, Pin<Box<Sleep>>)> = None;
     let sent = poll_fn(|cx| {
         let mut writer = owner.0.writer.lock().unwrap_or_else(PoisonError::into_inner);
@@ -64,7 +64,7 @@ struct Shared {
     task: Waker,
 }
 
-/// Drops the writer with the task. Otherwise the body and its waker would keep each other alive.
+/// Drops the writer when the task ends. Otherwise the body and its waker would form a reference cycle.
 struct Owner(Arc<Shared>);
 
 impl Owner {
@@ -115,7 +115,7 @@ struct Writer {
 }
 
 impl Writer {
-    /// Writes what the body has ready. Pending if the socket is full, or more than `bytes_max` is ready.
+    /// Writes the bytes that the body has ready. Pending if the socket is full, or more than `bytes_max` are ready.
     fn poll_write(&mut self, cx: &mut Context<'_>, waker: &Waker, bytes_max: u64) -> Poll<io::Result<()>> {
         let before = self.written;
         loop {
@@ -150,7 +150,7 @@ impl Writer {
         }
     }
 
-    /// Ready when the client has disconnected. What it sends is ignored, because no other request follows.
+    /// Ready when the client has disconnected. Any data from the client is ignored, because no other request follows.
     fn poll_closed(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         loop {
             let mut ignored = [0; 256];
@@ -164,7 +164,7 @@ impl Writer {
     }
 }
 
-/// Stands for a direct body while hyper writes the head.
+/// A placeholder for a direct body while hyper writes the head.
 pub(crate) struct Withheld;
 
 impl Body for Withheld {
@@ -185,7 +185,7 @@ mod tests {
 
     use super::*;
 
-    /// The pieces of a body, where `None` is its end, and its waker.
+    /// The pieces of a body, with `None` marking the end, and the body's waker.
     type Waiting = (VecDeque<Option<Bytes>>, Option<Waker>);
 
     #[derive(Clone, Default)]

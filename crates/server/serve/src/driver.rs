@@ -65,8 +65,8 @@ where
     S: Fn(Rc<Seat<http2::Request<T>>>) -> F,
     F: Future<Output = ()>,
 {
-    /// `hire` creates a future that serves the requests of a seat, one after the other. As in etcd, pings are
-    /// limited only on connections that carry nothing but gRPC (`counts_pings`).
+    /// `hire` creates a worker future, which serves the requests from a `Seat` one after the other. As in etcd, pings
+    /// are limited only on connections that carry nothing but gRPC (`counts_pings`).
     pub(crate) fn new(
         link: Link<T>,
         hire: S,
@@ -186,7 +186,7 @@ where
         offended
     }
 
-    /// Handles a shutdown, clients that are silent, and headers that are not complete in time.
+    /// Handles shutdown, silent clients, and header timeouts.
     fn poll_outside(&mut self, cx: &mut Context<'_>) -> Poll<Verdict> {
         loop {
             match self.phases.poll_next(cx) {

@@ -249,7 +249,7 @@ impl Exchange {
 }
 
 impl GrpcReply {
-    /// Replies have this content type, or `application/grpc`.
+    /// Replies get `content_type`, or `application/grpc` if it is `None`.
     pub fn new(reply: http2::Reply, content_type: Option<HeaderValue>) -> GrpcReply {
         GrpcReply { reply, begun: false, content_type: content_type.map(Box::new) }
     }
@@ -267,7 +267,7 @@ impl GrpcReply {
         Ok(())
     }
 
-    /// Ends the stream with a status. Without one, the stream is reset.
+    /// Ends the stream with a status. Without a status, the stream is reset.
     fn finish(&mut self, status: Option<Status>, mid_message: bool) {
         // Dropping the reply resets the stream.
         let Some(status) = status else { return };

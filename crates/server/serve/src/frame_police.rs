@@ -17,17 +17,16 @@ pub const CREDIT_SUSPECT: u32 = 1_024;
 /// Number of bytes sent to the client that restore the credit of one frame. A reply thus pays for its request
 /// and for the window updates that follow.
 const BYTES_PER_FRAME: u64 = 32;
-/// Below this credit, a connection is read in small portions, so that others on the same thread need not wait
-/// for it. This costs well-behaved clients next to nothing.
+/// Below this credit, a connection is read in small portions, so that other connections on the same thread need not
+/// wait for it. This costs well-behaved clients next to nothing.
 const CREDIT_TRUSTED: u32 = CREDIT_MAX - 128;
-/// How much is read from a trusted connection before others get their turn. The last read may exceed the
-/// number of frames.
+/// How much is read from a trusted connection before other connections get their turn. The last read may exceed the
+/// frame limit.
 const TURN: Turn = Turn { frames: 512, bytes: usize::MAX };
 /// The same for connections with less credit.
 const TURN_SUSPECT: Turn = Turn { frames: 32, bytes: 1 << 10 };
 
-/// Fractions of a frame in which the credit is counted, so that each microsecond restores a whole number of
-/// them.
+/// Credit is counted in this many parts per frame, so that each microsecond restores a whole number of parts.
 const PARTS: u64 = 1_000_000;
 
 /// The credit of one connection.
@@ -41,7 +40,7 @@ pub(crate) struct FramePolice {
     seen: Totals,
 }
 
-/// How much is read from a connection before others get their turn.
+/// How much is read from a connection before other connections get their turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Turn {
     pub(crate) frames: u32,

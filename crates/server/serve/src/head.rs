@@ -67,7 +67,7 @@ pub(crate) fn memory(parts: &Parts) -> usize {
 /// Parses the timeout of a request, which is passed separately from its other headers.
 ///
 /// # Errors
-/// Returns the answer if the request is not a valid call.
+/// Returns the error response if the request is not a valid call.
 pub fn timeout(parts: &Parts, value: Option<&HeaderValue>) -> Result<Option<Duration>, NotGrpc> {
     let Some(value) = value else { return Ok(None) };
     if let Ok(timeout) = timeout::parse(&String::from_utf8_lossy(value.as_bytes())) {
@@ -82,7 +82,7 @@ pub fn timeout(parts: &Parts, value: Option<&HeaderValue>) -> Result<Option<Dura
 /// Parses the headers in one pass.
 ///
 /// # Errors
-/// Returns the answer if the request is not a valid call.
+/// Returns the error response if the request is not a valid call.
 pub fn parse(parts: &Parts) -> Result<Head, NotGrpc> {
     let mut head = Head::default();
     let mut content_type: &[u8] = b"";

@@ -9,14 +9,14 @@ use std::{
 
 use tokio::time::{Sleep, sleep};
 
-/// Time from the first to the last byte of the headers of a request. It is enough for several lost packets,
-/// because the connection ends with all its watches.
+/// Timeout from the first to the last byte of a request's headers. It allows for several lost packets, because expiry
+/// closes the connection, and with it all its watches.
 const HEADERS_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The timer for an incomplete block of headers.
 #[derive(Debug)]
 pub(crate) struct HeaderPatience {
-    /// Time from its first byte to its last.
+    /// Timeout from the block's first byte to its last.
     time: Duration,
     /// The number of the incomplete block, and its deadline. Most blocks arrive complete and need no timer.
     waiting: Option<(u32, Pin<Box<Sleep>>)>,

@@ -58,7 +58,7 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>
     });
     let mut connection = http1::Builder::new()
         .header_read_timeout(None)
-        // `Content-Type`, as in Go: scripts search for these names.
+        // Writes header names like `Content-Type`, as Go does, because scripts search for that spelling.
         .title_case_headers(true)
         .max_buf_size(HEADER_BYTES_MAX)
         .serve_connection(TokioIo::new(stream), service);

@@ -24,9 +24,9 @@ use crate::{
 /// Memory of an open request besides its headers and its answer, in bytes.
 const REQUEST_BYTES: usize = 2 << 10;
 
-/// The memory of a request and its answer. It counts towards the budget, or a client could open any number of
-/// requests without reading the answers. The only request of a connection is exempt: it may be a health check,
-/// which must succeed when other clients have used up the budget.
+/// The memory of a request and its answer. It counts towards the budget; otherwise a client could open any number of
+/// requests without reading the answers. A connection's only request is exempt: it may be a health check, which must
+/// succeed even when other clients have used up the budget.
 pub(crate) struct Memory {
     share: Rc<Share>,
     hold: Option<Hold>,
@@ -71,7 +71,7 @@ pub(crate) async fn serve<A: App>(
     if !memory.begin(asked_bytes, peer.open_requests()) {
         return refuse(&mut reply);
     }
-    // Only short heads are shared.
+    // Only short heads are shared, so a clone is cheap.
     let mut parts = Rc::try_unwrap(head).map_or_else(|head| head.parts.clone(), |head| head.parts);
     if let Some(timeout) = timeout {
         parts.headers.insert(TIMEOUT, timeout);

@@ -67,7 +67,7 @@ fn open(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).mode(0o600).open(path)
 }
 
-/// Appends lines. The first starts on a new line even if the one before was written only in part.
+/// Appends lines. If the previous line was only partly written, a newline is inserted first.
 pub(super) fn append(file: &mut impl Write, line: &[u8], is_cut: &mut bool) -> io::Result<()> {
     if *is_cut {
         file.write_all(b"\n")?;

@@ -23,13 +23,13 @@ use crate::{
     trail::{Observers, Origin, Trail},
 };
 
-/// What the head of a request says, shared by all requests with the same head.
+/// The parsed head of a request, shared by all requests with the same head.
 pub(crate) enum Opening {
-    /// A service in [`crate::Config::routes`] answers.
+    /// The request is for a service in [`crate::Config::routes`].
     Mounted,
     /// It is not a valid call.
     Refused(NotGrpc),
-    /// It is a call of a method, or of an unknown one.
+    /// A gRPC call. The method may be unknown.
     Call(Settings, Result<Method, Status>),
 }
 
@@ -111,7 +111,8 @@ impl Call {
         let patience = thread.common.limits.sender_patience;
         let messages = || {
             let mut framed = Framed::new(body, encoding, len_max, share, patience);
-            // A call without its request only takes memory. A stream of requests may be idle at first.
+            // A call with a single request just wastes memory until the request arrives, so it gets a timeout. A stream
+            // of requests may be idle at first.
             framed.set_due(method.kind() != Kind::BidiStream);
             Messages::Framed(framed)
         };
@@ -137,15 +138,15 @@ impl Call {
     ) -> Call {
         let deadline = head.timeout.and_then(|timeout| Deadline::after(&thread.net, timeout));
         let exchange = || Exchange::new(ReplyTarget::Local(replies), Encoding::Identity, deadline);
-        // The page that makes the call already counts as an open request of its connection.
+        // The HTTP request that makes this call is already counted as an open request of its connection.
         let origin =
             Origin { remote: remote.into(), local: "", gateway: true, traceparent: None, open_requests: 1 };
         let (settings, messages) = (Settings::new(thread, head), || Messages::Json(Box::new(documents)));
         Call::new(Rc::clone(thread), method, &settings, (common_name, false), origin, messages, exchange)
     }
 
-    /// Always inline, so that the call is built where the caller needs it. Its large parts are created last, or
-    /// they would be copied several times.
+    /// Always inlined, so that the `Call` is built in place. Its large fields are created last; otherwise they would be
+    /// copied several times.
     #[inline(always)]
     fn new(
         thread: Rc<Thread>,

@@ -1,4 +1,4 @@
-//! Sends the replies of a call: small ones at once, and large ones in pieces.
+//! Sends the replies of a call: small replies in one piece, large replies in several.
 
 use std::{
     pin::pin,
@@ -32,8 +32,8 @@ const SMALL: usize = 16 << 10;
 const KEY_RANGE_RESPONSE: u8 = 0x0a;
 
 impl Call {
-    /// Sends a reply. There is a timeout for reading the reply to a unary call, because it stays in memory
-    /// until then, and for reading a snapshot, because it keeps an old state of the store alive.
+    /// Sends a reply. The client must read unary replies and snapshots within a timeout: an unread reply stays in
+    /// memory, and a snapshot pins an old state of the store.
     ///
     /// # Errors
     /// Returns why the call must end.
@@ -44,9 +44,9 @@ impl Call {
         }
     }
 
-    /// Sends the reply of a unary call if the client accepts all of it now, and otherwise returns it with its
-    /// prefix, for [`Call::send_framed`]. Most replies are sent here, where no future keeps them. `append` adds
-    /// the reply, of a known length, to a buffer.
+    /// Sends the reply of a unary call if flow control allows all of it now. Otherwise returns the reply with its
+    /// length prefix, for [`Call::send_framed`]. Most replies are sent here, so they are never stored in a future.
+    /// `append` encodes the reply, whose length is known, into a buffer.
     ///
     /// # Errors
     /// Returns why the call must end.
@@ -110,7 +110,7 @@ impl Call {
         let mut framed = self.thread.spare.take();
         framed.clear();
         framed.extend_from_slice(&message::prefix(len)?);
-        // A complete body is never pending.
+        // Filling from a complete body never returns `Pending`.
         let filled =
             pin!(body.fill(&mut framed, PREFIX_LEN + len)).poll(&mut Context::from_waker(Waker::noop()));
         match filled {
@@ -186,7 +186,7 @@ impl Call {
         Ok(())
     }
 
-    /// Whether this is a unary call whose reply, of `len` bytes with its prefix, can be sent at once.
+    /// Whether this is a unary call whose reply, of `len` bytes including its prefix, can be sent immediately.
     fn takes_answer(&mut self, len: usize) -> bool {
         self.method.kind() == Kind::Unary && self.exchange.takes_answer(len)
     }

@@ -20,20 +20,20 @@ use crate::{
     validate,
 };
 
-/// Longer messages may need much more memory when they are decoded, so this is estimated before.
+/// Longer messages may need much more memory when decoded, so their decoded size is estimated first.
 const WEIGHED_BYTES_MIN: usize = 512;
-/// The operations of a transaction that needs more memory than this are counted before it is decoded.
+/// If a decoded transaction would need more memory than this, its operations are counted before decoding.
 const COUNTED_WEIGHT_MIN: usize = 4 << 20;
 
-/// A request in the form for its handler, with its message if that is to be kept for the log of slow calls.
-/// Otherwise, the handler passes the message to [`Call::keep_request`].
+/// A parsed request, and its encoded message if that should be kept for the log of slow calls. If there is no message,
+/// the handler passes it to [`Call::keep_request`] itself.
 type Read<Q> = (Q, Option<Bytes>);
 
-/// What a handler gets of a request.
+/// How a request is parsed for its handler.
 pub(crate) struct Form<Q> {
     /// The name of the message type.
     name: fn() -> String,
-    /// The memory that it needs besides the message, in bytes.
+    /// Estimates the memory of the parsed request, on top of the encoded message, in bytes.
     weigh: fn(&[u8]) -> usize,
     read: fn(Bytes) -> Result<Read<Q>, Malformed>,
 }
@@ -50,14 +50,14 @@ impl<Q: Message + Name + Default> Form<Q> {
 }
 
 impl Form<RangeRequest> {
-    /// A range request, which is decoded faster than others.
+    /// A range request, which has a specialized, faster decoder.
     pub(crate) fn range() -> Form<RangeRequest> {
         Form { read: |message| Ok((RangeRequest::read(&message)?, Some(message))), ..Form::decoded() }
     }
 }
 
 impl Form<TxnRequest> {
-    /// A transaction, which is weighed faster than other requests.
+    /// A transaction, which has a specialized, faster memory estimate.
     pub(crate) fn txn() -> Form<TxnRequest> {
         let weigh = |bytes: &[u8]| if bytes.len() > WEIGHED_BYTES_MIN { proto::txn_weight(bytes) } else { 0 };
         Form { weigh, ..Form::decoded() }
@@ -65,7 +65,7 @@ impl Form<TxnRequest> {
 }
 
 impl Form<EncodedPut> {
-    /// A put that goes into the log as it is.
+    /// A put that is copied into the raft log without being decoded.
     pub(crate) fn encoded_put() -> Form<EncodedPut> {
         Form {
             name: PutRequest::full_name,
@@ -76,7 +76,7 @@ impl Form<EncodedPut> {
 }
 
 impl Call {
-    /// Reads the request of a unary call. Its handler begins with this.
+    /// Reads the request of a unary call. This is the first step of a unary handler.
     ///
     /// # Errors
     /// Returns why the call must end.
@@ -125,7 +125,7 @@ impl Call {
         Ok(request)
     }
 
-    /// Keeps the request of a unary call until its end, for the log of slow calls.
+    /// Keeps the request of a unary call until the call ends, for the log of slow calls.
     pub(crate) fn keep_request(&mut self, message: Bytes) {
         self.asked = Some(slow::Asked::new(self.method, message));
     }

@@ -6,7 +6,7 @@ use super::Call;
 use crate::insight::{SAMPLED_EVERY, Sampled};
 
 impl Call {
-    /// Passes the call on if it is to be sampled.
+    /// Reports the call to `Insight` if it is selected for sampling.
     pub(crate) fn sample(&self, request: &Bytes) {
         let Some(insight) = &self.thread.common.insight else { return };
         if !self.thread.shard.method(self.method).started.value().is_multiple_of(SAMPLED_EVERY) {

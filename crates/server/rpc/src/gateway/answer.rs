@@ -108,7 +108,7 @@ struct Flow {
     prefix: Vec<u8>,
     /// The current message, and the number of bytes that are missing.
     writer: Option<(Writer, usize)>,
-    /// The bytes after the last complete message.
+    /// Received bytes that follow the last complete message.
     rest: Bytes,
     /// JSON that is ready to be sent.
     ready: Vec<u8>,
@@ -219,7 +219,7 @@ impl Flow {
     fn farewell(&self, end: Option<Status>) -> io::Result<Option<Vec<u8>>> {
         match end {
             Some(status) if status.code == Code::Ok => Ok(None),
-            // Part of a line was sent already.
+            // An error line can only be appended between replies, not after a partly sent line.
             Some(status) if self.style == Style::Within && self.writer.is_none() => {
                 Ok(Some(errors::line(&status)))
             }

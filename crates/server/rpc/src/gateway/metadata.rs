@@ -9,13 +9,13 @@ use crate::{
     head::{Head, token},
 };
 
-/// Headers with this prefix become metadata without it.
+/// Headers with this prefix become metadata, with the prefix removed.
 const PREFIX: &str = "grpc-metadata-";
 
 /// Reads the headers.
 ///
 /// # Errors
-/// Returns the answer if the headers are invalid.
+/// Returns the error status if the headers are invalid.
 pub(super) fn parse(headers: &HeaderMap) -> Result<Head, Status> {
     let mut head = Head { from_gateway: true, ..Head::default() };
     // The header itself, or the metadata of that name. A `token` in the metadata has priority.

@@ -31,7 +31,7 @@ pub(crate) fn route_of(method: Method) -> Option<String> {
 /// The method of a request.
 ///
 /// # Errors
-/// Returns the answer for an unknown path, with its HTTP status.
+/// Returns the gRPC status and the HTTP status for an unknown path.
 pub(super) fn method_of(verb: &http::Method, path: &str) -> Result<Method, (StatusCode, Status)> {
     let rest = path.strip_prefix(PREFIX).or_else(|| path.strip_prefix(PREFIX_BETA));
     let found = rest.and_then(|rest| routes().find(|(route, _)| *route == rest));

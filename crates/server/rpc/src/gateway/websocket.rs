@@ -123,10 +123,10 @@ pub(crate) async fn run(thread: &Rc<Thread>, remote: &str, opening: Opening, str
             match frames.next().await {
                 Ok(Message::Data(mut data)) => {
                     data.push(b'\n');
-                    // An error means that the call accepts no more requests. Its answer continues.
+                    // An error means that the call accepts no more requests. The response is still sent.
                     let _ = requests.send((Bytes::from(data), frames.take_hold())).await;
                 }
-                // A client that pings faster than it reads gets only one answer.
+                // A client that pings faster than it reads gets only one pong.
                 Ok(Message::Ping(data)) => drop(pongs.try_send(data)),
                 Ok(Message::Pong) => {}
                 Err(close) => break close,
@@ -151,7 +151,7 @@ pub(crate) async fn run(thread: &Rc<Thread>, remote: &str, opening: Opening, str
     let writing = write(&mut writer, &mut pieces_due, &mut pongs_due);
     let close = tokio::select! {
         close = reading => close,
-        // The client does not read, and may have received half a frame.
+        // The client has stopped reading, possibly in the middle of a frame, so no close frame is sent.
         () = answering => Close::Silent,
         close = writing => close,
     };
@@ -177,7 +177,7 @@ async fn write_all(
     pongs: &mut mpsc::Receiver<Vec<u8>>,
 ) -> Result<(), Close> {
     let mut opcode = Opcode::Text;
-    // A piece is held back until it is known whether it is the last one of its message.
+    // Each piece is held back until we know whether it ends its message.
     let mut kept: Option<Bytes> = None;
     loop {
         let piece = tokio::select! {

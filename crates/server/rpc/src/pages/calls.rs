@@ -12,7 +12,7 @@ use crate::{
     thread::Thread,
 };
 
-/// The rules for a request, if it is a call of a page.
+/// The rules for a request, if it is an API call from a built-in page.
 pub(crate) fn of(calls: &Option<PageCalls>, request: &Request<RequestBody>) -> Option<PageCalls> {
     calls.clone().filter(|calls| request.uri().path().starts_with(calls.prefix))
 }

@@ -1,4 +1,4 @@
-//! The pages that show the load of a member and the space of a range.
+//! The pages that show the load of a member and the storage used by a key range.
 
 use std::rc::Rc;
 
@@ -13,7 +13,7 @@ use crate::{gateway, insight::Shown, thread::Thread};
 
 /// The page about the load.
 const TOP: &str = "/mainstay/top";
-/// The page about the space of a range: `?key=…&range_end=…`, both in URL-safe base64 without padding.
+/// The page about the storage used by a range: `?key=…&range_end=…`, both in URL-safe base64 without padding.
 const SPACE: &str = "/mainstay/space";
 
 /// The answer, if the request is for one of these pages, or for a guarded page that the caller may not see.
@@ -37,7 +37,7 @@ pub(crate) async fn answer(
         return check_sees_keys(thread, caller).await.err().map(refused);
     }
     if path == insight.for_root {
-        // Only root may list users, which the cluster checks as it applies the request.
+        // Listing users serves as the check for root: only root may do it, which is verified at apply time.
         let users = node::AuthCall::UserList(AuthUserListRequest {});
         return thread.member.port.auth(caller, users).await.err().map(refused);
     }

@@ -1,5 +1,5 @@
-//! The Auth service. Passwords are hashed and checked here, outside of the core, so that the core gets no
-//! plain text and is not blocked by slow hashing (contract/semantics.md 7.2, 7.3).
+//! The Auth service. Passwords are hashed and checked here, outside of the core, so that the core gets no plaintext and
+//! is not blocked by slow hashing (contract/semantics.md 7.2, 7.3).
 
 use std::{sync::Arc, time::SystemTime};
 

@@ -17,8 +17,8 @@ use super::inner::{Inner, REQUEST_COPIES, claimed_at};
 use crate::errors::Reason;
 
 impl Inner {
-    /// Runs the transaction that creates `key`. If the caller disconnects before the answer, a background
-    /// task waits for it, and removes the key if it was created.
+    /// Runs the transaction that creates `key`. If the caller disconnects before the answer, a background task waits
+    /// for the transaction, and removes the key if it was created.
     pub(super) async fn create_key(&self, request: TxnRequest, key: Bytes) -> Result<TxnResponse, Reason> {
         let inner = self.clone();
         let txn = Box::pin(async move { inner.txn(request).await });

@@ -24,9 +24,9 @@ use serve::exchange::End;
 /// Number of copies of each watch frame in memory: the frame itself, and the message to the observer.
 const FRAME_COPIES: usize = 2;
 
-/// The reply contains the revision at which the candidate's key was created, however long it has waited. As
-/// in etcd, there is no check whether the key was lost meanwhile: a leader that depends on its key writes
-/// under the condition that the key was created at `rev`.
+/// The reply contains the revision at which the candidate's key was created, however long the candidate has waited. As
+/// in etcd, there is no check whether the key was lost meanwhile. A leader that depends on its key should guard its
+/// writes by comparing the key's create revision with `rev`.
 pub(super) async fn campaign(call: &mut Call) -> Result<(), End> {
     inner::waiting(call, async |inner: Inner, request: CampaignRequest| {
         let lease = inner.lease(request.lease).await?;
@@ -54,7 +54,7 @@ pub(super) async fn campaign(call: &mut Call) -> Result<(), End> {
     .await
 }
 
-/// Updates the value during a campaign. A candidate that fails to do so withdraws.
+/// Updates the candidate's value during a campaign. If the update fails, the candidate withdraws.
 async fn renew(inner: &Inner, key: Bytes, rev: i64, lease: i64, value: Bytes) -> Result<(), Reason> {
     match put_if_leading(inner, key.clone(), rev, lease, value).await {
         Ok(_) => Ok(()),
@@ -196,7 +196,7 @@ impl Observer {
     /// The first key that was put belongs to the new leader.
     fn first_leader(&mut self, response: pb::WatchResponse) -> Vec<LeaderResponse> {
         let Some(kv) = response.events.into_iter().find_map(put_pair) else { return Vec::new() };
-        // The same response may contain later puts.
+        // Uses the put's own revision, because the response may also contain later puts.
         let revision = kv.mod_revision;
         let header = response.header.map(|header| pb::ResponseHeader { revision, ..header });
         self.follow(header, kv, revision + 1)
@@ -237,7 +237,7 @@ impl Observer {
     }
 }
 
-/// Copies a key, because it would otherwise keep the memory of its whole reply.
+/// Copies a key, because a slice would keep the whole reply in memory.
 fn owned(key: &Bytes) -> Bytes {
     Bytes::copy_from_slice(key)
 }

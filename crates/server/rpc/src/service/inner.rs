@@ -1,9 +1,9 @@
 //! Calls that the lock and election services make on behalf of their client. They match the calls of etcd's own client
 //! library, and run with the caller's permissions (upstream: client/v3/concurrency, server/etcdserver/api/v3client).
 //!
-//! Their keys are `name "/" lease`, with the lease in lower-case hexadecimal. Among the keys with the prefix
-//! `name "/"`, the one with the smallest create revision owns the lock or leads. Every other key waits for
-//! its predecessor to be deleted.
+//! The keys have the form `name "/" lease`, with the lease in lower-case hexadecimal. Among the keys with the prefix
+//! `name "/"`, the key with the smallest create revision holds the lock or is the leader. Every other key waits for its
+//! predecessor to be deleted.
 
 use std::{pin::pin, rc::Rc};
 
@@ -124,8 +124,8 @@ impl Inner {
         Watching::start(&self.thread.member.port, self.caller.clone(), request)
     }
 
-    /// Waits until no key with this prefix is older than `revision`. Repeatedly waits for the deletion of the
-    /// youngest of them.
+    /// Waits until no key with this prefix was created before `revision`. Repeatedly waits for the deletion of the
+    /// newest such key.
     pub(super) async fn wait_for_older(&self, prefix: &Prefix, revision: i64) -> Result<(), Reason> {
         loop {
             let youngest = RangeRequest {
@@ -185,7 +185,7 @@ impl Prefix {
         end.into()
     }
 
-    /// A request for one key: the oldest, or the youngest in descending order.
+    /// A request for one key by create revision: the oldest in ascending order, the newest in descending order.
     pub(super) fn first(&self, order: SortOrder) -> RangeRequest {
         RangeRequest {
             key: self.0.clone(),

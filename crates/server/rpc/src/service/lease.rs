@@ -22,7 +22,7 @@ pub(super) async fn keep_alive(call: &mut Call) -> Result<(), End> {
     call.begin_stream()?;
     let (member, caller) = (call.thread.member.clone(), call.take_caller());
     let mut under_way = FuturesOrdered::new();
-    // Why no more requests are read. Returned after all earlier ones were answered.
+    // The reason why no more requests are read. It is returned after all earlier requests have been answered.
     let mut end = None;
     loop {
         while end.is_none() && under_way.len() < AT_ONCE {

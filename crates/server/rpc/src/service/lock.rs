@@ -24,7 +24,7 @@ pub(super) async fn lock(call: &mut Call) -> Result<(), End> {
     .await
 }
 
-/// Creates the key, or uses the existing one of the same lease, and waits until it is the oldest.
+/// Creates the key, or reuses the existing key of the same lease, and waits until it is the oldest key.
 async fn acquire(
     inner: &Inner,
     prefix: &Prefix,

@@ -49,7 +49,7 @@ pub(super) async fn snapshot(call: &mut Call) -> Result<(), End> {
     call.send(&SnapshotResponse { remaining_bytes: 0, blob, version, header: None }).await
 }
 
-/// Records how long an image was in use, however its transfer ended.
+/// Records how long a snapshot image was in use, no matter how its transfer ended.
 struct Duration {
     began: Instant,
 }

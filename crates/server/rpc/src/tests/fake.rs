@@ -50,7 +50,7 @@ pub(crate) struct Knobs {
     pub(super) password_hash: Mutex<String>,
     /// How many more logins fail because users or roles have changed meanwhile.
     pub(super) stale_logins: AtomicU64,
-    /// Calls that have begun but never get an answer. The next counter has those that were dropped.
+    /// Calls that have begun but never get an answer. `abandoned` counts how many of them were dropped.
     pub(super) hanging: AtomicU64,
     pub(super) abandoned: AtomicU64,
     /// Requests that arrived on watch streams.
@@ -136,7 +136,7 @@ pub(crate) struct Rows {
     left: usize,
     /// Fails after this many rows.
     fails_after: Option<usize>,
-    /// Whether they must be awaited, like the rest of a large range.
+    /// Whether the rows must be awaited, like the rest of a large range.
     pub(super) is_late: bool,
 }
 
@@ -208,7 +208,7 @@ impl FakeInput {
     }
 }
 
-/// Answers the creation of a watcher, and then sends events without end, whose size is given by the key.
+/// Confirms the creation of a watcher, and then sends an endless stream of events. The key determines their size.
 pub(crate) struct FakeOutput {
     requests: mpsc::UnboundedReceiver<pb::WatchRequest>,
     event: Option<Bytes>,
@@ -334,8 +334,8 @@ impl Fake {
         Ok(pb::PutResponse { header: header(), ..Default::default() })
     }
 
-    /// Compares succeed, except for keys below `a/`: there, one key has the create revision 5, and an older
-    /// one has 4.
+    /// Compares succeed, except for keys below `a/`. For those, the reply has one key with create revision 5, and an
+    /// older key with create revision 4.
     pub(super) async fn txn(
         &self,
         caller: Caller,

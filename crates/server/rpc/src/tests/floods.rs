@@ -99,7 +99,7 @@ async fn a_flood_of_reset_calls_ends_the_connection() {
     assert!(answer.ends_with(TEXT), "{:?}", &answer[answer.len().saturating_sub(100)..]);
 }
 
-/// The socket stays open for a while, so that a client that waits for it to close reconnects later.
+/// The socket stays open for a while, which delays a client that waits for the close before it reconnects.
 #[tokio::test]
 async fn a_repeated_flood_is_detected_sooner_and_delayed() {
     let mut config = config();

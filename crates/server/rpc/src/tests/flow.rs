@@ -84,7 +84,7 @@ async fn a_client_that_does_not_read_gets_no_further_pieces() {
     let client = harness.client().await;
     let (mut send, response) = client.open(RANGE, &[]).await;
     send.send_data(range("rows:5000"), true).unwrap();
-    // The client's window allows 64 KiB. Then the timeout passes, which can only be reported by a reset.
+    // The client's window allows 64 KiB. Then the deadline expires, which the server can only report with a reset.
     let mut body = soon(response).await.unwrap().into_body();
     let mut got = 0;
     let error = loop {
@@ -98,7 +98,7 @@ async fn a_client_that_does_not_read_gets_no_further_pieces() {
     assert_eq!(error.reason(), Some(h2::Reason::INTERNAL_ERROR));
 }
 
-/// Clients end calls by their own clocks, which may be slightly late.
+/// Clients enforce deadlines by their own clocks, which may be slightly behind.
 #[tokio::test]
 async fn a_reply_that_has_begun_is_completed_after_the_deadline() {
     let harness = Harness::start(config());
@@ -327,7 +327,7 @@ async fn silent_streams_of_one_connection_leave_memory_to_others() {
     assert_eq!(other.call(RANGE, &[], range("rows:10")).await.outcome.0, 0);
 }
 
-/// While a client reads a snapshot, the whole block behind the current piece counts, not just the piece.
+/// While a client reads a snapshot, the budget is charged for the whole block that contains the current piece.
 #[tokio::test]
 async fn the_memory_budget_counts_snapshots_to_their_end() {
     let mut config = config();

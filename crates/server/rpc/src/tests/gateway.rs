@@ -88,7 +88,7 @@ async fn a_client_that_does_not_read_blocks_no_others() {
     // meanwhile.
     let mut watch = send(&harness, &post("/v3/watch", "", r#"{"create_request":{"key":"MTAwMDA="}}"#)).await;
     until(|| harness.knobs.frames_taken.load(SeqCst) > 10).await;
-    // The state behind a list is not kept for long.
+    // A list that the client does not read is aborted, because it pins a state of the store.
     let mut list = send(&harness, &post(RANGE, "", &range("rows:50000"))).await;
     let mut head = [0; 12];
     soon(list.read_exact(&mut head)).await.unwrap();
@@ -240,7 +240,7 @@ async fn over_http2() {
         sender.send_data(range("k").into(), true).unwrap();
         assert_eq!(soon(response).await.unwrap().status(), status, "{origin}");
     }
-    // With authentication enabled, the client might take this name for a login.
+    // With authentication enabled, the client might expect the certificate's name to log it in.
     harness.knobs.auth.store(true, SeqCst);
     let response = call(&mut client, RANGE, &range("k")).await;
     assert_eq!(response.status(), 400);

@@ -113,7 +113,7 @@ async fn calls_reach_a_real_member() {
     running.stop().await;
 }
 
-/// The events of a stream with `watch-gather-ms` come together, at the latest before a compaction.
+/// With `watch-gather-ms`, a stream's events arrive in batches. A compaction flushes the batch early.
 #[tokio::test]
 async fn a_stream_can_gather_events() {
     let running = Running::start();

@@ -1,5 +1,5 @@
-//! Types with the same names as those of `node` that calls use. Each is either a real member's or a scripted
-//! one's.
+//! Stand-ins for the `node` types that calls use, with the same names. Each wraps either a real member or a scripted
+//! member.
 
 use std::{pin::Pin, sync::Arc, time::Duration};
 

@@ -1,5 +1,5 @@
-//! The lock and election services: with which identity they call the member, and what happens to keys when a
-//! caller leaves or the server stops.
+//! The lock and election services: the identity with which they call the member, and what happens to keys when a caller
+//! disconnects or the server stops.
 
 use std::sync::atomic::Ordering::SeqCst;
 

@@ -53,7 +53,8 @@ async fn a_watch_reads_events_only_as_fast_as_its_client() {
     assert!(inbox.next::<pb::WatchResponse>().await.unwrap().created);
     // The client's window is 64 KiB, and the client does not read.
     until(|| harness.knobs.frames_taken.load(SeqCst) >= 6).await;
-    // Answers without a body need no window. After a few of them, the server has run all its tasks.
+    // Answers without a body need no flow-control window. After a few such round trips, the server has run all its
+    // tasks.
     for _ in 0..10 {
         assert_eq!(client.call("/none/none", &[], framed(&[])).await.outcome.0, 12);
     }
@@ -143,7 +144,7 @@ async fn keep_alive_answers_in_order() {
     assert_eq!(inbox.next::<pb::LeaseKeepAliveResponse>().await.unwrap_err(), (0, String::new()));
     let refused = client.call(KEEP_ALIVE, &[], framed(&[])).await;
     assert_eq!(refused.outcome, (2, "not a primary lessor".into()));
-    // Many at once, one of which is refused. The earlier ones get their answers.
+    // Sends many renewals together, one of which is refused. The renewals before it still get their answers.
     let (mut send, response) = client.open(KEEP_ALIVE, &[]).await;
     let renewal = |id| framed(&pb::LeaseKeepAliveRequest { id }.encode_to_vec());
     let all: Vec<u8> = (2..202).chain([0]).chain(300..310).flat_map(|id| renewal(id).to_vec()).collect();

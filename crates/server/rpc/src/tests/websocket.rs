@@ -55,7 +55,7 @@ async fn a_failed_list_is_not_a_complete_message() {
     assert_eq!(end, (0x88, 1011_u16.to_be_bytes().to_vec()));
 }
 
-/// The state behind the list is not kept for long.
+/// An unread list must not pin a state of the store for long.
 #[tokio::test]
 async fn an_unread_list_is_aborted() {
     let mut config = config();

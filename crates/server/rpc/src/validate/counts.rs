@@ -1,5 +1,5 @@
-//! Counts the operations of a transaction that is not decoded. Decoded, 1.5 MiB of empty operations would take more
-//! memory than all requests may have, and the caller would be told to retry.
+//! Counts the operations of a transaction without decoding it. Once decoded, 1.5 MiB of empty operations would exceed
+//! the memory budget for all requests, and the caller would be told to retry in vain.
 
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
@@ -28,7 +28,7 @@ fn count(txn: &[u8], budget: usize, depth: usize) -> Checked {
         budget.checked_sub(len(COMPARE).max(len(SUCCESS)).max(len(FAILURE))).ok_or(Reason::TooManyOps)?;
     let Some(depth) = depth.checked_sub(1) else { return Ok(()) };
     let operations = messages(txn).filter(|(number, _)| matches!(*number, SUCCESS | FAILURE));
-    // Of several variants, the last one counts.
+    // If a `oneof` occurs several times, the last occurrence wins.
     let requests = operations.filter_map(|(_, operation)| messages(operation).last());
     requests.filter(|(number, _)| *number == REQUEST_TXN).try_for_each(|(_, inner)| count(inner, left, depth))
 }

@@ -1,10 +1,10 @@
 //! Checks that a transaction writes each key at most once (contract/semantics.md 3.6).
 //!
-//! The transaction is processed by level. First the deletes of a level are collected, then its nested
-//! transactions are processed in order, then its own puts. A put must not match another put, or a delete
-//! collected so far. The two branches of a nested transaction exclude each other, so both may put the same
-//! key. etcd's rule has a gap, which is kept because requests that succeed there must succeed here: a delete
-//! from a key on (`range_end` is one zero byte), or one with `range_end <= key`, counts as deleting nothing.
+//! The transaction is processed by level. First the deletes of a level are collected, then its nested transactions are
+//! processed in order, then its own puts. A put must not match another put, or a delete collected so far. The two
+//! branches of a nested transaction exclude each other, so both may put the same key. etcd's rule has a gap, which is
+//! kept because requests that succeed in etcd must succeed here: a from-key delete (`range_end` is one zero byte), or a
+//! delete with `range_end <= key`, counts as deleting nothing.
 //!
 //! The sets of a nested level are merged into the larger set, so the cost is O(n log² n) for any depth of
 //! nesting.
@@ -122,7 +122,7 @@ impl<'a> Deletes<'a> {
         self.points.contains(key) || self.up_to(key).is_some_and(|(_, end)| key < *end)
     }
 
-    /// Whether any of `keys` is deleted. The time depends on the smaller set.
+    /// Whether any of `keys` is deleted. The running time depends on the size of the smaller set.
     fn cover_any(&self, keys: &BTreeSet<&[u8]>) -> bool {
         if keys.len() <= self.points.len() + self.ranges.len() {
             return keys.iter().any(|key| self.cover(key));

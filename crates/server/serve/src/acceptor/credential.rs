@@ -39,8 +39,8 @@ struct Verdict {
 }
 
 impl Verdict {
-    /// A kubelet calls every ten seconds, and verifying a signature would be a large part of each call's
-    /// cost. A certificate that was valid a moment ago, and will be valid in a moment, is valid in between.
+    /// Extends the cached validity. A kubelet calls every ten seconds, and verifying a signature would be a large part
+    /// of each call's cost. A certificate that is valid at two points in time is also valid in between.
     fn advance(&mut self, now: u64, is_valid_at: impl Fn(u64) -> bool) {
         let known = self.valid_until.filter(|_| (self.time..self.time + AHEAD).contains(&now));
         self.time = now;

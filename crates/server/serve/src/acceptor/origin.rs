@@ -57,8 +57,8 @@ pub async fn check(certificate: &[u8], remote: &str) -> Result<(), OriginError> 
     Err(OriginError::Name { host, names: named.hosts })
 }
 
-/// Whether a lookup of the address, or of one of `names`, shows that they belong together. The future is
-/// boxed, so that the resolver is compiled with this crate, and not again with each crate that uses it.
+/// Whether a reverse lookup of the address, or a forward lookup of one of `names`, shows that they belong together. The
+/// future is boxed, so that the resolver is compiled with this crate, and not again with each crate that uses it.
 fn has_name(host: IpAddr, names: &[String]) -> Pin<Box<dyn Future<Output = bool> + Send + '_>> {
     Box::pin(async move { is_called(host, names).await || resolves_to(host, names).await })
 }

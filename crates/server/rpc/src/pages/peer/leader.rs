@@ -1,6 +1,5 @@
-//! Requests from members to the leader: about leases, because only the leader tracks their time, and about
-//! promotions, because only the leader knows the progress of learners (upstream: server/lease/leasehttp,
-//! etcdhttp/peer.go).
+//! Requests from members to the leader. Only the leader tracks the remaining time of leases, and only the leader knows
+//! whether a learner is ready for promotion (upstream: server/lease/leasehttp, etcdhttp/peer.go).
 
 use bytes::Bytes;
 use http::{HeaderValue, Method, StatusCode, header::AUTHORIZATION, request::Parts};
@@ -51,7 +50,7 @@ pub(super) async fn time_to_live(thread: &Thread, request: &Parts, body: PeerBod
             if !keys {
                 return protobuf(&reply);
             }
-            // A lease can have millions of keys, and this thread also sends the messages of raft.
+            // Encoded on another thread: a lease can have millions of keys, and this thread also sends raft messages.
             match tokio::task::spawn_blocking(move || reply.encode_to_vec()).await {
                 Ok(bytes) => page(StatusCode::OK, Some(PROTOBUF), Bytes::from(bytes)),
                 Err(error) => error_page(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string()),

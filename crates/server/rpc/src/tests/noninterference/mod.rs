@@ -39,7 +39,7 @@ use world::World;
 
 /// Number of cases, unless more are requested.
 const CASES: u64 = 25_000;
-/// Number of worlds that use the same two members, one after the other.
+/// Number of `World`s (sets of permissions and requests) that run on the same two members, one after the other.
 const WORLDS_PER_LIFE: usize = 12;
 
 fn number(name: &str) -> Option<u64> {
@@ -62,7 +62,7 @@ fn hidden_keys_have_no_influence() {
     let Totals { cases: asked, granted, events, attached, blind_deletions, .. } = done;
     assert!(granted * 3 > asked, "of {asked} requests only {granted} were granted");
     assert!(events * 20 > asked, "{asked} requests and only {events} responses of watches");
-    // If these were rarer, a missing check might not be noticed.
+    // If these cases were rarer, a missing permission check might go unnoticed.
     if only.is_none() && asked >= CASES {
         assert!(
             attached > 100 && blind_deletions > 10,
@@ -88,7 +88,7 @@ struct Totals {
     blind_deletions: u64,
 }
 
-/// Starts two members, and runs some worlds on them.
+/// Starts two members, and runs one `World` per seed on them.
 async fn life(seeds: &[u64], totals: &mut Totals) {
     let mut sides = [side::Side::start().await, side::Side::start().await];
     let mut start = 1;

@@ -82,8 +82,8 @@ impl Policy {
         self.permissions().any(|p| p.perm_type != i32::from(Type::Read) && contains(p, key))
     }
 
-    /// Whether even the name of a key is hidden. A user that may write a key learns from the count of a
-    /// deletion whether it exists.
+    /// Whether even the name of a key is hidden. A user that may write a key can learn whether it exists from the
+    /// number of deleted keys.
     pub(super) fn hides(&self, key: &[u8]) -> bool {
         !self.reads(key) && !self.writes(key)
     }

@@ -81,8 +81,8 @@ impl Side {
         self.ask(method, token, body).await.answer().await
     }
 
-    /// The same over the JSON gateway. Returns the head and body of the answer without the date, or `None`
-    /// when the request has no JSON form.
+    /// Sends a request over the JSON gateway. Returns the head and body of the answer without the date, or `None` when
+    /// the request has no JSON form.
     pub(super) async fn call_json(
         &mut self,
         route: &str,

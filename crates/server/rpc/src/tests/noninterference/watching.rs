@@ -16,7 +16,7 @@ use super::{
 };
 use crate::method::Method;
 
-/// Watchers with ids from this number on only serve to find out how far the stream has got.
+/// Ids from this number on belong to marker watchers, which only detect how far the stream has progressed.
 const MARKERS: i64 = 1 << 40;
 
 /// Watchers that a test may cancel have ids below this.
@@ -48,9 +48,9 @@ impl Watching {
         transmit(&mut self.send, union);
     }
 
-    /// Everything that was sent until all watchers have reached the newest revision, by watcher: each event,
-    /// and each response without events. The grouping of events into responses, and the order between
-    /// watchers, depend on the timing of threads and are ignored.
+    /// Collects, by watcher, every event and every response without events, until all watchers have reached the newest
+    /// revision. The grouping of events into responses, and the order between watchers, depend on thread timing and are
+    /// ignored.
     pub(super) async fn collect(&mut self) -> Vec<String> {
         let mut told: Vec<(i64, String)> = Vec::new();
         for _ in 0..ROUNDS_MAX {
@@ -72,7 +72,7 @@ impl Watching {
                     break;
                 }
                 if response.compact_revision != 0 {
-                    // Until it is cancelled, it counts as a watcher that has not caught up.
+                    // Until a compacted watcher is cancelled, it counts as not caught up.
                     let watch_id = response.watch_id;
                     self.send(RequestUnion::CancelRequest(WatchCancelRequest { watch_id }));
                 }

@@ -38,7 +38,7 @@ pub(super) struct World {
 /// The token for each of the two members.
 type Tokens = [String; 2];
 
-/// What root sees of a member.
+/// A member's contents as root sees them.
 #[derive(PartialEq, Debug)]
 struct Sight {
     kvs: Vec<proto::mvccpb::KeyValue>,
@@ -46,14 +46,14 @@ struct Sight {
 }
 
 impl World {
-    /// A world that begins at revision `start`, with an empty store.
+    /// A `World` that begins at revision `start`, with an empty store.
     pub(super) fn new(mut rng: Rng, name: String, start: i64) -> World {
         let policy = Policy::generate(&mut rng);
         let keys = Keys::generate(&mut rng, &policy);
         World { rng, name, policy, keys, head: start, compacted: start }
     }
 
-    /// Runs the world. Returns the revision at which the next one can begin.
+    /// Runs this `World`. Returns the revision at which the next `World` can begin.
     pub(super) async fn run(mut self, sides: &mut [Side; 2], totals: &mut Totals) -> i64 {
         let root = self.found(sides).await;
         let user = self.log_in(sides, USER).await;
@@ -372,8 +372,8 @@ impl World {
         Sight { kvs: RangeResponse::decode(range).expect("a reply").kvs, rest }
     }
 
-    /// Checks that the user has changed no key without write permission, and has attached no key to a lease
-    /// that holds such keys, because all keys of a lease expire together.
+    /// Checks that the user has changed no key without write permission. Also checks that the user has attached no key
+    /// to a lease that holds unwritable keys, because all keys of a lease expire together.
     fn check_untouched(&self, mut before: Sight, mut after: Sight, totals: &mut Totals) {
         let foreign: BTreeSet<i64> = before
             .kvs
