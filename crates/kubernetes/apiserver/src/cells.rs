@@ -110,7 +110,7 @@ fn selector(selector: Option<&Value>) -> String {
     if texts.is_empty() { NONE.to_owned() } else { texts.join(",") }
 }
 
-/// The time that has passed since a moment, such as `5m`.
+/// The time elapsed since a timestamp, such as `5m`.
 pub(crate) fn age(time: Option<&Value>, now: Moment) -> String {
     let moment = time.and_then(Value::as_str).and_then(Moment::parse);
     moment.map_or_else(|| "<unknown>".to_owned(), |moment| duration(now.seconds - moment.seconds))

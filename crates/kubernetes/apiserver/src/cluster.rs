@@ -1,4 +1,4 @@
-//! The objects of this server, as authentication and admission read them.
+//! Read access to this server's objects, for authentication and admission.
 
 pub(crate) mod converters;
 
@@ -44,7 +44,7 @@ impl ClusterView {
         self.store.cached(&prefix).objects(prefix)
     }
 
-    /// The key of an object. Names in references are not validated, and a slash would lead to another object.
+    /// The key of an object. Names in references are not validated, and a slash would resolve to another object's key.
     fn key_of(&self, resource: &Resource, namespace: &str, name: &str) -> Option<String> {
         let is_valid = !name.is_empty() && !name.contains('/') && !namespace.contains('/');
         is_valid.then(|| self.store.key(&resource.storage, namespace, name))

@@ -83,7 +83,7 @@ fn subresource_entry(resource: &Resource, subresource: &Subresource) -> Value {
     entry
 }
 
-/// The hash changes when objects are stored in another version. Clients compare it.
+/// The hash changes when the storage version changes. Clients use it to detect that.
 fn storage_hash(resource: &Resource) -> String {
     let text = format!("{}/{}/{}", resource.storage.group, resource.storage.version, resource.kind);
     let digest = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());

@@ -85,7 +85,7 @@ pub(crate) struct Call<'a> {
     pub(crate) record: Option<&'a Record>,
     /// Warnings for the client.
     warnings: Mutex<Vec<String>>,
-    /// The revision at which the namespace was seen to accept new objects, so that it is decoded only once.
+    /// The revision at which the namespace was seen to accept new objects, so that the namespace is decoded only once.
     open_namespace: OnceLock<Revision>,
 }
 
@@ -160,7 +160,7 @@ impl<'a> Call<'a> {
         Status::not_found(self.named(), &self.target.name)
     }
 
-    /// The store that keeps the resource.
+    /// The store that holds the resource.
     fn store(&self) -> &Store {
         self.engine.store.of(&self.key(""))
     }
@@ -216,7 +216,7 @@ impl<'a> Call<'a> {
     }
 }
 
-/// Limits the time of a write. Each of its attempts can wait for several webhooks.
+/// Applies the write timeout. Each attempt of a write can wait for several webhooks.
 async fn in_time<T>(write: impl Future<Output = Result<T>>) -> Result<T> {
     timeout(WRITE_TIME, write).await.unwrap_or_else(|_| Err(Status::timeout()))
 }

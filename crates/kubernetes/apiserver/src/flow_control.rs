@@ -47,7 +47,7 @@ pub(crate) struct Class {
     flow: Arc<str>,
 }
 
-/// The seats of a request, or its place in a queue, until this is dropped.
+/// Holds a request's seats, or its place in a queue, until it is dropped.
 pub(crate) struct Seat<'a> {
     control: &'a FlowControl,
     ticket: Ticket,
@@ -55,7 +55,7 @@ pub(crate) struct Seat<'a> {
 }
 
 impl FlowControl {
-    /// `None` if flow control is disabled, or there is no limit to divide.
+    /// `None` if flow control is disabled, or there is no concurrency limit to divide among the levels.
     pub(crate) fn new(settings: &Settings, metrics: &Arc<Metrics>) -> Option<FlowControl> {
         let total = settings.reads_in_flight_max.saturating_add(settings.writes_in_flight_max);
         let total = Some(total.min(i32::MAX.unsigned_abs()))
@@ -66,7 +66,7 @@ impl FlowControl {
         Some(FlowControl { total, metrics: Arc::clone(metrics), config: config.into(), seats: seats.into() })
     }
 
-    /// Puts all stored objects of the two resources into effect.
+    /// Puts the stored priority levels and flow schemas into effect.
     pub(crate) fn configure(&self, levels: Vec<Value>, schemas: Vec<Value>) {
         let config = Config::new(self.total, levels, schemas, &self.metrics.flows);
         self.seats().configure(&config.levels);
@@ -83,13 +83,13 @@ impl FlowControl {
         *self.config.write().unwrap_or_else(PoisonError::into_inner) = config;
     }
 
-    /// A user who is in neither of the groups of `catch-all` gets that schema, too.
+    /// A request that matches no schema gets `catch-all`, even if its user is in neither of that schema's groups.
     pub(crate) fn classify(&self, user: &User, target: &Target) -> Option<Class> {
         let config = self.config.read().unwrap_or_else(PoisonError::into_inner);
         let matching =
             config.schemas.iter().find(|own| own.rules.iter().any(|rule| rule.matches(user, target)));
         let schema = matching.or_else(|| config.schemas.iter().find(|own| own.name == "catch-all"))?;
-        // Names of schemas have no slash.
+        // Schema names contain no slash, so these flow names cannot collide.
         let flow = match schema.distinguisher {
             Distinguisher::User => format!("{}/{}", schema.name, user.name),
             Distinguisher::Namespace => format!("{}/{}", schema.name, target.namespace),
@@ -102,7 +102,7 @@ impl FlowControl {
     /// Waits for the seats of a request that reads the given number of objects.
     ///
     /// # Errors
-    /// `TooManyRequests` if it may not wait, or has waited for `patience`.
+    /// `TooManyRequests` if the request cannot be queued, or has waited for longer than `patience`.
     pub(crate) async fn enter<'a>(
         &'a self,
         class: &'a Class,

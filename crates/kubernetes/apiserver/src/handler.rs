@@ -55,7 +55,7 @@ const BODY_MAX: usize = 3 << 20;
 static NO_HEADERS: LazyLock<HeaderMap> = LazyLock::new(HeaderMap::new);
 const AUDIT_ID: header::HeaderName = header::HeaderName::from_static("audit-id");
 
-/// What serves the requests of clients.
+/// The state that is needed to serve client requests.
 pub(crate) struct Api {
     engine: Arc<Engine>,
     metrics: Arc<Metrics>,
@@ -93,7 +93,7 @@ impl Api {
     }
 }
 
-/// What is learned about a request while it is served, and is needed for any response.
+/// Information that is collected while a request is served, and is needed for every response.
 #[derive(Default)]
 struct Notes {
     /// Set once the user is known, unless the request is long-running.
@@ -252,7 +252,7 @@ async fn page(
     if path == "/version" {
         return pages::answer(engine, &parts, &query, &path).map(Answer::from);
     }
-    // The other pages grow with the number of definitions.
+    // The cost of the other pages grows with the number of CRDs, so a worker builds them.
     let own = Arc::clone(engine);
     engine
         .workers
@@ -330,7 +330,7 @@ fn labels(resource: &Arc<Resource>, target: &Target, parts: &Parts, query: &Quer
     }
 }
 
-/// The timeout of a request. Clients can ask for less than `most`, which is zero for no limit.
+/// The timeout of a request. Clients can ask for less than `most`. A `most` of zero means no limit.
 fn time_of(query: &Query, most: Duration) -> Result<Duration> {
     let most = if most.is_zero() { Duration::MAX } else { most };
     let Some(text) = query.get("timeout") else { return Ok(most) };

@@ -10,7 +10,7 @@ use crate::{engine::Engine, query::Query};
 /// How long log output may block.
 const LOG_PATIENCE: Duration = Duration::from_secs(120);
 
-/// Excluding this check excludes its other names, too.
+/// Excluding this check also excludes its aliases in `START_HOOKS`.
 const START: &str = "poststarthook/start-system-objects";
 
 /// The checks of every server, in the order of the output.
@@ -51,7 +51,7 @@ const START_HOOKS: [&str; 17] = [
 enum Check {
     Ping,
     Log,
-    /// With its index among all stores.
+    /// The number is the store's index among all stores.
     Store(usize),
     StoreReady(usize),
     Plugins,

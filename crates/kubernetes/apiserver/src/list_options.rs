@@ -19,7 +19,7 @@ const NOT_OLDER: &str = "NotOlderThan";
 pub(crate) struct Token {
     /// Negative for the current state.
     pub(crate) revision: i64,
-    /// The first key of the next page, without the prefix of the list. A token can therefore not point outside its list.
+    /// The first key of the next page, without the prefix of the list. So a token cannot point outside its list.
     pub(crate) start: String,
 }
 
@@ -50,7 +50,7 @@ impl Token {
     }
 }
 
-/// What a list asks for.
+/// The options of a list request.
 #[derive(Debug, PartialEq)]
 pub(crate) struct ListOptions {
     pub(crate) at: At,
@@ -99,7 +99,7 @@ impl ListOptions {
         let unreadable =
             |status: Status| Status::bad_request(format!("invalid resource version: {}", status.message));
         let (at, limit) = match (state_of(query).map_err(unreadable)?, matching) {
-            // Informers request pages at any revision, and are better served in a single response.
+            // Informers request pages with `resourceVersion=0`, and are better served in a single response.
             (At::Any, _) => (At::Any, usize::MAX),
             (At::NotOlder(revision), Some("Exact")) => (At::Exactly(revision), limit),
             // For compatibility, a limit without `resourceVersionMatch` requests exactly this revision.
@@ -110,7 +110,7 @@ impl ListOptions {
     }
 }
 
-/// What a watch asks for.
+/// The options of a watch request.
 #[derive(Debug, PartialEq)]
 pub(crate) struct WatchOptions {
     /// The state that is sent first, or after which changes are sent.
@@ -175,7 +175,7 @@ pub(crate) fn limit_of(query: &Query) -> Result<usize> {
     Ok(usize::try_from(integer(query, "limit")?).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX))
 }
 
-/// The length of the selectors. The work for each object grows with it.
+/// The length of the selectors. The work per object grows with this length.
 pub(crate) fn selector_bytes(query: &Query) -> usize {
     ["labelSelector", "fieldSelector"].into_iter().filter_map(|name| query.get(name)).map(str::len).sum()
 }

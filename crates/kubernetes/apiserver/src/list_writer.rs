@@ -18,7 +18,7 @@ use crate::{
     view, yaml,
 };
 
-/// A piece of the reply is closed when it has this size, in bytes.
+/// A new piece of the reply is started when the current one reaches this size, in bytes.
 const PIECE_BYTES: usize = 64 << 10;
 /// The number of the field `items` in list messages.
 const ITEMS: u32 = 2;
@@ -34,7 +34,7 @@ pub(crate) struct ListWriter<'r> {
     is_empty: bool,
     /// If the audit log needs the list: the function that formats an item, and the items so far.
     kept: Option<(Shown<'r>, String)>,
-    /// The table of flow schemas is sorted by precedence, so they are buffered here until the end.
+    /// The table of flow schemas is sorted by precedence, so its entries are buffered here until the end.
     ranked: Option<Vec<(i64, Entry)>>,
 }
 
@@ -93,7 +93,7 @@ impl<'r> ListWriter<'r> {
             }
         }
         if self.out.len() >= PIECE_BYTES {
-            // The copy has no spare capacity.
+            // Copying leaves the piece without spare capacity.
             self.pieces.push(Bytes::copy_from_slice(&self.out));
             self.out.clear();
         }

@@ -236,7 +236,7 @@ impl Metrics {
                 "Waits of lists for the cache.",
             ),
         };
-        // Both gauges exist from the start.
+        // Creates both gauges, so that they are exported from the start.
         drop([true, false].map(|is_read| metrics.in_flight(is_read)));
         metrics
     }
@@ -249,7 +249,7 @@ impl Metrics {
         Counted::new(self.in_flight.with(&[if is_read { "readOnly" } else { "mutating" }]))
     }
 
-    /// The group and the name of the resource with a path in the store.
+    /// The group and name of the resource that is stored under `path`.
     fn resource<'a>(&'a self, path: &'a str) -> (&'a str, &'a str) {
         match self.paths.get(path) {
             Some((group, plural)) => (group, plural),
@@ -280,7 +280,7 @@ impl Metrics {
         self.admission.write(&mut page);
         self.flows.write(&mut page);
         self.write_caches(catalog, store, &mut page);
-        // The other metrics on that page belong to an etcd member.
+        // Only the process metrics are taken: the rest of the telemetry page describes an etcd member.
         let is_of_process = |line: &&str| line.split(' ').take(3).any(|word| word.starts_with("process_"));
         page.extend(telemetry::page().split_inclusive('\n').filter(is_of_process));
         page

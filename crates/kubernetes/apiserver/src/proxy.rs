@@ -1,7 +1,8 @@
 //! Passes a request on to another server, and its response back. After `101 Switching Protocols`, as for WebSocket and
 //! SPDY, bytes are copied in both directions.
 //!
-//! Each request has a connection of its own. So a client can never send a second request with this server's certificate.
+//! Each request uses a dedicated connection, so a client can never send a second request with this server's
+//! certificate.
 
 pub(crate) mod links;
 
@@ -47,7 +48,7 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b
 pub(crate) struct Backend {
     pub(crate) host: String,
     pub(crate) port: u16,
-    /// With the name that the server's certificate must have.
+    /// The TLS configuration, and the name that the backend's certificate must have.
     pub(crate) tls: Option<(Arc<ClientConfig>, String)>,
     /// Escaped, and including the query.
     pub(crate) path: String,
@@ -59,7 +60,7 @@ impl Backend {
         if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
     }
 
-    /// Sends a request, and returns when the head of the response has arrived.
+    /// Sends a request, and returns once the response headers have arrived.
     pub(crate) async fn send(
         &self,
         method: Method,
@@ -172,7 +173,7 @@ pub(crate) fn headers_for(parts: &Parts, remote: &str, front_proxy: &FrontProxy)
     headers
 }
 
-/// Passes a response on. `kept` is dropped when all of it is sent, or when the upgraded connection ends.
+/// Passes a response on. `kept` is dropped when the whole response has been sent, or when the upgraded connection ends.
 pub(crate) fn relay(
     mut response: Response<Incoming>,
     was_upgrade: bool,

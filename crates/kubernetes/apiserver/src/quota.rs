@@ -4,8 +4,8 @@
 //! usage in the same transaction, so if two servers write at the same time, one of them fails and checks its write
 //! again.
 //!
-//! If another store keeps the object, the quota is written first. Its status then counts, too, as in Kubernetes: it includes
-//! what other servers have charged and not stored yet.
+//! If another store keeps the object, the quota is written first. The quota's status is then also taken into account,
+//! as in Kubernetes: it includes writes that other servers have charged but not yet stored.
 
 mod ledger;
 
@@ -41,7 +41,8 @@ pub(crate) struct Quotas {
 pub(crate) struct Charge<'a> {
     /// The keys of the quotas with the revisions that they had, and their new values.
     pub(crate) quotas: Vec<(String, Revision, Bytes)>,
-    /// Held until the write is done: charged writes of this server would fail each other's transactions.
+    /// Held until the write is done. Otherwise concurrent charged writes on this server would fail each other's
+    /// transactions.
     _turn: MutexGuard<'a, ()>,
 }
 
@@ -113,7 +114,7 @@ impl Quotas {
         Ok(Some(Charge { quotas: charged, _turn: turn }))
     }
 
-    /// The usage for the status of a quota. `quotas` is their resource.
+    /// The usage for the status of a quota. `quotas` is the `ResourceQuota` resource.
     pub(crate) fn used(&self, quotas: &Resource, namespace: &str, quota: &Value) -> Vec<(String, String)> {
         let (store, catalog, mut all) = (&self.cluster.store, self.cluster.catalog(), Usage::new());
         let (state, key) = (store.cache.any(), store.key(&quotas.storage, namespace, name(quota)));
@@ -150,8 +151,8 @@ impl Quotas {
         })
     }
 
-    /// Frees the totals that can no longer be asked for, and the old objects that they hold. `quotas` is the key prefix of
-    /// all quotas.
+    /// Frees the cached totals that are no longer needed, along with the old objects that they reference. `quotas` is
+    /// the key prefix of all quotas.
     pub(crate) fn tidy(&self, quotas: &str) {
         let store = &self.cluster.store;
         self.ledger.retain(|prefix| {

@@ -1,6 +1,7 @@
 //! The ranges of cluster IPs and node ports.
 //!
-//! As in Kubernetes, the start of a range is meant for services that choose their value. It is allocated only when the rest is full.
+//! As in Kubernetes, the start of a range is meant for services that request a specific value. Values are allocated
+//! from it automatically only when the rest is full.
 
 use std::{
     fmt,
@@ -85,8 +86,8 @@ impl AddressRange {
         self.host(address).is_some()
     }
 
-    /// A free address. The search starts after `latest`, so that it rarely passes addresses in use. It never returns
-    /// the first address, which may belong to the service `kubernetes`.
+    /// A free address. The search starts after `latest`, so that it rarely has to skip addresses that are in use. It
+    /// never returns the first address, which may belong to the service `kubernetes`.
     pub(crate) fn free(self, latest: Option<IpAddr>, is_taken: impl Fn(IpAddr) -> bool) -> Option<IpAddr> {
         let last = self.last_host();
         let chosen = (last / 16).clamp(16, 256).min(last.saturating_add(1)).max(2);

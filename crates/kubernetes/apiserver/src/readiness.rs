@@ -35,7 +35,7 @@ pub(crate) struct Readiness {
     start_failure: Mutex<Option<String>>,
     /// Definitions and roles up to this revision are in effect.
     applied: watch::Sender<Revision>,
-    /// True once the server is told to stop. A task keeps its receiver until it has cleaned up.
+    /// True once the server is told to stop. A task keeps its receiver until it has finished its cleanup.
     pub(crate) stopping: watch::Sender<bool>,
 }
 

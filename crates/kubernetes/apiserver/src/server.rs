@@ -49,7 +49,7 @@ const STOP_PAUSE: Duration = Duration::from_millis(10);
 const THREADS_MAX: usize = 4;
 /// Maximum number of worker threads. Most of them wait, for the store or for a webhook.
 const WORKERS_MAX: usize = 1024;
-/// The stack of threads that handle objects, with room for the deepest object, schema and expression.
+/// The stack size of threads that handle objects, with room for the deepest object, schema and expression.
 pub(crate) const STACK_BYTES: usize = kube_model::object::STACK_BYTES;
 
 /// Why the server does not start.
@@ -117,7 +117,8 @@ impl ApiServer {
             || self.network.as_ref().is_some_and(serve::Server::has_ended)
     }
 
-    /// Tells load balancers that the server is leaving, and then stops it. Running requests have a moment to finish.
+    /// Tells load balancers that the server is shutting down, and then stops it. Running requests have a moment to
+    /// finish.
     pub fn stop(mut self) {
         let (stopping, begun) = (&self.engine.readiness.stopping, Instant::now());
         stopping.send_replace(true);
@@ -170,7 +171,8 @@ pub fn start(
     let backends = BackendTls::read(&settings).map_err(StartError::File)?;
     let address =
         serve::Address::Tcp(std::net::SocketAddr::new(settings.bind_address, settings.port).to_string());
-    // Thousands of kubelets that waited in the backlog would all be served in the same moment.
+    // Binds without listening yet. Otherwise thousands of kubelets would wait in the backlog, and all be served at the
+    // same moment.
     let sockets = serve::reserve(&listen(address, tls, &settings))
         .map_err(|error| StartError::Listen(error.to_string()))?;
     let address = match settings.bind_address.is_unspecified() {
@@ -284,8 +286,8 @@ fn identity(settings: &Settings) -> Result<(serve::Tls, Option<Authority>), Star
         (pair.0.exists() && pair.1.exists() && !dir.join("ca.key").exists()).then_some(pair)
     });
     let needs_authority = given.is_none() || settings.client_ca.is_none();
-    // The server creates its own files anew at each start. It recognizes them by their `ca.key`. Files of
-    // other programs are kept.
+    // The server recreates its own certificate files at each start, and recognizes them by the presence of `ca.key`.
+    // Files from other programs are kept.
     let is_foreign = !dir.join("ca.key").exists()
         && ["ca.crt", "apiserver.crt", "apiserver.key"].iter().any(|name| dir.join(name).exists());
     let own_dir = if is_foreign { dir.join("own") } else { dir };
@@ -308,7 +310,7 @@ fn addresses(settings: &Settings) -> Vec<IpAddr> {
     addresses
 }
 
-/// What is read from files before the store is opened.
+/// The configuration that is read from files before the store is opened.
 struct Secrets {
     access: Access,
     backends: BackendTls,
@@ -357,7 +359,8 @@ fn begin(
             metrics,
             address,
         ));
-        // Both read all pods, and each request of a kubelet would wait for that.
+        // Both indexes read all pods. They are built up front, because every kubelet request would otherwise wait for
+        // them.
         if engine.access.authorizers.nodes.is_some() {
             let own = Arc::clone(&engine);
             let (indexed, ()) = tokio::join!(spawn_blocking(move || own.index_nodes()), index_pods(&engine));
@@ -374,7 +377,7 @@ fn begin(
                 () = background::run(&engine) => {}
             }
         }
-        // Jobs use the timers of this runtime until they finish.
+        // Keeps the runtime alive until the running jobs have finished, because they use its timers.
         let _ = tokio::time::timeout(GRACE, engine.workers.idle()).await;
     };
     let background =

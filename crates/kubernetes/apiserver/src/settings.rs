@@ -132,7 +132,7 @@ pub struct Settings {
     pub writes_in_flight_max: u32,
     /// `--enable-priority-and-fairness`.
     pub has_flow_control: bool,
-    /// Resources as `PLURAL` or `PLURAL.GROUP`, for which `--watch-cache-sizes` is zero.
+    /// The resources for which `--watch-cache-sizes` is zero, as `PLURAL` or `PLURAL.GROUP`.
     pub uncached: Vec<String>,
     /// Whether the server does the work of a controller manager, such as garbage collection.
     pub controllers: bool,
@@ -163,7 +163,7 @@ impl Settings {
     /// Parses the arguments of the program.
     ///
     /// # Errors
-    /// What is wrong with the arguments, and how to fix it.
+    /// Describes what is wrong with the arguments, and how to fix it.
     pub fn parse(program: Program, words: &[String]) -> Result<Command, String> {
         let mut given: BTreeMap<String, Vec<String>> = BTreeMap::new();
         let mut ignored = Vec::new();
@@ -340,7 +340,7 @@ impl Given {
         }
     }
 
-    /// As in Kubernetes, all sizes other than zero mean the same.
+    /// As in Kubernetes, all non-zero sizes have the same effect.
     fn uncached(&mut self) -> Result<Vec<String>, String> {
         let mut sizes = BTreeMap::new();
         for one in self.list("watch-cache-sizes") {

@@ -1,7 +1,7 @@
 //! Threads for work that grows with the request, so that the network threads never compute for long.
 //!
-//! A job has a thread for itself, but computes only while it holds one of a few turns. It gives its turn back whenever
-//! it waits, so a slow webhook does not block other jobs.
+//! Each job has a dedicated thread, but computes only while it holds one of a few permits, called turns. It releases
+//! its turn whenever it waits, so a slow webhook does not block other jobs.
 
 use std::{
     future::poll_fn,
@@ -42,7 +42,7 @@ impl Default for Lane {
 /// The shared budget for all heavy work.
 #[derive(Debug)]
 pub(crate) struct Workers {
-    /// Its blocking threads run the jobs, and it drives their sockets and timers.
+    /// The runtime that runs the jobs on its blocking threads, and drives their sockets and timers.
     runtime: Handle,
     turns: Arc<Semaphore>,
     bytes: Arc<Semaphore>,
@@ -73,7 +73,7 @@ impl Workers {
         self.run_in(Vec::new(), bytes, job).await
     }
 
-    /// Like [`Workers::run`]. For each turn, the job passes through the lanes, the narrowest first.
+    /// Like [`Workers::run`]. Before each turn, the job acquires a permit from each of `lanes`, the narrowest first.
     pub(crate) async fn run_in<T: Send + 'static>(
         &self,
         mut lanes: Vec<Lane>,

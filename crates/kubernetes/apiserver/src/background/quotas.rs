@@ -42,7 +42,7 @@ pub(super) async fn run(engine: &Engine, namespace: &str) -> Result<()> {
                 }
             }
         }
-        // If a write was charged in the meantime, its value is newer, and this patch fails.
+        // If a write was charged in the meantime, the usage that it stored is newer, so this patch must fail.
         cleaning::patch(&call, &json!({"metadata": cleaning::exactly(&quota), "status": change})).await?;
     }
     Ok(())

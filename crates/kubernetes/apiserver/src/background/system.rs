@@ -44,7 +44,7 @@ const RBAC: &str = "rbac.authorization.k8s.io";
 const AUTO_UPDATE: &str = "rbac.authorization.kubernetes.io/autoupdate";
 const NETWORKING: &str = "networking.k8s.io";
 
-/// Maximum number of writes in one transaction. The limit of etcd is a little higher.
+/// Maximum number of writes in one transaction. etcd's limit is a little higher.
 const AT_ONCE: usize = 100;
 
 /// Group, resource and content of an object.
@@ -68,7 +68,7 @@ pub(super) async fn make(engine: &Arc<Engine>) -> Result<()> {
         roles.push(role(&mut object));
     }
     if engine.settings.controllers {
-        // The controller would also add these rules, but only after the first requests.
+        // The aggregation controller would add these rules too, but only after the first requests have been served.
         Aggregation::fill_in(&mut roles);
     }
     objects.extend(plurals.into_iter().zip(roles).map(|(plural, role)| (RBAC, plural, role)));
@@ -83,13 +83,13 @@ pub(super) async fn make(engine: &Arc<Engine>) -> Result<()> {
     let (namespaces, others) = objects.split_at(NAMESPACES.len());
     all(engine, namespaces).await?;
     all(engine, others).await?;
-    // Both are created concurrently, since the first request waits for them.
+    // The service and the IP range are created concurrently, since the first request waits for both.
     let service = [("", "services", kubernetes(engine))];
     tokio::try_join!(all(engine, &service), range(engine)).map(drop)
 }
 
-/// Adds the missing rules to a default role, or the missing subjects to a binding, unless its annotation forbids it.
-/// The controllers of a newer Kubernetes need permissions that an older server did not grant.
+/// Adds the missing rules to a default role, or the missing subjects to a binding, unless the object's annotation
+/// forbids that. The controllers of a newer Kubernetes need permissions that an older server did not grant.
 async fn restore_rights(engine: &Engine, plural: &str, wanted: &Value) -> Result<()> {
     let catalog = engine.registry.catalog();
     let resource = catalog.resource(RBAC, "v1", plural).ok_or_else(Status::unknown_path)?;
@@ -131,8 +131,8 @@ async fn range(engine: &Engine) -> Result<()> {
     cleaning::change(engine, resource, &target, &json!({"status": {"conditions": [condition]}})).await
 }
 
-/// Creates the objects in an empty store with few transactions. A transaction fails if another server has
-/// created one of its objects; they are then created one by one.
+/// Creates the objects in an empty store with few transactions. A transaction fails if another server has created one
+/// of the objects in it; the objects are then created one by one.
 async fn make_together(engine: &Engine, objects: &[Wanted]) -> Result<()> {
     let catalog = engine.registry.catalog();
     let (user, query) = (itself(), Query::default());
@@ -150,13 +150,13 @@ async fn make_together(engine: &Engine, objects: &[Wanted]) -> Result<()> {
         let others = also.iter().map(|(key, _): &(String, _)| (key.clone(), Revision(0))).collect();
         let (store, write) =
             (engine.store.clone(), Write { seen: (key, Revision(0)), value, lease: None, others, also });
-        // The next part is prepared while this one is written.
+        // The next batch is prepared while this one is being written.
         commits.spawn(async move { store.commit(write).await });
         yield_now().await;
     }
     while let Some(done) = commits.join_next().await {
         if let Outcome::Written(revision) = done.map_err(Status::internal)?? {
-            // The cache then contains the objects, so that they are not created again.
+            // Waits until the cache contains the objects, so that they are not created again.
             engine.store.cache.at_least(revision).await?;
         }
     }
@@ -239,7 +239,7 @@ pub(super) async fn create(engine: &Engine, group: &str, plural: &str, object: V
     }
 }
 
-/// The target and body of a request by which this server creates an object.
+/// The target and body of the internal request that creates an object.
 fn creation(resource: &Resource, mut object: Value) -> (Target, Body) {
     let target = Target {
         verb: Verb::Create,

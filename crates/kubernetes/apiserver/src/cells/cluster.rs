@@ -1,4 +1,4 @@
-//! Cells of nodes, volumes, events, roles and definitions.
+//! Cells of nodes, volumes, events, roles and CRDs.
 
 use serde_json::{Value, json};
 

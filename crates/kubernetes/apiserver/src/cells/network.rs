@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{Function, NONE, joined, shown};
 use crate::object::{at, list, number, text};
 
-/// Maximum number of endpoints that are shown. Others are only counted.
+/// Maximum number of endpoints that are shown. The rest are only counted.
 const SHOWN_MAX: usize = 3;
 
 pub(super) fn function(name: &str) -> Option<Function> {

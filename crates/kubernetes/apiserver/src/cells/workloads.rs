@@ -111,7 +111,7 @@ impl Pod {
         }
     }
 
-    /// Sets the status of the init containers. Returns whether one of them has not finished successfully.
+    /// Derives the pod's status from its init containers. Returns whether any of them has not finished successfully.
     fn initialize(&mut self, pod: &Value, sidecars: &[&str]) -> bool {
         let total = list(pod, "spec.initContainers").len();
         for (index, container) in list(pod, "status.initContainerStatuses").iter().enumerate() {

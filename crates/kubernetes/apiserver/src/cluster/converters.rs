@@ -22,7 +22,7 @@ use crate::{
 const TIME: Duration = Duration::from_secs(30);
 /// Maximum number of objects in one call. Longer lists need several calls.
 const OBJECTS_MAX: usize = 1000;
-/// Fields that a conversion must not change: the names in errors, and the paths.
+/// Fields that a conversion must not change, each as its name in errors and its path.
 const IDENTITY: [(&str, &str); 4] = [
     ("kind", "kind"),
     ("name", "metadata.name"),
@@ -115,7 +115,7 @@ fn restored(mut new: Value, old: &Value, wanted: &str) -> std::result::Result<Va
     Ok(new)
 }
 
-/// Converts objects to the version of a resource, unless they have it already.
+/// Converts objects to the version of `resource`, unless they are already in that version.
 ///
 /// # Errors
 /// When the conversion webhook fails.
@@ -145,7 +145,7 @@ pub(crate) async fn convert_all(
     Ok(())
 }
 
-/// Returns the object in the version in which it is stored. This can need a conversion webhook.
+/// Converts the object to its storage version. This may call a conversion webhook.
 ///
 /// # Errors
 /// When the webhook fails.

@@ -22,7 +22,7 @@ fn each(aggregated: &Aggregated, mut add: impl FnMut(&str, &str, &Remote)) {
     sorted.into_iter().for_each(|((group, version), remote)| add(group, version, remote));
 }
 
-/// The element of a list that has `wanted` at a path. It is appended if there is none.
+/// Finds the list element that has the value `wanted` at `path`, and appends one if there is none.
 fn element<'a>(list: &'a mut Value, path: &str, wanted: &str) -> &'a mut Value {
     let mut elements = list.as_array_mut().map(std::mem::take).unwrap_or_default();
     let at = elements.iter().position(|own| text(own, path) == wanted).unwrap_or_else(|| {
@@ -64,7 +64,7 @@ pub(crate) fn add_resources(aggregated: &Aggregated, document: &mut Value) {
 pub(crate) fn add_schemas(aggregated: &Aggregated, index: &mut Value) {
     each(aggregated, |group, version, remote| {
         let Some(known) = remote.documents().filter(|known| !known.schemas.is_null()) else { return };
-        // Only the hash is taken from the other server, which must not send clients elsewhere.
+        // Only the hash is taken from the aggregated server, so that it cannot direct clients to another URL.
         let (path, query) = (
             format!("apis/{group}/{version}"),
             text(&known.schemas, "serverRelativeURL").split_once('?').unwrap_or_default().1,

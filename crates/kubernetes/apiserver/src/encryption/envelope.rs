@@ -1,9 +1,8 @@
 //! The `kms` provider, with version 2 of its protocol.
 //!
-//! Each value has a key of its own, derived from a seed. A server generates one seed per plugin key. The plugin
-//! encrypts the seed, and each value carries the encrypted seed. Sealing and opening never call the plugin:
-//! [`Envelope::probe`] gets the seed for writing, and [`Envelope::learn`] gets the seeds of stored values before the
-//! store returns them.
+//! Each value has its own key, derived from a seed. A server generates one seed per plugin key. The plugin encrypts the
+//! seed, and each value carries the encrypted seed. Sealing and opening never call the plugin: [`Envelope::probe`] gets
+//! the seed for writing, and [`Envelope::learn`] gets the seeds of stored values before the store returns them.
 
 use std::{
     collections::BTreeMap,
@@ -31,7 +30,7 @@ const SEED: i32 = 1;
 /// The random bytes from which a value's key is derived.
 const INFO_BYTES: usize = 32;
 
-/// What follows the prefix of a value.
+/// The part of a stored value that follows the prefix.
 #[derive(Clone, PartialEq, Message)]
 struct Sealed {
     #[prost(bytes = "vec", tag = "1")]
@@ -51,7 +50,7 @@ struct Sealed {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Source(Vec<u8>);
 
-/// The calls of a KMS plugin. They block.
+/// The calls to a KMS plugin. All of them block.
 trait Plugin: Send + Sync {
     fn current_id(&self) -> Result<String, WrapError>;
     fn wrap(&self, secret: &KeyBytes) -> Result<WrappedKey, WrapError>;
@@ -81,9 +80,11 @@ pub(super) struct Envelope {
 
 #[derive(Default)]
 struct State {
-    /// The seed used for encryption, its form in stored values, and when its key was confirmed.
+    /// The seed used for encryption, its encrypted form as stored in values, and when the plugin last confirmed its
+    /// key.
     writing: Option<(KeyBytes, Sealed, Instant)>,
-    /// The secrets of stored values, or why the plugin refuses them.
+    /// The decrypted secret for each encrypted secret in stored values, or the reason why the plugin refused to decrypt
+    /// it.
     secrets: BTreeMap<Source, Result<KeyBytes, String>>,
     /// The error of the last probe.
     problem: Option<String>,
@@ -136,7 +137,7 @@ impl Envelope {
         stored.starts_with(&self.prefix)
     }
 
-    /// The encrypted data of a value, and the rest of it.
+    /// Splits a stored value into its ciphertext and the remaining fields.
     fn parts(&self, stored: &[u8]) -> Option<(Vec<u8>, Sealed)> {
         let mut sealed = Sealed::decode(stored.strip_prefix(&self.prefix[..])?).ok()?;
         let is_valid = [KEY, SEED].contains(&sealed.source_type)
@@ -178,7 +179,8 @@ impl Envelope {
         self.parts(stored).is_some_and(|(_, own)| own.source_type == SEED && Some(own.key_id) == current)
     }
 
-    /// The secret of a value of this provider, if the plugin has yet to decrypt it.
+    /// The encrypted secret of a stored value, if the value belongs to this provider and the plugin has not decrypted
+    /// the secret yet.
     pub(super) fn unknown_source(&self, stored: &[u8]) -> Option<Source> {
         let source = Source(self.parts(stored)?.1.encode_to_vec());
         (!self.state().secrets.contains_key(&source)).then_some(source)
@@ -238,7 +240,7 @@ impl Envelope {
         Ok(())
     }
 
-    /// What went wrong when the plugin was last called.
+    /// The error from the last call to the plugin, if any.
     pub(super) fn problem(&self) -> Option<String> {
         self.state().problem.clone()
     }

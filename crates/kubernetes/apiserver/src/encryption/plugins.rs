@@ -39,7 +39,7 @@ impl Plugins {
     }
 
     /// # Errors
-    /// The problem of the first plugin that has one.
+    /// The error of the first plugin that is unhealthy.
     pub(crate) fn check(&self) -> Result<(), String> {
         self.0.iter().find_map(|envelope| envelope.problem()).map_or(Ok(()), Err)
     }
@@ -58,7 +58,8 @@ async fn probe(envelope: &Arc<Envelope>, known: Option<String>) {
     }
 }
 
-/// If a value were handed out while its plugin is down, a policy or a quota in it would count as absent.
+/// If a value were released while its plugin is down, it could not be decrypted, and the policy or quota that it holds
+/// would be treated as absent.
 impl Gate for Plugins {
     fn hold(&self, value: &[u8]) -> Option<Passage> {
         let (envelope, source) =

@@ -23,7 +23,7 @@ pub(super) struct Cipher {
 pub(super) enum Provider {
     /// No encryption.
     Identity,
-    /// One key of the file. A value is the prefix and the sealed text.
+    /// One key of the file. A value is the prefix followed by the ciphertext.
     Key {
         prefix: Vec<u8>,
         mode: Mode,

@@ -47,8 +47,8 @@ enum Refusal {
 }
 
 impl Addresses {
-    /// Allocates the cluster IPs and node ports that a service needs. The caller writes the returned keys in
-    /// the same transaction as the service, and keeps the allocation until then.
+    /// Allocates the cluster IPs and node ports that a service needs. The caller writes the returned keys in the same
+    /// transaction as the service, and holds the `Allocation` until that transaction has finished.
     pub(super) async fn give(
         &self,
         call: &Call<'_>,
@@ -91,7 +91,7 @@ impl Addresses {
         let range = json!({"kind": "RangeAllocation", "apiVersion": "v1", "metadata": {}, "range": range, "data": bits});
         let mut also = vec![(key.clone(), codec::write(Media::Protobuf, &range, false)?.into())];
         for address in addresses {
-            // This fails if the service has no name that a reference can hold.
+            // This fails if the service's name is not valid in the record's parent reference.
             also.push(records::record(call, address, &name).map_err(|status| {
                 let why = format!("failed to allocate IP: {}", status.message);
                 invalid(vec![Cause::invalid(
@@ -105,7 +105,7 @@ impl Addresses {
             }
         }
         // Webhooks can be slow, and can write services themselves, so the lock is released. Two requests can then
-        // allocate the same values; one of them fails its transaction and tries again.
+        // allocate the same values; one of them fails its transaction and retries.
         let turn = (!admission::may_take_long(call.engine)).then_some(usage);
         Ok(Some(Allocation { seen: (key, revision), also, _turn: turn }))
     }

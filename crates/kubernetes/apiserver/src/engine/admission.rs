@@ -83,7 +83,7 @@ fn shown<'v>(call: &Call<'_>, object: &'v Value) -> Cow<'v, Value> {
 }
 
 /// Lets plugins, policies and webhooks change an object before it is completed and validated. `old` is the object that
-/// it replaces. If policies or webhooks change it, returns the object as it was before their first change.
+/// it replaces. If a policy or a webhook changes the object, returns the object as it was before their first change.
 ///
 /// # Errors
 /// When one of them refuses it, or a required webhook fails.
@@ -107,8 +107,9 @@ pub(crate) async fn mutate(
     Ok(None)
 }
 
-/// Validates an object in its final form. `old` is the object that it replaces. The result contains the
-/// quotas that the write is charged to. The caller writes them in the same transaction, and holds the result until then.
+/// Validates an object in its final form. `old` is the object that it replaces. The result contains the quotas that the
+/// write is charged to. The caller writes the quotas in the same transaction as the object, and holds the result until
+/// that has finished.
 ///
 /// # Errors
 /// When a plugin, a policy, a webhook or a quota refuses it, or a required webhook fails.

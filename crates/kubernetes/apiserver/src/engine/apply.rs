@@ -1,4 +1,5 @@
-//! Server-side apply. The field manager merges the configuration; here it is decoded, and so is the result.
+//! Server-side apply. This module decodes the applied configuration and the merged result; the field manager does the
+//! merging.
 
 use kube_model::{
     catalog::{Schema, split_api_version},
@@ -14,9 +15,9 @@ use serde_json::{Map, Value};
 
 use super::Call;
 
-/// Decodes a configuration. No defaults are applied, since its manager would then own them.
+/// Decodes a configuration. No defaults are applied, since the field manager would then own the defaulted fields.
 pub(super) fn read(call: &Call<'_>, bytes: &[u8]) -> Result<Value> {
-    // Most clients send JSON, which is valid YAML, and has a faster parser.
+    // Most clients send JSON, which is also valid YAML but is faster to parse as JSON.
     let as_json = json::read(bytes).ok().filter(|read| read.duplicates.is_empty());
     let read = as_json.map_or_else(|| yaml::read_body(bytes), Ok);
     let mut read = read.map_err(|why| {

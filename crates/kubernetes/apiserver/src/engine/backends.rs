@@ -41,7 +41,7 @@ pub(crate) async fn backend(call: &Call<'_>, rest: &str) -> Result<Option<Backen
             .authorizers
             .authorize(call.user, &Target { verb: Verb::Create, ..call.target.clone() })?;
     }
-    // A policy must see the path as its server will read it.
+    // A policy must see the decoded path, which is how the backend will read it.
     admission::connect(call, &query::decode(rest.split('?').next().unwrap_or_default(), false)).await?;
     if subresource == "proxy" {
         return proxied(call, rest).await.map(Some);
@@ -164,7 +164,7 @@ async fn proxied(call: &Call<'_>, rest: &str) -> Result<Backend> {
         }
         _ => endpoint(call, Service::of(&object), port).await?,
     };
-    // This server sends no client certificate to pods, and does not verify theirs.
+    // This server sends no client certificate to pods, and does not verify their certificates.
     let tls = (scheme == "https").then(|| (Arc::clone(&call.engine.backends.pods), host.clone()));
     Ok(Backend { host, port, tls, path })
 }

@@ -12,10 +12,10 @@ use serde_json::Value;
 
 use super::{Call, commit, update::check_precondition};
 
-/// Attempts to change a pod while other requests change it.
+/// Maximum number of attempts to update a pod when other writes conflict.
 const TRIES: usize = 20;
 
-/// Assigns the pod that a valid binding names. It was sent to the subresource of the pod, or to `bindings`.
+/// Assigns the pod named in a valid binding. The binding was sent to the pod's `binding` subresource, or to `bindings`.
 pub(super) async fn bind(call: &Call<'_>, binding: &Value) -> Result<()> {
     let (binding, catalog) = (Binding::of(binding), call.engine.registry.catalog());
     let (sent, name) = (binding.metadata(), binding.metadata().name().get());
@@ -24,7 +24,7 @@ pub(super) async fn bind(call: &Call<'_>, binding: &Value) -> Result<()> {
     let call = &Call::new(call.engine, pods, &target, call.query, call.user, "")?;
     for _ in 0..TRIES {
         let old = call.read(name).await?.ok_or_else(|| call.not_found())?;
-        // The scheduler means the pod that it saw, not a later pod with the same name.
+        // The binding applies to the pod that the scheduler saw, not to a later pod with the same name.
         check_precondition(call, "UID", sent.uid().get(), meta(&old).uid().get())?;
         check_precondition(
             call,
@@ -69,7 +69,7 @@ fn assign(mut pod: PodMut<'_>, binding: Binding<'_>) {
     set_condition(pod, "PodScheduled", "", "");
 }
 
-/// Makes a condition of a pod true. If it already is, it keeps the time of its last transition.
+/// Sets a pod condition to true. A condition that is already true keeps its last transition time.
 pub(super) fn set_condition(mut pod: PodMut<'_>, name: &str, reason: &str, message: &str) {
     let mut status = pod.status();
     let known = status.read().conditions().iter().position(|condition| condition.r#type() == name);

@@ -35,7 +35,7 @@ pub(super) enum Stored {
     Outdated,
 }
 
-/// What belongs to the transaction of a write, besides its object.
+/// The parts of a write's transaction other than the object itself.
 #[derive(Default)]
 pub(super) struct Extras<'a> {
     /// The namespace and the definition, which must be unchanged.
@@ -146,8 +146,9 @@ pub(super) async fn remove(call: &Call<'_>, old: &Value, dry_run: bool) -> Resul
     Ok(Some(revision))
 }
 
-/// Whether an object is stored under an outdated encryption key, or a custom resource in another version or without new
-/// defaults. It is then rewritten even by a no-op update: this is how users rotate keys and migrate versions.
+/// Whether the stored form is outdated: the object is encrypted with an old key, or is a custom resource that is in
+/// another version or lacks new defaults. Such an object is rewritten even by a no-op update, which is how users rotate
+/// keys and migrate versions.
 async fn has_old_form(call: &Call<'_>, name: &str, new: &[u8]) -> Result<bool> {
     let (cipher, is_custom) = (call.resource.storage.cipher.as_ref(), call.resource.definition.is_some());
     if cipher.is_none() && !is_custom {
@@ -160,7 +161,7 @@ async fn has_old_form(call: &Call<'_>, name: &str, new: &[u8]) -> Result<bool> {
         || (is_custom && !codec::has_same_content(call.resource, old, codec::Raw { bytes: new, ..old })?))
 }
 
-/// Whether an update changes nothing but the times of its field managers.
+/// Whether an update changes nothing but the timestamps in `managedFields`.
 fn is_same(object: &mut Value, old: &Value) -> bool {
     let (owners, before) = (meta(object).managed_fields(), meta(old).managed_fields());
     if owners.json() == before.json() {

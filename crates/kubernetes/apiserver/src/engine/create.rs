@@ -15,7 +15,7 @@ use super::{
     pipeline, revision_of, subresources,
 };
 
-/// Attempts to find a free name, and to write while namespace, quotas or allocations keep changing.
+/// Maximum number of attempts, whether a generated name is taken or the namespace, quotas or allocations keep changing.
 const TRIES: usize = 16;
 
 /// Creates an object from what a client has sent.

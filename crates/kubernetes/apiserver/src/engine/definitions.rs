@@ -1,4 +1,4 @@
-//! Establishes definitions of custom resources, with a write of their status.
+//! Establishes CRDs by writing their status.
 //!
 //! In Kubernetes a controller does that a moment after the request. Here the request does it before it is answered, so
 //! that the next request finds the resource. The controller only catches up if the server stopped in between.
@@ -28,7 +28,8 @@ pub(crate) async fn establish(engine: &Engine, resource: &Resource, name: &str) 
     .await
 }
 
-/// Establishes the definitions that were waiting for the names of this definition, which has changed or is gone.
+/// Establishes the CRDs that were waiting for this CRD to release its names. Called after it has changed or been
+/// deleted.
 pub(super) async fn establish_waiting(engine: &Engine, resource: &Resource, name: &str) -> Result<()> {
     let group = name.find('.').map_or(name, |at| &name[at..]);
     let (state, prefix) =
@@ -57,7 +58,7 @@ pub(crate) async fn write_status(
     for _ in 0..TRIES {
         let Some(old) = call.read(name).await? else { break };
         let Some(mut new) = changed(&old) else {
-            // The controller may have been faster.
+            // The controller may have written the status first.
             engine.readiness.wait_until_applied(resource, revision_of(&old)?.unwrap_or_default()).await;
             break;
         };

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{engine::admission, list_options::limit_of};
 
-/// Attempts at a deletion, if other writes conflict with it.
+/// Maximum number of attempts at a deletion when other writes conflict.
 const TRIES: usize = 50;
 /// The finalizer of deletions that keep the dependents.
 pub(crate) const ORPHAN: &str = "orphan";
@@ -49,8 +49,8 @@ pub(crate) async fn delete(call: &Call<'_>, deletion: &Deletion) -> Result<Writt
     ))
 }
 
-/// Deletes the objects that the request selects, up to its limit. `take` gets them as they were before. Returns the metadata
-/// of their list.
+/// Deletes the objects that the request selects, up to its limit. `take` receives each object as it was before the
+/// deletion. Returns the list metadata.
 pub(crate) async fn delete_collection(
     call: &Call<'_>,
     deletion: &Deletion,
@@ -105,7 +105,8 @@ pub(super) async fn remove(call: &Call<'_>, name: &str, deletion: &Deletion) -> 
     Err(Status::stale(call.named(), name))
 }
 
-/// The writes of a deletion. With a zero grace period both are made, so that watchers see the deletion time.
+/// The writes that a deletion makes: marking the object, removing it, or both. With a zero grace period both are made,
+/// so that watchers see the deletion timestamp.
 struct Plan {
     /// The state to store.
     marked: Option<Value>,
@@ -132,10 +133,11 @@ fn plan(call: &Call<'_>, strategy: &Write<'_>, deletion: &Deletion, old: &Value)
             seconds.map(|seconds| (now + seconds, seconds))
         }
     };
-    // A kind whose strategy marks its objects is a container, whose controller deletes the contents first.
+    // If the strategy has marked the object, it contains other objects (as a namespace does), which its controller
+    // deletes first.
     let is_container = marked != *old;
     if deadline.is_some() || hooks::takes_policy(call) {
-        // For other kinds, and for later deletions, this old option means "in the background".
+        // For other kinds, and for repeated deletions, the legacy `orphanDependents: false` means background deletion.
         let waits = call.is_of_namespaces()
             && deadline.is_none()
             && deletion.view().orphan_dependents().opt() == Some(false);

@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use super::{Call, binding::set_condition, commit, delete::remove, options::Deletion, revision_of};
 
-/// Attempts to update a budget, or to delete a pod, while other requests change it.
+/// Maximum number of attempts to update a budget or delete a pod when other writes conflict.
 const TRIES: usize = 20;
 /// Maximum number of disrupted pods that a budget records.
 const PODS_MAX: usize = 2000;
@@ -129,7 +129,7 @@ async fn budget_of(call: &Call<'_>, resource: &Resource, pod: &Value) -> Result<
     Ok(found)
 }
 
-/// A budget protects a pod that is not ready only if its policy says so and too few others are healthy.
+/// A pod that is not ready is protected only if the budget's policy is not `AlwaysAllow` and too few pods are healthy.
 fn protects(budget: PodDisruptionBudget<'_>, pod: Pod<'_>) -> bool {
     let is_ready = pod.status().conditions().iter().any(|it| it.r#type() == "Ready" && it.status() == "True");
     let (healthy, wanted) =

@@ -32,8 +32,9 @@ fn is_definitions(resource: &Resource) -> bool {
     is(resource, DEFINITIONS)
 }
 
-/// Refuses a new object whose namespace or definition does not exist or is being deleted. Returns their keys and
-/// revisions, which must be unchanged when the object is written: no object may outlive them.
+/// Refuses a new object whose namespace or definition does not exist or is being deleted. Returns the keys and
+/// revisions of both. They must be unchanged when the object is written, so that no object outlives its namespace or
+/// CRD.
 pub(super) async fn check_container(call: &Call<'_>, object: &Value, reads: Reads) -> Result<Vec<Seen>> {
     let name = meta(object).name().get();
     let namespace = namespace_is_open(call, name, reads).await?;
@@ -118,7 +119,7 @@ pub(super) async fn after_removal(call: &Call<'_>, old: &Value) {
     }
 }
 
-/// The request has succeeded anyway. A controller, or the next write, tries again.
+/// Only logs the error: the request itself has succeeded, and a controller or the next write retries.
 fn report(written: Result<()>) {
     if let Err(status) = written {
         telemetry::log!(Warn, "the status of a CRD or APIService has not been written yet", "error" => status.message);
@@ -140,7 +141,7 @@ pub(super) async fn lease(call: &Call<'_>) -> Result<Option<LeaseId>> {
     Ok(if is_event { Some(call.store().shared_lease(call.engine.settings.event_ttl).await?) } else { None })
 }
 
-/// Refuses to delete what the server cannot work without.
+/// Refuses to delete objects that the server depends on.
 pub(super) fn check_deletion(call: &Call<'_>, name: &str) -> Result<()> {
     let why = match name {
         _ if call.is_of_namespaces() && IMMORTAL.contains(&name) => "this namespace may not be deleted",
@@ -152,7 +153,8 @@ pub(super) fn check_deletion(call: &Call<'_>, name: &str) -> Result<()> {
     Err(Status::forbidden(call.named(), name, why))
 }
 
-/// Whether the first deletion of an object takes a propagation policy. A definition first deletes its custom resources.
+/// Whether the first delete request for an object applies a propagation policy. It does not for a CRD, whose custom
+/// resources are deleted first.
 pub(super) fn takes_policy(call: &Call<'_>) -> bool {
     !is_definitions(call.resource)
 }
@@ -161,7 +163,7 @@ pub(super) fn takes_policy(call: &Call<'_>) -> bool {
 /// may drop it.
 pub(super) fn protection(call: &Call<'_>) -> Option<&'static str> {
     let settings = &call.engine.settings;
-    // Without the controllers of this server, the controller manager restores the finalizer.
+    // If this server's controllers are disabled, the controller manager restores the finalizer.
     let is_off =
         !settings.controllers || settings.plugins_off.iter().any(|off| off == "StorageObjectInUseProtection");
     protection_of(call.resource).filter(|_| !is_off)

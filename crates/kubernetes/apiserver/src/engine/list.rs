@@ -22,7 +22,7 @@ const BATCH_BYTES: usize = 512 << 10;
 /// An object of a list, with its converted form if its resource has a conversion webhook.
 pub(super) type Selected<'o> = (&'o Object, Option<Value>);
 
-/// Gets each object of a list, as in [`Selected`].
+/// A callback that receives each object of a list, in the form of [`Selected`].
 pub(crate) type Take<'t> = dyn FnMut(&Object, Option<Value>) -> Result<()> + 't;
 
 /// The outcome of a list.
@@ -30,8 +30,8 @@ pub(crate) type Take<'t> = dyn FnMut(&Object, Option<Value>) -> Result<()> + 't;
 pub(crate) enum Listed {
     /// A page, with its list metadata.
     Page(Value),
-    /// The state behind the earlier pages is no longer available. This `Status` has a token to continue in the current
-    /// state.
+    /// The revision that the earlier pages were read at is no longer available. This `Status` has a token to continue
+    /// at the current revision.
     Expired(Value),
 }
 
@@ -86,7 +86,7 @@ pub(super) async fn select(call: &Call<'_>, limit: usize, take: &mut Take<'_>) -
     Ok((names, revision))
 }
 
-/// Where a page has ended.
+/// The position at which a page ended.
 #[derive(Debug, Default)]
 struct Page {
     revision: i64,
@@ -126,7 +126,7 @@ async fn page(
     if let Some(name) = only {
         start = start.max(format!("{prefix}{name}"));
     }
-    // One more object shows whether there is another page.
+    // Reading one extra object shows whether there is another page.
     let needed = if is_single {
         1
     } else if has_selector {
@@ -165,7 +165,8 @@ pub(super) fn only_name<'s>(call: &Call<'_>, selector: &'s Selector) -> Option<&
     selector.required("metadata.name").filter(|_| !call.resource.namespaced || !call.namespace().is_empty())
 }
 
-/// Filters out the objects of other nodes, if there are enough objects to use an index. Such a request is never light.
+/// Filters out the objects of other nodes, if there are enough objects to justify an index. A request with that many
+/// objects always runs on a worker.
 pub(super) async fn narrow(
     store: &Store,
     resource: &Resource,
@@ -179,7 +180,7 @@ pub(super) async fn narrow(
     }
 }
 
-/// At most `most` objects.
+/// Takes the next batch, of at most `most` objects.
 pub(super) fn next_batch<'o>(
     rest: &mut dyn Iterator<Item = &'o Arc<Object>>,
     most: usize,
@@ -224,7 +225,7 @@ pub(super) async fn selected<'o>(
     Ok(selected)
 }
 
-/// Builds the index for the lists of kubelets, many of which come in the first seconds after a restart.
+/// Builds the index that serves kubelets' pod lists. Many such lists arrive in the first seconds after a restart.
 pub(crate) async fn index_pods(engine: &Engine) {
     if let Some(pods) = engine.registry.catalog().resource("", "v1", "pods") {
         let (prefix, selector) =

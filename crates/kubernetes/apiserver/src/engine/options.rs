@@ -122,7 +122,7 @@ impl Deletion {
         Deletion::of_tree(call, body)
     }
 
-    /// Like [`Deletion::read`], for options within another object, whose kind does not matter.
+    /// Like [`Deletion::read`], for options embedded in another object. Their `kind` is not checked.
     pub(super) fn of_tree(call: &Call<'_>, body: Option<&Value>) -> Result<Deletion> {
         let mut deletion = match body.zip(TYPES.named(DeleteOptions::TYPE)) {
             Some((body, id)) => {
@@ -155,7 +155,7 @@ impl Deletion {
         }
         query.all("propagationPolicy").next().inspect(|policy| options.propagation_policy().set(policy));
         query.get("uid").inspect(|uid| options.preconditions().uid().set(uid));
-        // For a collection, this is the version of the list.
+        // For a collection, `resourceVersion` applies to the list and is not a precondition.
         if let Some(version) = query.get("resourceVersion").filter(|_| !call.target.name.is_empty()) {
             options.preconditions().resource_version().set(version);
         }
@@ -243,7 +243,7 @@ impl Deletion {
                 "the {what} in the precondition ({wanted}) does not match the {what} in record ({now}). The object might have been {hint}"
             );
             let mut kind = call.resource.named_kind();
-            // Both groups of events are stored as one kind.
+            // Events of both API groups are stored as one kind.
             if kind.group == "events.k8s.io" {
                 kind.group = "";
             }

@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::Call;
 use crate::cluster::converters;
 
-/// What a [`FieldManager`] borrows.
+/// Holds the data that a [`FieldManager`] borrows.
 pub(super) struct Owners<'a> {
     call: &'a Call<'a>,
     catalog: Arc<Catalog>,

@@ -125,7 +125,7 @@ pub(super) fn patched(call: &Call<'_>, old: &Value, patch: &Patch) -> Result<Val
     let (mut object, mut source) = (old.clone(), Source::Text);
     match (patch.kind, &kind.schema) {
         (PatchKind::Json, _) => json_patch(&mut object, &patch.change).map_err(|why| {
-            // Kubernetes does not say why.
+            // Kubernetes' message does not include the reason.
             let message = format!("the server rejected our request due to an error in our request: {why}");
             Status { message, ..Status::invalid(NO_KIND, "", Vec::new()) }
         })?,

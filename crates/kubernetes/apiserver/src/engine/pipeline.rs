@@ -5,8 +5,8 @@
 //! 3. [`mutate`]: mutating admission
 //! 4. [`store`]: prepare, validate, validating admission, and the transaction
 //!
-//! A patch replaces the first step, and server-side apply replaces the first two. What a kind does in a step is in its
-//! strategy (`kube_validation`), or in `hooks` if it needs the store.
+//! A patch replaces the first step, and server-side apply replaces the first two. Kind-specific behaviour is in the
+//! kind's strategy (`kube_validation`), or in `hooks` if it needs the store.
 //!
 //! The futures of admission are boxed. They are large, and would be copied into the stack frame of each caller.
 
@@ -37,7 +37,7 @@ pub(super) fn decode(call: &Call<'_>, body: Body, stored: Option<&Value>) -> Res
     place(call, &mut object).map(|()| object)
 }
 
-/// Gives an object the namespace of the request.
+/// Sets an object's namespace from the request.
 pub(super) fn place(call: &Call<'_>, object: &mut Value) -> Result<()> {
     let (given, wanted) = (meta(object).namespace().get(), call.namespace());
     if call.resource.namespaced && wanted.is_empty() {
@@ -53,7 +53,7 @@ pub(super) fn place(call: &Call<'_>, object: &mut Value) -> Result<()> {
     Ok(())
 }
 
-/// Checks that an object has the name in the path. The rights of the user were checked for that name.
+/// Checks that an object has the name in the path. The user was authorized for that name.
 pub(super) fn check_name(call: &Call<'_>, object: &Value) -> Result<()> {
     let wanted = &call.target.name;
     Err(Status::bad_request(match meta(object).name().get() {
@@ -120,7 +120,7 @@ pub(super) async fn store(
             .await?
             .map_or(Stored::Changed, |_| Stored::Written(object)));
     }
-    // Encoding can call a conversion webhook. It comes before validating admission, which takes the lock of a quota.
+    // Encoding can call a conversion webhook. It runs before validating admission, which takes the lock of a quota.
     let encoded = commit::encode(call, &object).await?;
     let charge = Box::pin(admission::validate(call, &object, old)).await?;
     let extras = Extras { containers, allocation: allocation.as_ref(), charge: charge.as_ref() };
@@ -172,7 +172,8 @@ pub(super) fn complete(
     check_depth(object).map_err(Status::bad_request)
 }
 
-/// Clients may omit server-managed metadata. If they send different values, validation rejects some of them.
+/// Clients may omit server-managed metadata. Some of the values that they do send are kept here, so that validation can
+/// reject a change.
 fn keep_system_fields(object: &mut Value, old: &Value) {
     let (mut new, old) = (meta_mut(object), meta(old));
     new.generation().copy_from(old.generation());

@@ -1,4 +1,4 @@
-//! Reviews: objects that ask about users, rights or tokens. The answer is in their status, and they are not
+//! Reviews: objects that ask about users, permissions or tokens. The answer is in their status, and they are not
 //! stored.
 
 use kube_model::{
@@ -33,7 +33,7 @@ pub(super) async fn review(call: &Call<'_>, mut review: Value) -> Result<Value> 
         "SelfSubjectAccessReview" => access.authorizers.access_review(Some(call.user), &review),
         "SubjectAccessReview" => access.authorizers.access_review(None, &review),
         "LocalSubjectAccessReview" => {
-            // The right to create local reviews applies to one namespace only.
+            // The permission to create local reviews applies to one namespace only.
             if SubjectAccessReview::of(&review).spec().resource_attributes().namespace() != call.namespace() {
                 return Err(Status::bad_request(format!(
                     "spec.resourceAttributes.namespace must match namespace: {}",
@@ -69,7 +69,8 @@ pub(super) async fn review(call: &Call<'_>, mut review: Value) -> Result<Value> 
     Ok(review)
 }
 
-/// Kubernetes echoes the status fields that its response does not use. `authenticated` is never echoed.
+/// As in Kubernetes, status fields that the client sent are echoed unless the result sets them. `authenticated` is
+/// never echoed.
 fn with_sent_status(mut answer: Value, sent: TokenReviewStatus<'_>) -> Value {
     let mut status = TokenReviewStatusMut::of(&mut answer);
     if status.read().authenticated().get() {
@@ -94,7 +95,8 @@ fn check_question(review: &Value) -> Result<()> {
     }
 }
 
-/// Names the selectors that no request could have. A selector only narrows a request, so the answer holds without it.
+/// Names the selectors that are invalid and therefore ignored. A selector only narrows a request, so the answer is
+/// still valid without it.
 fn ignored_selectors(wanted: ResourceAttributes<'_>) -> String {
     let (fields, labels) = (wanted.field_selector(), wanted.label_selector());
     let of_fields = fields

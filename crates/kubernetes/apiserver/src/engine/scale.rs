@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::{Call, update::Change};
 
-/// The replicas that a patch sees if a custom resource has none.
+/// The replica count that a patch sees if a custom resource has none.
 const UNSET: i64 = i32::MIN as i64;
 
 /// The paths of the scaled fields, if the request is for `scale`.
@@ -73,7 +73,7 @@ fn selector_text(selector: &Value) -> String {
     terms.join(",")
 }
 
-/// Applies a change to the `Scale` of an object, and returns the object with these replicas and their owners.
+/// Applies a change to the `Scale` of an object, and returns the object with the new replica count and field owners.
 pub(super) async fn propose(
     call: &Call<'_>,
     paths: &ScalePaths,

@@ -13,7 +13,7 @@ use crate::{
     roles::Indexed, settings::Settings, workers::Workers,
 };
 
-/// Requests and controllers both read and write through it.
+/// The state that both requests and controllers read and write through.
 pub(crate) struct Engine {
     pub(crate) settings: Settings,
     /// `host:port` of this server.
@@ -22,7 +22,7 @@ pub(crate) struct Engine {
     pub(crate) store: Store,
     pub(crate) registry: Arc<Registry>,
     pub(crate) access: Access,
-    /// What `access` and conversions see of the store.
+    /// The view of the store that `access` and conversions use.
     pub(crate) cluster: ClusterView,
     pub(crate) quotas: Quotas,
     pub(crate) addresses: Addresses,
@@ -38,7 +38,7 @@ pub(crate) struct Engine {
 }
 
 impl Engine {
-    /// The workers belong to the current runtime.
+    /// The workers run on the current runtime.
     pub(crate) fn new(
         settings: Settings,
         store: Store,
@@ -72,7 +72,7 @@ impl Engine {
         }
     }
 
-    /// `host:port` at which others reach this server.
+    /// `host:port` at which clients reach this server.
     pub(crate) fn external_address(&self) -> String {
         let advertised = self
             .settings
@@ -90,7 +90,7 @@ impl Engine {
         self.access.authorizers.nodes.iter().for_each(|nodes| self.nodes.update(&self.cluster, nodes));
     }
 
-    /// Makes the roles and bindings of the cache take effect.
+    /// Puts the cached roles and bindings into effect.
     pub(crate) fn index_roles(&self) {
         self.roles.update(&self.cluster, &self.access.authorizers);
     }

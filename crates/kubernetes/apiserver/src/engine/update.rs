@@ -20,10 +20,10 @@ use super::{
     pipeline, revision_of, scale,
 };
 
-/// Attempts at a change, if other writes conflict with it.
+/// Maximum number of attempts at an update when other writes conflict.
 const TRIES: usize = 50;
 
-/// What a client asks for.
+/// The change that a client requests.
 pub(super) enum Change {
     /// This decoded object replaces the stored one.
     Replace(Value),
@@ -41,7 +41,7 @@ pub(crate) async fn update(
 ) -> Result<Written> {
     options::check(call.query, "UpdateOptions", Vec::new())?;
     let object = match pipeline::decode(call, body, None) {
-        // The stored custom resource can have the same malformed parts.
+        // Malformed parts are tolerated if the stored custom resource has them too.
         Err(_) if call.resource.definition.is_some() => {
             pipeline::decode(call, again()?, call.read(&call.target.name).await?.as_ref())?
         }
@@ -80,7 +80,7 @@ impl Change {
         let cached =
             call.store().cache.any().get(&key).filter(|entry| Some(entry.mod_revision) == sent).cloned();
         let Some(Ok(old)) = cached.map(|entry| call.load(&entry)) else { return Ok(None) };
-        // An update can remove such an object, and the result then has no new revision.
+        // An update can remove an object that is being deleted, and the result then has no new revision.
         if is_deleting(&old) {
             return Ok(None);
         }
@@ -89,7 +89,8 @@ impl Change {
             Ok(None) => Ok(None),
             // The write may have happened.
             Err(status) if status.code >= 500 => Err(status),
-            // A refusal, a dry run or an update without a change: no transaction has checked the version.
+            // After a refusal, a dry run or a no-op update, no transaction has checked that the cached version is
+            // current.
             result => match call.engine.store.get(key).await?.map(|entry| entry.mod_revision) == sent {
                 true => result,
                 false => Ok(None),
@@ -172,7 +173,7 @@ impl Change {
         if !call.dry_run {
             meta_mut(&mut object).resource_version().clear();
         }
-        // The right to update does not include the right to create.
+        // Permission to update does not include permission to create.
         let whole = Target { subresource: String::new(), ..call.target.clone() };
         call.engine
             .access

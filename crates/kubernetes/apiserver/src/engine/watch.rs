@@ -28,12 +28,12 @@ use crate::{
 
 /// The longest duration of a watch. The client then opens a new one.
 const TIME_MAX: Duration = Duration::from_secs(400 * 60);
-/// The interval between bookmarks, and the delay of a bookmark that had to wait for changes.
+/// The interval between bookmarks, and the retry delay for a bookmark that was postponed because of unread changes.
 const BOOKMARKS: Duration = Duration::from_secs(60);
 const BOOKMARK_RETRY: Duration = Duration::from_millis(100);
 /// The last bookmark is sent this long before the watch ends.
 const BEFORE_END: Duration = Duration::from_secs(2);
-/// The stored size of the objects that a watch processes before it yields, in bytes. Larger objects are left to a
+/// The stored size of the objects that a watch processes before it yields, in bytes. Larger objects are handed to a
 /// worker.
 const LIGHT_BYTES: usize = 32 << 10;
 
@@ -46,7 +46,7 @@ pub(crate) struct Watching {
     /// The existing objects, and the first key among them that has not been sent.
     initial: Option<(Objects, Vec<u8>)>,
     marks_initial: bool,
-    /// The error is sent as the last event.
+    /// An error here is sent as the last event.
     watcher: Result<Watcher>,
     /// Changes that were taken from the cache, and not sent yet.
     unsent: VecDeque<Arc<Event>>,
@@ -219,7 +219,7 @@ impl Watching {
                 self.is_over = timer.deadline() >= self.ends;
                 match watcher.progress().filter(|_| self.bookmarks) {
                     Some(revision) => events.push(self.encoder.bookmark(revision, false)?),
-                    // Unread changes come first.
+                    // Unread changes must be sent before a bookmark.
                     None if self.bookmarks => {
                         timer.as_mut().reset(self.ends.min(Instant::now() + BOOKMARK_RETRY));
                         return Ok(());
@@ -233,7 +233,8 @@ impl Watching {
                 if !self.unsent.is_empty() {
                     let Encoder { engine, resource, .. } = &*self.encoder;
                     converters::check_current(&engine.cluster, resource)?;
-                    // The old schema would prune new fields. The client resumes, and then gets these changes.
+                    // If the schema has changed, the old one would prune new fields, so the watch ends. The client gets
+                    // these changes when it resumes.
                     self.is_over = !converters::has_current_schema(&engine.cluster, resource);
                 }
                 tokio::task::consume_budget().await;
@@ -261,8 +262,9 @@ impl Watching {
         if is_light || encoder.is_prepared(event) {
             return encoder.change(event).await;
         }
-        // The first watch has a worker encode the event, and the others wait without a thread. This is a task, because
-        // a watch is not polled while its client does not read, and must not hold the turn meanwhile.
+        // The first watch has a worker encode the event, while the other watches wait without using a thread. This runs
+        // as a separate task: a watch is not polled while its client is not reading, and must not hold the event's lock
+        // during that time.
         let (encoder, event) = (Arc::clone(encoder), Arc::clone(event));
         let prepare = async move {
             let _turn = event.turn.lock().await;

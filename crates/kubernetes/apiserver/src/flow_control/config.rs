@@ -16,7 +16,7 @@ use crate::metrics::flows::{FlowSeries, Flows};
 pub(crate) const GROUP: &str = "flowcontrol.apiserver.k8s.io";
 pub(crate) const LEVELS: &str = "prioritylevelconfigurations";
 pub(crate) const SCHEMAS: &str = "flowschemas";
-/// With the value `true`, the server resets the spec of a default object.
+/// If this annotation is `true`, the server resets the spec of a default object.
 pub(crate) const AUTO_UPDATE: &str = "apf.kubernetes.io/autoupdate-spec";
 /// The schemas and levels that apply even while their objects are missing.
 const MANDATORY: [&str; 2] = ["exempt", "catch-all"];
@@ -34,12 +34,12 @@ pub(crate) fn defaults(plural: &str) -> impl Iterator<Item = Value> {
 
 #[derive(Debug)]
 pub(super) struct Config {
-    /// In the order in which they are tried, without those whose level is missing.
+    /// Sorted in matching order. Schemas whose priority level is missing are left out.
     pub(super) schemas: Vec<Arc<Schema>>,
     pub(super) levels: BTreeMap<Arc<str>, Limits>,
 }
 
-/// What tells the flows of a schema apart.
+/// The request attribute that distinguishes the flows of a schema.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Distinguisher {
     User,

@@ -1,7 +1,7 @@
 //! Decides which request is served next. It has no clock and no threads.
 //!
 //! A level can always use its nominal seats. Beyond them, it borrows the idle seats that other levels lend. Within a
-//! level, the flow that holds the fewest seats goes first, and tied flows take turns. Each flow has a queue of its own,
+//! level, the flow that holds the fewest seats goes first, and tied flows take turns. Each flow has a dedicated queue,
 //! so flows never collide as they can with shuffle sharding.
 
 use std::{
@@ -18,16 +18,16 @@ use crate::workers::Lane;
 const RETRY_GAP: Duration = Duration::from_millis(5);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(32);
 
-/// What a priority level may use.
+/// The seat and queue limits of a priority level.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Limits {
     /// Its requests never wait.
     pub(super) is_exempt: bool,
     pub(super) nominal: u32,
-    /// The nominal seats that others may use while they are free.
+    /// The nominal seats that other levels may borrow while they are idle.
     pub(super) lendable: u32,
     pub(super) borrowable: u32,
-    /// Maximum number of waiting requests, per flow and in total. Zero if requests are rejected at once.
+    /// Maximum number of waiting requests, per flow and in total. Zero if requests are rejected immediately.
     pub(super) flow_queue_max: usize,
     pub(super) queue_max: usize,
 }
@@ -53,7 +53,7 @@ pub(super) struct Ticket {
 #[derive(Debug, Default)]
 pub(super) struct Seats {
     levels: BTreeMap<Arc<str>, Level>,
-    /// Numbers the tickets and the turns.
+    /// Source of the sequence numbers for tickets and turns.
     counter: u64,
 }
 
@@ -66,10 +66,10 @@ struct Level {
     waiting: usize,
     /// The flows that have requests.
     flows: BTreeMap<Arc<str>, Flow>,
-    /// Flows with waiting requests, by their used seats and their turn.
+    /// Flows with waiting requests, ordered by the seats they use and then by their turn.
     order: BTreeSet<(u32, u64, Arc<str>)>,
     lane: Lane,
-    /// When the last rejected request was told to retry.
+    /// The time at which the last rejected request was told to retry.
     last_retry: Option<Instant>,
 }
 
@@ -111,7 +111,7 @@ impl Level {
         (i64::from(self.limits.nominal) - i64::from(used)).min(self.limits.lendable.into())
     }
 
-    /// `spare` is what all levels lend together.
+    /// `spare` is the total number of seats that the levels have available to lend.
     fn has_room(&self, seats: u32, spare: i64) -> bool {
         let Limits { is_exempt, nominal, borrowable, .. } = self.limits;
         // After the limits change, a request may want more seats than exist.
@@ -137,7 +137,7 @@ impl Seats {
         self.dispatch();
     }
 
-    /// Requests seats. `granted` is signalled when the request has them, possibly at once.
+    /// Requests seats. `granted` is signalled when the request has them, possibly immediately.
     pub(super) fn ask(
         &mut self,
         (level_name, flow): (&Arc<str>, Arc<str>),

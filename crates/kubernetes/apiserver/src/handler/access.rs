@@ -14,7 +14,7 @@ use serve::{Credential, Peer};
 
 use crate::{engine::Engine, request::Target, status::Result};
 
-/// The user whose rights apply to a request, and whether they allow it.
+/// The effective user of a request, and whether that user is authorized to make it.
 pub(super) async fn decided_user(
     engine: &Arc<Engine>,
     peer: &Peer,
@@ -50,7 +50,7 @@ pub(super) async fn decided_user(
             }
             decide(&own, &user, &headers, &target, &Effort::unlimited())
         };
-        // A slow webhook must not hold one of the few turns of the workers.
+        // A slow webhook must not occupy one of the few worker slots.
         decided = match engine.access.authorizers.may_block {
             true => engine.workers.run_beside(again).await,
             false => engine.workers.run(0, again).await,

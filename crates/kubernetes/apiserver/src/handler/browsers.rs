@@ -22,7 +22,7 @@ pub(super) struct Browsers {
 
 impl Browsers {
     pub(super) fn new(settings: &Settings) -> Browsers {
-        // The patterns were validated with the settings.
+        // The patterns were validated when the settings were parsed.
         let origins = settings.serving.origins.iter().filter_map(|text| kube_cel::compiled(text).ok());
         Browsers { origins: origins.collect(), strict_transport: settings.serving.strict_transport.clone() }
     }

@@ -17,7 +17,7 @@ thread_local! {
 /// Waits behind the other watches of this thread.
 pub(super) async fn turn() {
     let (turns, mut task) = (TURNS.with(Rc::clone), JoinSet::new());
-    // This is a task, so that a request whose connection is stuck cannot keep its turn.
+    // This runs as a separate task, so that a request whose connection is stuck cannot keep holding the permit.
     task.spawn_local(async move {
         let _turn = turns.acquire().await;
         yield_now().await;
@@ -44,7 +44,7 @@ mod tests {
             });
         }
         let request = async {
-            // Each of its steps goes to the end of the thread's queue.
+            // Each step of the request goes to the back of the thread's queue.
             for _ in 0..10 {
                 spawn_local(async {}).await.unwrap();
             }

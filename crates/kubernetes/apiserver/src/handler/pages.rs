@@ -113,7 +113,7 @@ pub(super) fn answer(engine: &Engine, parts: &Parts, query: &Query, path: &str) 
     })
 }
 
-/// What third parties need to verify service account tokens: the discovery document, or the keys.
+/// The documents that third parties need to verify service account tokens: the discovery document, or the keys.
 fn issuer(engine: &Engine, is_keys: bool) -> Result<Reply> {
     let (settings, accounts) = (&engine.settings, &engine.access.authenticators.accounts);
     let url = settings
@@ -126,7 +126,7 @@ fn issuer(engine: &Engine, is_keys: bool) -> Result<Reply> {
     Ok(Reply::new(200, kind, document.to_string()).with(header::CACHE_CONTROL, "public, max-age=3600"))
 }
 
-/// A document of `/openapi/v3`. Compact JSON, which programs ask for, needs no tree.
+/// A document of `/openapi/v3`. Compact JSON, which programs ask for, is sent without being parsed into a tree.
 fn schemas(form: Form, group: &str, version: &Version) -> Result<Reply> {
     let mut bytes = v3::document(group, version);
     if form.media != Media::Json || form.pretty {

@@ -25,7 +25,7 @@ use crate::{
     status::{Named, Result, Status},
 };
 
-/// The longest error text of a kubelet that is read.
+/// Maximum number of bytes that are read from a kubelet's error response.
 const REFUSAL_BYTES_MAX: usize = 64 << 10;
 
 /// A request as the client has sent it.
@@ -61,7 +61,7 @@ pub(super) async fn to_node(request: Incoming, original: Original<'_>) -> Result
         Some(below) => format!("/{below}{query}"),
         None => format!("{rest}{query}"),
     };
-    // Admission can run expressions.
+    // Admission can evaluate CEL expressions, so this runs on a worker.
     let find = async move || {
         let call = request.call()?;
         Ok((engine::backend(&call, &wanted).await, call.take_warnings()))

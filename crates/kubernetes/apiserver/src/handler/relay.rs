@@ -1,6 +1,6 @@
 //! Gives a request woken by another thread the same priority as a request woken by its socket.
 //!
-//! A busy `LocalSet` runs 30 tasks of its own thread for each one that another thread has woken. New connections would
+//! A busy `LocalSet` runs 30 locally woken tasks for each task that another thread has woken. New connections would
 //! then crowd out the requests that the store has answered. So a task outside of the set repeats these wake-ups.
 
 use std::{

@@ -25,7 +25,7 @@ use crate::{
 const WARNINGS_LENGTH_MAX: usize = 4 << 10;
 const WARNING_MAX: usize = 256;
 
-/// A long response lets the other requests of its thread run after this many bytes.
+/// A long response yields to the other requests on its thread after this many bytes.
 const BURST_BYTES: usize = 256 << 10;
 
 /// A complete response. Unlike an [`Answer`], it can move between threads.
@@ -72,7 +72,7 @@ impl Reply {
         self
     }
 
-    /// The head of the response to a watch.
+    /// The status and headers of the response to a watch.
     pub(super) fn of_watch(media: Media) -> Reply {
         let kind = match media {
             Media::Protobuf => "application/vnd.kubernetes.protobuf;stream=watch",
@@ -157,7 +157,7 @@ impl Body for Pieces {
     }
 }
 
-/// Dropping it reports the end of the watch to the metrics and the audit log.
+/// Dropping this reports the end of the watch to the metrics and the audit log.
 type Watch = Box<(Watching, MeasuredWatch, Option<Record>)>;
 type Step = Pin<Box<dyn Future<Output = Option<(Watch, Bytes)>>>>;
 

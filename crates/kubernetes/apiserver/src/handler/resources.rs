@@ -20,7 +20,7 @@ use crate::{
     view,
 };
 
-/// It owns its parts, so that a worker can take it over.
+/// A request that owns all its data, so that it can be moved to a worker.
 pub(super) struct Incoming {
     pub(super) engine: Arc<Engine>,
     pub(super) resource: Arc<Resource>,
@@ -43,7 +43,7 @@ impl Incoming {
         Ok(call)
     }
 
-    /// Opens a watch. Returns the head of its response, and its events.
+    /// Opens a watch. Returns the response status and headers, and the event stream.
     pub(super) async fn watch(&self) -> Result<(Reply, Watching)> {
         let call = self.call()?;
         let watching =
@@ -51,7 +51,7 @@ impl Incoming {
         Ok((Reply::of_watch(self.form.media).warn(&call.take_warnings()), watching))
     }
 
-    /// Serves any other request. A refusal by the engine is a reply, since it can have warnings.
+    /// Serves any other request. An engine error is returned as a `Reply`, since the response can also carry warnings.
     pub(super) async fn run(&self, body: &[u8]) -> Result<Reply> {
         let call = self.call()?;
         let reply = self
@@ -77,7 +77,7 @@ impl Incoming {
         self.listed(self.form, async |take| engine::list(call, take).await).await
     }
 
-    /// The reply with the objects that `list` passes on.
+    /// Builds the reply from the objects that `list` produces.
     async fn listed(
         &self,
         form: Form,

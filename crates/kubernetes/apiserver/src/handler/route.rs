@@ -24,7 +24,7 @@ pub(super) fn route(catalog: &Catalog, target: &Target) -> Result<Arc<Resource>>
     Ok(Arc::clone(resource))
 }
 
-/// The error for an unknown resource. As in Kubernetes, it differs between built-in groups and groups of definitions.
+/// The error for an unknown resource. As in Kubernetes, it differs between built-in groups and groups defined by CRDs.
 fn unknown_resource(catalog: &Catalog, target: &Target) -> Status {
     let is_built_in = catalog.version(&target.group, &target.version).is_some_and(pages::is_built_in);
     if is_built_in { Status::unknown_path() } else { Status::nowhere() }
@@ -45,7 +45,7 @@ fn is_place(resource: &Resource, target: &Target) -> bool {
 
 /// Whether the resource, or its subresource, has the verb.
 fn check_verb(resource: &Resource, target: &Target) -> Result<()> {
-    // The name of a new object comes from the body, but the rights were checked for the name in the path.
+    // The name of a new object comes from the body, but the request was authorized for the name in the path.
     if target.verb == Verb::Create && target.subresource.is_empty() && !target.name.is_empty() {
         return Err(Status::method_not_allowed());
     }

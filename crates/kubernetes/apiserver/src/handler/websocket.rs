@@ -31,7 +31,7 @@ use crate::{
 const BEARER: &str = "base64url.bearer.authorization.k8s.io.";
 const BINARY: &str = "binary.k8s.io";
 const BASE64: &str = "base64.binary.k8s.io";
-/// Limits for a message of the client, which is read only to be dropped.
+/// Limits for a message from the client. Such messages are read and discarded.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
 const MESSAGE_TIME: Duration = Duration::from_secs(60);
 

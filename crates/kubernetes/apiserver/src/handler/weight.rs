@@ -19,13 +19,13 @@ const STORED_MAX: usize = 16 << 10;
 const SCHEMA_WORK_MAX: usize = 2 << 20;
 /// The longest selectors of a light request, in bytes. Each of their terms applies to each object.
 const SELECTORS_MAX: usize = 2 << 10;
-/// What a write is charged against the workers' budget if its size is not known in advance.
+/// The size that is charged to the workers' budget for a write whose size is not known in advance.
 const UNKNOWN_BYTES: usize = 1 << 20;
 /// The fixed cost of an object, in addition to its bytes.
 const OBJECT_BYTES: usize = 128;
 
 const ADMISSION: &str = "admissionregistration.k8s.io";
-/// Groups whose writes compile expressions, check signatures, or compare rights.
+/// Groups whose writes compile expressions, check signatures, or compare permissions.
 const HEAVY_GROUPS: [&str; 6] = [
     ADMISSION,
     "apiextensions.k8s.io",
@@ -36,7 +36,8 @@ const HEAVY_GROUPS: [&str; 6] = [
 ];
 /// Resources and subresources whose writes read any number of other objects, or an object of any size.
 const HEAVY_WRITES: [&str; 5] = ["eviction", "namespaces", "resize", "services", "token"];
-/// A resource, and the group and name of another resource that the plugins read for its writes.
+/// Each entry is a resource, followed by the group and name of another resource that admission plugins read when the
+/// first is written.
 const READ_BY_PLUGINS: [(&str, &str, &str); 6] = [
     ("ingresses", "networking.k8s.io", "ingressclasses"),
     ("persistentvolumeclaims", "storage.k8s.io", "storageclasses"),
@@ -45,7 +46,8 @@ const READ_BY_PLUGINS: [(&str, &str, &str); 6] = [
     ("pods", "scheduling.k8s.io", "priorityclasses"),
     ("priorityclasses", "scheduling.k8s.io", "priorityclasses"),
 ];
-/// A single object of these resources makes all writes heavy: they then run expressions, or read replies of any size.
+/// If any object of these resources exists, all writes are heavy: they may evaluate expressions, or read webhook
+/// replies of any size.
 const ADMISSION_RULES: [&str; 4] = [
     "mutatingadmissionpolicybindings",
     "mutatingwebhookconfigurations",
@@ -53,7 +55,7 @@ const ADMISSION_RULES: [&str; 4] = [
     "validatingwebhookconfigurations",
 ];
 
-/// What is known about a request before it is served.
+/// The information about a request that is available before it is served.
 pub(super) struct Weighed<'a> {
     pub(super) store: &'a Store,
     pub(super) catalog: &'a Catalog,
@@ -176,7 +178,7 @@ fn is_small(state: &Snapshot, prefix: &str) -> bool {
 
 /// Whether a body may expand far beyond its size: YAML with aliases, or a JSON patch that copies.
 fn can_grow(body: &[u8]) -> bool {
-    // A body in protobuf has neither, and YAML can also be in UTF-16.
+    // A protobuf body has neither aliases nor copies. Any other body that is not UTF-8 may be YAML in UTF-16.
     let Ok(text) = str::from_utf8(body) else { return !body.starts_with(b"k8s\0") };
     (text.contains('&') && text.contains('*'))
         || (text.trim_start().starts_with('[') && (text.contains("copy") || text.contains("\\u")))

@@ -16,7 +16,7 @@ const SERIES_MAX: usize = 5000;
 pub(super) enum Kind {
     Counter,
     Gauge,
-    /// With the inclusive upper bounds of its buckets.
+    /// The slice holds the inclusive upper bounds of the buckets.
     Histogram(&'static [f64]),
 }
 
@@ -27,11 +27,11 @@ pub(super) struct Family {
     kind: Kind,
     /// Sorted, as Kubernetes writes them.
     labels: &'static [&'static str],
-    /// By their label values, each followed by a line break.
+    /// Keyed by the label values, each followed by a line break.
     series: RwLock<BTreeMap<String, Arc<Series>>>,
 }
 
-/// The numbers of one label set.
+/// The values of the metric for one label set.
 #[derive(Debug)]
 pub(crate) struct Series {
     bounds: &'static [f64],

@@ -44,7 +44,7 @@ pub(crate) struct FlowSeries {
     execution_times: [Arc<Series>; 2],
 }
 
-/// A request that waits. If it is dropped, it counts as rejected.
+/// A request that is waiting in a queue. If this is dropped before the request is dispatched, it counts as rejected.
 pub(crate) struct Waiting<'a> {
     flows: &'a Flows,
     series: &'a FlowSeries,

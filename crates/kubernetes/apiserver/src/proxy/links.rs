@@ -106,7 +106,7 @@ fn links_in(page: &[u8]) -> impl Iterator<Item = Span> {
         }
         None
     });
-    // Scripts and styles have no tags.
+    // Text inside `script` and `style` elements must not be parsed as tags.
     emitter.naively_switch_states(true);
     Tokenizer::new_with_emitter(page, emitter).map(|Ok(span): Result<Span, Infallible>| span)
 }
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn only_absolute_links_to_the_backend_change() {
-        // The prefix belongs at each `@`, and replaces each `#`.
+        // In these samples, the prefix is expected at each `@`, and in place of each `#`.
         for marked in [
             r#"<a href="@/a?b&amp;c">/é</a><IMG alt="/a" SRC='@/'><form action=@/a>"#,
             "\u{feff}<p>\r\n<a\r\nhref = \"#/a\">",

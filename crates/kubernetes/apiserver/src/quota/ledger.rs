@@ -1,4 +1,4 @@
-//! What the objects of a namespace use of its quotas.
+//! Tracks how much of a namespace's quotas its objects use.
 //!
 //! A total is computed once. After that, only changed objects are examined, so the cost of a write under a quota does
 //! not depend on the number of objects.
@@ -43,7 +43,7 @@ pub(super) struct Total {
 struct Book {
     objects: Objects,
     quotas: Objects,
-    /// By namespace, and by the key of the quota.
+    /// Keyed by namespace, and then by the key of the quota.
     accounts: BTreeMap<Vec<u8>, BTreeMap<Vec<u8>, Account>>,
 }
 
@@ -52,8 +52,8 @@ struct Account {
     /// The quota without its limits.
     scopes: Value,
     total: Total,
-    /// What was added for objects that are being deleted, by key. It depends on the time: a pod no longer counts
-    /// after its grace period.
+    /// The usage that was counted for each object that is being deleted, by key. This usage depends on the time: a pod
+    /// no longer counts after its grace period.
     deleting: BTreeMap<Vec<u8>, Usage>,
     /// When to re-examine the objects being deleted, in seconds since 1970.
     due: BTreeSet<(i64, Vec<u8>)>,
@@ -70,14 +70,14 @@ impl Ledger {
                 .or_default(),
         );
         let mut kept = book.lock().unwrap_or_else(PoisonError::into_inner);
-        // After a panic, the book starts empty.
+        // The `Book` is taken out of the mutex, so that it starts empty again after a panic.
         let mut book = std::mem::take(&mut *kept);
         let total = book.total(question, Moment::now().seconds);
         *kept = book;
         total
     }
 
-    /// Keeps only the totals of some resources, which are named by their key prefixes.
+    /// Keeps only the totals of the resources for whose key prefix `is_needed` returns true.
     pub(super) fn retain(&self, is_needed: impl Fn(&str) -> bool) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|prefix, _| is_needed(prefix));
     }
@@ -107,7 +107,7 @@ impl Book {
         account.total.clone()
     }
 
-    /// Applies the differences needed to reach the state in `question`, which may also be older.
+    /// Applies the differences needed to reach the state in `question`, which may be older than the current state.
     fn advance(&mut self, question: &Question<'_>, now: i64) {
         if self.accounts.is_empty() {
             return;
@@ -136,7 +136,7 @@ impl Book {
 }
 
 impl Account {
-    /// Adds an object if `sign` is 1, and takes it away if it is -1.
+    /// Adds an object if `sign` is 1, and subtracts it if it is -1.
     fn count(&mut self, resource: &Resource, entry: &Entry, sign: i64, now: i64) {
         let Some(object) = decode(resource, entry) else {
             self.total.unreadable += sign;

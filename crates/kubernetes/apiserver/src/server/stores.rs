@@ -11,7 +11,8 @@ use crate::{catalog::Catalog, settings::Settings};
 /// How long startup waits for an unreachable store, as in Kubernetes, and the pause between attempts.
 const STORE_WAIT: Duration = Duration::from_secs(20);
 const STORE_PAUSE: Duration = Duration::from_millis(100);
-/// The paths of resources whose objects expire or are written again, so that they may be left behind in a store.
+/// The paths of resources whose objects expire or are rewritten regularly, so that they need not be moved when their
+/// store changes.
 const SHORT_LIVED: [&str; 2] = ["events", "leases"];
 
 /// Opens the store at `endpoints`, and the stores in `--etcd-servers-overrides`.
@@ -27,7 +28,7 @@ pub(super) async fn open(
         let other = open_store(&settings.endpoints(&own.servers), options)
             .await
             .map_err(|error| named(error.to_string()))?;
-        // The objects would seem deleted, and controllers would act on that.
+        // Objects left behind in the main store would appear to be deleted, and controllers would act on that.
         for path in own.paths.iter().filter(|path| !SHORT_LIVED.contains(&path.as_str())) {
             let prefix = main.own_key(&format!("{path}/"));
             let has_objects = |store: &Store| store.cache.any().prefix(&prefix).next().is_some();

@@ -1,4 +1,4 @@
-//! `--etcd-servers-overrides`: resources that other stores keep.
+//! `--etcd-servers-overrides`: resources that are kept in separate stores.
 
 use super::given::Given;
 
@@ -12,7 +12,7 @@ const MOVABLE: [(&str, &str); 4] = [
     ("/nodes", "minions"),
 ];
 
-/// Another store.
+/// An additional store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Override {
     /// Its URLs.
@@ -35,7 +35,8 @@ pub(super) fn read(given: &mut Given, ignored: &mut Vec<String>) -> Result<Vec<O
                 "--{FLAG} must be like /events#URL;URL,coordination.k8s.io/leases#URL, not {one:?}"
             ));
         };
-        // As in Kubernetes: these are the same objects as `/events`, and only that entry determines their store.
+        // As in Kubernetes: these are the same objects as `/events`, so only the `/events` entry determines their
+        // store.
         if resource == "events.k8s.io/events" {
             ignored.push(format!("{FLAG}={resource}"));
             continue;

@@ -18,7 +18,7 @@ use kube_validation::kinds::service::{is_external_name, is_headless};
 use super::{Refusal, Usage};
 use crate::{engine::Call, ranges::AddressRange};
 
-/// The positions in `ipFamilies` that the write allocates an address for. Validation refuses a change of the others.
+/// The indexes in `ipFamilies` for which the write allocates an address. Validation refuses changes at any other index.
 pub(super) fn missing(spec: ServiceSpec<'_>, old: Option<ServiceSpec<'_>>) -> Range<usize> {
     if is_external_name(spec) || is_headless(spec) || old.is_some_and(is_headless) {
         return 0..0;

@@ -49,7 +49,7 @@ impl<'a> NodePorts<'a> {
         NodePorts { range, usage, dry_run, new: BTreeSet::new() }
     }
 
-    /// All ports in use, in the form that kube-apiserver stores.
+    /// All ports in use, as the bitmap that kube-apiserver stores.
     pub(super) fn bits(&self) -> Vec<u8> {
         self.range.bits(self.usage.ports().chain(self.new.iter().copied()))
     }

@@ -46,8 +46,8 @@ pub(super) fn record(call: &Call<'_>, address: IpAddr, service: &str) -> Result<
     Ok((key, value.into()))
 }
 
-/// Removes the records of the addresses that a service had until `revision`. `now` is the changed service, or `None` if it was
-/// deleted.
+/// Removes the records of the addresses that a service had until `revision`. `now` is the updated service, or `None` if
+/// it was deleted.
 pub(in crate::engine) async fn release(
     call: &Call<'_>,
     old: &Value,
@@ -63,7 +63,8 @@ pub(in crate::engine) async fn release(
     for address in addresses(old).into_iter().filter(|address| !kept.contains(address)) {
         let key = store.key(&records.storage, "", &address.to_string());
         let written = store.cache.any().get(&key).map(|entry| entry.mod_revision);
-        // A newer record belongs to the next service with this address. If the removal fails, that service replaces the record.
+        // A newer record belongs to another service that has since received this address. If the removal fails, the
+        // next service with this address overwrites the record.
         if let Some(written) = written.filter(|written| *written < revision)
             && let Err(error) = store.delete_if(key, written).await
         {

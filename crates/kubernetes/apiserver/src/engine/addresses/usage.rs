@@ -67,7 +67,8 @@ impl Usage {
             node_ports::held(spec).into_iter().for_each(|port| count(&mut self.ports, port, *step));
         }
         for (record, step) in &records {
-            // The record of a service can outlive it, so only the service counts. Other records are reservations by users.
+            // A service's record can outlive the service, so such records are not counted. All other records are
+            // reservations made by users.
             let record = IPAddress::of(record);
             if record.spec().parent_ref().resource() != "services"
                 && let Some(address) = parse_ip(record.metadata().name().get())
@@ -80,7 +81,7 @@ impl Usage {
     }
 }
 
-/// Removed objects with -1, and added objects with 1.
+/// The changed objects, each with -1 if it was removed or 1 if it was added.
 fn changes(resource: &Resource, now: &Objects, before: &Objects) -> Result<Vec<(Value, isize)>> {
     let mut changed = Vec::new();
     now.changes_since(before, |old, new| changed.extend([(old, -1), (new, 1)]));

@@ -27,7 +27,7 @@ pub(super) struct Encoder {
     pub(super) resource: Arc<Resource>,
     pub(super) selection: Selection,
     pub(super) form: Form,
-    /// Only the first table of a watch has the definitions of its columns.
+    /// Only the first table of a watch includes the column definitions.
     pub(super) has_begun: AtomicBool,
 }
 
@@ -50,7 +50,7 @@ impl Encoder {
                 .is_ok_and(|shown| shown.is_none_or(|(kind, _)| self.cached(event, kind).is_some()))
     }
 
-    /// The event for a change. `None` if the selector selects the object neither before nor after it.
+    /// The event for a change. `None` if the object matches the selector neither before nor after the change.
     pub(super) async fn change(&self, event: &Event) -> Result<Option<Bytes>> {
         let has_webhook = self.resource.converter.is_some();
         for object in event.object.iter().chain(&event.previous) {

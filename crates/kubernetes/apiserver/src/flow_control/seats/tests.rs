@@ -3,7 +3,7 @@ use super::*;
 const QUEUED: Limits =
     Limits { is_exempt: false, nominal: 2, lendable: 0, borrowable: 0, flow_queue_max: 50, queue_max: 100 };
 
-/// Seats with the requests that were not refused.
+/// A `Seats` together with the requests that it has not rejected.
 #[derive(Default)]
 struct Hall {
     seats: Seats,
@@ -89,7 +89,7 @@ fn free_seats_are_lent_and_return_to_their_level() {
     hall.flood("b", "b", 10);
     hall.flood("a", "a", 10);
     assert_eq!(["a", "b"].map(|level| hall.used(level)), [5, 3]);
-    // The lender does not wait, and the borrowers get no more seats until they are back within their own.
+    // The lender does not wait, and the borrowers get no more seats until they are back within their nominal seats.
     hall.flood("lender", "l", 11);
     assert_eq!(hall.used("lender"), 10);
     (0..8).for_each(|_| hall.end(0));
