@@ -1,4 +1,4 @@
-//! The variable `authorizer`, with which expressions can check rights.
+//! The variable `authorizer`, with which expressions can check permissions.
 
 use std::rc::Rc;
 

@@ -16,7 +16,7 @@ use super::{
 const PARTS_MAX: usize = 128;
 const NO_RANGE: &str = "cannot be range of a comprehension (must be list, map, or dynamic)";
 
-/// The kinds of the parts of an expression by their addresses, as far as they are known.
+/// The kind of each subexpression, where known, keyed by the address of its node.
 pub(super) type Kinds = BTreeMap<usize, Option<&'static str>>;
 
 type Checked<'s> = Result<Type<'s>, Fault>;
@@ -113,7 +113,7 @@ impl<'n, 's> Checker<'n, 's> {
         }
     }
 
-    /// The type that all elements of a list, or all keys or values of a map, must have.
+    /// The common type that all elements of a list, or all keys or values of a map, must have.
     fn alike(&mut self, parts: impl Iterator<Item = (bool, &'n Node)>) -> Checked<'s> {
         let mut common = Type::Open;
         for (optional, part) in parts {
@@ -231,7 +231,7 @@ impl<'n, 's> Checker<'n, 's> {
         let types = self.all(args)?;
         self.names.truncate(depth);
         let last = types.last().cloned().unwrap_or(Type::Dyn);
-        // Errors name the operators that a macro stands for.
+        // Errors name the operators that a macro expands to.
         let chosen = |made: Type<'s>| overload(node, "_?_:_", &[types[0].clone(), made.clone(), made]);
         let filtered = |made: Type<'s>| if types.len() == 2 { chosen(made) } else { Ok(made) };
         match kind {

@@ -42,7 +42,7 @@ enum Step<'n> {
     Position,
 }
 
-/// The estimate for a value: the cost of computing it, and what is known about it.
+/// The estimate for a value: the cost of computing it, and what is known about its size and origin.
 #[derive(Clone, Copy, Debug)]
 struct Known<'s> {
     cost: u64,
@@ -112,7 +112,8 @@ impl<'n, 's> Estimate<'n, 's> {
         Known { kind: kind.or(made.kind), place, ..made }
     }
 
-    /// The place after a step. As in Kubernetes, steps from a created value begin at the root of the schema.
+    /// The schema location after a step. As in Kubernetes, steps from a value that the expression created begin at the
+    /// root of the schema.
     fn step(&self, from: Origin<'s>, step: &Step<'_>) -> Origin<'s> {
         let schema = match from {
             Origin::Made => return Origin::At(self.root),

@@ -9,7 +9,7 @@ use super::{
     value::{Map, Val},
 };
 
-/// Maximum size of a result. A value can contain the same part many times.
+/// Maximum size of a result. A limit is needed because a small value can reference the same part many times.
 const BYTES_MAX: usize = 3 << 20;
 
 /// Converts a configuration, which must have the type `Object`.
@@ -81,7 +81,7 @@ impl Writer {
                 return Err(format!("map key {} is of type {}, not string", shown(&key), key.kind()));
             };
             self.left = self.left.saturating_sub(key.len());
-            // Maps have no type of their own, and operations accept values of any type.
+            // Maps have no type of their own, and JSON patch operations accept values of any type.
             let below = match name {
                 "" => place.map(str::to_owned),
                 PATCH => None,

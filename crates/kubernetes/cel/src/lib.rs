@@ -69,7 +69,8 @@ impl Program {
         Ok(Program { root: parser::parse(text).map_err(|fault| show(text, &fault))? })
     }
 
-    /// Parses and checks an expression. `names` are the variables that it may use. Returns the type of the result, too.
+    /// Parses and checks an expression. `names` are the variables that the expression may use. Also returns the result
+    /// type.
     ///
     /// # Errors
     /// As for [`Program::parse`].

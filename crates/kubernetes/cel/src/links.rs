@@ -60,7 +60,7 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
         "getQuery" => {
             let query = Query::parse(&link.query);
             let mut names: Vec<&str> = query.names().collect();
-            // The whole query is searched for each name.
+            // The whole query is searched for each name, so the cost is quadratic.
             if !count(names.len() * names.len()) {
                 return Some(Err(Trouble::Cost));
             }

@@ -117,8 +117,7 @@ pub(super) fn sorted<'v>(mut pairs: Vec<(Val<'v>, Val<'v>)>) -> Outcome<'v> {
     if !pairs.windows(2).all(|pair| has_order(&pair[0].0, &pair[1].0)) {
         return Err(no_order());
     }
-    // `rank` does not depend on the budget. If the order changed when the budget runs out, `sort_by` could
-    // panic.
+    // `rank` does not depend on the budget. If the ordering changed when the budget ran out, `sort_by` could panic.
     pairs.sort_by(|a, b| a.0.rank(&b.0).unwrap_or(Ordering::Equal));
     Ok(Val::list(pairs.into_iter().map(|(_, value)| value).collect()))
 }

@@ -74,8 +74,8 @@ impl Parser {
     fn node(&self, at: usize, expr: Expr) -> Parsed {
         let mut node = Node { at, expr, depth: 0 };
         node.depth = match &node.expr {
-            // The elements can already be nested, and the expression for each element can nest them further.
-            // Values that are nested too deeply overflow the stack when they are compared or dropped.
+            // The depths are added: the elements may already be nested, and the macro's expression can nest them
+            // further. Values that are nested too deeply overflow the stack when they are compared or dropped.
             Expr::Each { of, args, .. } => {
                 1 + of.depth + args.iter().map(|arg| arg.depth).max().unwrap_or_default()
             }

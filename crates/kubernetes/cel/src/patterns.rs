@@ -32,7 +32,7 @@ impl Pattern {
         let Some(alphabet) = &self.alphabet else {
             return self.regex.find_iter(text).take(most).map(|found| found.as_str()).collect();
         };
-        // Both spellings have the same number of characters, but their byte lengths differ.
+        // The original and the translated text have the same number of characters, but their byte lengths differ.
         let spelled = alphabet.spelled(text);
         let mut places = spelled.char_indices().zip(text.char_indices()).peekable();
         let mut original = |at: usize| {
@@ -144,7 +144,7 @@ fn only_go_refuses(pattern: &str) -> Option<(&'static str, &str)> {
     None
 }
 
-/// Translates a pattern from the syntax of Go. There, `\d`, `\w`, `\s` and `\b` match ASCII only, and an opening
+/// Translates a pattern from the syntax of Go. In Go, `\d`, `\w`, `\s` and `\b` match ASCII only, and an opening
 /// bracket inside brackets is a plain character. So is an opening brace that does not start a repetition.
 fn translated(pattern: &str) -> String {
     let mut out = String::with_capacity(pattern.len());
@@ -205,7 +205,7 @@ fn translated(pattern: &str) -> String {
                         .flat_map(|first| ['\\', first]),
                 );
             }
-            // Two dashes would be the difference of classes.
+            // In this engine, two dashes would mean class subtraction.
             '-' if in_brackets && letters.next_if_eq(&'-').is_some() => out.push_str(r"-\-"),
             // No function returns capture groups. Go allows more group names than this engine, including duplicates.
             '(' if !in_brackets => {

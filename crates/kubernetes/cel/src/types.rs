@@ -142,7 +142,8 @@ impl<'s> Type<'s> {
         Type::Optional(self.into())
     }
 
-    /// The type as a policy variable has it: only scalars, and lists and maps of scalars, keep their type.
+    /// The type that a policy variable gets for this type. Only scalars, and lists and maps of scalars, keep their
+    /// type.
     pub fn without_objects(&self) -> Type<'static> {
         match self {
             Type::Null => Type::Null,
@@ -223,7 +224,8 @@ impl<'s> Type<'s> {
         }
     }
 
-    /// Whether the type has at most `parts` parts, subtracting them as it counts. Each `{x: x}` doubles their number.
+    /// Whether the type has at most `parts` parts. Decrements `parts` while counting. The limit is needed because each
+    /// `{x: x}` doubles the number of parts.
     pub(super) fn fits(&self, parts: &mut usize) -> bool {
         let Some(left) = parts.checked_sub(1) else { return false };
         *parts = left;
@@ -251,7 +253,7 @@ impl<'s> Type<'s> {
     }
 }
 
-/// What rules see of the metadata of an object.
+/// The schema of the metadata fields that rules can access.
 static METADATA: std::sync::LazyLock<Value> = std::sync::LazyLock::new(
     || serde_json::json!({"type": "object", "properties": {"name": {"type": "string"}, "generateName": {"type": "string"}}}),
 );

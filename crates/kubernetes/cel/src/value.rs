@@ -35,8 +35,8 @@ pub(super) fn count(bytes: usize) -> bool {
     done <= most
 }
 
-/// Whether the limit for comparisons is exceeded. Their results are then wrong, but the evaluation fails when the
-/// budget is next charged.
+/// Whether the limit for comparisons is exceeded. Comparisons then return wrong results, but the evaluation fails when
+/// the budget is next charged.
 pub(super) fn is_spent() -> bool {
     let (done, most) = COMPARED.get();
     done > most
@@ -123,7 +123,7 @@ impl<'v> Val<'v> {
     fn formatted(text: &'v str, format: &str) -> Val<'v> {
         let plain = || Val::Text(Text::Given(text));
         if !format.is_empty() {
-            // A field is parsed again each time it is accessed, so this has a cost.
+            // A field is parsed again on every access, so parsing is charged to the budget.
             count(text.len());
         }
         match format {
@@ -211,7 +211,7 @@ impl<'v> Val<'v> {
         let inner = |value: &Val<'_>| levels > 0 && value.fits(levels - 1);
         count(0)
             && match self {
-                // A policy keeps the results of its variables, so their memory has a cost.
+                // A policy keeps the results of its variables, so their memory is charged to the budget.
                 Val::List(List::Made(items)) => count(2 * size_of_val(&items[..])) && items.iter().all(inner),
                 Val::Map(Map::Made(_, entries)) => entries.iter().all(|(_, value)| inner(value)),
                 Val::Optional(Some(value)) => inner(value),
@@ -387,7 +387,7 @@ impl<'v> Map<'v> {
                     Some(Val::of(value, known.or(others).unwrap_or(&ANY)))
                 };
                 named(name).or_else(|| {
-                    // Names of properties can be escaped. The keys of other maps are not.
+                    // Property names can be escaped, but ordinary map keys cannot.
                     let name = unescaped(name)?;
                     properties?.get(&name)?;
                     named(&name)

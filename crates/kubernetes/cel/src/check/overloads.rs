@@ -68,7 +68,7 @@ pub(super) fn result<'s>(function: &str, args: &[Type<'s>]) -> Option<Type<'s>> 
     }
     let first = results.first()?;
     let is_decided = match args {
-        // The first overload decides what the elements of an empty list are.
+        // For an empty list, the first matching overload determines the element type.
         [Type::List(element)] if matches!(**element, Type::Open) => true,
         [Type::Dyn, _] if function == "_[?_]" => false,
         _ => results.iter().all(|other| other.equal(first).is_some()),
@@ -76,7 +76,7 @@ pub(super) fn result<'s>(function: &str, args: &[Type<'s>]) -> Option<Type<'s>> 
     Some(if is_decided { first.clone() } else { Type::Dyn })
 }
 
-/// What the letters of a signature stand for in one call.
+/// The types that the type variables of a signature are bound to in one call.
 struct Letters<'s> {
     a: Type<'s>,
     b: Type<'s>,

@@ -48,7 +48,8 @@ pub(super) fn scaled(number: u64, factor: f64) -> u64 {
     (number as f64 * factor).ceil() as u64
 }
 
-/// The cost of matching a pattern. A text counts as one character longer, so that long patterns have a cost for an empty text.
+/// The cost of matching a pattern. One is added to the length of the text, so that a long pattern has a cost even for
+/// an empty text.
 pub(super) fn matching(text: Size, pattern: Size) -> u64 {
     text.and(ONE).scan(LETTER).saturating_mul(pattern.scan(PATTERN_LETTER))
 }

@@ -33,7 +33,7 @@ pub(super) fn each<'v>(
         run.pay(0)?;
         let depth = run.names.len();
         match names {
-            // For a map, a single variable contains the key.
+            // For a map, the single-variable form binds the key.
             [one] => run.names.push((one, if is_map { key.clone() } else { value.clone() })),
             [first, second, ..] => run.names.extend([(first.as_str(), key.clone()), (second, value.clone())]),
             [] => {}

@@ -1,7 +1,8 @@
 //! Makes a pattern with large classes small enough to compile.
 //!
-//! The automaton for `\p{L}` has tens of kilobytes, and `\p{L}{1,256}` has 256 copies of it. But a pattern tells only a
-//! few sets of characters apart. So one character stands for each set, in the pattern and in the texts. ASCII stays as it is.
+//! The automaton for `\p{L}` takes tens of kilobytes, and `\p{L}{1,256}` contains 256 copies of it. But a pattern
+//! distinguishes only a few sets of characters, so each set is replaced by one representative character, both in the
+//! pattern and in the input. ASCII is left unchanged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,7 +75,8 @@ fn is_ascii(ranges: &Ranges) -> bool {
     ranges.iter().all(|(_, last)| *last < FIRST)
 }
 
-/// Replaces each class and each character of a pattern. The parser has limited its depth.
+/// Replaces each class and each character of a pattern. The recursion is bounded, because the parser limits the
+/// pattern's depth.
 fn with_classes(tree: &Hir, replace: &mut dyn FnMut(Ranges) -> Ranges) -> Hir {
     let class = |ranges: Ranges| {
         let ranges = ranges.into_iter().map(|(first, last)| ClassUnicodeRange::new(first, last));

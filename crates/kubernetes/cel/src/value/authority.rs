@@ -4,7 +4,8 @@ use std::fmt;
 
 use kube_model::request::Target;
 
-/// Checks a permission of the user, or of a service account (namespace and name). An error contains the reason.
+/// Checks a permission of the user, or of a service account (namespace and name). An error contains the reason for the
+/// denial.
 pub type Judge<'v> = dyn Fn(&Target, Option<(&str, &str)>) -> Result<(), String> + 'v;
 
 /// A check that is being built, such as `authorizer.group("apps").resource("deployments")`.

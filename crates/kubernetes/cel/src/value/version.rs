@@ -52,7 +52,7 @@ impl Version {
     }
 }
 
-/// Numeric parts come before others.
+/// Numeric identifiers sort before alphanumeric ones.
 fn by_stage(a: &str, b: &str) -> Ordering {
     match (a.parse::<u64>(), b.parse::<u64>()) {
         (Ok(a), Ok(b)) => a.cmp(&b),
