@@ -1,5 +1,5 @@
-//! Generates code from the tables in `data/`: a typed view for each type, and an enum of what can be written
-//! for each group.
+//! Generates code from the tables in `data/`: a typed view for each type, and for each group an enum of its writable
+//! resources.
 
 mod served;
 mod views;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 /// `resources` are the rows of `resources.tsv`.
 pub(crate) fn generate(resources: &[Vec<&str>]) -> String {
-    // By group: the variants by resource and subresource.
+    // The variant names, keyed by group and then by resource and subresource.
     let mut groups: BTreeMap<&str, BTreeMap<(&str, &str), String>> = BTreeMap::new();
     let mut kind = "";
     for row in resources {

@@ -1,4 +1,4 @@
-//! Generates a reading and a changing view for each type, with a method for each field.
+//! Generates a read-only and a mutable view for each type, with a method for each field.
 //!
 //! A method only names the row of its field in `fields.tsv`. All work is done in `src/view/`, so that the
 //! generated code compiles quickly.

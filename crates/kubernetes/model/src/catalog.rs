@@ -53,7 +53,8 @@ pub struct ScalePaths {
 #[derive(Clone, Debug)]
 pub struct Subresource {
     pub name: String,
-    /// The kind of the objects that it reads and returns. Group and version are empty if they match the resource.
+    /// The kind of the objects that the subresource accepts and returns. Group and version are empty if they match the
+    /// resource.
     pub kind: String,
     pub group: String,
     pub version: String,
@@ -100,7 +101,7 @@ pub trait Cipher: std::fmt::Debug + Send + Sync {
     fn seal(&self, key: &[u8], plain: Vec<u8>) -> Result<Vec<u8>, String>;
 
     /// # Errors
-    /// When no key can decrypt it.
+    /// When no key can decrypt the value.
     fn open(&self, key: &[u8], stored: &[u8]) -> Result<Vec<u8>, String>;
 
     /// Whether a value is encrypted the way a new value would be.

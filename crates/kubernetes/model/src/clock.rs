@@ -7,7 +7,7 @@ use tz::UtcDateTime;
 /// A billion years. Protobuf can carry later times, which cannot be formatted as dates.
 const SECONDS_MAX: i64 = 1 << 55;
 
-/// A moment, in seconds and nanoseconds since 1970.
+/// A point in time, in seconds and nanoseconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Moment {
     pub seconds: i64,
@@ -52,7 +52,7 @@ impl Moment {
             |at: usize, wanted: &str| text.get(at..=at).filter(|sign| wanted.contains(*sign)).map(drop);
         let [month, day, hour, minute, second] =
             [5, 8, 11, 14, 17].map(|at| u8::try_from(number(at, at + 2)?).ok());
-        // The calendar would accept a leap second.
+        // The date library would accept a leap second.
         let second = second.filter(|second| *second < 60)?;
         let local = UtcDateTime::new(number(0, 4)?, month?, day?, hour?, minute?, second, 0).ok()?;
         sign(4, "-")?;

@@ -57,7 +57,7 @@ pub fn convert(kind: &str, from: &str, to: &str, object: &mut Value) {
     }
 }
 
-/// The paths that an object always has after a conversion from another version, whatever it lacked.
+/// The paths that a conversion from another version always sets, even if the original object lacked them.
 pub fn converted_fields(kind: &str, api_version: &str) -> &'static [&'static str] {
     match (kind, api_version) {
         ("HorizontalPodAutoscaler", "autoscaling/v1") => {
@@ -74,7 +74,7 @@ pub fn converted_fields(kind: &str, api_version: &str) -> &'static [&'static str
     }
 }
 
-/// The claims of a stateful set are objects within it. Their kind is not stored in protobuf.
+/// The volume claim templates of a stateful set are embedded objects, whose kind is not stored in protobuf.
 fn name_claims(set: &mut Value) {
     let claims = set.pointer_mut("/spec/volumeClaimTemplates").and_then(Value::as_array_mut);
     for claim in claims.into_iter().flatten().filter_map(Value::as_object_mut) {

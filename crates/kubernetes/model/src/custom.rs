@@ -30,16 +30,17 @@ pub struct Schema {
 /// Validates custom resources. The crate that compiles schemas implements it. `root` is the schema, and `old` the
 /// object that is replaced.
 pub trait Validator: fmt::Debug + Send + Sync {
-    /// The faults of the values of an object, or only of its `status`.
+    /// The validation errors in the values of an object, or only in its `status`.
     fn values(&self, root: &Value, object: &Value, old: Option<&Value>, only_status: bool) -> Vec<Cause>;
 
-    /// The CEL rules that an object violates. They are not evaluated if its values are too `faulty`.
+    /// The CEL rules that an object violates. The rules are skipped if `faulty` is set, which means that the object's
+    /// values have serious errors.
     fn rules(&self, root: &Value, object: &Value, old: Option<&Value>, faulty: bool) -> Vec<Cause>;
 }
 
 impl Schema {
-    /// Shapes an object that a client has sent, and adds the paths of its unknown fields to `unknown`. It may keep
-    /// faults of the `stored` object that an earlier release accepted.
+    /// Shapes an object that a client has sent, and adds the paths of its unknown fields to `unknown`. Errors that the
+    /// `stored` object also has are tolerated, since an earlier release accepted them.
     ///
     /// # Errors
     /// When an object within it has metadata of the wrong types, or the defaults are too large.
@@ -77,7 +78,7 @@ impl Schema {
     }
 }
 
-/// The schema in `items` or `additionalProperties`, which can also be something else.
+/// The schema in `items` or `additionalProperties`, or `None` if the field holds something other than a single schema.
 fn single(field: Node<'_>) -> Option<JSONSchemaProps<'_>> {
     field.json().is_object().then(|| field.cast())
 }

@@ -71,8 +71,8 @@ fn is_unset(field: &Field, value: Option<&Value>) -> bool {
     }
 }
 
-/// Whether a default applies. Some defaults depend on other fields of the same object. Fields are filled in
-/// by name, so `type` can still be empty, which means its default.
+/// Whether a default applies. Some defaults depend on other fields of the same object. Fields are defaulted in name
+/// order, so `type` may still be empty here, which stands for its default value.
 fn applies(ty: &Type, field: &Field, map: &Map<String, Value>) -> bool {
     let text = |name: &str| map.get(name).and_then(Value::as_str).unwrap_or_default();
     match (ty.name, field.name) {

@@ -57,7 +57,7 @@ pub fn json_type(value: &Value) -> &'static str {
     }
 }
 
-/// The beginning of a text that is too long for an error.
+/// Truncates a text that is too long for an error message.
 #[must_use]
 pub fn shortened(text: &str) -> Cow<'_, str> {
     match text.len() {

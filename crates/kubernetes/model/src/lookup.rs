@@ -1,5 +1,5 @@
-//! Finds fields by their names. This is the most frequent operation on an object, and the search of a `BTreeMap` calls
-//! `memcmp` for each name that it passes.
+//! Finds fields by their names. This is the most frequent operation on an object, and a `BTreeMap` lookup calls
+//! `memcmp` for each key that it compares.
 
 use serde_json::{Map, Value};
 

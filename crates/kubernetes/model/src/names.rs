@@ -23,7 +23,7 @@ const PERCENT: &str = "a valid percent string must be a numeric string followed 
 const IP: &str = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)";
 const CIDR: &str = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)";
 
-/// What a string must look like.
+/// The format that a string must have.
 #[derive(Clone, Copy, Debug)]
 pub enum Format {
     /// `a-b`
@@ -230,7 +230,7 @@ fn is_made_of(text: &str, signs: &str) -> bool {
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || signs.as_bytes().contains(&byte))
 }
 
-/// Like [`is_made_of`], but there is no sign at either end.
+/// Like [`is_made_of`], but the first and last characters must be alphanumeric.
 fn is_word(text: &str, has_capitals: bool, signs: &str) -> bool {
     let is_edge = |letter: char| letter.is_ascii_alphanumeric();
     is_made_of(text, signs)

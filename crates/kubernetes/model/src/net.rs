@@ -1,6 +1,6 @@
 //! IP addresses and ranges in fields of objects.
 //!
-//! Old fields accept numbers with leading zeros, and IPv4 addresses written as IPv6. So do these functions;
+//! Old fields accept numbers with leading zeros, and IPv4 addresses written as IPv6. These functions accept them too;
 //! [`crate::names::Format`] has the strict forms.
 
 use std::{

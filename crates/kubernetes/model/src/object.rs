@@ -103,7 +103,7 @@ pub fn namespace(object: &Value) -> &str {
 /// cannot parse them.
 pub const DEPTH_MAX: usize = 120;
 
-/// The stack that a thread needs to work on the deepest objects and expressions.
+/// The stack size that a thread needs to work on the deepest objects and expressions.
 pub const STACK_BYTES: usize = 16 << 20;
 
 /// Maximum total length of the field names that lead to a value, in bytes. The path is copied for each value

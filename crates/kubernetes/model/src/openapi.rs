@@ -1,5 +1,5 @@
-//! The OpenAPI documents of what is served: version 3 with a document for each group and version, and version
-//! 2 with one for all. `kubectl explain`, client-side validation and client-go's typed apply read them.
+//! The OpenAPI documents of the served resources: version 3 with a document for each group and version, and version 2
+//! with one for all. `kubectl explain`, client-side validation and client-go's typed apply read them.
 //!
 //! Only the metadata of built-in kinds has descriptions. The descriptions in Kubernetes are that project's own text.
 

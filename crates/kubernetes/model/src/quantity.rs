@@ -31,7 +31,8 @@ pub fn canonical(text: &str) -> Option<String> {
     Some(match parts.billionths() {
         _ if parts.looks_canonical() => text.to_owned(),
         amount if amount.abs() == MOST && parts.style != Style::Binary => {
-            // Its zeros can make the exponent too large to be read again.
+            // Moving trailing zeros into the exponent can make it too large to parse again. The original text is kept
+            // in that case.
             Some(parts.written_in_full())
                 .filter(|full| Parts::read(full).is_some())
                 .unwrap_or_else(|| text.to_owned())
@@ -99,7 +100,8 @@ impl Parts {
         Some(Parts { is_negative, digits: [whole, fraction].concat(), exponent, binary, style })
     }
 
-    /// Kubernetes keeps such a string unchanged, even `+1` and `1.500`.
+    /// Whether Kubernetes treats the text as already canonical and keeps it unchanged, as it does even for `+1` and
+    /// `1.500`.
     fn looks_canonical(&self) -> bool {
         let digits = &self.digits;
         if self.style == Style::Binary {

@@ -26,7 +26,7 @@ pub struct Target {
     pub label_selector: String,
 }
 
-/// What a request does, or what a right allows.
+/// The action of a request, or the action that a permission allows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Verb {
     #[default]

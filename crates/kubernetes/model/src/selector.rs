@@ -47,7 +47,7 @@ impl Selector {
     pub fn read(resource: &Resource, labels: Option<&str>, fields: Option<&str>) -> Result<Selector> {
         let labels = syntax::labels(labels.unwrap_or_default()).map_err(Status::bad_request)?;
         let fields = syntax::fields(fields.unwrap_or_default()).map_err(Status::bad_request)?;
-        // A built-in kind that has its own selectable fields lists all of its selectable fields.
+        // If a built-in kind declares selectable fields, the list is complete, so `metadata.namespace` is not implied.
         let lists_all = !resource.selectable.is_empty() && matches!(resource.schema, Schema::BuiltIn(_));
         for Term { path, .. } in &fields {
             let known = path == "metadata.name" || (path == "metadata.namespace" && !lists_all);
@@ -105,7 +105,7 @@ impl Selector {
         !self.labels.is_empty()
     }
 
-    /// The fields that it looks at.
+    /// The paths of the fields that the selector reads.
     pub fn paths(&self) -> impl Iterator<Item = &str> {
         self.fields.iter().map(|term| term.path.as_str())
     }
@@ -197,7 +197,7 @@ pub fn only_value(text: &str, field: &str) -> Option<String> {
     Selector { labels: Vec::new(), fields: syntax::fields(text).ok()? }.required(field).map(str::to_owned)
 }
 
-/// The requirements of a field selector, as an access review has them. An invalid selector has none.
+/// The requirements of a field selector, in the form that an access review uses. An invalid selector has none.
 pub fn field_requirements(text: &str) -> Vec<Value> {
     let mut terms = syntax::fields(text).unwrap_or_default();
     terms.sort_by_cached_key(|term| {
@@ -210,7 +210,8 @@ pub fn field_requirements(text: &str) -> Vec<Value> {
         .collect()
 }
 
-/// The same for a label selector. Comparisons of numbers have no such form, and are left out.
+/// Like `field_requirements`, for a label selector. Numeric comparisons cannot be expressed in that form, and are left
+/// out.
 pub fn label_requirements(text: &str) -> Vec<Value> {
     let mut requirements = syntax::labels(text).unwrap_or_default();
     requirements.sort_by(|one, other| one.key.cmp(&other.key));

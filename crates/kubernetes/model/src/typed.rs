@@ -31,7 +31,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true),
 );
 
-/// Where an object comes from. Kubernetes has a decoder for each, with its own error texts.
+/// Where an object comes from. Kubernetes has a separate decoder for each source, with its own error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
     /// A text in JSON.

@@ -1,8 +1,8 @@
 //! Typed views of objects, which stay JSON trees.
 //!
 //! [`crate::api`] has two views for each built-in type, with a method for each field. A misspelt field does not
-//! compile. Navigation never fails: the fields of an absent struct are absent. A reading view knows its path, for
-//! errors. A changing view creates the structs on its way only when a value is set.
+//! compile. Navigation never fails: the fields of an absent struct are absent. A read-only view tracks its path, for
+//! use in errors. A mutable view creates missing parent structs only when a value is set.
 //!
 //! ```text
 //! let image: &str = Pod::of(&object).spec().containers().first().image().get();
@@ -25,7 +25,7 @@ pub use leaves::{
 pub use node::{Located, Node, Shown, View};
 pub use path::Path;
 
-/// Declares the reading and the changing view of a type.
+/// Declares the read-only and the mutable view of a type.
 macro_rules! views {
     ($reading:ident, $changing:ident, $name:literal) => {
         #[derive(Clone, Copy)]
@@ -66,7 +66,7 @@ macro_rules! views {
         }
 
         impl $changing<'_> {
-            /// Reads the value. Its path begins here.
+            /// Reads the value. Paths in the returned view are relative to this value.
             #[inline]
             pub fn read(&self) -> $reading<'_> {
                 $reading(self.0.read())

@@ -30,7 +30,7 @@ pub fn envelope_head(kind: &str, version: &str) -> Vec<u8> {
     put_bytes(&mut meta, 2, kind.as_bytes());
     let mut out = MAGIC.to_vec();
     put_bytes(&mut out, 1, &meta);
-    // The tag of the second field, which has a length.
+    // The tag of the second field, which is length-delimited.
     out.push(0x12);
     out
 }

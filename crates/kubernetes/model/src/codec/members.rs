@@ -51,7 +51,7 @@ pub(super) fn is_settled(schema: &Value, text: &[u8]) -> bool {
     Settled { schema, is_root: true }.deserialize(&mut serde_json::Deserializer::from_slice(text)).is_ok()
 }
 
-/// Fails at the first value that may have to be changed.
+/// A deserializer seed that fails at the first value that pruning or defaulting might change.
 #[derive(Clone, Copy)]
 struct Settled<'s> {
     schema: &'s Value,

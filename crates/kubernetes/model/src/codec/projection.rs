@@ -14,7 +14,7 @@ use crate::{
     types::TypeId,
 };
 
-/// Decodes the fields of one object that [`Mask::new`] keeps for these paths. The result can have more.
+/// Decodes the fields of one object that [`Mask::new`] keeps for these paths. The result may contain additional fields.
 ///
 /// # Errors
 /// `InternalError` when the bytes cannot be decoded.
@@ -64,7 +64,8 @@ impl<'a> Projection<'a> {
         decode(resource, &part, revision)
     }
 
-    /// Whether the bytes of two objects show that they have the same fields. Neither is decoded.
+    /// Whether two stored objects are known to have the same values in the projected fields. Compares their bytes
+    /// without decoding them.
     pub fn is_unchanged(&self, old: Raw<'_>, new: Raw<'_>) -> bool {
         let part = |raw| {
             let plain = opened(self.resource, raw).ok()?;

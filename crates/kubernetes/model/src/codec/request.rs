@@ -16,7 +16,7 @@ use crate::{
     yaml,
 };
 
-/// The bytes of an unreadable body that an error shows.
+/// The number of bytes of an unreadable body that an error shows.
 const SHOWN_BYTES: usize = 30;
 
 /// How unknown and duplicate fields are treated.
@@ -73,7 +73,8 @@ pub struct BodyKind<'a> {
     pub kind: &'a str,
     pub api_version: String,
     pub schema: Schema,
-    /// The object that the body replaces, if that is known. A custom resource may keep its malformed parts.
+    /// The object that the body replaces, if that is known. An update of a custom resource may keep malformed parts
+    /// that this object already has.
     pub stored: Option<&'a Value>,
 }
 
@@ -126,7 +127,7 @@ impl<'a> BodyKind<'a> {
     /// Checks that an object is of this built-in kind, in any version. Validation checks the kind of a custom resource.
     ///
     /// # Errors
-    /// The reason.
+    /// Describes the mismatch.
     pub fn check_kind(&self, object: &Value) -> std::result::Result<(), String> {
         let (kind, given) = (kind_of(object), api_version_of(object));
         let (group, version) = split_api_version(given);
@@ -156,7 +157,8 @@ impl<'a> BodyKind<'a> {
         let schema = match &self.schema {
             Schema::Custom(schema) => schema,
             Schema::BuiltIn(id) => {
-                // The empty list asks the field manager to forget all owners. Other empty lists are dropped.
+                // An empty `managedFields` list asks the field manager to forget all owners. Other empty lists are
+                // dropped.
                 let owners = meta(&object).managed_fields();
                 let forgets = owners.json().is_array() && owners.is_empty();
                 let mut object = typed::read_from(source, *id, object, unknown)?;

@@ -22,7 +22,7 @@ use crate::{
 /// An object as the store has it.
 #[derive(Clone, Copy, Debug)]
 pub struct Raw<'a> {
-    /// The key in the store. An encrypted object can be bound to it.
+    /// The key in the store. Encryption can bind the ciphertext to this key.
     pub key: &'a [u8],
     pub bytes: &'a [u8],
     /// The resource version that the decoded object gets.
@@ -36,7 +36,7 @@ impl<'a> Raw<'a> {
     }
 }
 
-/// The stored form of an object. It has no resource version, which is the revision of its key.
+/// The stored form of an object. It omits the resource version, which comes from the revision of the object's key.
 ///
 /// # Errors
 /// `InternalError` when it cannot be encrypted.
@@ -127,7 +127,8 @@ pub fn message(resource: &Resource, id: TypeId, raw: Raw<'_>) -> Result<Vec<u8>>
 pub fn put_json(resource: &Resource, id: TypeId, raw: Raw<'_>, named: bool, out: &mut Vec<u8>) -> Result<()> {
     let (plain, revision) = (opened(resource, raw)?, raw.revision);
     let start = out.len();
-    // The message lacks the kind of the claims in a stateful set, so these are decoded: `load` adds the kind.
+    // The protobuf message omits the kind of a stateful set's volume claim templates, so stateful sets are decoded with
+    // `load`, which adds it.
     if resource.kind != "StatefulSet"
         && let Ok(Some(message)) = current(resource, &plain)
     {
@@ -149,7 +150,8 @@ pub fn put_json(resource: &Resource, id: TypeId, raw: Raw<'_>, named: bool, out:
     serde_json::to_writer(out, &object).map_err(Status::internal)
 }
 
-/// Appends a stored object of any kind as JSON, with its kind and version. It must not need a conversion webhook.
+/// Appends a stored object of any kind as JSON, with its kind and version. The object must not need a conversion
+/// webhook.
 ///
 /// # Errors
 /// As for [`load`].

@@ -1,6 +1,6 @@
 //! Converts autoscalers between `autoscaling/v2` and `v1`, which has one target and keeps the rest in annotations.
 //!
-//! The annotations hold JSON of types that no version serves, so their fields are named here.
+//! The annotations hold JSON for types that no API version serves, so their field names are spelled out here.
 
 use serde_json::{Value, json};
 
@@ -29,7 +29,7 @@ pub const ANNOTATIONS: [&str; 4] = [METRICS, BEHAVIOR, CONDITIONS, CURRENT_METRI
 const TARGET: &str = "target";
 const CURRENT: &str = "current";
 
-/// The members of a JSON object, already written, in Go's order. `None` is left out.
+/// The members of a JSON object, already serialized, in Go's field order. Members that are `None` are omitted.
 type Members<'a> = &'a [(&'a str, Option<String>)];
 
 fn object(members: Members<'_>) -> String {
@@ -70,7 +70,8 @@ fn reference(to: CrossVersionObjectReference<'_>) -> Option<String> {
     ]))
 }
 
-/// Writes a metric. A status is read as a spec, and `amounts` finds its target or its current value in a source.
+/// Serializes a metric spec, or a metric status cast to `MetricSpec`. Given a metric source, `amounts` returns the
+/// target (for a spec) or the current value (for a status).
 fn metric<'a>(metric: MetricSpec<'a>, word: &str, amounts: fn(Node<'a>) -> v2::MetricTarget<'a>) -> String {
     let [value, average, share] =
         ["Value", "AverageValue", "AverageUtilization"].map(|name| format!("{word}{name}"));
@@ -122,7 +123,7 @@ fn metric<'a>(metric: MetricSpec<'a>, word: &str, amounts: fn(Node<'a>) -> v2::M
     ])
 }
 
-/// The behavior is written with the names of Go's fields.
+/// The behavior annotation uses Go's field names.
 fn rules(rules: HPAScalingRules<'_>) -> Option<String> {
     let policies = rules.policies().iter().map(|policy| {
         object(&[
@@ -248,7 +249,7 @@ pub(super) fn to_v2(tree: &mut Value) {
     }
 }
 
-/// Reads a metric of an annotation. The type of a target follows from the value that it has.
+/// Reads a metric from an annotation. The target's type is inferred from which value is set.
 fn read_metric(metric: &Value, word: &str) -> Value {
     let mut read = json!({"type": metric["type"]});
     for name in ["object", "pods", "resource", "containerResource", "external"] {
@@ -268,7 +269,7 @@ fn read_metric(metric: &Value, word: &str) -> Value {
             _ => "AverageValue",
         };
         let selector = if name == "external" { &source["metricSelector"] } else { &source["selector"] };
-        // Fields that the type of a source does not have are dropped when it is checked.
+        // Fields that do not belong to this type of source are dropped later, by `checked`.
         read[name] = json!({
             word: {"type": kind, "value": value, "averageValue": average, "averageUtilization": share},
             "name": source["name"],

@@ -8,7 +8,7 @@ use crate::{
     view::View,
 };
 
-/// Maximum memory for the default values of one object. Without it, a short text could contain a million
+/// Maximum memory for the default values of one object. Without this limit, a small request could contain a million
 /// empty objects that are filled with defaults.
 pub const DEFAULTS_MAX: usize = 64 << 20;
 

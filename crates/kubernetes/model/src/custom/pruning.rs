@@ -16,8 +16,8 @@ const OF_OBJECTS: [&str; 3] = ["apiVersion", "kind", "metadata"];
 /// Maximum number of faults that are collected.
 pub(super) const FAULTS_MAX: usize = 100;
 
-/// Prunes a stored object. It keeps what earlier releases have kept: everything below `additionalProperties: true`, and
-/// all metadata of the objects within it.
+/// Prunes a stored object. Keeps the fields that earlier releases kept: everything below `additionalProperties: true`,
+/// and all metadata of embedded objects.
 pub fn prune(schema: &Value, object: &mut Value) {
     let mut pruning = Pruning { is_sent: false, dropped: &mut Vec::new(), faults: Vec::new() };
     pruning.value(View::of(schema), object, true, false, &mut String::new());
@@ -26,7 +26,7 @@ pub fn prune(schema: &Value, object: &mut Value) {
 /// Prunes a value that a client has sent, and adds the paths of the unknown fields to `dropped`.
 ///
 /// # Errors
-/// When an object within it has metadata of the wrong types.
+/// When an embedded object has metadata of the wrong types.
 pub fn prune_sent(
     schema: &Value,
     value: &mut Value,
@@ -55,7 +55,7 @@ struct Pruning<'a> {
 }
 
 impl Pruning<'_> {
-    /// A list that preserves unknown fields does so for its elements, which then have `keeps` set.
+    /// If a list preserves unknown fields, so do its elements, which are visited with `keeps` set.
     fn value(
         &mut self,
         schema: JSONSchemaProps<'_>,

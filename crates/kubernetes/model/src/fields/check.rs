@@ -1,4 +1,5 @@
-//! Checks that a configuration fits its schema, as far as merging depends on it. The error messages match Kubernetes.
+//! Checks that a configuration fits its schema, to the extent that merging requires. The error messages match
+//! Kubernetes.
 
 use std::collections::BTreeSet;
 

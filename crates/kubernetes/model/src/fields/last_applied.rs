@@ -21,7 +21,7 @@ const ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// Maximum size of all annotations of an object, in bytes.
 const ANNOTATIONS_MAX: usize = 256 << 10;
 
-/// The fields of the last client-side apply that are unchanged since.
+/// The fields of the last client-side apply that have not changed since then.
 pub(super) fn unchanged_fields(node: Node<'_>, object: &Value) -> Set {
     let config = serde_json::from_str::<Value>(meta(object).annotations().get(ANNOTATION).get()).ok();
     let Some(config) = config.filter(|config| api_version_of(config) == api_version_of(object)) else {
@@ -33,7 +33,8 @@ pub(super) fn unchanged_fields(node: Node<'_>, object: &Value) -> Set {
     fields
 }
 
-/// Puts a configuration into the annotation, if the object has it. If there is no room, the annotation is removed.
+/// Puts a configuration into the annotation, if the object has that annotation. If the annotations would exceed their
+/// size limit, it is removed instead.
 pub(super) fn record(object: &mut Value, config: &Value) {
     if meta(object).annotations().get(ANNOTATION).get().is_empty() {
         return;

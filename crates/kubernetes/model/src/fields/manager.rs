@@ -27,7 +27,7 @@ use crate::{
     status::{Result, Status},
 };
 
-/// The manager that gets the fields of an object without owners when it is first applied.
+/// The manager that is assigned the existing fields when an object without owners is applied for the first time.
 const BEFORE_FIRST_APPLY: &str = "before-first-apply";
 
 /// Represents all other versions whose field names match the request's version.
@@ -42,18 +42,18 @@ static IDENTITY: LazyLock<Set> = LazyLock::new(|| {
     set
 });
 
-/// A version in which a manager has written, compared with the request's version.
+/// How a version in which a manager has written relates to the request's version.
 #[derive(Clone, Copy, Debug)]
 pub enum Version<'a> {
     /// All fields have the same names.
     Same,
-    /// Objects have to be converted to it.
+    /// Objects have to be converted to this version.
     Other(Node<'a>),
     /// The resource no longer has this version. Its managers are dropped.
     Unknown,
 }
 
-/// An object in another version. For a custom resource, this takes a call of its conversion webhook.
+/// The pending conversion of an object to another version. For a custom resource, this calls its conversion webhook.
 pub type Conversion<'a> = Pin<Box<dyn Future<Output = Result<Value>> + Send + 'a>>;
 
 /// The other versions of a resource.
@@ -107,7 +107,7 @@ impl FieldManager<'_> {
     /// Sets the owners in an object that is created or replaces `old`. The manager takes the fields that it changes.
     pub async fn update(&self, old: Option<&Value>, new: &mut Value) {
         let mut owners = self.owners_before(old, new);
-        // Tracking that was turned off for an object starts again with its first apply.
+        // If tracking was turned off for an object, it resumes only with the next apply.
         if old.is_none() || !owners.is_empty() {
             let empty = if old.is_none() { self.empty() } else { Value::Null };
             // An update never fails because of ownership tracking, for example when a conversion webhook is down.
@@ -121,7 +121,8 @@ impl FieldManager<'_> {
         owners::write(new, owners);
     }
 
-    /// Kubernetes does not record an update if its objects have a field that is missing from another owner's version.
+    /// Kubernetes does not record an update if the old or the new object has a field that is missing from another
+    /// owner's version.
     fn fit_all_schemas(&self, objects: [&Value; 2], owners: &Owners) -> bool {
         let versions: BTreeSet<&str> = owners.values().map(|owned| owned.api_version.as_str()).collect();
         let alike = versions.into_iter().filter(|version| self.compared_as(version) == ALIKE);
@@ -243,7 +244,7 @@ impl FieldManager<'_> {
         for path in converted_fields(self.kind, version).iter().filter(|_| !by_version.is_empty()) {
             kept.add(&Set::of_path(path));
         }
-        // Fields cannot be converted, but an object that has only those fields can.
+        // A field set cannot be converted between versions, but an object that contains only those fields can.
         for (other, mut fields) in by_version {
             let mut part = self.converted(object.clone(), other).await?;
             fields.add(&IDENTITY);
@@ -282,7 +283,7 @@ impl FieldManager<'_> {
         if conflicts.is_empty() { Ok(()) } else { Err(conflicts::refusal(&conflicts)) }
     }
 
-    /// What a write changes, in the request's version and in each owner's version.
+    /// The differences that a write makes, in the request's version and in each owner's version.
     async fn differences(
         &self,
         old: &Value,

@@ -71,7 +71,7 @@ static PLAIN: Merging = Merging { strategy: "", key: "", list_type: "", list_key
 static TEXT: Kind = Kind::Text;
 
 impl<'a> Node<'a> {
-    /// Whether a field is an empty list or map that only validation sees.
+    /// Whether a field is an empty list or map that is kept only for validation.
     pub(super) fn omits(self, name: &str, value: &Value) -> bool {
         let Node::Struct { id, .. } = self else { return false };
         let is_empty =
@@ -203,7 +203,7 @@ impl<'a> Node<'a> {
         Keys(names.into_iter().map(|name| (name, self.element().key_default(name))).collect())
     }
 
-    /// The value of a key in elements that leave it out: its default in OpenAPI.
+    /// The value of a key field in elements that omit it, which is the field's OpenAPI default.
     fn key_default(self, key: &str) -> Option<Value> {
         match self {
             Node::Struct { id, .. } => match (TYPES.get(id).name, key) {

@@ -15,7 +15,7 @@ use crate::{
 const UPDATERS_MAX: usize = 10;
 const ANCIENT: &str = "ancient-changes";
 
-/// What distinguishes the entries. Conflicts are reported in this order.
+/// The identity of an entry. Conflicts are reported in the sort order of this type.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Manager {
     pub(super) name: String,
@@ -103,7 +103,7 @@ pub(super) fn merge_oldest(owners: &mut Owners) {
     };
     updaters.sort();
     let updaters: Vec<Manager> = updaters.into_iter().map(|(_, manager)| manager.clone()).collect();
-    // A single entry cannot be merged. It waits for the next entry with the same version.
+    // Merging needs two entries, so the first entry of each version is held until a second one is found.
     let mut waiting = BTreeMap::new();
     for manager in &updaters {
         let ancient =

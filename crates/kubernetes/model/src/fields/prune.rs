@@ -36,8 +36,8 @@ pub(super) fn extract(node: Node<'_>, value: &mut Value, set: &Set) {
     });
 }
 
-/// Keeps the fields or elements for which `keeps` is true. It gets the name in a set, the node, whether the part is a
-/// declared field, and the value. Atomic values stay as they are.
+/// Keeps the fields or elements for which `keeps` is true. `keeps` receives the part's name in a field set, its node,
+/// whether the part is a declared field, and the value. Atomic values stay as they are.
 fn retain(
     node: Node<'_>,
     value: &mut Value,

@@ -17,7 +17,7 @@ pub(super) struct Set {
     pub(super) below: BTreeMap<String, Set>,
 }
 
-/// Marks a field that is in the set itself, if fields below it are as well.
+/// Marks a field that is itself in the set, when fields below it are also in the set.
 const SELF: &str = ".";
 
 /// The name of a field, or of an entry of a map.
@@ -26,7 +26,7 @@ pub(super) fn field(name: &str) -> String {
 }
 
 impl Set {
-    /// The set of only the part itself.
+    /// The set that contains only the part itself, and nothing below it.
     pub(super) const MEMBER: Set = Set { member: true, below: BTreeMap::new() };
 
     /// The set of one field, such as `spec.replicas`.

@@ -15,7 +15,7 @@ use crate::{
 
 pub(super) const PATCH: &str = "meta.v1.Patch";
 
-/// What the tables say beyond [`TYPES`].
+/// The information in the tables that [`TYPES`] does not include.
 struct Facts {
     /// The type of each row of `fields.tsv`, as it is written there.
     kinds: Vec<&'static str>,
@@ -33,10 +33,10 @@ static FACTS: LazyLock<Facts> = LazyLock::new(|| Facts {
     kinds_by_type: rows(tables::KINDS).map(|row| (row.get(3), row)).collect(),
 });
 
-/// Hands out references to built-in types, and then the schema of each type that was referred to.
+/// Returns references to built-in types, and later provides the schema of each referenced type.
 pub(super) struct BuiltIn {
     pub(super) dialect: Dialect,
-    /// The groups and versions in which the options of requests are kinds.
+    /// The groups and versions under which the request option types are published as kinds.
     versions: BTreeSet<(String, String)>,
     referred: BTreeSet<&'static str>,
     pending: Vec<&'static str>,
@@ -68,7 +68,7 @@ impl BuiltIn {
         Some((public_name(name), schema.unwrap_or_else(|| json!({"type": "object"}))))
     }
 
-    /// The schema of a type with an encoding of its own.
+    /// The schema of a type with a custom JSON encoding.
     fn opaque(&self, name: &str) -> Option<Value> {
         Some(match (name, self.dialect) {
             ("api.resource.Quantity", Dialect::V2) => json!({"type": "string"}),

@@ -90,7 +90,7 @@ fn reduce(schema: &mut Map<String, Value>, is_open: bool) {
     }
 }
 
-/// Spells `x-kubernetes-int-or-string` out for clients that do not know it.
+/// Expands `x-kubernetes-int-or-string` into both types, for clients that do not know the extension.
 fn allow_both_types(schema: &mut Map<String, Value>) {
     let both = json!([{"type": "integer"}, {"type": "string"}]);
     match schema.get("anyOf") {

@@ -1,4 +1,4 @@
-//! What `kubectl explain` says about the fields that every object has.
+//! The descriptions that `kubectl explain` shows for the fields that every object has.
 //!
 //! The conformance suite prescribes the first words for `apiVersion`, `metadata` and `creationTimestamp`.
 

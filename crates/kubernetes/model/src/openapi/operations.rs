@@ -1,4 +1,4 @@
-//! The operations of a resource: what can be sent to each of its paths, and what comes back.
+//! The operations of a resource: the requests and responses for each of its paths.
 
 use serde_json::{Value, json};
 
@@ -156,7 +156,7 @@ impl Writer<'_> {
         operations
     }
 
-    /// An operation that hands the connection over, such as `exec`.
+    /// An operation that upgrades or proxies the connection, such as `exec`.
     fn connection(&self, method: &'static str, subject: &Subject, suffix: &str) -> Operation {
         let Resource { group, version, namespaced, .. } = self.resource;
         let scope = if *namespaced { "Namespaced" } else { "" };
@@ -217,7 +217,7 @@ impl Writer<'_> {
         operation
     }
 
-    /// Sets what depends on the verb alone.
+    /// Sets the parts of an operation that depend only on the verb.
     fn complete(&mut self, verb: &str, subject: &Subject, operation: &mut Operation) {
         let is_custom = self.is_custom();
         match verb {

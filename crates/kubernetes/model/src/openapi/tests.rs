@@ -1,4 +1,4 @@
-//! The judge compares the documents with kube-apiserver's. These tests need no server.
+//! The differential tests (the judge) compare the documents with kube-apiserver's. These tests need no server.
 
 use std::sync::Arc;
 

@@ -46,7 +46,7 @@ fn head() -> Value {
     json!({"swagger": "2.0", "info": info(), "securityDefinitions": security_schemes(), "security": [{"BearerToken": []}]})
 }
 
-/// Makes the parts one by one, since the whole tree would take many times the memory of its text.
+/// Builds the parts one at a time, since the whole tree would take many times the memory of its text.
 fn each_part(catalog: &Catalog, write: &mut dyn FnMut(Part, &str, &Value)) {
     let mut types = BuiltIn::new(Dialect::V2);
     for group in &catalog.groups {

@@ -1,5 +1,6 @@
-//! JSON patches (RFC 6902), as Kubernetes applies them. It accepts more than the RFC and its libraries do: negative
-//! indexes count from the end of a list, and a missing field can be replaced, copied and tested as if it were null.
+//! JSON patches (RFC 6902), as Kubernetes applies them. Kubernetes accepts more than the RFC and the usual libraries
+//! do: negative indexes count from the end of a list, and a missing field can be replaced, copied and tested as if it
+//! were null.
 
 use serde_json::Value;
 
@@ -137,7 +138,7 @@ fn missing(path: &str) -> String {
     format!("doc is missing path: {path}: missing value")
 }
 
-/// The position in a list of `len` places. Negative numbers count from the end.
+/// The position in a list of length `len`. Negative numbers count from the end.
 fn index(name: &str, len: usize) -> Option<usize> {
     let at: isize = name.parse().ok()?;
     if at < 0 { len.checked_add_signed(at) } else { Some(at.unsigned_abs()).filter(|at| *at < len) }
@@ -265,7 +266,8 @@ mod tests {
         let object = json!({"x": nested(60), "y": nested(60), "z": nested(61)});
         let inside = format!("/x{}", "/0".repeat(59));
         for op in ["add", "replace", "copy", "move"] {
-            // The later operation would bring the object back within the limit.
+            // The limit applies to each operation, even though the later `remove` would bring the object back within
+            // it.
             let run = |from: &str| {
                 let first =
                     json!({"op": op, "path": inside, "from": format!("/{from}"), "value": object[from]});

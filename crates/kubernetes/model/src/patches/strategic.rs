@@ -26,7 +26,7 @@ const RETAIN: &str = "$retainKeys";
 const ORDER: &str = "$setElementOrder";
 const DELETE: &str = "$deleteFromPrimitiveList";
 /// Maximum number of elements in all lists that a patch merges. A list is counted each time it is merged: a patch can
-/// name one element many times, each time changing the same long list in it.
+/// name one element many times, and change the same long list in that element each time.
 const MERGED_MAX: usize = 500_000;
 /// This many bytes of element keys count as one more element.
 const NAME_BYTES: usize = 256;

@@ -29,8 +29,7 @@ impl From<usize> for Room<'_> {
     }
 }
 
-/// Decodes an object. The result has the same form as that of [`crate::typed::read`]. Unknown fields are
-/// skipped.
+/// Decodes an object. The result has the same form as the result of [`crate::typed::read`]. Unknown fields are skipped.
 ///
 /// # Errors
 /// When the bytes are not a valid message of this type.
@@ -38,8 +37,8 @@ pub fn decode(id: TypeId, bytes: &[u8]) -> Result<Value, String> {
     object(id, bytes, DEPTH_MAX.into())
 }
 
-/// Like [`decode`], for a message that a client has sent. Two bytes of it can become a structure, which takes about a
-/// kilobyte of memory.
+/// Like [`decode`], for a message that a client has sent. The limit is needed because two bytes of input can decode to
+/// a structure that takes about a kilobyte of memory.
 ///
 /// # Errors
 /// Also when there are more than `most` structures.

@@ -10,7 +10,7 @@ const OWNERS: u32 = 17;
 /// The fields of a message that are needed.
 #[derive(Clone, Debug, Default)]
 pub struct Mask {
-    /// The fields that are treated differently from the others, by their numbers.
+    /// The fields that are exceptions to `keeps_others`, by field number.
     named: Vec<(u32, Keep)>,
     keeps_others: bool,
 }

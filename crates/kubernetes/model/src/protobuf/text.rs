@@ -11,8 +11,8 @@ use super::{
 };
 use crate::types::{Field, Kind, TYPES, Type, TypeId};
 
-/// The message is damaged, or has a form that encoders do not write. [`super::decode`] can decode the latter, and describes
-/// damage.
+/// The message is damaged, or has a form that encoders do not write. [`super::decode`] handles such forms, and reports
+/// a detailed error for a damaged message.
 #[derive(Debug)]
 pub struct Unusual;
 
@@ -175,7 +175,8 @@ impl Writer<'_> {
     }
 }
 
-/// Returns JSON in a message if it can be copied unchanged. It must not contain line breaks, which would end a watch event.
+/// Returns the JSON embedded in a message, if it can be copied unchanged. The JSON must not contain line breaks, which
+/// would end a watch event.
 fn embedded(bytes: &[u8]) -> Option<&[u8]> {
     let mut fields = Fields(bytes);
     let Some(Ok((1, Wire::Bytes(json)))) = fields.next() else { return None };

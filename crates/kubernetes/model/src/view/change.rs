@@ -1,4 +1,4 @@
-//! What all changing views have in common. They leave a tree as Go would write it.
+//! The code that all mutable views share. They leave the tree in the form in which Go would serialize it.
 
 use serde_json::{Map, Value};
 
@@ -8,9 +8,9 @@ use crate::{
     types::{Field, Kind, TYPES},
 };
 
-/// A changing view of a value, which may be absent.
+/// A mutable view of a value, which may be absent.
 pub trait ViewMut<'a>: Sized {
-    /// The reading view of the same type.
+    /// The read-only view of the same type.
     type Read<'b>: View<'b>;
     /// This view with a shorter lifetime.
     type Lent<'b>: ViewMut<'b>;
@@ -33,7 +33,7 @@ pub trait ViewMut<'a>: Sized {
 
 /// A place in a tree, with its type.
 pub struct NodeMut<'a> {
-    /// The value itself if `field` is `None`. Otherwise the deepest struct on the way that exists.
+    /// The value itself if `field` is `None`. Otherwise the deepest existing struct on the path to the value.
     holder: &'a mut Value,
     /// The structs between `holder` and `field`, which do not exist.
     missing: Vec<&'static Field>,
@@ -85,7 +85,7 @@ impl<'a> NodeMut<'a> {
         way.fold(&*self.holder, |value, field| member(value, field.name).unwrap_or(&NULL))
     }
 
-    /// Reads the value. Its path begins here.
+    /// Reads the value. Paths in the returned view are relative to this value.
     pub fn read(&self) -> Node<'_> {
         Node::detached(self.json(), self.kind, self.field.is_some_and(|field| !field.pointer))
     }
@@ -135,7 +135,7 @@ impl<'a> NodeMut<'a> {
         if value.is_null() { self.clear() } else { drop(self.replace(value)) }
     }
 
-    /// Sets the value to that of another view.
+    /// Copies the value of another view.
     pub fn copy_from<'b>(&mut self, other: impl View<'b>) {
         self.set_json(other.node().json().clone());
     }

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::types::TYPES;
 
-/// Declares the reading and the changing view of a collection.
+/// Declares the read-only and the mutable view of a collection.
 macro_rules! collection {
     ($reading:ident, $changing:ident) => {
         #[derive(Clone, Copy)]
@@ -53,7 +53,7 @@ macro_rules! collection {
         }
 
         impl<'a, T: ViewMut<'a>> $changing<'a, T> {
-            /// Reads the value. Its path begins here.
+            /// Reads the value. Paths in the returned view are relative to this value.
             pub fn read(&self) -> $reading<'_, T::Read<'_>> {
                 View::wrap(self.0.read())
             }
@@ -219,7 +219,8 @@ impl<'a> NodeMut<'a> {
         NodeMut::root(&mut list[index], kind)
     }
 
-    /// Keeps some elements of a list, or some entries of a map. The keys of a list are empty.
+    /// Keeps the list elements or map entries for which `keeps` returns true. For a list, the key passed to `keeps` is
+    /// empty.
     fn keep(mut self, keeps: &mut dyn FnMut(&str, Node<'_>) -> bool) {
         let kind = self.kind_of_elements();
         let mut all = self.take();

@@ -37,7 +37,7 @@ macro_rules! leaf {
                 self.0.set_json($write(value));
             }
 
-            /// Sets the value unless it is set.
+            /// Sets the value unless it is already set.
             pub fn set_default(&mut self, value: $given) {
                 if !self.0.is_set() {
                     self.set(value);
@@ -164,7 +164,7 @@ impl TimeMut<'_> {
         self.0.set_json(if is_precise { moment.micro_text() } else { moment.text() }.into());
     }
 
-    /// Sets the time unless it is set.
+    /// Sets the time unless it is already set.
     pub fn set_default(&mut self, moment: Moment) {
         if !self.0.is_set() {
             self.set(moment);

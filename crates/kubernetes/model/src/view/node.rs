@@ -1,4 +1,4 @@
-//! What all reading views have in common.
+//! The code that all read-only views share.
 
 use serde_json::Value;
 
@@ -13,7 +13,7 @@ use crate::{
 
 pub(super) static NULL: Value = Value::Null;
 
-/// A reading view of a value, which may be absent.
+/// A read-only view of a value, which may be absent.
 pub trait View<'a>: Copy {
     /// The name of the type in `fields.tsv`. Empty for lists, maps and untyped values.
     const TYPE: &'static str = "";
@@ -23,7 +23,7 @@ pub trait View<'a>: Copy {
     /// The same view without its type.
     fn node(self) -> Node<'a>;
 
-    /// Views a whole tree. Paths begin at it.
+    /// Views a whole tree. Paths are relative to its root.
     fn of(value: &'a Value) -> Self {
         Self::wrap(Node::root(value, TYPES.kind_named(Self::TYPE)))
     }
@@ -157,7 +157,7 @@ impl<'a> Node<'a> {
         self.same_but(other, &[])
     }
 
-    /// Like [`Node::same`], apart from the fields at these paths, which pass through lists and maps.
+    /// Like [`Node::same`], apart from the fields at these paths, which may pass through lists and maps.
     pub fn same_but<'b>(&self, other: impl View<'b>, paths: &[&str]) -> bool {
         self.equals(other.node().value, paths)
     }

@@ -48,8 +48,8 @@ impl From<Path> for String {
     }
 }
 
-/// The deepest field of a built-in kind is 17 steps away. Only schemas, which contain themselves, go deeper or
-/// through several maps: their rules give each schema its path with `View::at`.
+/// The deepest field of a built-in kind is 17 steps away. Only CRD schemas, which are recursive, nest deeper or through
+/// several maps. Their validation sets the path of each subschema explicitly with `View::at`.
 const STEPS_MAX: usize = 20;
 /// Marks a step to an element of a list. Other steps are rows of `fields.tsv`.
 const INDEX: u32 = 1 << 31;

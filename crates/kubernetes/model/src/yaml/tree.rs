@@ -156,7 +156,7 @@ impl<'a> Builder<'a> {
                 Some(key) => vec![(key, value)],
                 None => merged(value)?,
             };
-            // Nested merges move the same entries again and again.
+            // Nested merges move the same entries repeatedly, so each move counts towards the copy limit.
             if is_merged {
                 self.copy(Size { nodes: entries.len(), bytes: 0 })?;
             }
