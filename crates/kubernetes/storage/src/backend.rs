@@ -1,4 +1,4 @@
-//! What a store must be able to do. `cluster` and `memory` implement it, and `suite` tests both.
+//! The operations that a store must support. `cluster` and `memory` implement them, and `suite` tests both.
 
 use std::{fmt::Debug, pin::Pin, time::Duration};
 
@@ -18,7 +18,7 @@ pub struct Write {
     pub value: Value,
     /// The object is deleted when this lease expires.
     pub lease: Option<LeaseId>,
-    /// Other keys that must be unchanged. If the key of the object is among them, every failure is
+    /// Other keys that must be unchanged. If the object's own key is included, every failure is reported as
     /// [`Outcome::Outdated`], even if the key has the value already.
     pub others: Vec<Seen>,
     /// Other keys that are written in the same transaction.
@@ -46,7 +46,7 @@ pub enum Outcome {
         /// Whether the key exists now.
         exists: bool,
     },
-    /// The key is unchanged, but one of the others is not. The object has to be validated again.
+    /// The key is unchanged, but a key in `others` has changed. The object has to be validated again.
     Outdated,
 }
 
@@ -72,7 +72,7 @@ pub(crate) trait Backend: Debug + Send + Sync {
     /// The entries in the order of their keys, and the revision that they are from.
     fn list(&self, span: Span) -> Answer<(Revision, Vec<Entry>)>;
 
-    /// The changes below a prefix that are later than a revision, perhaps with the entries that they replace.
+    /// The changes below a prefix that are later than a revision, optionally with the entries that they replace.
     fn watch(&self, prefix: &str, after: Revision, with_previous: bool) -> Answer<Box<dyn Feed>>;
 
     fn commit(&self, write: Write) -> Answer<Outcome>;
@@ -96,9 +96,9 @@ pub(crate) trait Feed: Send {
     /// Cancel-safe.
     fn next(&mut self) -> Next<'_>;
 
-    /// Asks for a message that shows up to which revision all changes were sent.
+    /// Requests a progress notification, which shows the revision up to which all changes have been sent.
     fn ask_progress(&mut self);
 
-    /// Whether such messages can be trusted.
+    /// Whether the store's progress notifications can be trusted.
     fn tells_progress(&self) -> bool;
 }

@@ -125,7 +125,8 @@ impl Cache {
         }
         match self.at_least(revision).await {
             Err(error @ Error::Unavailable { .. }) => {
-                // If the store cannot be reached either, the watch is not to blame, and this read fails.
+                // If the store itself is unreachable, the watch is not at fault, and this read fails with the store's
+                // error.
                 backend.revision(prefix).await?;
                 self.shared().silent.store(*self.shared().seen.borrow() == before, Ordering::Relaxed);
                 Err(self.can_tell().err().unwrap_or(error))

@@ -90,7 +90,8 @@ async fn commit(client: Client, write: Write) -> Result<Outcome, Error> {
         entry if is_strict || entry.map_or(Revision(0), |entry| entry.mod_revision) == expected => {
             Outcome::Outdated
         }
-        // The first attempt wrote the value. Without a retry, another client made the same change first.
+        // After a retry, an equal value means that the first attempt succeeded. Without a retry, it means that another
+        // client made the same change first.
         Some(entry) if was_repeated && entry.value == write.value => Outcome::Written(entry.mod_revision),
         entry => Outcome::Changed { exists: entry.is_some() },
     })

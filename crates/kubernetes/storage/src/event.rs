@@ -32,7 +32,7 @@ pub struct Event {
     pub object: Option<Arc<Object>>,
     /// `None` if the object was created.
     pub previous: Option<Arc<Object>>,
-    /// Watchers hold this while they work on a large event, so that only the first one does the work.
+    /// Watchers hold this lock while they encode a large event, so that only the first watcher does the work.
     pub turn: tokio::sync::Mutex<()>,
     /// The hashes of its objects' node names, computed on first use. `None` if they cannot be determined.
     pub(crate) nodes: OnceLock<Option<[u64; 2]>>,

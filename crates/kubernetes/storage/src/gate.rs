@@ -11,7 +11,7 @@ pub type Passage = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Inspects each value that is read from the store before any other code sees it.
 pub trait Gate: Debug + Send + Sync {
-    /// `None` if the value may pass at once. Otherwise the read waits; for a watch, all later changes wait, too.
+    /// `None` if the value may pass immediately. Otherwise the read waits; for a watch, all later changes wait, too.
     fn hold(&self, value: &[u8]) -> Option<Passage>;
 }
 
@@ -79,7 +79,8 @@ impl Backend for Gated {
 struct GatedFeed {
     feed: Box<dyn Feed>,
     gate: Arc<dyn Gate>,
-    /// Kept here so that it survives if the caller stops waiting.
+    /// The changes that are being held back. They are stored here so that they are not lost if the caller cancels its
+    /// wait.
     held: Option<Changes>,
 }
 
@@ -118,7 +119,7 @@ mod tests {
     use super::*;
     use crate::memory::Memory;
 
-    /// Holds the value `locked` until it is opened.
+    /// A gate that holds back the value `locked` until the test opens the gate.
     #[derive(Debug)]
     struct Door(watch::Receiver<bool>);
 

@@ -54,11 +54,11 @@ pub(crate) struct Gap {
     pub(crate) bytes: usize,
 }
 
-/// What fills a [`Gap`].
+/// The data that fills a [`Gap`].
 #[derive(Debug)]
 pub(crate) struct Earlier {
     pub(crate) oldest: (Revision, Objects),
-    /// The newest first, each with the state after it.
+    /// The events, newest first, each with the state after it.
     pub(crate) events: Vec<(Arc<Event>, Objects)>,
 }
 
@@ -178,8 +178,8 @@ impl History {
         self.encoded = (self.encoded.0 - 1, self.encoded.1 - event.bytes());
     }
 
-    /// Discards whole revisions from before `since`, and more while over `bytes_max`. The size limit spares the last
-    /// one.
+    /// Discards whole revisions from before `since`, and further revisions while the size exceeds `bytes_max`. The size
+    /// limit never discards the newest revision.
     pub(crate) fn trim(&mut self, since: Duration, bytes_max: usize) {
         let newest = self.steps.back().map(|step| step.event.revision);
         while let Some(step) = self.steps.front() {

@@ -22,7 +22,7 @@ mod suite;
 mod tree;
 mod watchers;
 
-// The suite is also compiled into the tests that have a cluster, so it names this crate as they do.
+// The suite is also compiled into the tests that have a cluster, so it must refer to this crate by its external name.
 #[cfg(test)]
 extern crate self as kube_storage;
 

@@ -25,7 +25,7 @@ const EXTRACTS_MAX: usize = 4;
 #[derive(Debug)]
 pub struct Object {
     entry: Entry,
-    /// The oldest first, each with the number of its [`Selection`] and part.
+    /// The extracts, oldest first, each with the ID of its [`Selection`] and part.
     extracts: Mutex<Vec<(u64, Texts)>>,
 }
 
@@ -120,7 +120,7 @@ impl Selection {
         &self.selector
     }
 
-    /// A number that is equal for selections that see objects in the same form.
+    /// An ID that is shared by all selections that see objects in the same form.
     pub fn version_id(&self) -> u64 {
         self.id
     }

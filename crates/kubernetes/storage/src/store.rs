@@ -33,7 +33,8 @@ pub trait Observer: Debug + Send + Sync {
     /// `operation` is Kubernetes' name for the request, and `path` is the path of the resource.
     fn request(&self, operation: &'static str, path: &str, time: Duration, has_failed: bool);
 
-    /// A list has waited for the cache. For a consistent list, `consistent` says whether it has succeeded.
+    /// Called when a list has waited for the cache. For a consistent list, `consistent` says whether the wait
+    /// succeeded.
     fn waited(&self, path: &str, time: Duration, consistent: Option<bool>);
 }
 
@@ -178,7 +179,7 @@ impl Store {
     }
 
     /// # Errors
-    /// `OutcomeUnknown` if the write may have happened. After other errors it has not.
+    /// `OutcomeUnknown` if the write may have happened. Any other error means that nothing was written.
     pub async fn commit(&self, mut write: Write) -> Result<Outcome, Error> {
         if self.is_elsewhere(&write.seen.0) && !self.commit_others(&mut write).await? {
             return Ok(Outcome::Outdated);
@@ -326,7 +327,7 @@ impl Store {
         Ok((cache.any(), cache))
     }
 
-    /// Waits until the revision of a read exists. Returns it if the read must show exactly that state.
+    /// Waits until the revision of a read exists. Returns the revision if the read must show exactly that state.
     async fn reached(&self, at: At) -> Result<Option<Revision>, Status> {
         match at {
             At::Latest | At::Any => Ok(None),

@@ -1,4 +1,4 @@
-//! What every store must do. This crate runs it in memory, and the tests of the binary run it on a cluster.
+//! Tests that every store must pass. This crate runs them in memory, and the binary's tests run them on a cluster.
 
 use std::{sync::Arc, time::Duration};
 

@@ -117,7 +117,7 @@ impl Tree {
                 }
                 [Some(Item::One(old)), None] => (Some(old), None),
                 [None, Some(Item::One(new))] => (None, Some(new)),
-                // The larger subtree cannot be the shared one, but may begin with it.
+                // Expands the larger subtree: it cannot be the shared subtree, but it may start with one.
                 [old, new] => {
                     open(&mut sides[usize::from(Item::size(new) > Item::size(old))]);
                     continue;
@@ -136,7 +136,7 @@ impl Tree {
 
 pub(crate) type Changed<'a, 'f> = dyn FnMut(Option<&'a Object>, Option<&'a Object>) + 'f;
 
-/// What a comparison has yet to look at.
+/// A part of a tree that a comparison has not visited yet.
 #[derive(Clone, Copy)]
 enum Item<'a> {
     Subtree(&'a Node),
@@ -159,7 +159,7 @@ fn open(items: &mut Vec<Item<'_>>) {
     }
 }
 
-/// Holds the nodes that have not been returned yet, but whose left subtrees have.
+/// Holds the nodes that have not been returned yet, but whose left subtrees have already been.
 pub(crate) struct Iter<'a>(Vec<&'a Node>);
 
 impl<'a> Iterator for Iter<'a> {

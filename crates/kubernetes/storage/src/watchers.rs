@@ -20,8 +20,8 @@ use crate::{
 
 /// The field by which kubelets select their objects.
 pub const NODE: &str = "spec.nodeName";
-/// Larger objects are not decoded for the index, since readers of the cache wait meanwhile. All watchers of nodes are
-/// woken instead.
+/// Larger objects are not decoded for the index, because readers of the cache are blocked during decoding. All watchers
+/// that select a node are woken instead.
 const INDEXED_BYTES_MAX: usize = 64 << 10;
 
 /// The only node whose objects a selector matches. Custom resources are not indexed, because their fields depend on
@@ -30,7 +30,8 @@ pub(crate) fn selected_node<'s>(resource: &Resource, selector: &'s Selector) -> 
     selector.required(NODE).filter(|_| resource.definition.is_none())
 }
 
-/// What a watcher is indexed by. It also gets events outside of its scope, so it still has to apply its selector.
+/// The index key of a watcher. A watcher can also receive events outside its scope, so it still has to apply its
+/// selector.
 #[derive(Clone, Debug)]
 pub struct Scope {
     index: Index,
@@ -74,7 +75,7 @@ pub(crate) struct Slot {
 #[derive(Debug, Default)]
 pub(crate) struct Watchers {
     slots: BTreeMap<u64, Slot>,
-    /// Invariant: has the id of each slot under its index, and no empty sets.
+    /// Invariant: contains the id of each slot under that slot's index, and no empty sets.
     by_index: BTreeMap<Index, BTreeSet<u64>>,
     nodes: Option<(Arc<Resource>, Selection)>,
 }

@@ -1,8 +1,8 @@
 //! Reads changes from before the cache was filled.
 //!
-//! After a restart of the server, each informer resumes at a revision that the new cache has never seen. If it were
-//! refused, all of them would list all their objects at once. Instead, one watch has the store replay the changes of
-//! its resource. The changes are then undone one by one, starting from the listed state.
+//! After a restart of the server, each informer resumes at a revision that the new cache has never seen. If those
+//! watches were refused, all informers would relist at the same time. Instead, the first watch of each resource makes
+//! the store replay that resource's changes. The changes are then undone one by one, starting from the listed state.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -19,7 +19,7 @@ use crate::{
     object::Object,
 };
 
-/// After this time, a new list is faster.
+/// Timeout for a replay. Beyond this time, it is faster for clients to relist.
 const TIME_MAX: Duration = Duration::from_secs(10);
 /// The store reports no progress while it replays, so the progress request is repeated.
 const ASK_AGAIN: Duration = Duration::from_millis(20);
@@ -30,7 +30,7 @@ const ATTEMPTS: usize = 3;
 struct Replayed {
     /// The revision after which they are complete.
     after: Revision,
-    /// The oldest first, each with the entry that it has replaced.
+    /// The changes, oldest first, each with the entry that it replaced.
     changes: VecDeque<(Revision, Key, Option<Entry>)>,
     bytes: usize,
 }
@@ -39,14 +39,14 @@ struct Replayed {
 pub(super) async fn run(source: &Source, shared: &Arc<Shared>, prefix: &str, revision: Revision) {
     let key = resource_prefix(source.root, prefix.as_bytes());
     let gap = || shared.state().resource(key).history.gap(revision);
-    // A cache for one watch has only the keys of its namespace.
+    // A private cache, which serves a single watch, may hold the keys of only one namespace.
     let Some(prefix) =
         prefix.get(..key.len()).filter(|own| own.starts_with(&source.prefix) && gap().is_some())
     else {
         return;
     };
-    // The request's thread is very busy after a restart, and other watches still need the changes if its client
-    // disconnects.
+    // This runs as a task on the cache's runtime: the request's thread is very busy after a restart, and other watches
+    // still need the changes if this client disconnects.
     let filled = shared.runtime.spawn(fill(source.clone(), Arc::clone(shared), prefix.to_owned(), revision));
     // A panic was already reported by its thread.
     let _ = filled.await;
@@ -73,7 +73,7 @@ async fn fill(source: Source, shared: Arc<Shared>, prefix: String, revision: Rev
                 after
             }
             Ok(Err(Error::Compacted { oldest })) => oldest,
-            // Otherwise each waiting watch would try it in turn.
+            // Gives up on the whole gap. Otherwise each waiting watch would retry the replay in turn.
             Ok(Err(_)) | Err(_) => until,
         };
         shared.state().resource(key).history.raise_floor(floor);
@@ -107,7 +107,7 @@ impl Replayed {
             event;
         let is_creation = event.entry().is_some_and(|entry| entry.create_revision == revision);
         if previous.is_none() && !is_creation {
-            // The store has compacted it meanwhile.
+            // The store has compacted the previous entry in the meantime.
             self.after = revision;
         }
         self.bytes += step_bytes(previous.as_ref(), &gap.objects);

@@ -18,14 +18,14 @@ const BATCH_MAX: usize = 200;
 /// An index keeps the objects of its state in memory, so an unused index is dropped.
 const UNUSED_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// By the key prefix of the resource, each with the time of its last use.
+/// The index of each resource, with the time of its last use, keyed by the resource's key prefix.
 #[derive(Debug, Default)]
 pub(super) struct Indexes(Mutex<BTreeMap<Key, (Index, Instant)>>);
 
 #[derive(Debug, Default)]
 struct Index {
     state: Objects,
-    /// `None` for the objects that cannot be decoded. No tree is empty.
+    /// The key `None` holds the objects that cannot be decoded. No tree in the map is empty.
     by_node: HashMap<Option<String>, Tree>,
 }
 

@@ -16,10 +16,10 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// Maximum random pause before the first new list. It doubles with each failure.
+/// Maximum random pause before the first relist. It doubles with each failure.
 const RELIST_PAUSE: Duration = Duration::from_millis(500);
 const DOUBLINGS_MAX: u32 = 6;
-/// The interval at which old history is forgotten.
+/// The interval at which old history is discarded.
 const TICK: Duration = Duration::from_secs(10);
 
 /// The keys that a cache follows.
@@ -46,7 +46,7 @@ impl Source {
     async fn begin_again(&self) -> Result<(Snapshot, Box<dyn Feed>), Error> {
         let mut failures = 0;
         loop {
-            // The random pause spreads the load, because many servers may need a new list at the same time.
+            // The random pause spreads the load, because many servers may need to relist at the same time.
             let part = kube_model::random::jitter() % 1024;
             sleep(RELIST_PAUSE * (1 << failures) * part / 1024).await;
             match self.begin(None).await {

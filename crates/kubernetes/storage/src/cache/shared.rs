@@ -1,4 +1,4 @@
-//! What the readers of the cache share with the task that fills it.
+//! The state that the cache's readers share with the task that fills the cache.
 
 use std::{
     sync::{Mutex, MutexGuard, PoisonError, atomic::AtomicBool},

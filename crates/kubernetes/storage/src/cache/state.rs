@@ -34,11 +34,11 @@ pub(super) struct State {
     /// The revision of the last list or change. A store can report progress too early, so this can be lower than the
     /// reported revision.
     applied: Revision,
-    /// By key prefix. Invariant: has every resource of `newest`.
+    /// Keyed by the resource's key prefix. Invariant: contains every resource in `newest`.
     pub(super) resources: BTreeMap<Key, WatchCache>,
     /// Resources that are not in `resources` have had no objects since this revision.
     empty_since: Revision,
-    /// Earlier states are not served, even of resources that have not changed since.
+    /// States before this revision are not served, even for resources that have not changed since.
     pub(super) expired: Revision,
     /// The revision at each recent tick.
     ticks: VecDeque<(Duration, Revision)>,
@@ -51,7 +51,7 @@ pub(super) struct State {
     pub(super) over: Option<Error>,
 }
 
-/// What the cache has for one resource besides its objects.
+/// The cache's state for one resource, apart from its objects.
 #[derive(Debug)]
 pub(super) struct WatchCache {
     pub(super) history: History,
@@ -61,7 +61,7 @@ pub(super) struct WatchCache {
     pub(super) backfill: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// What has happened to the watch cache of a resource.
+/// Statistics about the watch cache of a resource.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Statistics {
     /// All changes up to this revision have been received.
@@ -72,9 +72,9 @@ pub struct Statistics {
     pub watchers: usize,
     /// Changes in the history.
     pub history: usize,
-    /// How often it was filled from a list.
+    /// How often the watch cache was filled from a list.
     pub initializations: u64,
-    /// Changes that it has received.
+    /// Changes received.
     pub events: u64,
     /// How often a watcher was notified of a change.
     pub notifications: u64,
@@ -243,7 +243,7 @@ impl State {
     }
 }
 
-/// The objects that a key belongs to, which are about to change.
+/// The objects of the resource that a key belongs to, for modification at `revision`.
 fn objects_of<'a>(
     resources: &'a mut Resources,
     root: usize,

@@ -218,7 +218,7 @@ async fn many_watches_from_before_the_list_need_few_replays() {
         written.push(fixture.put(&format!("pods/a/{}", number % 7), number.to_string()).await);
     }
     let cache = fixture.store.reopen().await.unwrap().cache;
-    // The worst order: each is older than all before it.
+    // The worst order: each watch starts at an older revision than all previous watches.
     let mut watches = tokio::task::JoinSet::new();
     for (number, revision) in written.into_iter().enumerate().rev() {
         let (cache, prefix) = (cache.clone(), fixture.prefix.clone());

@@ -46,12 +46,14 @@ impl Store {
         self.of(key).cache.any()
     }
 
-    /// Splits off the part of a write for another store that belongs to this store, and commits it first. If the write
-    /// then fails, a quota is overcharged until it is recounted, as in Kubernetes. Returns whether nothing had changed.
+    /// For a write to another store, splits off the keys that belong to this store and commits them first. If the main
+    /// write then fails, a quota is overcharged until it is recounted, as in Kubernetes. Returns `false` if one of
+    /// these keys had changed.
     pub(super) async fn commit_others(&self, write: &mut Write) -> Result<bool, Error> {
         let (others, mut also) = (take(&mut write.others), take(&mut write.also));
         let Some((key, value)) = also.pop() else { return Ok(true) };
-        // Two servers that charge the same amount write the same value, so the key stays among the others.
+        // Two servers that charge the same amount write the same value. The key therefore stays in `others`, so that a
+        // conflict is reported as `Outdated` and not mistaken for this server's own write.
         let Some(seen) = others.iter().find(|(other, _)| *other == key).cloned() else {
             return Err(Error::Other(format!(
                 "{key} cannot be written together with an object in another store"
@@ -61,7 +63,7 @@ impl Store {
         Ok(matches!(self.observed("update", &key, commit).await?, Outcome::Written(_)))
     }
 
-    /// Passes on the current entries of all stores, and follows their changes as [`crate::Cache::follow`] does.
+    /// Calls `each` with the current entries of all stores, and follows their changes as [`crate::Cache::follow`] does.
     pub fn follow(&self, skipped: &[&str], mut each: impl FnMut(&Entry)) -> Followers {
         let (states, all): (Vec<_>, _) = self.all().map(|store| store.cache.follow(skipped)).unzip();
         for (number, state) in states.iter().enumerate() {
