@@ -56,10 +56,12 @@ struct Custom {
 impl Steps for Custom {
     fn validate(&self, new: &Value, old: Option<&Value>, _: &Context<'_>, e: &mut Errors) {
         let Schema { root, validator, .. } = &*self.schema;
-        // Schemas have their own way to tolerate existing errors, and rules that compare with the old value.
+        // Schema validation has its own way of tolerating existing errors, and has rules that compare with the old
+        // value.
         let mut causes = validator.values(root, new, old, self.is_status);
         if let Some(old) = old.filter(|_| !causes.is_empty()) {
-            // An earlier release has stored parts that a write removes. That does not count as a change.
+            // An earlier release may have stored fields that a write now prunes. Their removal does not count as a
+            // change.
             let mut shaped = old.clone();
             if self.schema.shape(&mut shaped, Some(old), &mut Vec::new()).is_ok() && shaped != *old {
                 causes = validator.values(root, new, Some(&shaped), self.is_status);

@@ -23,7 +23,7 @@ use serde_json::Value;
 
 /// Maximum number of errors in a response.
 const REPORTED_MAX: usize = 1000;
-/// Memory for the values in all errors. Many errors can show the same large value.
+/// Maximum memory for the values in all errors. Many errors can show the same large value.
 const SHOWN_MAX: usize = 16 << 20;
 
 /// The errors of a write, in the order in which they were found.

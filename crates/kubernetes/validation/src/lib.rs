@@ -1,4 +1,4 @@
-//! What a write may contain: a strategy for each built-in kind, and the schemas of custom resources.
+//! Validation of writes: a strategy for each built-in kind, and the schemas of custom resources.
 //!
 //! [`Write`] applies the strategy of a resource. The strategies are in `kinds/`, one file or directory for each kind,
 //! and are written with the rules in `errors/`.

@@ -24,7 +24,8 @@ pub(crate) fn validate(metadata: ObjectMeta<'_>, old: Option<ObjectMeta<'_>>, ru
     if is_strict {
         let name =
             e.check(metadata.name()).required_because("name or generateName is required").format(format);
-        // Whatever a kind allows, the name becomes a part of paths and of keys in the store.
+        // Whatever format the kind allows, the name must be a valid path segment, because it is used in URLs and store
+        // keys.
         if name.ok() {
             name.format(Format::PathSegment);
         }

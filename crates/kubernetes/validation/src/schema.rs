@@ -1,5 +1,4 @@
-//! Validates custom resources against their schema. What a schema itself must look like is in
-//! `kinds/apiextensions/`.
+//! Validates custom resources against their schema. The rules for the schema itself are in `kinds/apiextensions/`.
 
 mod formats;
 mod rules;

@@ -35,8 +35,8 @@ pub struct Options {
     pub allow_privileged: bool,
 }
 
-/// The strategy of a resource, or of a subresource that has a kind of its own. It serves all versions: objects
-/// are converted to the version of `Object`.
+/// The strategy of a resource, or of a subresource that has its own kind. It serves all versions: objects are converted
+/// to the version of `Object`.
 pub(crate) trait Strategy: 'static {
     type Object<'a>: View<'a>;
     type Mut<'a>: ViewMut<'a>;
@@ -75,7 +75,7 @@ pub(crate) trait Strategy: 'static {
     /// Marks an object whose deletion begins.
     fn prepare_delete(_object: Self::Mut<'_>, _cx: &Context<'_>) {}
 
-    /// Whether something other than the finalizers in its metadata keeps a deleted object.
+    /// Whether something other than the finalizers in its metadata blocks the removal of a deleted object.
     fn holds_deletion(_object: Self::Object<'_>) -> bool {
         false
     }

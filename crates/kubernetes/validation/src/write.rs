@@ -30,8 +30,8 @@ pub struct Write<'r> {
 }
 
 impl<'r> Write<'r> {
-    /// `None` if nothing can be written there. For a subresource with a kind of its own, such as `scale`, these
-    /// are the steps for that kind.
+    /// `None` if the resource or subresource is not writable. For a subresource with its own kind, such as `scale`,
+    /// these are the steps for that kind.
     pub fn of(resource: &'r Resource, subresource: &str) -> Option<Write<'r>> {
         let built_in = |part| served::find(&resource.group, &resource.plural, part).map(kinds::strategy);
         let (kind, part) = match (&resource.schema, subresource) {
@@ -178,7 +178,7 @@ impl<'r> Write<'r> {
         self.change(object, |object| self.kind.steps.prepare_delete(object, cx));
     }
 
-    /// Whether something other than the finalizers in its metadata keeps a deleted object.
+    /// Whether something other than the finalizers in its metadata blocks the removal of a deleted object.
     pub fn holds_deletion(&self, object: &Value) -> bool {
         self.kind.steps.holds_deletion(&self.converted(object))
     }

@@ -106,7 +106,7 @@ fn modulus_bits(key: &[u8]) -> Option<usize> {
     Some(bytes.len() * 8 - usize::try_from(bytes.first()?.leading_zeros()).ok()?)
 }
 
-/// What validation needs to know of a certificate.
+/// The parts of a certificate that validation needs.
 #[derive(Debug)]
 pub(crate) struct Certificate {
     pub(crate) public_key: PublicKey,

@@ -41,7 +41,7 @@ impl<'a> Check<'_, 'a> {
         self.field.cast::<Text<'a>>().get()
     }
 
-    /// The value in billionths, so that whole numbers and quantities have the same rules. Strings have none.
+    /// The value in billionths, so that whole numbers and quantities have the same rules. `None` for strings.
     fn amount(&self) -> Option<i128> {
         match (self.field.field_kind(), self.field.json()) {
             (Kind::Quantity, _) => Some(Quantity::wrap(self.field).get()),

@@ -11,8 +11,8 @@ use serde_json::Value;
 
 use super::Errors;
 
-/// Counts the changes to a daemon set's template. It holds a field from the versions before `apps/v1`, so it does not
-/// count towards the size limit for annotations.
+/// The annotation that counts the changes to a daemon set's template. It holds a field from the versions before
+/// `apps/v1`, so it does not count towards the size limit for annotations.
 pub(crate) const TEMPLATE_GENERATION: &str = "deprecated.daemonset.template.generation";
 const ANNOTATIONS_MAX: usize = 256 << 10;
 const REASON_MAX: usize = 1 << 10;

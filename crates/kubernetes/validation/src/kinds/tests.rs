@@ -1,4 +1,5 @@
-//! Rules that the judge's single-field mistakes rarely trigger: rules that span fields, and rules for updates.
+//! Tests rules that span fields, and rules for updates. The differential tests (the judge) make one field invalid at a
+//! time, and so rarely trigger these rules.
 
 mod certificates;
 

@@ -1,5 +1,5 @@
-//! The formats that a schema can demand of a string. They accept what Kubernetes accepts, which is not always
-//! what the standards say: `testdata/formats.json` has its verdicts.
+//! The formats that a schema can demand of a string. They accept the same strings as Kubernetes, which sometimes
+//! differs from the standards. `testdata/formats.json` records Kubernetes' verdicts.
 
 use std::{net::Ipv6Addr, sync::LazyLock};
 

@@ -31,7 +31,7 @@ pub(super) struct Check<'a> {
     /// The path prefix that messages omit.
     hidden: &'static str,
     is_default: bool,
-    /// Where the keys of maps are in the current path, each with its dot.
+    /// The ranges of the current path that are map keys, each including its dot.
     keys: Vec<Range<usize>>,
     pub(super) causes: Vec<Cause>,
 }
@@ -71,8 +71,8 @@ impl<'a> Check<'a> {
         old: Option<&Value>,
         path: &mut String,
     ) {
-        // The schema can be stricter than when the object was written. What was invalid before must not prevent
-        // other changes, such as the removal of a finalizer.
+        // The schema can be stricter than when the object was written. A value that was already invalid must not
+        // prevent other changes, such as the removal of a finalizer.
         if self.causes.len() >= CAUSES_MAX || old == Some(value) {
             return;
         }
@@ -90,7 +90,7 @@ impl<'a> Check<'a> {
         if let Value::Object(map) = value {
             self.object(schema, map, old, path);
             let has_same = |name| old.is_some_and(|old| old.get(name) == value.get(name));
-            // Kubernetes does not look at them in a write of the status.
+            // Kubernetes does not validate `apiVersion`, `kind` and `metadata` of embedded objects in a status write.
             if schema.x_kubernetes_embedded_resource().get()
                 && self.hidden.is_empty()
                 && !["apiVersion", "kind", "metadata"].into_iter().all(has_same)
@@ -290,7 +290,7 @@ impl<'a> Check<'a> {
     fn number(&mut self, schema: Schema<'_>, value: &Value, path: &str) {
         let number = value.as_f64().unwrap_or_default();
         self.in_range(schema, "Checked", number, value.is_i64(), path);
-        // A whole number is compared with the whole part of a bound, unless the bound does not fit the type.
+        // An integer is compared with the integer part of a bound, unless the bound does not fit the type.
         let bound = |check: &mut Self, bound: Float<'_>, what: &str| {
             let bound = bound.opt()?;
             let is_exact = check.in_range(schema, what, bound, false, path) && value.is_i64();

@@ -1,4 +1,4 @@
-//! What the keywords of a schema say about other schemas and about values.
+//! Helpers that interpret the keywords of a schema: its subschemas, field paths and list keys.
 
 use std::{borrow::Cow, collections::BTreeMap};
 

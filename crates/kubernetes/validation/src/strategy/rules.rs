@@ -19,9 +19,10 @@ pub struct Rules {
     pub(crate) standard_finalizers: bool,
     /// Only a creation checks the format of `generateName` and the domains of finalizers.
     pub(crate) loose_updates: bool,
-    /// An update checks only that `generateName` fits into a path.
+    /// An update checks only that `generateName` is a valid path segment.
     pub(crate) loose_prefix: bool,
-    /// A creation also checks only that. The generated name is checked like any other name.
+    /// A creation also checks only that `generateName` is a valid path segment. The generated name is checked like any
+    /// other name.
     pub(crate) any_prefix: bool,
     /// An update must name the revision that it is based on.
     pub conditional: bool,

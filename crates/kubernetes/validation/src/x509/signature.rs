@@ -73,11 +73,12 @@ fn ecdsa_hash(scheme: ObjectIdentifier) -> Option<&'static digest::Algorithm> {
     })
 }
 
-/// Requests combine any curve with any hash function, which `ring` does not offer.
+/// A signing request can combine any curve with any hash function, which `ring` does not support.
 fn ecdsa(curve: Curve, key: &[u8], hash: &[u8], signature: &[u8]) -> Result<(), p256::ecdsa::Error> {
     macro_rules! on {
         ($library:ident, $bytes:expr) => {{
-            // The libraries refuse a hash that is much shorter than the curve's numbers. Leading zeros keep its value.
+            // The libraries refuse a hash that is much shorter than the curve's numbers. Padding it with leading zeros
+            // does not change its value.
             let padded = [&vec![0; usize::saturating_sub($bytes, hash.len())], hash].concat();
             let signature = $library::ecdsa::Signature::from_der(signature)?;
             $library::ecdsa::VerifyingKey::from_sec1_bytes(key)?.verify_prehash(&padded, &signature)

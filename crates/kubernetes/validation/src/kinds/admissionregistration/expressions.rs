@@ -19,7 +19,7 @@ const AUTHORIZER: [(&str, Form<'static>); 2] = [
     ("authorizer.requestResource", Form::Kind("kubernetes.authorization.ResourceCheck")),
 ];
 
-/// What an expression can use.
+/// The variables and types that an expression can use.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Scope<'s> {
     pub(super) has_params: bool,
@@ -56,7 +56,8 @@ impl<'s> Scope<'s> {
         e.invalid_value(field, source, why);
     }
 
-    /// Like [`Scope::compile`], for a field that must not be blank. Errors show it without the space around it.
+    /// Like [`Scope::compile`], for a field that must not be blank. Errors show the expression without surrounding
+    /// whitespace.
     pub(super) fn require(self, field: Text<'_>, wanted: &str, e: &mut Errors) {
         match field.get().trim() {
             "" => e.required(field, ""),

@@ -1,4 +1,4 @@
-//! What validating and mutating admission policies have in common.
+//! The validation that validating and mutating admission policies share.
 
 use kube_cel::Fields;
 use kube_model::{

@@ -22,14 +22,14 @@ pub fn established(stored: &Value, now: Moment) -> Option<Value> {
     with_accepted_names(stored, &[], now)
 }
 
-/// Whether another definition has one of its names.
+/// Whether another CRD is using one of this CRD's names.
 pub fn is_waiting_for_names(stored: &Value) -> bool {
     let mut conditions = Definition::of(stored).status().conditions().iter();
     conditions.any(|own| own.r#type() == NAMES_ACCEPTED && own.status() == "False")
 }
 
-/// The definition after accepting the names that the `others` in its group do not use. Once all names are accepted, it
-/// is established for good. `None` if nothing changes.
+/// The CRD after accepting those of its names that are not used by `others`, the other resources in its group. Once all
+/// names are accepted, the CRD is established permanently. `None` if nothing changes.
 pub fn with_accepted_names(stored: &Value, others: &[&Resource], now: Moment) -> Option<Value> {
     let (old, mut conflict) = (Definition::of(stored), None);
     let resources =

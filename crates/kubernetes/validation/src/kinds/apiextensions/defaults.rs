@@ -31,7 +31,8 @@ impl Defaults {
 #[derive(Clone, Copy)]
 enum Position<'a> {
     Root,
-    /// In the `apiVersion`, `kind` or `metadata` of an object, with the names that lead there. `None` is an element.
+    /// In the `apiVersion`, `kind` or `metadata` of an object. The slice is the path to that position, where `None`
+    /// stands for a list element.
     Metadata(&'a [Option<&'a str>]),
     Other,
 }
@@ -70,7 +71,7 @@ fn default(defaults: &mut Defaults, schema: Schema<'_>, place: Position<'_>, e: 
             let field = default.field_path().child(field).into();
             return e.push(Cause { reason: "FieldValueInvalid", field, message: message.to_owned() });
         }
-        // Metadata is pruned when the default is used.
+        // Unknown fields in metadata are allowed, since they are pruned when the default is applied.
         let is_known = |path: &String| format!(".{path}").contains(".metadata.");
         e.check(default).that(unknown.iter().all(is_known), "must not have unknown fields");
     }

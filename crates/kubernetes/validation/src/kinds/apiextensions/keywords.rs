@@ -74,13 +74,13 @@ pub(super) fn validate(root: Schema<'_>, e: &mut Errors) -> Faulty {
     faulty
 }
 
-/// Where a schema is.
+/// The position of a subschema within the whole schema.
 #[derive(Clone, Copy)]
 struct Within<'a> {
     is_root: bool,
     /// In the `apiVersion`, `kind` or `metadata` of an object.
     metadata: bool,
-    /// Where defaults are forbidden, the end of the error message for a default.
+    /// Set if defaults are forbidden here. It holds the end of the error message for such a default.
     no_default: Option<&'a str>,
 }
 

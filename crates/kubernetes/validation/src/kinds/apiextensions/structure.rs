@@ -11,7 +11,7 @@ use crate::{
     schema::{PATTERNS_MAX, Schema, children},
 };
 
-/// The keywords allowed at the root if there is a `status` subresource, whose schema must stand alone.
+/// The keywords allowed at the root if there is a `status` subresource, whose schema must be usable on its own.
 const BESIDE_STATUS: &str = "Description Type Format Title Maximum ExclusiveMaximum Minimum ExclusiveMinimum MaxLength MinLength Pattern MaxItems MinItems UniqueItems MultipleOf Required Items Properties ExternalDocs Example XPreserveUnknownFields XValidations";
 
 /// Validates the schema of a version. Defaults and rules are only checked if the schema is structural.
@@ -172,7 +172,7 @@ impl Walk {
     }
 }
 
-/// Only the names in the metadata of an object can be restricted.
+/// In an object's metadata, only `name` and `generateName` can be restricted.
 fn root_metadata(metadata: Schema<'_>, e: &mut Errors) {
     let known =
         [metadata.r#type().field_name(), metadata.default().field_name(), metadata.properties().field_name()];

@@ -175,8 +175,8 @@ fn columns<'a>(columns: List<'a, Column<'a>>, e: &mut Errors) {
     }
 }
 
-/// Kubernetes requires the fields to be the same in all versions if and only if the schema is. Otherwise `schema` holds
-/// the error.
+/// Kubernetes requires the selectable fields to be the same in all versions if and only if the schema is the same. If
+/// that rule is broken, `schema` holds the error.
 fn selectable<'a>(fields: List<'a, SelectableField<'a>>, schema: Result<Schema<'_>, &str>, e: &mut Errors) {
     let schema = match schema {
         _ if fields.is_empty() => return,

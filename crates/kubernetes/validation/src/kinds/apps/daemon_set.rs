@@ -13,7 +13,7 @@ fn template_generation(set: DaemonSet<'_>) -> Option<i64> {
     set.metadata().annotations().get(TEMPLATE_GENERATION).opt().unwrap_or("0").parse().ok()
 }
 
-/// Keeps an annotation that is not a number, so that validation rejects it.
+/// An existing annotation that is not a number is left unchanged, so that validation rejects it.
 fn set_template_generation(mut set: DaemonSetMut<'_>, generation: i64) {
     if template_generation(set.read()).is_some() {
         set.metadata().annotations().insert(TEMPLATE_GENERATION, &generation.to_string());
@@ -28,7 +28,7 @@ impl Strategy for DaemonSets {
     const RULES: Rules = workload::RULES.loose_prefix();
 
     fn defaults(mut set: DaemonSetMut<'_>) {
-        // The annotation is always there, so that its writer owns it.
+        // The annotation is always set, so that the writer's field manager owns it.
         if !set.read().metadata().annotations().contains(TEMPLATE_GENERATION) {
             set_template_generation(set.reborrow(), 0);
         }

@@ -27,7 +27,7 @@ impl Strategy for StatefulSets {
     fn defaults(mut set: StatefulSetMut<'_>) {
         let mut spec = set.spec();
         let mut strategy = spec.update_strategy();
-        // An explicit type gets no default parameters.
+        // `rollingUpdate` is defaulted only if the type is not set explicitly.
         if !strategy.r#type().is_set() {
             strategy.r#type().set("RollingUpdate");
             strategy.rolling_update().ensure();

@@ -32,7 +32,7 @@ impl Strategy for Autoscalers {
         let mut spec = autoscaler.spec();
         let mut behavior = spec.behavior();
         if behavior.is_set() {
-            // The window for scaling down is a setting of the controller.
+            // The stabilization window for scaling down gets no default, because it is a setting of the controller.
             behavior.scale_up().stabilization_window_seconds().set_default(0);
             default_rules(behavior.scale_up(), &[("Pods", 4), ("Percent", 100)]);
             default_rules(behavior.scale_down(), &[("Percent", 100)]);

@@ -87,8 +87,8 @@ fn number(text: &str) -> Result<u64, String> {
     Err(format!("failed to parse int from {text}: strconv.Atoi: parsing {text:?}: {why}"))
 }
 
-/// Returns the error message of Kubernetes if a name is not in the time zone database. The copy of the database
-/// is our own, so that the answer is the same on each machine.
+/// Returns the error message of Kubernetes if a name is not in the time zone database. The database is compiled in, so
+/// that the result is the same on every machine.
 pub(super) fn time_zone_problem(name: &str) -> Option<String> {
     if name.is_empty() {
         Some("timeZone must be nil or non-empty string".to_owned())

@@ -119,7 +119,8 @@ impl Subresource for Status {
     const RESETS: &'static [&'static str] = &["spec"];
     const UNOWNED: &'static [&'static str] = &["spec", "status.conditions"];
 
-    /// A signer cannot change the decision. Its version of that condition is ignored.
+    /// A signer cannot change the approval decision, so the `Approved` and `Denied` conditions that it sends are
+    /// ignored.
     fn prepare(mut request: RequestMut<'_>, old: Request<'_>, cx: &Context<'_>) {
         for kind in DECISIONS {
             if of_type(request.read(), kind).count() == of_type(old, kind).count() {

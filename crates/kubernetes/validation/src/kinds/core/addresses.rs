@@ -1,4 +1,4 @@
-//! Rules for IP addresses that services, endpoints, nodes and the kinds of networking share.
+//! Rules for IP addresses, shared by services, endpoints, nodes and the `networking.k8s.io` kinds.
 
 use std::net::IpAddr;
 

@@ -49,7 +49,7 @@ impl Strategy for Claims {
     }
 
     fn validate_update(claim: Claim<'_>, old: Claim<'_>, _: &Context<'_>, e: &mut Errors) {
-        // A stored source cannot change, so its group is not validated again.
+        // A stored data source cannot change, so its API group is not validated again.
         let has_group = old.spec().data_source().api_group().is_set()
             || old.spec().data_source_ref().api_group().is_set();
         spec_with(claim.spec(), if has_group { Format::Any } else { Format::DnsSubdomain }, e);
@@ -189,7 +189,7 @@ fn update(claim: Claim<'_>, old: Claim<'_>, e: &mut Errors) {
     allowed.volume_name().set_default(now.volume_name().get());
     let [annotation, old_annotation] =
         [claim.metadata().annotations(), old.metadata().annotations()].map(|all| all.get(CLASS_ANNOTATION));
-    // A class can be given once. If an annotation named one, the field can take it over.
+    // The class can be set only once. If the annotation named a class, the field may only be set to the same class.
     let gets_class = !before.storage_class_name().is_set()
         && now.storage_class_name().is_set()
         && old_annotation.opt().is_none_or(|class| now.storage_class_name() == class);
@@ -214,7 +214,7 @@ fn update(claim: Claim<'_>, old: Claim<'_>, e: &mut Errors) {
         let why = "spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims";
         e.forbidden(now, format!("{why}\n{}", internal::diff(allowed.read(), now)));
     }
-    // A failed expansion can be reduced, but the size must stay above the volume's current capacity.
+    // The requested size can be reduced after a failed expansion, but must stay above the volume's current capacity.
     if size.get() < old_size.get() && size.get() <= old.status().capacity().get(STORAGE).get() {
         e.forbidden(
             now.resources().requests().field_path().child(STORAGE),

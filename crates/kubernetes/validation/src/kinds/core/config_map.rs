@@ -1,4 +1,4 @@
-//! Config maps, and the rules for data that secrets share.
+//! Config maps, and the data rules that they share with secrets.
 
 use kube_model::api::core_v1::{ConfigMap, ConfigMapMut};
 

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-/// Parses a text that must be `null` or a value of `kind`. `go_type` is what the real server's error calls that value.
+/// Parses a text that must be `null` or a value of `kind`. `go_type` is what kube-apiserver's error calls that value.
 ///
 /// The error quotes at most one character, because the text can be a secret.
 pub(super) fn parse(text: &[u8], kind: &str, go_type: &str) -> Result<Value, String> {

@@ -64,7 +64,7 @@ const RENAMED: [(&str, &str, &str); 13] = [
     ("AzureDisk", "diskURI", "DataDiskURI"),
     ("Photon", "pdID", "PdID"),
 ];
-/// After this time a diff is completed without searching for the shortest one.
+/// Timeout for finding the shortest diff. After it, the diff is completed with an approximation.
 const DIFF_TIME_MAX: Duration = Duration::from_millis(200);
 
 pub(crate) fn invalid<'a>(e: &mut Errors, view: impl View<'a>, detail: &str) {
@@ -115,7 +115,7 @@ pub(crate) fn diff<'a, 'b>(old: impl View<'a>, new: impl View<'b>) -> String {
     go::shortened(&diff).into_owned()
 }
 
-/// On one line, or indented from the depth that is given.
+/// Formats a value on one line if `depth` is `None`, and otherwise indented, starting at that depth.
 fn written(node: Node<'_>, depth: Option<usize>) -> String {
     value(node.field_kind(), &node.shown(), depth)
 }

@@ -99,7 +99,8 @@ fn ordered(item: LimitRangeItem<'_>, name: &str, e: &mut Errors) {
     let [min, request, limit, max] =
         [item.min(), item.default_request(), item.default(), item.max()].map(|list| list.get(name));
     let has_defaults = item.r#type() != "Pod";
-    // The lower and the higher amount with their names, then the field and the value that the error shows.
+    // Each entry has the lower and the higher amount with their names, then the field and the value to show in the
+    // error.
     let pairs = [
         (min, "min", max, "max", min, min),
         (min, "min", request, "default request", request, request),
@@ -133,7 +134,8 @@ fn ratio(item: LimitRangeItem<'_>, name: &str, e: &mut Errors) {
     e.check(ratio).that(ratio.get() >= ONE, format!("ratio {} is less than 1", ratio.text()));
     if let (Some(min), Some(max)) = (item.min().get(name).opt(), item.max().get(name).opt()) {
         let spread = max as f64 / min as f64;
-        // The real server's comparison overflows beyond 63 bits, and then passes. It caps binary units before that.
+        // kube-apiserver's comparison overflows beyond 63 bits, and then accepts the ratio. Quantities with binary
+        // units are capped first, so they do not overflow.
         let overflows = ratio.get() / ONE >= i64::MAX.into() && ratio.text() != i64::MAX.to_string();
         if !overflows && ratio.get() as f64 / ONE as f64 > spread {
             e.invalid(ratio, format!("ratio {} is greater than max/min = {spread:.6}", ratio.text()));

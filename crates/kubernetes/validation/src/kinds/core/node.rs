@@ -21,7 +21,7 @@ impl Strategy for Nodes {
         Rules::named(Format::DnsSubdomain).standard_finalizers().resets(&["status"]).reported();
 
     fn defaults(mut node: NodeMut<'_>) {
-        // If the two fields differ, the older field wins: it was changed by a client that does not know the list.
+        // If the two fields differ, the older field wins: it was changed by a client that does not know `podCIDRs`.
         let spec = node.read().spec();
         let (single, first) = (spec.pod_cidr().get().to_owned(), spec.pod_cidrs().first().get().to_owned());
         if single.is_empty() {

@@ -117,7 +117,8 @@ fn is_static(pod: Pod<'_>) -> bool {
     pod.metadata().annotations().contains(MIRROR)
 }
 
-/// The rules for every write of the spec. Templates need not follow all of them, because admission can fill in fields.
+/// The rules for every write of the spec. Templates are exempt from some of these rules, because admission can fill in
+/// fields.
 fn validate(pod: Pod<'_>, cx: &Context<'_>, e: &mut Errors) {
     let spec = pod.spec();
     annotations::validate(pod.metadata().annotations(), spec, e);
@@ -158,7 +159,7 @@ fn use_host_ports(mut container: ContainerMut<'_>) {
     }
 }
 
-/// Adds the pod's values for `matchLabelKeys` and `mismatchLabelKeys` to the selectors beside them.
+/// Adds the pod's values for `matchLabelKeys` and `mismatchLabelKeys` to the corresponding label selectors.
 fn select_by_own_labels(mut pod: PodMut<'_>) {
     let labels = pod.metadata().labels().json().clone();
     let labels: Map<'_, Text<'_>> = Map::of(&labels);
@@ -193,7 +194,8 @@ fn select_by_own_labels(mut pod: PodMut<'_>) {
     }
 }
 
-/// Gives each container the profile from its annotation, unless it already has a profile or the pod's is the same.
+/// Gives each container the AppArmor profile from its annotation, unless the container already has a profile or the pod
+/// has the same profile.
 fn copy_app_armor_annotations(mut pod: PodMut<'_>) {
     let read = pod.read();
     if pod_spec::is_windows(read.spec())

@@ -85,9 +85,10 @@ pub(super) fn quality(spec: PodSpec<'_>) -> &'static str {
     }
 }
 
-/// A total, in the kind of unit that the containers use for the resource.
+/// Formats a total with the same unit style that the containers use for the resource.
 fn written(spec: PodSpec<'_>, part: Part, name: &str, total: i128) -> String {
-    // Only CPU and memory are looked up, so that the time stays linear with many sizes of huge pages.
+    // The containers' style is looked up only for CPU and memory, so that the running time stays linear when there are
+    // many huge page sizes.
     if is_huge_pages(name) {
         return quantity::written(total, "1Mi");
     }
@@ -121,7 +122,7 @@ pub(super) fn complete(mut spec: PodSpecMut<'_>) {
     for (name, limit) in limits.iter().filter(|(name, _)| is_for_pods(name)) {
         requests.entry(name.clone()).or_insert_with(|| limit.clone());
     }
-    // A pod is only limited if each of its containers is.
+    // A pod gets a default limit only if all its containers have one.
     for name in CPU_AND_MEMORY {
         if let (Some(request), Some(total)) = (requests.get(name), allowed.get(name))
             && regular_and_init(read).all(|container| container.resources().limits().contains(name))

@@ -19,7 +19,7 @@ use kube_model::api::core_v1::{Container, PodSpec, Volume};
 use super::{internal, pod_resources, resources, tolerations, volumes};
 use crate::prelude::*;
 
-/// What the parts of a spec can refer to.
+/// The objects, such as volumes and claims, that the parts of a spec can refer to.
 struct Scope<'a> {
     spec: PodSpec<'a>,
     /// The valid volumes.

@@ -1,4 +1,4 @@
-//! Templates of pods: the kind `PodTemplate`, and the part that workloads have.
+//! Pod templates: the kind `PodTemplate`, and the templates embedded in workloads.
 
 use kube_model::api::core_v1::{PodTemplate, PodTemplateMut, PodTemplateSpec, PodTemplateSpecMut};
 

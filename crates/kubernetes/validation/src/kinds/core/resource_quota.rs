@@ -7,7 +7,7 @@ use kube_model::api::core_v1::{ResourceQuota, ResourceQuotaMut, ResourceQuotaSpe
 use super::resources;
 use crate::prelude::*;
 
-/// What pods use, apart from ephemeral storage and huge pages.
+/// The quota resources that pods consume, apart from ephemeral storage and huge pages.
 const OF_PODS: &[&str] =
     &["pods", "cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"];
 const OF_CLAIMS: &[&str] = &["persistentvolumeclaims", "requests.storage"];

@@ -2,7 +2,8 @@
 
 use crate::prelude::*;
 
-/// Validates the first member that is set, and forbids the others. Members are offered in the order of their errors.
+/// Validates the first member that is set, and forbids all other members. Callers pass the members in the order in
+/// which their errors are reported.
 pub(crate) struct Union<'e> {
     errors: &'e mut Errors,
     too_many: &'static str,

@@ -1,4 +1,4 @@
-//! What the kinds that keep pods running have in common.
+//! The validation that is shared by the kinds that keep pods running.
 
 use kube_model::api::{
     core_v1::PodTemplateSpec,

@@ -31,7 +31,7 @@ impl Strategy for EndpointSlices {
 
     fn prepare_update(mut slice: EndpointSliceMut<'_>, old: EndpointSlice<'_>, _: &Context<'_>) {
         if !slice.read().endpoints().same(old.endpoints()) {
-            // A change counts even if it is then dropped.
+            // The generation is incremented even if the changed field is then dropped.
             slice.metadata().generation().set(old.metadata().generation().get().saturating_add(1));
             drop_topology(slice);
         }

@@ -13,7 +13,7 @@ const QUEUES_MAX: i64 = 10_000_000;
 /// A flow's queues are drawn from a hash with this many bits.
 const HASH_BITS: f64 = 60.0;
 
-/// An earlier version of the API used this annotation to carry a zero.
+/// An earlier version of the API used this annotation to preserve a concurrency share count of zero.
 const ZERO_SHARES: &str = "flowcontrol.k8s.io/v1beta3-preserve-zero-concurrency-shares";
 const NOT_NEGATIVE: &str = "must be a non-negative integer";
 
@@ -39,7 +39,7 @@ impl Strategy for PriorityLevels {
     }
 }
 
-/// Two levels are the same in every cluster.
+/// The levels `exempt` and `catch-all` are the same in every cluster.
 fn mandatory(spec: PriorityLevelConfigurationSpec<'_>, name: &str, e: &mut Errors) {
     if name == "exempt" && (spec.r#type() != "Exempt" || spec.limited().is_set()) {
         e.invalid_shown(

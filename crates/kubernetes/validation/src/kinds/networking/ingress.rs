@@ -5,7 +5,7 @@ use kube_model::api::networking_v1::{HTTPIngressPath, Ingress, IngressBackend, I
 use super::reference;
 use crate::{kinds::core::addresses, prelude::*};
 
-/// Named the class before `spec.ingressClassName` existed.
+/// The annotation that named the class before `spec.ingressClassName` existed.
 const CLASS: &str = "kubernetes.io/ingress.class";
 
 pub(super) struct Ingresses;
@@ -81,7 +81,7 @@ fn route(route: HTTPIngressPath<'_>, e: &mut Errors) {
     {
         e.check(path).that(path.get().starts_with('/'), "must be an absolute path");
     }
-    // Proxies would normalize these, so the path could never match.
+    // Proxies normalize these sequences, so a path that contains one could never match.
     if is_compared {
         for part in ["//", "/./", "/../", "%2f", "%2F"].into_iter().filter(|part| path.get().contains(part)) {
             e.invalid(path, format!("must not contain '{part}'"));

@@ -1,4 +1,4 @@
-//! References from ingresses, their classes and addresses to objects of any kind.
+//! References to objects of any kind, from ingresses, ingress classes and IP addresses.
 
 use crate::prelude::*;
 

@@ -42,7 +42,7 @@ fn handler(name: &str) -> Vec<String> {
         .collect()
 }
 
-/// Validates what admission adds to the pods of the class.
+/// Validates the fields that admission adds to pods of this class.
 fn for_pods(class: RuntimeClass<'_>, e: &mut Errors) {
     resources::overhead(&class.overhead().field_path(), class.overhead().pod_fixed(), e);
     let scheduling = class.scheduling();

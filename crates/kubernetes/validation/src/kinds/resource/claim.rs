@@ -149,7 +149,7 @@ fn demand(demand: ExactDeviceRequest<'_>, e: &mut Errors) {
     demand.tolerations().iter().for_each(|one| parts::toleration(one, e));
 }
 
-/// What other parts of a claim can refer to: `request` and `request/alternative`.
+/// The request names that other parts of a claim can refer to: `request` and `request/alternative`.
 struct RequestNames<'a>(BTreeMap<&'a str, BTreeSet<&'a str>>);
 
 impl<'a> RequestNames<'a> {

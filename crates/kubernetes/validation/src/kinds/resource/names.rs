@@ -82,8 +82,8 @@ fn identifier(at: &Path, name: &str, e: &mut Errors) {
     e.format(at, name, Format::CIdentifier);
 }
 
-/// The key of an attribute or a capacity: an identifier, perhaps after a domain. Kubernetes does not look at a name with
-/// several slashes.
+/// The key of an attribute or a capacity: an identifier, optionally prefixed with a domain. Kubernetes does not
+/// validate a name with several slashes.
 pub(super) fn attribute(at: &Path, name: &str, e: &mut Errors) {
     match name.split_once('/') {
         None => identifier(at, name, e),

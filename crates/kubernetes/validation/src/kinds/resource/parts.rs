@@ -61,7 +61,7 @@ pub(super) fn selectors<'a>(list: List<'a, DeviceSelector<'a>>, e: &mut Errors) 
         let names = [("device", Form::Schema(&DEVICE)), kube_cel::BINDINGS];
         match Program::typed(source.get(), &names) {
             Err(why) => e.invalid(source, why),
-            // Only the type of an attribute counts as unknown.
+            // A `dyn` result is accepted if it comes from a device attribute, but not if the expression calls `dyn()`.
             Ok((program, found @ (Type::Simple("bool") | Type::Dyn)))
                 if !matches!(found, Type::Dyn) || !program.calls("dyn") =>
             {

@@ -42,7 +42,7 @@ impl Strategy for Slices {
 
     fn prepare_update(mut slice: ResourceSliceMut<'_>, old: ResourceSlice<'_>, _: &Context<'_>) {
         if !slice.read().spec().same(old.spec()) {
-            // A change counts even if it only affects fields that are dropped.
+            // The generation is incremented even if the change affects only fields that are dropped.
             slice.metadata().generation().set(old.metadata().generation().get().saturating_add(1));
             drop_disabled(slice);
         }

@@ -1,4 +1,4 @@
-//! What CSI drivers publish: themselves, their presence on nodes, and their free capacity.
+//! The objects that CSI drivers publish: the driver itself, its presence on each node, and its free capacity.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -11,7 +11,7 @@ use crate::{
     prelude::*,
 };
 
-/// The status lists indexes as text, which limits their number.
+/// The status lists the indexes in a string, so their number has to be limited.
 const INDEXES_MAX: i64 = 100_000;
 /// The limit on running and on failed indexes if there are more than `INDEXES_MAX` completions.
 const INDEXES_OF_LARGE_JOB_MAX: i64 = 10_000;
@@ -61,7 +61,7 @@ pub(crate) fn validate(spec: JobSpec<'_>, cx: &Context<'_>, e: &mut Errors) {
     pod_template::validate(spec.template(), cx, e);
     let restart = spec.template().spec().restart_policy();
     if restart == "Always" {
-        // This is the default of pods, so the field was probably left out.
+        // `Always` is the default for pods, so the field was probably omitted.
         e.required(restart, r#"valid values: "OnFailure", "Never""#);
     } else if e.check(restart).one_of(&["OnFailure", "Never"]).ok() && has_failure_policy {
         e.check(restart)

@@ -1,4 +1,4 @@
-//! The status of a pod's request that a signer has granted.
+//! Validates the status of a pod certificate request that a signer has granted.
 
 use kube_model::api::certificates_v1::{PodCertificateRequest as Request, PodCertificateRequestStatus};
 

@@ -1,4 +1,4 @@
-//! What a kubelet reports of each container.
+//! The container statuses that a kubelet reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 

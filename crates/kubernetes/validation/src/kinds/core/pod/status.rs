@@ -102,7 +102,7 @@ fn each_container(mut status: PodStatusMut<'_>, mut change: impl FnMut(Container
 }
 
 pub(super) fn defaults(mut status: PodStatusMut<'_>) {
-    // `podIP` is the older field, and wins: its writer may not know the list.
+    // `podIP` is the older field, and takes precedence: the client that wrote it may not know `podIPs`.
     let (single, first) =
         (status.read().pod_ip().get().to_owned(), status.read().pod_ips().first().ip().get().to_owned());
     if single.is_empty() {

@@ -1,4 +1,4 @@
-//! What an update of a pod may change in its spec.
+//! The changes that an update may make to a pod's spec.
 
 use std::collections::BTreeSet;
 

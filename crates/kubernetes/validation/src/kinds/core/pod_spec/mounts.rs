@@ -56,7 +56,7 @@ pub(super) fn validate(container: Container<'_>, scope: &Scope<'_>, e: &mut Erro
 }
 
 fn options(mount: VolumeMount<'_>, container: Container<'_>, e: &mut Errors) {
-    // Most errors about options do not say which mount they mean.
+    // For most errors about mount options, the path omits the index of the mount.
     let list = container.volume_mounts().field_path();
     let unnumbered = mount.at(&list);
     if let Some(path) = unnumbered.sub_path().given() {

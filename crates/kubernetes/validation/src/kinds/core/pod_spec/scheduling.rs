@@ -68,7 +68,8 @@ fn label_keys(keys: List<'_, Text<'_>>, selector: LabelSelector<'_>, e: &mut Err
     }
 }
 
-/// A key may occur once in the selector, because a pod's own label has already been added to it.
+/// A key may occur once in the selector, because the pod's own label has already been added there. A second occurrence
+/// is an error.
 fn selected_once(holder: Node<'_>, keys: List<'_, Text<'_>>, selector: LabelSelector<'_>, e: &mut Errors) {
     let places: BTreeMap<&str, usize> = keys.texts().enumerate().map(|(index, key)| (key, index)).collect();
     let mut selected: BTreeSet<&str> = selector.match_labels().keys().collect();

@@ -19,7 +19,7 @@ use crate::{
 
 /// Maximum number of earlier definitions of the same port that a definition is compared with.
 const SAME_PORTS_MAX: usize = 16;
-/// Annotations that no longer have an effect, the release in which they lost it, and the fields that replace them.
+/// Annotations that no longer have an effect, the release that removed the effect, and the fields that replace them.
 const REPLACED: [(&str, &str, &str); 3] = [
     ("scheduler.alpha.kubernetes.io/critical-pod", "v1.16", "priorityClassName"),
     ("security.alpha.kubernetes.io/sysctls", "v1.11", "sysctls"),

@@ -21,8 +21,8 @@ pub fn family_of(address: IpAddr) -> &'static str {
     FAMILIES[usize::from(address.is_ipv6())]
 }
 
-/// Fills in everything about addresses and ports that needs no allocation: what an update has left out, `clusterIPs`, the policy
-/// and the families. `configured` are the families of the cluster, the primary one first.
+/// Fills in all address and port fields that need no allocation: fields that an update has omitted, `clusterIPs`, the
+/// policy and the families. `configured` are the families of the cluster, the primary one first.
 ///
 /// # Errors
 /// If these fields contradict each other or the cluster. Nothing can be allocated then.
@@ -62,7 +62,7 @@ fn refuse(service: &Value, rule: impl FnOnce(ServiceSpec<'_>, &mut Errors)) -> R
     if e.is_empty() { Ok(()) } else { Err(e.into_causes()) }
 }
 
-/// Whether the service needs nothing of the cluster's networks: it has no address, and its endpoints are written by hand.
+/// Whether the service is independent of the cluster's networks: it is headless, and has no selector.
 fn stands_alone(spec: ServiceSpec<'_>) -> bool {
     is_headless(spec) && spec.selector().is_empty()
 }
@@ -149,7 +149,8 @@ fn families_are_configured(spec: ServiceSpec<'_>, configured: &[&str], e: &mut E
     }
 }
 
-/// The families are those that the service names, then those of its addresses, then those of the cluster.
+/// Takes the families from `ipFamilies` first, then from the service's addresses, and then from the cluster's
+/// configuration.
 fn choose_families(mut spec: ServiceSpecMut<'_>, configured: &[&str]) {
     let read = spec.read();
     let mut families: Vec<String> = read.ip_families().texts().map(str::to_owned).collect();

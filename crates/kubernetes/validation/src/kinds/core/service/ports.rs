@@ -24,7 +24,7 @@ pub(super) fn validate_each(spec: ServiceSpec<'_>, e: &mut Errors) {
     }
 }
 
-/// A number may occur once for each protocol, among the ports and among the node ports.
+/// A port number may occur only once per protocol. The same applies to node ports.
 pub(super) fn validate_together(spec: ServiceSpec<'_>, e: &mut Errors) {
     let mut seen = BTreeSet::new();
     for port in spec.ports().iter().filter(|port| port.node_port().is_set()) {

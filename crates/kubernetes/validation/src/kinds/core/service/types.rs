@@ -1,4 +1,4 @@
-//! What a service of each type has, and what it loses when its type changes.
+//! The fields that each service type has, and the fields that are dropped when the type changes.
 
 use std::collections::BTreeSet;
 
@@ -39,8 +39,8 @@ pub fn has_health_check(spec: ServiceSpec<'_>) -> bool {
     is_balanced(spec) && spec.external_traffic_policy() == "Local"
 }
 
-/// Removes what the server filled in for the previous type, so that a client only needs to change `type`. A field that
-/// the client also changed is kept, and then refused.
+/// Removes the fields that the server filled in for the previous type, so that a client only needs to change `type`. A
+/// field that the client also changed is kept, and then refused.
 pub(super) fn drop_fields_of_former_type(mut service: ServiceMut<'_>, old: ServiceSpec<'_>) {
     let mut spec = service.spec();
     if !is_external_name(old) && is_external_name(spec.read()) {

@@ -94,7 +94,7 @@ fn is_iscsi_name(name: &str) -> Option<bool> {
         ("eui", rest) => Some(identifier(rest, 16)),
         ("naa", rest) => Some(identifier(rest, 32)),
         ("iqn", _) => {
-            // The qualified name may start anywhere, but none of these characters may follow its start.
+            // The qualified name may start anywhere, but none of these characters may occur after that point.
             let tail = name.rsplit(|c: char| ",;*&$|".contains(c) || c.is_ascii_whitespace()).next()?;
             Some(tail.match_indices("iqn.").take(8).any(|(at, _)| is_qualified(&tail[at + 4..])))
         }

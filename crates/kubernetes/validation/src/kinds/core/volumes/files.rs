@@ -118,7 +118,8 @@ fn projection<'a>(source: VolumeProjection<'a>, volume: ProjectedVolumeSource<'a
     }
 }
 
-/// The paths that no other source may have, each with the value that an error shows. A token may share its path.
+/// The file paths that must be unique across all sources, each with the value that an error shows. The path of a
+/// service account token is exempt.
 fn exclusive_paths<'a>(source: VolumeProjection<'a>) -> Vec<(Text<'a>, Text<'a>)> {
     let (secret, map, certificate) = (source.secret(), source.config_map(), source.pod_certificate());
     let of_secret = secret.items().iter().map(|item| (item.path(), secret.name()));

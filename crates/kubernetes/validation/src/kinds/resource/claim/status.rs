@@ -47,7 +47,8 @@ impl Subresource for Status {
                 .into_iter()
                 .for_each(|mut result| result.skip_node_operations().clear());
         }
-        // The scheduler releases devices without knowing what their drivers have reported.
+        // The scheduler releases devices without clearing the status that their drivers reported, so that status is
+        // dropped here.
         let kept = allocated(status.read());
         let released: BTreeSet<DeviceId<'_>> =
             allocated(old.status()).into_iter().filter(|id| !kept.contains(id)).collect();
