@@ -66,7 +66,7 @@ impl Archive {
         Archive::new(&self.target, listing)
     }
 
-    /// The same archive, marked as partly unreadable for this reason. Nothing is removed from it.
+    /// The same archive, marked as partly unreadable for this reason. Such an archive is never pruned.
     pub(crate) fn with_unread(mut self, reason: Option<&String>) -> Archive {
         if let Some(reason) = reason {
             Arc::make_mut(&mut self.listing).unread = Some(reason.clone());
@@ -74,13 +74,13 @@ impl Archive {
         self
     }
 
-    /// The objects that are noted as damaged in the target.
+    /// The objects that are recorded as damaged in the target.
     pub(crate) fn noted_damage(&self) -> Vec<(Name, String)> {
         self.listing.noted_damage()
     }
 
-    /// The same archive without the objects that are noted as damaged. A restore does not use this: it detects damage
-    /// itself.
+    /// The same archive without the objects that are recorded as damaged. A restore does not use this: it detects
+    /// damage itself.
     #[must_use]
     pub fn without_noted_damage(&self) -> Archive {
         self.without(self.noted_damage())
@@ -145,8 +145,8 @@ impl Archive {
         }
     }
 
-    /// Reads a delta, and compares it with its checksums and its name. `is_deep` also unpacks it, unless that needs a private
-    /// key that is missing.
+    /// Reads a delta, and compares it with its checksums and its name. With `is_deep`, also unpacks the delta, unless
+    /// the required private key is missing.
     pub(crate) fn check_delta(&self, name: DeltaName, is_deep: bool) -> Result<Contents> {
         let object = self.object(name)?;
         let unpacks = |packed: &Packed<'_>| is_deep && self.target.reads(packed.form);
@@ -156,7 +156,8 @@ impl Archive {
         }
     }
 
-    /// The times recorded in a delta, with the newest revision at each of them. Empty if the delta was joined with others.
+    /// The times recorded in a delta, with the newest revision at each time. Empty if the delta has since been merged
+    /// into a larger delta.
     fn moments(&self, name: DeltaName) -> Result<Vec<Moments>> {
         let read = || {
             let object = self.object(name)?;
@@ -172,8 +173,8 @@ impl Archive {
         self.unless_joined(name, read()).map(Option::unwrap_or_default)
     }
 
-    /// Like [`Archive::delta`], but returns `None` if the delta was joined with others. The joined delta has the same
-    /// records.
+    /// Like [`Archive::delta`], but returns `None` if the delta has since been merged into a larger delta, which
+    /// contains the same records.
     pub(crate) fn told<T>(
         &self,
         name: DeltaName,
@@ -191,7 +192,7 @@ impl Archive {
         }
     }
 
-    /// The last revisions of a lineage, up to its newest one.
+    /// Checksums of the last revisions of a lineage, up to `newest`.
     pub(crate) fn last_told(&self, history: &History, newest: i64) -> Result<Vec<RevisionSum>> {
         let holds = history.deltas.iter().rev().find(|delta| delta.last == newest && delta.first <= newest);
         let Some(name) = holds else {

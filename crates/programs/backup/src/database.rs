@@ -61,11 +61,12 @@ fn broken(error: MvccError) -> Error {
     Error::Damaged(format!("the keys of the database: {error}"))
 }
 
-/// The last `most` revisions, in ascending order. Revisions that a compaction may have changed are left out.
+/// Checksums of the last `most` revisions, in ascending order. Revisions that a compaction may have changed are left
+/// out.
 pub(crate) fn last_revisions(db: &Db, path: &Path, compacted: i64, most: usize) -> Result<Vec<RevisionSum>> {
     let mut cursor = db.snapshot().cursor(bucket::KEY).map_err(damaged(path))?;
     cursor.seek_last().map_err(damaged(path))?;
-    // Both are in descending order.
+    // `found` and `rows` are both in descending order.
     let (mut found, mut rows) = (Vec::new(), Vec::new());
     let mut at = None;
     let told = |revision, rows: &mut Vec<(bool, Bytes)>| {

@@ -67,7 +67,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// The text without the target.
+    /// The error message without the target's URL.
     pub(crate) fn reason(&self) -> String {
         match self {
             Error::Target { action, reason, .. } | Error::Gone { action, reason, .. } => {

@@ -20,8 +20,8 @@ const COLUMNS: usize = 64;
 /// Maximum size of a header, which is enough for thousands of recipients.
 const HEADER_MAX: u64 = 1 << 20;
 
-/// Derives the key that encrypts the file's key. `None` if the public key is a low-order point, for which the shared secret is
-/// zero.
+/// Derives the key that wraps the file key. `None` if the public key is a low-order point, for which the shared secret
+/// is zero.
 fn wrapping(
     shared: &[u8; 32],
     share: &[u8; 32],
@@ -61,7 +61,7 @@ pub(super) fn write(out: &mut impl Write, key: &FileKey, recipients: &[Recipient
     out.write_all(text.as_bytes())
 }
 
-/// Reads the header by line, and keeps the text that was read: the signature covers it.
+/// Reads the header by line, and keeps the text that was read: the header's MAC covers it.
 struct Lines<R> {
     input: io::Take<R>,
     text: Vec<u8>,

@@ -1,5 +1,5 @@
-//! The encrypted contents after the header. They consist of pieces of 64 KiB. Each piece is authenticated separately, so no
-//! unchecked data is ever returned.
+//! The encrypted contents after the header. They consist of 64 KiB pieces (chunks, in the age format). Each piece is
+//! authenticated separately, so no unauthenticated data is ever returned.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 
@@ -35,7 +35,8 @@ impl Pieces {
 pub(crate) struct Writer<W> {
     out: W,
     pieces: Pieces,
-    /// The current piece. A full piece stays here until more bytes arrive, because the last piece is marked.
+    /// The current piece. A full piece stays buffered until more bytes arrive, because the last piece has to be
+    /// encrypted with a flag that marks it as last.
     waiting: Vec<u8>,
 }
 
@@ -116,7 +117,7 @@ impl<R: Read> Reader<R> {
         let opened = self.pieces.key.open_in_place(nonce, Aad::empty(), &mut piece);
         let length = opened.map_err(|_| damaged("a chunk was changed, or the end is missing"))?.len();
         piece.truncate(length);
-        // Not set after an error, so that reading again returns an error instead of the end of the file.
+        // `is_over` is not set after an error, so that reading again returns an error instead of the end of the file.
         (self.piece, self.is_over) = (piece, is_last);
         Ok(())
     }

@@ -33,7 +33,8 @@ impl Listing {
                     Err(Error::Gone { .. }) => continue,
                     Err(error) => Some(found.unread.insert(error.reason()).clone()),
                 };
-                // No restore needs the other documents, and they will be rewritten.
+                // Damage to plans, the damage list and the pruning record is ignored: no restore needs them, and they
+                // will be rewritten.
                 let matters = !matches!(name, Name::Plan(_) | Name::Damage | Name::Pruned);
                 found
                     .documents

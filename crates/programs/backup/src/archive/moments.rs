@@ -12,7 +12,7 @@ use crate::{
 pub struct Found {
     /// The revision.
     pub revision: i64,
-    /// The last known time at which it was the newest, up to the requested time.
+    /// The last time, at or before the requested time, at which this revision was known to be the newest.
     pub time: Time,
 }
 
@@ -86,7 +86,7 @@ impl Archive {
         if let Some(state) = history.state {
             consider(Moments { from: state.time, until: state.time, revision: state.revision });
         }
-        // Revisions between two states of reduced changes can no longer be restored.
+        // Where old changes were reduced to states, the revisions between two states can no longer be restored.
         let is_lost = |revision: i64| {
             history.thinned.iter().any(|state| (state.first..state.last).contains(&revision))
                 && history.choose(revision).is_none()
@@ -97,8 +97,8 @@ impl Archive {
             let mut found = false;
             let moments = self.moments(*name)?.into_iter();
             for moments in moments.filter(|moments| !is_lost(moments.revision)) {
-                // A delta may also record times of the revision before its first. Other deltas may say more about that
-                // revision, so the search must continue.
+                // A delta may also record times for the revision before its first revision. Other deltas may record
+                // more times for that revision, so the search must continue.
                 found |= moments.from <= time && moments.revision >= name.first;
                 consider(moments);
             }

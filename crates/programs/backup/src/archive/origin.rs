@@ -14,8 +14,8 @@ const DELTAS_MAX: usize = 32;
 const KEYS_MAX: usize = 16;
 /// Number of equal rows that count as proof. A row contains the revisions and the version of its key.
 const EQUAL: usize = 3;
-/// Restores and recoveries raise revisions by twice this number. Without this condition, a new cluster that was set up by the
-/// same script could have equal rows.
+/// Restores and recoveries raise revisions by twice this number, so a cluster must be at least this far ahead of the
+/// backup. Without that check, a new cluster that was set up by the same script could match, because it has equal rows.
 const RAISED: i64 = 500_000_000;
 /// Prefix of the keys that backups write themselves. They are short-lived.
 const OWN: &[u8] = b"mainstay/backup/";
@@ -24,7 +24,8 @@ const OWN: &[u8] = b"mainstay/backup/";
 type Put = (i64, Vec<u8>);
 
 impl Archive {
-    /// Keys that changed in the stored period, if a cluster with this revision could have been created from the data.
+    /// Keys that changed during the period that the backup covers. Empty unless a cluster at `revision` could have been
+    /// created from this backup.
     pub(crate) fn changed_keys(&self, revision: i64) -> BTreeSet<Vec<u8>> {
         let (mut keys, deltas) = (BTreeSet::new(), self.newest_deltas());
         let fulls = self.catalogue.fulls().map(|full| full.revision());
@@ -43,8 +44,8 @@ impl Archive {
     }
 
     /// Whether the target contains enough of a cluster's rows, and no conflicting rows for their revisions. Clusters
-    /// that were set up by the same script have equal rows only at first. `keys` is the number of keys that were
-    /// compared.
+    /// that were set up by the same script have equal rows only in their early revisions. `keys` is the number of keys
+    /// that were compared.
     pub(crate) fn has_rows(&self, puts: &[Put], keys: usize) -> bool {
         let (mut equal, mut compared) = (BTreeSet::<&Put>::new(), BTreeSet::<&Put>::new());
         let is_in = |delta: &DeltaName, put: &Put| (delta.first..=delta.last).contains(&put.0);

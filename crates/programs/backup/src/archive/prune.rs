@@ -12,7 +12,7 @@ use crate::{
 };
 
 impl Archive {
-    /// What the retention does not keep. Objects that are known to be damaged do not count as kept.
+    /// The objects that the retention policy does not keep. Objects that are known to be damaged do not count as kept.
     ///
     /// # Errors
     /// `Target` if a document could not be read: otherwise the changes after an intact full backup could be removed.
@@ -21,7 +21,7 @@ impl Archive {
         Ok(self.without_noted_damage().catalogue.pruning(retention, now))
     }
 
-    /// What must be removed and noted so that the backup no longer claims what is lost or damaged.
+    /// The objects to remove and the gaps to record, so that the backup no longer claims to cover lost or damaged data.
     ///
     /// # Errors
     /// As for [`Archive::pruning`].

@@ -13,7 +13,7 @@ use crate::{
 };
 
 impl Archive {
-    /// Writes states that replace old changes, and returns their number. The changes themselves then become part of
+    /// Writes states that replace old changes, and returns their number. The replaced changes are then listed by
     /// [`Archive::pruning`]. They are only removed after all states are stored, so killing the process never loses
     /// data.
     ///
@@ -30,13 +30,14 @@ impl Archive {
     pub(crate) fn thin_until(&self, until: Time, every: u64, now: Time) -> Result<usize> {
         let mut written = 0;
         for history in &self.catalogue.lineages {
-            // Changes after the newest full backup stay: the next writer needs them to continue.
+            // Changes after the newest full backup stay: the next writer needs them to resume.
             let Some(full) =
                 history.fulls.last().filter(|_| !self.catalogue.is_planned(history.lineage, now))
             else {
                 continue;
             };
-            // States of encrypted changes are always encrypted, even if this process is not configured to encrypt.
+            // States that replace encrypted changes are always encrypted, even if this process is not configured to
+            // encrypt.
             let is_encrypted = history.fulls.iter().any(|full| full.form.age);
             let mut target = self.target.packed_as(Form { age: is_encrypted, ..full.form });
             target.origin = history.origin;
@@ -44,7 +45,7 @@ impl Archive {
             let mut reached = 0;
             for first in history.thinnable() {
                 // Skips full backups whose changes were already reduced in this pass, and the newest full backup: the
-                // writer still joins the deltas after it.
+                // writer is still merging the deltas after it.
                 if first <= reached || first > limits.last {
                     continue;
                 }

@@ -78,7 +78,8 @@ impl Extent {
                 hash = crc32c::crc32c_append(crc32c::crc32c_append(hash, key), row);
             }
         }
-        // If no key exists, etcd also hashes rows that a compaction has left, and this database may not have them.
+        // If no live key exists, etcd's hash also covers rows that a compaction left behind, which this database may
+        // not have.
         Ok((superseded.lives || record.compacted < 0).then_some(hash))
     }
 }
@@ -86,14 +87,15 @@ impl Extent {
 /// Finds rows up to the compacted revision that the hash leaves out because their keys have newer rows.
 struct Superseded {
     compacted: i64,
-    /// `rows` lists the superseded rows from this revision on. Below it, a row is superseded if its key is in `keys`.
+    /// `rows` lists the superseded rows from this revision on. Below this revision, a row is superseded if its key is
+    /// in `keys`.
     from: i64,
     /// Hashes of the keys that changed at `from` or later.
     keys: HashSet<u64>,
     /// Superseded rows, in descending order.
     rows: Vec<Revision>,
     hasher: RandomState,
-    /// Whether an existing key was found.
+    /// Whether a live key was found.
     lives: bool,
 }
 

@@ -24,7 +24,7 @@ use super::{
 pub struct Full {
     pub(crate) name: FullName,
     pub(crate) form: Form,
-    /// The results of its check.
+    /// The results of verifying the snapshot.
     pub seal: Seal,
 }
 
@@ -41,7 +41,7 @@ impl Full {
         self.name.time
     }
 
-    /// The version of its users.
+    /// The version of the users, roles and permissions in this backup.
     pub(crate) fn users(&self) -> UsersVersion {
         UsersVersion { revision: self.seal.auth_revision, is_enabled: self.seal.auth_enabled }
     }
@@ -71,7 +71,7 @@ pub struct History {
     pub(crate) origin: Option<Origin>,
     /// The last revisions of all deltas, including damaged ones.
     pub(crate) claimed_deltas: Vec<i64>,
-    /// Ranges of revisions that could be restored, according to the names and seals of full backups.
+    /// Ranges of revisions that should be restorable, according to the names and seals of full backups.
     pub(crate) claimed_by_fulls: Vec<(i64, i64)>,
     /// Gaps before this revision do not count as data loss.
     pub(crate) kept_from: i64,
@@ -188,21 +188,21 @@ impl History {
         spans
     }
 
-    /// Whether another delta contains this delta's revisions. After deltas were joined, an outdated list can still have
-    /// the originals.
+    /// Whether another delta contains this delta's revisions. After deltas were merged, a stale listing can still
+    /// contain the originals.
     pub(crate) fn is_joined(&self, delta: &DeltaName) -> bool {
         let holds = |other: &DeltaName| other.first <= delta.first && other.last >= delta.last;
         self.deltas.iter().any(|other| other != delta && holds(other))
     }
 
-    /// The objects that restore a revision, from the newest full backup up to it.
+    /// The objects that restore a revision, starting from the newest full backup at or before that revision.
     pub(crate) fn choose(&self, revision: i64) -> Option<Choice> {
         let full = self.fulls.iter().rev().find(|full| full.revision() <= revision)?;
         self.follow(full, revision)
     }
 
-    /// The same, for a time at which the revision was the newest. A later full backup can have the same revision but
-    /// different users.
+    /// Like `choose`, for a point in time at which the revision was the newest. A later full backup can have the same
+    /// revision but different users.
     pub(crate) fn choose_at(&self, revision: i64, time: Time) -> Option<Choice> {
         let full = self.fulls.iter().rev().find(|full| full.revision() <= revision && full.time() <= time);
         full.and_then(|full| self.follow(full, revision)).or_else(|| self.choose(revision))
@@ -227,7 +227,7 @@ impl History {
     /// Deltas that may have information about the revisions after `from`, up to `to`.
     fn told_between(&self, from: i64, to: i64) -> Vec<DeltaName> {
         let wanted = |delta: &&DeltaName| delta.last >= from && delta.first <= to.saturating_add(1);
-        // The state that ends at the full backup may record a later change to users.
+        // The state that ends at the full backup's revision may record a later change to users.
         let here = self.thinned.iter().filter(|state| state.last == from);
         here.chain(self.deltas.iter().filter(wanted)).copied().collect()
     }

@@ -20,11 +20,11 @@ use super::{
     time::Time,
 };
 
-/// The answer in one word. The best comes first.
+/// The answer in one word. The variants are ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// Everything that the backup claims can be restored, up to now. No other verdict is good.
+    /// Everything that the backup claims can be restored, up to now. This is the only healthy verdict.
     Current,
     /// The backup seems current, but the last drill failed.
     DrillFailed,
@@ -43,7 +43,7 @@ pub enum Verdict {
     Unknown,
 }
 
-/// What a writer has stored, and so expects to find.
+/// The data that a writer has stored, and therefore expects to find in the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Expected {
     pub(crate) lineage: Lineage,
@@ -60,14 +60,14 @@ pub struct Coverage {
     pub verdict: Verdict,
     /// When the target was listed.
     pub checked: Time,
-    /// What can be restored, the oldest first. A restore without a time or revision gives the end of the last one.
+    /// The restorable ranges, oldest first. A restore without a time or revision uses the end of the last range.
     pub ranges: Vec<Range>,
-    /// What cannot be restored, between and after the ranges.
+    /// The periods that cannot be restored, between and after the ranges.
     pub gaps: Vec<Gap>,
     /// Objects and lineages that cannot be used, each with the reason.
     pub damaged: Vec<(String, String)>,
-    /// The last time at which users were known to match a full backup; `None` if they have not changed since the
-    /// newest.
+    /// The last time at which users were known to match a full backup; `None` if they have not changed since the newest
+    /// full backup.
     pub users_until: Option<Time>,
     /// The last drill.
     pub drill: Option<Drill>,
@@ -77,23 +77,23 @@ pub struct Coverage {
     pub is_continuous: bool,
     /// Why the target could not be read, or belongs to another cluster.
     pub error: Option<String>,
-    /// Why the writer must take a new full backup; `None` if it finds what it expects.
+    /// Why the writer must take a new full backup; `None` if the target holds everything that the writer expects.
     pub repair: Option<String>,
 }
 
 /// The inputs of [`Coverage::of`] other than the catalogue.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Circumstances<'a> {
-    /// What the deltas that were read contain.
+    /// The contents of the deltas that were read.
     pub(crate) contents: &'a BTreeMap<DeltaName, Contents>,
     pub(crate) unread: usize,
-    /// What the writer had stored before the target was listed.
+    /// The data that the writer had stored before the target was listed.
     pub(crate) expected: Option<Expected>,
     /// When the target was listed.
     pub(crate) now: Time,
     /// Milliseconds by which a current backup can be behind.
     pub(crate) lag_max: u64,
-    /// The same for a backup that consists of full backups alone.
+    /// Like `lag_max`, for a backup that consists only of full backups.
     pub(crate) full_age_max: u64,
 }
 
@@ -175,7 +175,8 @@ impl Coverage {
         }
     }
 
-    /// Whether there is something to restore, and all that the backup claims can be restored, however old it is.
+    /// Whether there is something to restore, and everything that the backup claims to cover can be restored,
+    /// regardless of how old the backup is.
     #[must_use]
     pub fn is_intact(&self) -> bool {
         !self.ranges.is_empty() && self.damaged.is_empty() && self.gaps.iter().all(|gap| !gap.is_lost)

@@ -31,8 +31,9 @@ const PACKED: u8 = 7;
 const NEWEST: u8 = 8;
 const END: u8 = 255;
 
-/// `MOMENTS` records that begin with a time from this value on are notes. The first release rejects unknown kinds, but
-/// skips future moments with a negative revision, so it can still restore and resume a backup with notes.
+/// `MOMENTS` records whose first time is at least this value are notes. The first release rejects unknown record kinds,
+/// but skips moments that are in the future and have a negative revision. So it can still restore and resume a backup
+/// that contains notes.
 const NOTES: u64 = 1 << 63;
 const NOTE_STAMP: u64 = u64::MAX;
 const NOTE_USERS: u64 = u64::MAX - 1;
@@ -102,16 +103,16 @@ pub enum Record<'a> {
     },
     /// Users, roles or permissions have changed.
     Users {
-        /// The last revision at which they were known to be unchanged.
+        /// The last revision at which users were known to be unchanged.
         since: i64,
         /// The auth revision after the change.
         auth_revision: u64,
     },
     /// More details of the change in the previous record.
     UsersChange {
-        /// The last time at which they were known to be unchanged.
+        /// The last time at which users were known to be unchanged.
         unchanged: Time,
-        /// Their version after the change.
+        /// The version of users after the change.
         version: UsersVersion,
     },
     /// The name and the backup for which the delta was written.
@@ -153,7 +154,7 @@ impl Builder {
         self.records.len()
     }
 
-    /// An empty builder that reuses this builder's memory, unless that is much more than it needed.
+    /// An empty builder that reuses this builder's memory, unless the buffer is much larger than was needed.
     pub(crate) fn emptied(self) -> Builder {
         let mut records = self.records;
         let kept = (4 * records.len()).min(REUSED_MAX);
@@ -284,7 +285,7 @@ pub fn read(file: &[u8]) -> Result<Vec<Record<'_>>, String> {
     records(file, HEAD[7])?.into_iter().map(parsed).collect()
 }
 
-/// Kinds and payloads of all records but the last, which counts them.
+/// Kinds and payloads of all records except the end record, which holds the record count.
 fn records(file: &[u8], version: u8) -> Result<Vec<(u8, &[u8])>, String> {
     let mut rest = match file.split_at_checked(HEAD.len()) {
         Some((head, _)) if head[..7] != HEAD[..7] => {

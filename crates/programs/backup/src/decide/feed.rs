@@ -14,8 +14,8 @@ use super::{
     follow::{Follow, Mask, RevisionSum, Whole},
 };
 
-/// Number of stored revisions that are compared with the cluster before a backup continues. They differ if the cluster was
-/// restored in between.
+/// Number of stored revisions that are compared with the cluster before a backup resumes. They differ if the cluster
+/// was restored in between.
 pub(crate) const PROOF: usize = 10;
 
 /// Why the changes do not continue the stored history.
@@ -48,7 +48,7 @@ impl std::fmt::Display for Broken {
 pub struct Feed {
     /// Checksums of the last revisions.
     told: VecDeque<RevisionSum>,
-    /// The mask that the initial checksums in `told` may have.
+    /// The mask that may have been applied to the initial checksums in `told`.
     mask: Option<Mask>,
     /// Whether the last stored revision was compared with the cluster.
     is_proved: bool,
@@ -84,7 +84,7 @@ impl Feed {
         Feed { mask: Some(mask), ..self }
     }
 
-    /// Whether the cluster is known to have the revisions before the first one.
+    /// Whether the cluster's history before the feed's first revision has been verified to match the stored history.
     #[must_use]
     pub fn is_proved(&self) -> bool {
         self.is_proved

@@ -44,7 +44,7 @@ impl RevisionSum {
     }
 }
 
-/// Masks checksums of rows. Without it, anyone who can read the target could confirm guesses of encrypted values.
+/// Masks checksums of rows. Without masking, anyone who can read the target could confirm guesses of encrypted values.
 #[derive(Clone, Debug)]
 pub(crate) struct Mask(hmac::Key);
 

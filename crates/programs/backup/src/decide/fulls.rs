@@ -2,17 +2,17 @@
 
 use super::{catalogue::Full, schedule::Schedule, time::Time, writer::Millis};
 
-/// Minimum pause after a full backup that failed, or was older than the stored changes.
+/// Minimum delay before a retry, after a full backup failed or was older than the stored changes.
 const AGAIN: Millis = 30_000;
-/// Minimum total size of the deltas since the last full backup that triggers another. They must also be larger than
-/// that backup, which is when restores become slow.
+/// Minimum total size of the deltas since the last full backup that triggers a new full backup. The deltas must also be
+/// larger than the last full backup, since that is when restores become slow.
 const OUTGROWN_BYTES: u64 = 256 << 20;
 
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct Fulls {
     last: Option<Full>,
-    /// The newest full backup that the stored changes continue. Without it, no change can be restored.
+    /// The newest full backup that the stored changes build on. Without such a backup, no change can be restored.
     founded: Option<Full>,
     is_wanted: bool,
     is_under_way: bool,
@@ -29,7 +29,7 @@ impl Fulls {
         Fulls { last, founded, is_wanted, is_under_way: false, not_before: now, begun: now, grown: 0 }
     }
 
-    /// The newest full backup that the stored changes continue.
+    /// The newest full backup that the stored changes build on.
     pub(crate) fn founded(&self) -> Option<&Full> {
         self.founded.as_ref()
     }
@@ -48,7 +48,7 @@ impl Fulls {
     pub(crate) fn begin(&mut self, schedule: &Schedule, time: Time, now: Millis) -> bool {
         let is_due = self.is_wanted
             || self.last.as_ref().is_none_or(|full| {
-                // Deltas are also counted with their uncompressed size.
+                // Uses the uncompressed size, because the deltas are counted uncompressed too.
                 let bytes = full.seal.unpacked.unwrap_or(full.seal.bytes);
                 schedule.is_due(full.time(), time) || self.grown > bytes.max(OUTGROWN_BYTES)
             });
@@ -63,12 +63,12 @@ impl Fulls {
     /// stored.
     pub(crate) fn end(&mut self, full: Option<Full>, known: i64, now: Millis) {
         self.is_under_way = false;
-        // A member that lags can send a full backup from before `known`. The changes between them are then not stored
-        // anywhere.
+        // A member that lags can send a full backup from before `known`. The changes between that backup and `known`
+        // are then not stored anywhere.
         match full.as_ref().is_some_and(|full| full.revision() >= known) {
             true => self.founded.clone_from(&full),
-            // The pause grows with the duration, so that large backups that always fail, for example because the disk
-            // is full, do not keep a member busy.
+            // The retry delay grows with the duration of the attempt, so that large backups that always fail, for
+            // example because the disk is full, do not keep a member busy.
             false => (self.is_wanted, self.not_before) = (true, now + AGAIN.max(now - self.begun)),
         }
         self.last = full.or(self.last.take());

@@ -9,19 +9,19 @@ use super::{
     time::Time,
 };
 
-/// Small deltas are joined when they reach this number or total size. Otherwise there would be one for every second, which
-/// makes targets slow.
+/// Small deltas are merged when they reach this number or total size. Otherwise there would be one delta for every
+/// second, which makes targets slow.
 const JOINED: usize = 60;
 const JOINED_BYTES: usize = 4 << 20;
-/// Deltas of this size are not joined: under heavy load, compressing and writing everything twice would cost more than
-/// the extra objects.
+/// Deltas of at least this size are not merged: under heavy load, compressing and writing everything twice would cost
+/// more than the extra objects.
 const LARGE_BYTES: usize = 1 << 20;
 
 /// An object to write.
 #[derive(Clone, Debug)]
 pub struct Job(pub(crate) Content);
 
-/// What a job writes.
+/// The content that a job writes.
 #[derive(Clone, Debug)]
 pub(crate) enum Content {
     /// A delta. `safe` is the time and revision up to which everything is stored once it is written.
@@ -32,7 +32,7 @@ pub(crate) enum Content {
     State { lineage: Lineage, state: State },
 }
 
-/// Jobs that wait, and the small deltas that were written since the last join.
+/// Pending jobs, and the small deltas that were written since the last merge.
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     jobs: VecDeque<Content>,
@@ -80,7 +80,7 @@ impl Queue {
             time,
             is_thinned: false,
         };
-        // Goes to the front of the queue, so that no later delta is written and joined before it.
+        // Goes to the front of the queue, so that no later delta is written and merged before it.
         self.jobs.push_front(Content::Joined { name, delta: Arc::new(delta), parts });
     }
 }

@@ -21,7 +21,7 @@ pub struct Lineage {
 pub(crate) enum Name {
     /// A snapshot from a member, as it was sent, or compressed or encrypted.
     Full(FullName, Form),
-    /// The results of the snapshot's check. A snapshot without it does not count as a full backup.
+    /// The results of verifying the snapshot. A snapshot without a seal does not count as a full backup.
     Seal(FullName),
     /// Changes of some revisions.
     Delta(DeltaName),
@@ -35,11 +35,11 @@ pub(crate) enum Name {
     Owner,
     /// Objects that were found damaged, for readers that do not read everything.
     Damage,
-    /// How far changes were removed on purpose.
+    /// The revisions up to which changes were pruned deliberately.
     Pruned,
 }
 
-/// Whether an object is compressed, and then whether it is encrypted.
+/// Whether an object is compressed, and whether it is encrypted. Compression is applied first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Form {
     pub(crate) gzip: bool,

@@ -8,8 +8,8 @@ use super::time::{HOUR, Time, parse_span};
 /// time after it can be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
-    /// Number of recent full backups to keep. The first full backup in each of this many recent hours that have one is
-    /// also kept, with all changes after it.
+    /// Number of recent full backups to keep. In addition, for this many of the most recent hours that have a full
+    /// backup, the hour's first full backup is kept, with all changes after it.
     pub last: usize,
     /// Number of days for which the day's newest full backup is kept.
     pub daily: usize,
@@ -83,8 +83,9 @@ impl Retention {
         kept
     }
 
-    /// The first full backup in each of the newest hours that have one. Backups are also taken outside the schedule,
-    /// such as after changes to users. Counting hours keeps a few such backups from displacing several days of history.
+    /// The first full backup of each hour, for the most recent hours that have a full backup. Backups are also taken
+    /// outside the schedule, such as after changes to users. Counting hours keeps a few such backups from displacing
+    /// several days of history.
     pub(crate) fn hourly(&self, times: &[Time]) -> BTreeSet<usize> {
         let mut hours = BTreeMap::new();
         for (at, time) in times.iter().enumerate().rev() {

@@ -12,13 +12,13 @@ use super::names::Name;
 pub(crate) struct Origin(pub(crate) u32);
 
 impl Origin {
-    /// The origin of what the owner with this random key name writes.
+    /// The origin that an owner stamps on its objects, derived from the owner's random key name.
     pub(crate) fn of_owner(key: &str) -> Origin {
         Origin(crc32c::crc32c(key.as_bytes()).max(1))
     }
 }
 
-/// See the module. Objects of the first release have none.
+/// See the module. Objects written by the first release have no stamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamp {
     /// `None` if the target had no owner.

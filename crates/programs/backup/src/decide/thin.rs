@@ -1,5 +1,5 @@
-//! Reduces old changes to the newest row of each key in every hour. One state per hour can then still be restored, and no
-//! revision between them.
+//! Reduces old changes to the newest row of each key in every hour. One state per hour can then still be restored, but
+//! the revisions between the states cannot.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,7 +13,7 @@ use super::{
 
 /// Maximum size of the rows in memory. An hour with more changes gets several states.
 const KEPT_BYTES_MAX: usize = 64 << 20;
-/// Maximum number of leases whose TTL is kept. The others get the default TTL in a restore.
+/// Maximum number of leases whose TTL is kept. Any further leases get the default TTL in a restore.
 const LEASES_MAX: usize = 100_000;
 
 /// A change that may be the newest of its key.
@@ -31,7 +31,7 @@ pub(crate) struct State {
     pub(crate) first: i64,
     /// Its revision.
     pub(crate) last: i64,
-    /// The newest row of each key that changed between them.
+    /// The newest row of each key that changed from `first` to `last`.
     pub(crate) delta: Builder,
 }
 
@@ -131,7 +131,7 @@ impl Thinner {
             *before = later(*before);
             return None;
         }
-        // For revisions that have not been received, the next delta repeats the record.
+        // Skips times for revisions that have not been received yet: the next delta repeats this record.
         if !(self.first..self.next).contains(&moments.revision) {
             return None;
         }
@@ -144,7 +144,8 @@ impl Thinner {
         let Limits { until, last, every } = self.limits;
         self.is_over = moments.until >= until || moments.revision > last;
         let is_next = |known: &Moments| {
-            // A revision from an earlier period was the newest at its end, so it is the state of that period.
+            // If the known revision is from an earlier period, it was the newest at the end of that period, and so
+            // becomes that period's state.
             known.from.0 / every != moments.from.0 / every
                 || self.bytes >= KEPT_BYTES_MAX
                 // Changes after the last full backup are not reduced, so no further changes belong to this period.

@@ -1,5 +1,5 @@
 //! Versions of users, roles and permissions, and the choice of which version a restore uses. Watches do not report
-//! them, so only full backups contain them; deltas only record that they changed.
+//! changes to users, so only full backups contain users; deltas record only that a change happened.
 
 use super::{catalogue::Full, delta::Record, time::Time};
 
@@ -15,9 +15,9 @@ pub struct UsersVersion {
 /// A change of users.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Change {
-    /// A revision that was written before it.
+    /// A revision that was written before the change.
     since: i64,
-    /// A time before it; `None` if the delta does not say.
+    /// A time before the change; `None` if the delta does not record one.
     unchanged: Option<Time>,
     version: UsersVersion,
 }
@@ -29,11 +29,11 @@ pub(crate) struct Changes(Vec<Change>);
 /// Where a restore takes users from.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum UsersFrom<'a> {
-    /// They have not changed since the full backup that is restored.
+    /// Users have not changed since the full backup that is restored.
     Base,
     /// The first full backup after a change, which came after revision `since`.
     Later { full: &'a Full, since: i64 },
-    /// They changed after revision `since`, and no full backup has the change. `full` has the newest earlier version.
+    /// Users changed after revision `since`, and no full backup has the change. `full` has the newest earlier version.
     Lost { full: &'a Full, since: i64 },
 }
 
@@ -44,7 +44,7 @@ impl Changes {
                 let version = UsersVersion { revision: auth_revision, is_enabled: false };
                 self.0.push(Change { since, unchanged: None, version });
             }
-            // It completes the record before it.
+            // This record adds details to the previous record.
             Record::UsersChange { unchanged, version } => {
                 if let Some(last) = self.0.last_mut() {
                     (last.unchanged, last.version) = (Some(unchanged), version);
@@ -68,7 +68,8 @@ impl Changes {
                 && change.unchanged.zip(time).is_none_or(|(unchanged, time)| unchanged < time)
         };
         let changes = self.0.iter().filter(is_before).filter(|change| change.version > base.users());
-        // A writer that starts up records again, with an earlier revision, any change that no full backup has yet.
+        // When a writer starts, it records every change that is not in a full backup yet a second time, with an earlier
+        // revision. So the latest revision is preferred.
         let Some(last) = changes.max_by_key(|change| (change.version, change.since)) else {
             return UsersFrom::Base;
         };

@@ -27,15 +27,18 @@ pub type Millis = u64;
 const WAITING_BYTES_MAX: usize = 32 << 20;
 /// Interval at which the progress of the backup is recorded while nothing changes.
 const STATE_EVERY: Millis = 10_000;
-/// Interval at which the version of users is read although the cluster seems idle. Each read adds an entry to its log.
+/// Interval at which the version of users is read even if the cluster seems idle. Each read adds an entry to the
+/// cluster's raft log.
 const USERS_EVERY: Millis = 10_000;
 /// A watch that has been behind for this long is reopened at another member.
 const STALLED: Millis = 10_000;
-/// Maximum number of leases whose TTL is read at once. The others get the default TTL in a restore.
+/// Maximum number of leases whose TTL is read in one question. Any further leases get the default TTL in a restore.
 const LEASES_MAX: usize = 200;
-/// Maximum number of leases that are remembered as known. Then the list is cleared, and their TTLs are read again.
+/// Maximum number of leases whose TTL is remembered as known. At this limit the set is cleared, and the TTLs are read
+/// again.
 const LEASES_KNOWN_MAX: usize = 100_000;
-/// The pause after a hash is at least this many times its duration, so that hashing does not slow members down.
+/// The pause after a hash is at least this many times as long as the hash took, so that hashing does not slow members
+/// down.
 const HASH_SHARE: Millis = 20;
 
 /// The state with which a writer begins.
@@ -47,19 +50,19 @@ pub struct Begin {
     pub next: i64,
     /// The last full backup of the lineage.
     pub full: Option<Full>,
-    /// Whether to take a full backup at once, because objects were lost.
+    /// Whether to take a full backup immediately, because objects were lost.
     pub repairs: bool,
     /// The progress that the previous writer recorded last.
     pub state: Option<State>,
     /// When full backups are taken.
     pub schedule: Schedule,
-    /// How often a member's hash is recorded, which makes it read all keys.
+    /// How often a member's hash is recorded, which requires the member to read all keys.
     pub check_every: Millis,
     /// The current time.
     pub time: Time,
 }
 
-/// Work for the caller. It must be started in this order, and runs in parallel.
+/// Work for the caller. Items must be started in the order in which they are returned, and may run in parallel.
 #[derive(Debug)]
 pub enum Work {
     /// Ask the cluster for its state.
@@ -70,11 +73,11 @@ pub enum Work {
     Full(Option<(i64, i64)>),
     /// Have a member hash all changes up to a revision.
     Hash(i64),
-    /// Remove the objects that the retention does not keep.
+    /// Remove the objects that the retention policy does not keep.
     Prune,
-    /// Reopen the watch at another member, because this one sends nothing.
+    /// Reopen the watch at another member, because the current member is not sending anything.
     Reopen,
-    /// The state of the cluster at this time, with this revision, is stored.
+    /// Reports that the cluster's state at this time and revision is now stored.
     Safe(Time, i64),
 }
 
@@ -138,7 +141,7 @@ pub struct Writer {
     leases: BTreeSet<i64>,
     /// Leases in rows that were received since the last question.
     new_leases: Vec<i64>,
-    /// The last known version of users, and a revision and a time at which they still had it.
+    /// The last known version of users, and a revision and a time at which that version was still current.
     users: Option<(UsersVersion, i64, Time)>,
     users_due: Millis,
     state_due: Millis,
@@ -192,7 +195,7 @@ impl Writer {
         self.work.pop_front()
     }
 
-    /// What the target must hold by now; `None` before the first full backup.
+    /// The data that the target must hold by now; `None` before the first full backup.
     #[must_use]
     pub fn expected(&self) -> Option<Expected> {
         let full = self.fulls.founded()?;
@@ -212,7 +215,7 @@ impl Writer {
         self.next = revision + 1;
         self.new_leases.extend(leases);
         self.moved = now;
-        // A writer without room receives nothing more until it has stored this.
+        // When its buffer is full, the writer receives no more changes until it has stored the open delta.
         let has_room = self.has_room();
         if self.awaited.take_if(|awaited| *awaited <= *revision || !has_room).is_some() {
             self.close(now);
@@ -292,7 +295,8 @@ impl Writer {
             self.work.push_back(Work::Hash(self.next - 1));
         }
         if revision >= self.next && self.has_room() {
-            // Members send changes a little later. Then they are stored together with the time of this answer.
+            // The watch delivers changes slightly after the answer. Waiting for them lets them be stored together with
+            // the time of this answer.
             self.awaited = Some(revision);
             return Ok(());
         }
@@ -324,7 +328,7 @@ impl Writer {
             self.spare = Arc::into_inner(delta).map(Builder::emptied).unwrap_or_default();
             if let Some((time, revision)) = safe {
                 self.tell_safe(time, revision);
-                // Without it, nothing would show that this delta is lost.
+                // Records the progress. Without that record, the loss of this delta could not be detected.
                 self.note_state(Moments { from: time, until: time, revision }, now);
             }
         }

@@ -1,4 +1,4 @@
-//! Builds the catalogue from the listing and the small documents of a target, and sets aside what cannot be used.
+//! Builds the catalogue from the listing and the small documents of a target, and sets aside unusable objects.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -120,14 +120,15 @@ impl Catalogue {
             (Some(_), Some(seal)) if !self.damaged.contains_key(&object) => {
                 return history.fulls.push(Full { name, form, seal: seal.clone() });
             }
-            // It is damaged, or its seal is.
+            // The snapshot or its seal is damaged.
             (Some(_), _) => {}
         }
         self.broken.push(object.to_string());
     }
 }
 
-/// The origin of a lineage: the owner's origin if any of its documents has it, otherwise the most frequent origin.
+/// The origin of a lineage: the owner's origin if any of its documents has that origin, otherwise the most frequent
+/// origin.
 fn origin(lineage: Lineage, documents: &Documents) -> Option<Origin> {
     let mut counts: BTreeMap<Origin, usize> = BTreeMap::new();
     let stamps = documents.stamps.iter().filter(|(name, _)| name.lineage() == Some(lineage));

@@ -15,7 +15,7 @@ use crate::decide::{
 /// Version of the JSON documents in a target.
 pub const FORMAT: u32 = 1;
 
-/// The results of the check of a full backup.
+/// The results of verifying a full backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seal {
     /// Version of this document.
@@ -34,12 +34,13 @@ pub struct Seal {
     /// Whether authentication is enabled.
     #[serde(default)]
     pub auth_enabled: bool,
-    /// The hash of a member that the snapshot matches. If the snapshot is encrypted, `hash` in it is 0.
+    /// The member's hash that the snapshot was verified against. If the snapshot is encrypted, the `hash` field of the
+    /// record is 0.
     pub hash: Option<HashRecord>,
     /// Checksums of the last revisions that no compaction has changed. Masked if the snapshot is encrypted.
     pub told: Vec<RevisionSum>,
-    /// The range of earlier revisions that were stored without a gap when this backup began. It reveals their loss if
-    /// all their objects are gone.
+    /// The range of earlier revisions that were stored without a gap when this backup began. With it, the loss of those
+    /// revisions can be detected even if all their objects are gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follows: Option<(i64, i64)>,
     /// Whether the member had no quorum, so that other members may have had newer revisions.
@@ -96,7 +97,7 @@ pub struct Plan {
     pub full: i64,
     /// When that full backup was taken.
     pub full_time: Time,
-    /// When the full backup was taken whose users are restored; `None` in plans of the first release.
+    /// The time of the full backup from which users are restored; `None` in plans written by the first release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub users_time: Option<Time>,
     /// The revision with which the new cluster begins; `None` if revisions are not raised.
@@ -128,7 +129,7 @@ pub(crate) struct Damage {
     pub(crate) objects: Vec<DamagedObject>,
 }
 
-/// A finding, which is valid while the object has this size and version.
+/// A record of damage, which is valid as long as the object still has this size and version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DamagedObject {
     pub(crate) name: String,
@@ -137,7 +138,7 @@ pub(crate) struct DamagedObject {
     pub(crate) reason: String,
 }
 
-/// How far changes were removed on purpose.
+/// The revisions up to which changes were pruned deliberately.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Pruned {
     /// Version of this document.
@@ -154,7 +155,7 @@ pub(crate) struct Documents {
     pub(crate) drills: BTreeMap<Lineage, Drill>,
     pub(crate) plans: BTreeMap<String, Plan>,
     pub(crate) stamps: BTreeMap<Name, Stamp>,
-    /// The origin of what the owner writes.
+    /// The origin that the owner stamps on the objects it writes.
     pub(crate) owner: Option<Origin>,
     pub(crate) damage: Damage,
     pub(crate) pruned: Pruned,

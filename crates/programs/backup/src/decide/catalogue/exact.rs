@@ -4,8 +4,8 @@
 use super::Catalogue;
 use crate::decide::time::{HOUR, Time};
 
-/// Cap on the milliseconds counted between two recorded times. Where changes are rarer than this, more of them are
-/// kept.
+/// Cap on the milliseconds counted between two recorded times. If changes are less frequent than this, they are kept
+/// for longer than the configured period.
 const APART: u64 = HOUR;
 
 impl Catalogue {
@@ -27,8 +27,8 @@ impl Catalogue {
         since
     }
 
-    /// The times of all full backups and deltas. Begins with the one that was written last, even if the clock has
-    /// jumped.
+    /// The times of all full backups and deltas. Begins with the time of the object that was written last, even if the
+    /// clock has jumped.
     fn recorded(&self) -> Vec<Time> {
         let mut times = Vec::new();
         for history in &self.lineages {
@@ -65,9 +65,9 @@ mod tests {
         // The clock jumps ahead, or the writer was down for a year. That counts as an hour.
         assert_eq!(exact(&[], 9000), 8 * DAY + HOUR / 2);
         assert_eq!(exact(&[9000, 9001], 9001), 8 * DAY + 3 * HOUR / 2);
-        // The clock was right again after that.
+        // The clock is corrected after the jump.
         assert_eq!(exact(&[9000, 240, 241], 241), 8 * DAY + 3 * HOUR / 2);
-        // It was set back: nothing newer than the jump is reduced.
+        // The clock is set back: nothing newer than the jump is reduced.
         assert_eq!(exact(&[0, 1], 1), 0);
         assert_eq!(busy(&[]).exact_since(0, Time(240 * HOUR)).0, 10 * DAY);
     }

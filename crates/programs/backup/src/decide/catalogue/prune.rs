@@ -9,17 +9,17 @@ use crate::decide::{
     time::{DAY, Time},
 };
 
-/// Milliseconds for which a snapshot without a seal is kept: another process may still be checking it. Later, its writer must
-/// have been killed.
+/// Milliseconds for which a snapshot without a seal is kept: another process may still be checking it. After that, its
+/// writer is assumed to have been killed.
 const UNSEALED_STAYS: u64 = DAY;
 
-/// What the retention does not keep.
+/// The objects that the retention policy does not keep.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pruning {
     /// The objects, in the order in which they must be removed.
     pub(crate) names: Vec<Name>,
-    /// For each lineage, the first revision whose changes are kept. It must be stored first: otherwise the gaps count
-    /// as data loss.
+    /// For each lineage, the first revision whose changes are kept. This must be stored before any object is removed:
+    /// otherwise the gaps count as data loss.
     pub(crate) kept_from: BTreeMap<Lineage, i64>,
 }
 
@@ -66,7 +66,7 @@ impl Catalogue {
         }
         // Without any full backup, all other objects are kept until there is one.
         let Some(newest) = fulls.last() else { return Pruning::default() };
-        // Nothing can be done with a seal whose snapshot is gone.
+        // A seal whose snapshot is gone is useless.
         let is_useless = |name: &&Name| matches!(name, Name::Seal(full) if full.time < newest.time());
         names.extend(self.lone_seals.iter().filter(is_useless).cloned());
         let mut kept_from = BTreeMap::new();
@@ -146,7 +146,7 @@ impl Catalogue {
 }
 
 impl History {
-    /// The first revision after everything that was ever stored in it.
+    /// The first revision after all revisions that were ever stored in this lineage.
     fn end(&self) -> i64 {
         let fulls = self.claimed_by_fulls.iter().map(|(_, last)| *last);
         let all =
@@ -155,8 +155,8 @@ impl History {
     }
 }
 
-/// Changes from before `until` that are covered by states. The time is checked because the states may have been written with
-/// another retention, which kept fewer changes.
+/// Changes from before `until` that are covered by states. The time is checked because the states may have been written
+/// under a different retention policy that kept fewer changes.
 fn reduced(history: &History, until: Time) -> impl Iterator<Item = Name> {
     let states = Stretches::of(&history.thinned);
     let is_reduced = move |delta: &&DeltaName| delta.time < until && states.hold(delta);
@@ -216,7 +216,8 @@ mod tests {
                 .all(|name| matches!(name, Name::Seal(full) | Name::Full(full, _) if full.revision == 20))
         );
         assert_eq!(found.prunable(one, Time(30 * DAY)).len(), 5);
-        // Writers judge by the last recorded time, which can be weeks older than the plan if there was none.
+        // The age of a plan is measured against the last recorded time, which can be weeks before the plan if no writer
+        // was running.
         if let Some(plan) = found.plans.get_mut("a") {
             plan.time = Time(30 * DAY);
         }

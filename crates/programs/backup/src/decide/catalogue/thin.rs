@@ -7,7 +7,8 @@ use crate::decide::{
     time::{DAY, Time},
 };
 
-/// Milliseconds for which all objects of a restore plan are kept, because other members may still have to restore it.
+/// Milliseconds for which all objects of a restore plan are kept, because other members may still have to restore from
+/// them.
 const PLAN_HOLDS: u64 = 7 * DAY;
 /// Plans can be newer than the last recorded time if there was no writer for a while. A plan that is further ahead than
 /// this was made with a wrong clock, and would never expire.
@@ -54,7 +55,7 @@ impl Catalogue {
         self.plans.values().filter(holds)
     }
 
-    /// The time by which the age of plans is judged: not later than writers have recorded.
+    /// The time against which the age of plans is measured: `now`, capped at the last time that a writer recorded.
     fn judged_at(&self, now: Time) -> Time {
         let known = self.lineages.iter().filter_map(|history| history.state).map(|state| state.time).max();
         judged_at(now, known, 0)
@@ -80,7 +81,8 @@ impl History {
         steps
     }
 
-    /// Revisions at which changes that could be reduced begin: after each full backup and the states that follow it.
+    /// The first revision of each run of changes that could be reduced. A run begins after a full backup and any states
+    /// that follow it.
     pub(crate) fn thinnable(&self) -> Vec<i64> {
         let (all, thinned) = (Stretches::of(&self.deltas), Stretches::of(&self.thinned));
         let firsts = self.fulls.iter().map(|full| thinned.reach(full.revision()));

@@ -10,7 +10,7 @@ use crate::decide::{
 /// A range in which every revision can be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Range {
-    /// Their lineage.
+    /// The lineage of these revisions.
     pub lineage: Lineage,
     /// The first revision.
     pub first: i64,
@@ -31,7 +31,7 @@ pub struct Gap {
     pub from: Option<Time>,
     /// The beginning of the range after it.
     pub until: Option<Time>,
-    /// Whether some of it was stored, and was not removed on purpose.
+    /// Whether part of the gap was once stored and was not pruned deliberately.
     pub is_lost: bool,
     /// Whether nothing after it can be restored.
     pub is_last: bool,
@@ -89,7 +89,8 @@ fn timed(history: &History, given: &Circumstances<'_>) -> Vec<Range> {
     for delta in history.deltas.iter().chain(&history.thinned) {
         known.extend(match given.contents.get(delta) {
             Some(contents) => contents.last.map(|last| (last.revision, last.until)),
-            // Its earliest time belongs to one of its revisions, so it only counts if all of them can be restored.
+            // The time in a delta's name belongs to one of its revisions, so it counts only if all those revisions can
+            // be restored.
             None => (!delta.is_thinned).then_some((delta.last, delta.time)),
         });
     }
@@ -99,7 +100,7 @@ fn timed(history: &History, given: &Circumstances<'_>) -> Vec<Range> {
             [known.partition_point(|(at, _)| *at < first)..known.partition_point(|(at, _)| *at <= last)];
         let begins = history.fulls.iter().find(|full| full.revision() == first).map(|full| full.time());
         let from = begins.or(inside.first().map(|(_, time)| *time));
-        // A delta may end at a full backup, with earlier times.
+        // A delta may end at a full backup's revision, and record times from before that backup.
         let taken = inside.iter().map(|(_, time)| *time).filter(|time| Some(*time) == begins).max();
         Range {
             lineage: history.lineage,
@@ -119,11 +120,12 @@ impl Claims {
     fn of(history: &History, ranges: &[Range], is_newest: bool, given: &Circumstances<'_>) -> Claims {
         let (first, last) =
             ranges.first().zip(ranges.last()).map_or((0, 0), |(one, other)| (one.first, other.last));
-        // A writer stores changes while it takes the first full backup. They are of no use afterwards.
+        // A writer stores changes while it takes the first full backup. Changes up to that backup's revision are not
+        // needed afterwards.
         let deltas = history.claimed_deltas.iter().filter(|revision| **revision > first);
         let mut all: Vec<(i64, i64)> = deltas.map(|revision| (*revision, *revision)).collect();
         all.extend(&history.claimed_by_fulls);
-        // The first release removed the changes of old lineages without noting it.
+        // The first release removed the changes of old lineages without recording that.
         let state = history.state.filter(|_| is_newest || history.origin.is_some());
         all.extend(state.and_then(|state| Some((state.since?, state.revision))));
         let expected = given.expected.filter(|expected| expected.lineage == history.lineage);

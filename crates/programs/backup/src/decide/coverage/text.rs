@@ -18,9 +18,9 @@ pub struct Summary {
     pub verdict: Verdict,
     /// The answer in one sentence.
     pub headline: String,
-    /// What can be restored, the gaps, and the last drill.
+    /// The restorable ranges, the gaps, and the last drill.
     pub details: Vec<String>,
-    /// What to do; empty if all is well.
+    /// The recommended action; empty if all is well.
     pub next: String,
     /// The oldest time that can be restored.
     pub from: Option<Time>,
@@ -46,16 +46,17 @@ impl Summary {
 pub struct MemberAnswer {
     /// Whether it is the writer.
     pub writes: bool,
-    /// What it has found in the target.
+    /// The member's findings about the target.
     #[serde(flatten)]
     pub summary: Summary,
 }
 
 impl MemberAnswer {
-    /// The path at which a member serves it as JSON, or `null` if it keeps no backup.
+    /// The path at which a member serves this answer as JSON, or `null` if the member keeps no backup.
     pub const PATH: &str = "/mainstay/backup";
 
-    /// The answer for a cluster: the writer's answer, since the writer reads the most, or else the worst answer.
+    /// The answer for a cluster: the writer's answer, since the writer checks the target most thoroughly. Without a
+    /// writer, the worst answer.
     pub fn of_cluster(answers: impl IntoIterator<Item = MemberAnswer>) -> Option<Summary> {
         let counts = answers.into_iter().max_by_key(|answer| (answer.writes, answer.summary.verdict));
         counts.map(|answer| answer.summary)
@@ -124,7 +125,7 @@ impl Coverage {
         self.summary_of(GAPS_MAX)
     }
 
-    /// The same with this many gaps of each kind.
+    /// Like `summary`, with at most `gaps_max` gaps of each kind.
     #[must_use]
     pub fn summary_of(&self, gaps_max: usize) -> Summary {
         let revision = self.ranges.last().map(|range| range.last);

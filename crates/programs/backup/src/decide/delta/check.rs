@@ -8,11 +8,11 @@ use crate::decide::{
     users::UsersVersion,
 };
 
-/// What a delta says about the backup, apart from its changes. No private key is needed to read it.
+/// The metadata in a delta, which is everything except its changes. No private key is needed to read it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Contents {
     pub(crate) stamp: Option<Stamp>,
-    /// The last times in it.
+    /// The last times recorded in the delta.
     pub(crate) last: Option<Moments>,
     /// When users were last seen unchanged before their first change in the delta, and their version after the last
     /// change.
@@ -53,7 +53,7 @@ pub(crate) fn contents(name: DeltaName, records: &[Record<'_>]) -> Result<Conten
 /// # Errors
 /// Describes the damage.
 pub(crate) fn revisions(name: DeltaName, records: &[Record<'_>]) -> Result<(), String> {
-    // One more than the last revision may be out of range.
+    // Tracks the last revision reached rather than the next one expected, which could overflow.
     let mut reached = name.first.saturating_sub(1);
     for record in records {
         match *record {

@@ -1,5 +1,6 @@
-//! Deltas that are compressed or encrypted. Writers without the private key must be able to continue a backup. Therefore some
-//! records stay readable: the times at which revisions were the newest, notes, and checksums of the last revisions.
+//! Deltas that are compressed or encrypted. Writers without the private key must be able to continue a backup.
+//! Therefore some records stay in plaintext: the times at which revisions were the newest, notes, and checksums of the
+//! last revisions.
 
 use std::collections::VecDeque;
 
@@ -58,7 +59,7 @@ pub(crate) fn write(delta: &[u8], form: Form, body: &[u8], mask: Option<&Mask>) 
     Ok(file.finish_as(VERSION, None))
 }
 
-/// Reads a packed delta. `None` if the file has another format, such as that of plain deltas.
+/// Reads a packed delta. `None` if the file has another format, such as the plain delta format.
 ///
 /// # Errors
 /// Describes the damage.
