@@ -55,7 +55,7 @@ fn strip_dashes(arg: &str) -> Option<&str> {
     Some(rest.strip_prefix('-').unwrap_or(rest))
 }
 
-/// Parses one flag. Returns the arguments after it and its value.
+/// Parses one flag. Returns the arguments that remain after the flag and its value.
 fn parse_one<'a>(argv: &mut Argv, arg: &str, flag: &str, rest: &'a [String]) -> Result<&'a [String], Stop> {
     if flag.starts_with(['-', '=']) {
         return Err(Stop::Mistake(format!("bad flag syntax: {arg}")));

@@ -1,5 +1,5 @@
 //! `--certs-dir`: a directory as written by `mainstay cert`, with `ca.crt`, and `NAME.crt` and `NAME.key` for
-//! members and users. For a member it replaces the flags for TLS, its name and its addresses.
+//! members and users. It replaces the flags for a member's TLS settings, name and addresses.
 
 use std::{
     fs, io,
@@ -11,12 +11,12 @@ use tls::der::{self, Names};
 
 use crate::values::Values;
 
-/// The organization in the subject of a member's certificate. With `--certs-dir`, only such certificates may use
-/// the ports for members, and they have the permissions of root.
+/// The organization in the subject of a member's certificate. With `--certs-dir`, only such certificates may connect to
+/// the peer ports, and they have the permissions of root.
 pub const MEMBERS: &str = "mainstay:members";
 /// Hosts at which clients on the same machine reach a member.
 pub const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
-/// The name of the authority's files.
+/// The base name of the CA's files.
 pub const AUTHORITY: &str = "ca";
 
 /// A certificate with its key in the same directory.
@@ -81,7 +81,7 @@ impl CertsDir {
         Ok(opened)
     }
 
-    /// The file with the certificate of the authority.
+    /// The CA certificate file.
     pub fn authority(&self) -> PathBuf {
         self.dir.join(format!("{AUTHORITY}.crt"))
     }
@@ -104,7 +104,7 @@ impl CertsDir {
         self.only(&candidates, "`mainstay cert user NAME`", "--user")
     }
 
-    /// The identity for a member: the one with its name, or else the only member.
+    /// The identity for a member: the one called `name`, or else the only member identity.
     fn for_member(&self, name: Option<&str>) -> Result<&Identity, String> {
         let others = self.identities.iter().filter(|identity| !identity.is_user());
         let found = match name.and_then(|name| self.named(name)) {
@@ -154,7 +154,7 @@ pub(crate) fn expand(values: &mut Values) -> Result<(), String> {
             [("cert-file", &own.certificate), ("key-file", &own.key), ("trusted-ca-file", &authority)]
         {
             let flag = format!("{side}{flag}");
-            // Another authority could mark anybody as a member.
+            // A second CA could issue member certificates to any client.
             if values.text_option(&flag).is_some() {
                 return Err(format!("it already sets --{flag}: use only one of the two"));
             }
@@ -203,20 +203,20 @@ fn addresses_here(host: &str) -> Vec<IpAddr> {
     all.filter(|address| UdpSocket::bind(address).is_ok()).map(|address| address.ip()).collect()
 }
 
-/// The host from the certificate at which other machines reach this one, and the address to listen on.
+/// Picks the host to advertise from the names in the certificate. Returns that host and the address to listen on.
 fn own_host(names: &Names, here: &dyn Fn(&str) -> Vec<IpAddr>) -> Result<(String, IpAddr), String> {
     let is_own = |host: &String| !LOCAL_HOSTS.contains(&host.as_str()) && !host.starts_with('*');
     let hosts: Vec<String> = names.hosts.iter().filter(|host| is_own(host)).cloned().collect();
     let addresses: Vec<String> = names.addresses.iter().map(ToString::to_string).filter(is_own).collect();
     let everywhere =
         |ip: IpAddr| if ip.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    // Debian resolves a machine's own name to a loopback address, which says nothing about other machines.
+    // Debian resolves a machine's own name to a loopback address, which other machines cannot reach.
     for host in hosts.iter().chain(&addresses) {
         if let Some(ip) = here(host).into_iter().find(|ip| !ip.is_loopback()) {
             return Ok((host.clone(), everywhere(ip)));
         }
     }
-    // Several members on one machine.
+    // Only loopback addresses remain, as when several members run on one machine.
     if let Some((host, ip)) = addresses.iter().find_map(|host| Some((host, *here(host).first()?))) {
         return Ok((host.clone(), ip));
     }

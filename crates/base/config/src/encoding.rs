@@ -10,7 +10,7 @@ const UTF8_MARK: &[u8] = &[0xef, 0xbb, 0xbf];
 const LITTLE_MARK: &[u8] = &[0xff, 0xfe];
 const BIG_MARK: &[u8] = &[0xfe, 0xff];
 
-/// Converts text to UTF-8 without a byte-order mark. Text without a mark is not changed, and invalid UTF-16
+/// Converts text to UTF-8 without a byte-order mark. Text without a byte-order mark is not changed, and invalid UTF-16
 /// is replaced.
 #[must_use]
 pub fn to_utf8(bytes: &[u8]) -> Cow<'_, [u8]> {
@@ -36,7 +36,7 @@ pub fn to_utf8(bytes: &[u8]) -> Cow<'_, [u8]> {
 /// Converts an input to UTF-8. UTF-8 is passed on immediately, and UTF-16 is read to its end first.
 ///
 /// # Errors
-/// Returns errors of the input.
+/// Returns read errors from `input`.
 pub fn utf8_input(mut input: impl BufRead + 'static) -> io::Result<Box<dyn BufRead>> {
     let begin = input.fill_buf()?;
     if begin.starts_with(UTF8_MARK) {

@@ -1,4 +1,4 @@
-//! Reads flags from the environment. The variables have the names of the flags in upper case after `ETCD_`
+//! Reads flags from the environment. A variable's name is `ETCD_` followed by the flag's name in upper case
 //! (contract/flags.tsv, rows of command `environment`).
 
 use std::collections::BTreeSet;
@@ -19,8 +19,8 @@ pub(crate) enum EnvError {
     Value(String),
 }
 
-/// The value of a variable; `None` if it is unset or empty. Lines of files from Windows end with a carriage
-/// return, which does not belong to the value.
+/// The value of a variable; `None` if it is unset or empty. A trailing carriage return, left by an environment file
+/// written on Windows, is stripped.
 pub fn value_of<'a>(variables: &'a [(String, String)], name: &str) -> Option<&'a str> {
     let (_, value) = variables.iter().find(|(other, _)| other == name)?;
     Some(value.trim_end_matches('\r')).filter(|value| !value.is_empty())
@@ -37,7 +37,7 @@ pub(crate) fn apply(
     variables: &[(String, String)],
     notices: &mut Vec<Notice>,
 ) -> Result<(), EnvError> {
-    // Files with variables from Windows have a carriage return at the end of each line.
+    // Environment files written on Windows have a carriage return at the end of each line.
     let mut variables: Vec<_> =
         variables.iter().map(|(name, value)| (name.as_str(), value.trim_end_matches('\r'))).collect();
     if let Some(at) = variables.iter().position(|(name, value)| *name == VERSION && !value.is_empty()) {

@@ -11,10 +11,10 @@ use crate::{
     values::Given,
 };
 
-/// Maximum number of values that aliases may expand to. Otherwise a few lines could expand to any amount.
+/// Maximum number of values that aliases may expand to. Otherwise a few lines of YAML could exhaust the memory.
 const ALIASED_MAX: usize = 2000;
 
-/// Keys of older releases that are missing in [`GONE`].
+/// Keys of older releases that are not listed in [`GONE`].
 const GONE_KEYS: [&str; 3] = ["debug", "discovery-fallback", "log-package-levels"];
 
 /// The reason why a file is not a valid configuration.
@@ -148,7 +148,7 @@ fn known_keys() -> impl Iterator<Item = &'static str> {
 }
 
 /// Warns about unknown keys because most are mistakes; etcd ignores them silently. Keys of older releases are
-/// added to `gone`, unless they only disable something.
+/// added to `gone`, unless their value is `false`, empty or `off`.
 fn warn_unknown(map: &Map<String, Json>, prefix: &str, gone: &mut Vec<String>, notices: &mut Vec<Notice>) {
     for (key, json) in map {
         let path = format!("{prefix}{}", key.to_ascii_lowercase());
@@ -171,7 +171,7 @@ fn warn_unknown(map: &Map<String, Json>, prefix: &str, gone: &mut Vec<String>, n
     }
 }
 
-/// The warning about an unknown key. It suggests the right key if this is a flag's name or a misspelling.
+/// The warning about an unknown key. Suggests the correct key if `path` is a flag's name or a misspelled key.
 fn unknown(path: String) -> Notice {
     let named = table::settings().find(|flag| flag.name == path).and_then(|flag| flag.key);
     let meant = named.or_else(|| spelling::nearest(&path, known_keys()));

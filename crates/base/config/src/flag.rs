@@ -42,7 +42,7 @@ pub enum Kind {
     Duration,
     /// Texts separated by commas; a list in the configuration file.
     List,
-    /// Like `List`, but sorted and without duplicates if separated by commas.
+    /// Like `List`, but a comma-separated value is sorted and deduplicated.
     Set,
     /// Like `Set`, but also separated by commas in the configuration file.
     Hosts,
@@ -236,7 +236,7 @@ fn flag_error(error: NumberError) -> String {
     }
 }
 
-/// Parses numbers in flags with etcd's own type, which returns the errors of `strconv`.
+/// Parses a 32-bit flag value. etcd has its own flag type for these, which reports the error texts of `strconv`.
 fn parse_unsigned32(text: &str) -> Result<u64, String> {
     let reason = match golang::parse_unsigned(text) {
         Ok(number) if u32::try_from(number).is_ok() => return Ok(number),
@@ -268,7 +268,8 @@ fn whole_f64(json: &Json) -> Option<f64> {
     json.as_number().filter(|n| n.is_f64())?.as_f64().filter(|n| n.fract() == 0.0 && n.abs() <= EXACT_MAX)
 }
 
-/// Names a value like Go's JSON decoder, which includes the number if another kind of number was expected.
+/// Describes a value for a type error, as Go's JSON decoder does. A number is included in the text if another kind of
+/// number was expected.
 pub(crate) fn describe(json: &Json, wants_number: bool) -> String {
     match json {
         Json::Null => "null".into(),

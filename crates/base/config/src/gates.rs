@@ -37,7 +37,7 @@ pub enum Gate {
     InitialCorruptCheck,
     /// The leader replicates the remaining TTL of leases.
     LeaseCheckpoint,
-    /// These remaining TTLs are also stored if the cluster version is below 3.6.
+    /// Lease checkpoints are persisted even if the cluster version is below 3.6.
     LeaseCheckpointPersist,
     /// Lease revocations are allowed twice the usual backlog of unapplied entries.
     PriorityRequest,

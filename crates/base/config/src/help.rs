@@ -71,7 +71,7 @@ fn remark(effect: Effect) -> String {
     }
 }
 
-/// The default value for users.
+/// The default value as shown to users.
 fn shown_default(flag: &Flag) -> &'static str {
     if flag.name == "data-dir" { "${name}.etcd" } else { flag.default }
 }

@@ -7,8 +7,8 @@
 //!
 //! The table also records whether a flag has an [`Effect`]. Using a flag that has none causes a warning.
 //!
-//! The effects of flags, the validation of certificates (`tls`) and logging (`telemetry`) are outside of this
-//! crate.
+//! The effects of flags, the validation of certificates (`tls`) and logging (`telemetry`) are implemented in other
+//! crates.
 
 mod argv;
 pub mod certs_dir;

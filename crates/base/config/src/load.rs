@@ -34,7 +34,7 @@ pub struct Sources<'a> {
     pub default_host: &'a dyn Fn() -> Result<String, String>,
 }
 
-/// The request on the command line.
+/// The action that the command line requests.
 #[derive(Debug)]
 pub enum Command {
     /// Start a member.
@@ -191,8 +191,7 @@ pub fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The address of this machine for connections to others: the source address that the operating system would
-/// choose. No packet is sent.
+/// The source address that the operating system would choose for outgoing connections. No packet is sent.
 ///
 /// # Errors
 /// Returns etcd's error text if there is no route.
@@ -206,7 +205,7 @@ pub fn default_host() -> Result<String, String> {
         .ok_or_else(|| "could not find default route".to_string())
 }
 
-/// The address of this machine for connections to `to`. No packet is sent.
+/// The source address that the operating system would choose for connections to `to`. No packet is sent.
 ///
 /// # Errors
 /// Fails if there is no route.

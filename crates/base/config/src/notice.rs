@@ -18,11 +18,11 @@ pub enum Severity {
 /// A line for the log. The configuration is read before the log is started, so lines are collected first.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Notice {
-    /// The position in the code.
+    /// The source location.
     pub caller: &'static Location<'static>,
     /// The severity.
     pub severity: Severity,
-    /// The message. It is the same as in etcd if operators may search for it.
+    /// The message. Messages that operators may search for have the same text as in etcd.
     pub message: String,
     /// The fields.
     pub fields: Vec<(&'static str, Value)>,

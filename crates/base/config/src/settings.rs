@@ -48,7 +48,7 @@ pub struct Settings {
     pub client_tls: Tls,
     /// TLS for other members.
     pub peer_tls: Tls,
-    /// Versions and cipher suites of TLS, for both.
+    /// TLS versions and cipher suites, for both clients and peers.
     pub tls_policy: TlsPolicy,
     /// Authentication.
     pub auth: Auth,
@@ -93,7 +93,7 @@ pub struct MemberSettings {
     pub data_dir: PathBuf,
     /// The directory of the WAL; `None` for `member/wal` in `data_dir`.
     pub wal_dir: Option<PathBuf>,
-    /// The version of etcd that the other members see.
+    /// The etcd version that this member reports to its peers.
     pub emulate: Emulate,
 }
 
@@ -148,7 +148,7 @@ pub struct Storage {
     pub memory_mlock: bool,
     /// Whether to skip syncs.
     pub unsafe_no_fsync: bool,
-    /// Minimum number of free megabytes for a defragmentation at the start; 0 disables it.
+    /// Minimum number of free megabytes that triggers a defragmentation at startup; 0 disables it.
     pub bootstrap_defrag_threshold_megabytes: u64,
     /// Whether to keep the data but remove all other members.
     pub force_new_cluster: bool,
@@ -184,9 +184,9 @@ pub struct Listeners {
     pub reuse_address: bool,
     /// Keepalive pings.
     pub keepalive: Keepalive,
-    /// Allowed origins of browsers; `*` for all.
+    /// Allowed CORS origins; `*` for all.
     pub cors: Vec<String>,
-    /// Allowed host names without TLS; `*` for all.
+    /// Host names allowed in the `Host` header of requests without TLS; `*` for all.
     pub host_whitelist: Vec<String>,
     /// Whether to serve the JSON gateway.
     pub grpc_gateway: bool,
@@ -221,7 +221,7 @@ pub struct Auth {
 pub struct Monitoring {
     /// Whether to collect histograms of gRPC calls.
     pub extensive_metrics: bool,
-    /// Whether to serve profiles, because of the flag or the log level debug.
+    /// Whether to serve profiles. Enabled by `--enable-pprof` or by the log level `debug`.
     pub pprof: bool,
     /// Requests that take longer cause a warning.
     pub warning_unary_request: Duration,

@@ -106,7 +106,7 @@ impl Renamed {
         }
     }
 
-    /// How the setting is written now.
+    /// The current spelling of the setting on the command line.
     pub(crate) fn advice(&self) -> String {
         match self.now {
             Replacement::Flag(name) => format!("--{name}"),

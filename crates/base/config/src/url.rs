@@ -160,7 +160,7 @@ impl Url {
         self.scheme.is_unix() || host == "localhost" || host.parse::<IpAddr>().is_ok()
     }
 
-    /// Whether it refers to the machine that uses it: the host is a loopback address or `localhost`.
+    /// Whether the URL points to the local machine: the host is a loopback address or `localhost`.
     pub fn is_local(&self) -> bool {
         let host = self.host();
         host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())

@@ -1,4 +1,4 @@
-//! The given values by name, and the values of all flags.
+//! Flag values: those that the user has set, and the effective values including defaults.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -80,7 +80,7 @@ fn names_variables_keys_defaults_and_types() {
         assert!(fits(flag, &row.kind), "--{} is {:?} here and {} there", row.flag, flag.kind, row.kind);
     }
     let known: BTreeSet<_> = rows.iter().map(|row| row.flag.as_str()).collect();
-    // Mainstay's own flags have a common row.
+    // One row of the contract covers all `mainstay-` flags.
     let others = flags().map(|flag| flag.name).filter(|name| !name.starts_with("mainstay-"));
     let unknown: Vec<_> = others.filter(|name| !known.contains(name)).collect();
     assert_eq!(unknown, OWN, "flags that the contract does not know");
@@ -119,7 +119,7 @@ fn defaults_are_accepted_from_everywhere() {
         } else {
             vec![arg.as_str()]
         };
-        // An empty text is not an empty list, because it contains one empty name.
+        // An empty string parses as a list with one empty name, not as an empty list.
         if matches!(flag.kind, Kind::List | Kind::Set) && flag.default.is_empty() {
             continue;
         }

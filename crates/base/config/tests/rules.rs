@@ -238,7 +238,8 @@ fn rules_of_files() {
         let files = [("f", text)];
         assert_eq!(World { files: &files, ..World::default() }.refusal(&["--config-file=f"]), refusal);
     }
-    // If flags set the client listeners, they must also set the advertised client URLs. A file need not.
+    // If flags set the client listeners, they must also set the advertised client URLs. A configuration file may omit
+    // them.
     let files = [(
         "f",
         "listen-client-urls: http://127.0.0.1:1\nself-signed-cert-validity: 0\nv2-deprecation: foo\n",
@@ -321,8 +322,8 @@ fn settings_derived_from_other_flags() {
     }
 }
 
-/// If the name is the default one, or if there are other URLs, the initial cluster does not follow the name
-/// (upstream: server/embed/config.go).
+/// The initial cluster is derived from `--name`, unless the name is the default or `--initial-cluster` differs from its
+/// default (upstream: server/embed/config.go).
 #[test]
 fn the_initial_cluster_follows_the_name() {
     for (args, initial) in [
@@ -384,7 +385,7 @@ fn certificates_without_https_urls_give_a_warning() {
     }
 }
 
-/// With automatically created certificates, clients and members need no certificate, unless one is
+/// With auto TLS, clients and peers need not present a certificate. Auto TLS applies only if no server certificate is
 /// configured.
 #[test]
 fn auto_tls_ignores_other_tls_flags() {

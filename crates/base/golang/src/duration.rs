@@ -86,7 +86,7 @@ fn quote(text: &str) -> String {
     format!("\"{}\"", escaped.collect::<String>())
 }
 
-/// Like [`parse`], for a time that cannot be negative.
+/// Like [`parse`], for a duration that cannot be negative.
 #[must_use]
 pub fn parse_length(text: &str) -> Option<Duration> {
     u64::try_from(parse(text).ok()?).ok().map(Duration::from_nanos)

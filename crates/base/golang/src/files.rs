@@ -20,7 +20,7 @@ pub fn path_error(doing: &str, path: &Path, error: &io::Error) -> String {
     format!("{doing} {}: {}", path.display(), io_text(error))
 }
 
-/// Joins and shortens paths like `filepath.Join`.
+/// Joins and normalizes paths like `filepath.Join`.
 #[must_use]
 pub fn join(base: &str, rest: &str) -> String {
     let text = [base, rest].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("/");

@@ -44,7 +44,7 @@ fn push_quoted(quoted: &mut String, c: char) {
     }
 }
 
-/// Whether Rust escapes this mark only at the start of a text.
+/// Whether `c` is a combining mark, which Rust escapes only at the start of a string.
 fn joins(c: char) -> bool {
     format!("a{c}").escape_debug().count() == 2
 }

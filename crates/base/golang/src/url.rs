@@ -121,7 +121,7 @@ fn check_host(scheme: &str, host: &str) -> Result<(), String> {
         Some(0) => host.rsplit_once(']').ok_or("missing ']' in host")?.1,
         Some(_) => return Err("invalid IP-literal".to_owned()),
         None if matches!(scheme, "http" | "https") => host.find(':').map_or("", |at| &host[at..]),
-        // Databases have URLs with several hosts and ports.
+        // Other schemes may list several hosts and ports, as database URLs do. Only the last port is checked.
         None => host.rfind(':').map_or("", |at| &host[at..]),
     };
     if !port.is_empty()
@@ -139,7 +139,7 @@ fn check_host(scheme: &str, host: &str) -> Result<(), String> {
 }
 
 fn check_user(user: &str) -> Result<(), String> {
-    // RFC 3986, 3.2.1, and the at sign.
+    // Allowed are the characters of RFC 3986, 3.2.1, plus `@`.
     if !user.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._~!$&'()*+,;=:%@".contains(&byte)) {
         return Err("net/url: invalid userinfo".to_owned());
     }

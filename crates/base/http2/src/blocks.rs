@@ -1,12 +1,12 @@
-//! Encodes the fields that nearly all replies have in common.
+//! Encodes the header fields that nearly all replies have in common.
 
 use crate::hpack::Encoder;
 
 /// Names and values of fields that many replies have.
 pub type Fields = &'static [(&'static str, &'static str)];
 
-/// The fields of the last reply, encoded. As long as the client's table stays the same, the next reply with the
-/// same fields has the same blocks.
+/// The encoded header blocks of the last reply. The next reply with the same fields reuses them, as long as the
+/// client's HPACK table is unchanged.
 #[derive(Debug, Default)]
 pub(crate) struct Blocks {
     /// The fields, and the state of the encoder's table for which the cached blocks are valid.
@@ -29,7 +29,7 @@ impl Blocks {
             encoder.status(200, &mut self.head);
             head.iter().for_each(|&(name, value)| encoder.known(name, value, &mut self.head));
             tail.iter().for_each(|&(name, value)| encoder.known(name, value, &mut self.tail));
-            // A field that has just entered the table is shorter next time.
+            // Blocks that add a field to the table are not cached: next time, that field is encoded as an index.
             self.known = (encoder.changes() == table).then_some(([head, tail], table));
         }
         [&self.head, &self.tail]

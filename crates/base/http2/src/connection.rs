@@ -23,9 +23,9 @@ use crate::{
 pub struct Limits {
     /// How many bytes of a request may arrive before its handler reads them.
     pub stream_window: u32,
-    /// The same for all requests of a connection together; at least 65,535.
+    /// The same limit for all requests of a connection combined; at least 65,535.
     pub connection_window: u32,
-    /// Total size of the fields of a request, plus 32 bytes for each.
+    /// Maximum total size of a request's header fields, counting 32 extra bytes per field.
     pub header_bytes_max: u32,
     /// Concurrent requests; `u32::MAX` for no limit.
     pub streams_max: u32,
@@ -49,11 +49,11 @@ impl Fault {
 /// A request of the client.
 #[derive(Debug)]
 pub struct Request<T> {
-    /// Method, path and fields.
+    /// Method, path and header fields.
     pub head: Rc<Head<T>>,
     /// The field `grpc-timeout`.
     pub timeout: Option<HeaderValue>,
-    /// The data after the head.
+    /// The request body.
     pub body: Body,
     /// For sending the reply.
     pub reply: Reply,
@@ -73,7 +73,7 @@ struct Reader<T> {
     heads: Heads<T>,
     limits: Limits,
     requests: VecDeque<Request<T>>,
-    /// A head whose last frames have not arrived.
+    /// A header block whose CONTINUATION frames have not all arrived.
     block: Option<Block>,
     /// The highest stream that the client has opened; 0 for none.
     last_stream: u32,
@@ -89,17 +89,17 @@ struct Block {
     bytes: Vec<u8>,
 }
 
-/// The steps of an orderly shutdown.
+/// The steps of a graceful shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Leaving {
     No,
-    /// The client has been informed. Requests that it has sent by then are still served.
+    /// The first GOAWAY has been sent. Requests that were already in transit are still served.
     Announced,
     /// No new requests are served.
     Final,
 }
 
-/// Payload of the ping that belongs to a shutdown.
+/// Payload of the ping that is sent during a graceful shutdown.
 const LEAVING: &[u8; 8] = b"leaving!";
 
 impl<T> Connection<T> {
@@ -175,8 +175,7 @@ impl<T> Connection<T> {
         self.output().len() >= OUT_MAX
     }
 
-    /// Wakes replies that wait for room. Must be called after output was written and after replies have
-    /// ended.
+    /// Wakes replies that wait for send capacity. Must be called after output was written and after replies have ended.
     pub fn make_room(&mut self) {
         self.reader.shared.borrow_mut().wake_waiting();
     }
@@ -191,7 +190,7 @@ impl<T> Connection<T> {
         self.reader.shared.borrow().replies
     }
 
-    /// The number of the header block that the client has begun but not finished. `None` while the connection
+    /// The sequence number of the header block that the client has begun but not finished. `None` while the connection
     /// is blocked, because the rest may have arrived without being read.
     pub fn unfinished_head(&self) -> Option<u32> {
         self.input.unfinished_headers().filter(|_| !self.is_blocked())
@@ -202,7 +201,7 @@ impl<T> Connection<T> {
         self.reader.shared.borrow_mut().output.frame(frame::PING, 0, 0, b"are you?");
     }
 
-    /// Begins an orderly shutdown: requests in progress are served ([`Connection::is_over`]).
+    /// Begins a graceful shutdown: requests in progress are served ([`Connection::is_over`]).
     pub fn leave(&mut self) {
         if self.reader.leaving == Leaving::No {
             self.reader.leaving = Leaving::Announced;
@@ -325,7 +324,7 @@ impl<T> Reader<T> {
         let Some(block) = &mut self.block else {
             return Err(protocol("CONTINUATION without a header block"));
         };
-        // Compressed fields are hardly ever longer than the fields themselves.
+        // A compressed header block is hardly ever longer than its decoded fields.
         if block.bytes.len() + payload.len() > self.limits.header_bytes_max as usize + frame::PAYLOAD_MAX {
             return Err(Fault::new(Code::ENHANCE_YOUR_CALM, "the header block is too large"));
         }
@@ -342,7 +341,7 @@ impl<T> Reader<T> {
         self.shared.borrow_mut().streams.find(stream)
     }
 
-    /// Processes a complete block of fields.
+    /// Processes a complete header block.
     fn head(&mut self, id: u32, ends_request: bool, block: &[u8]) -> Result<(), Fault> {
         let broken = |_: Malformed| Fault::new(Code::COMPRESSION_ERROR, "the header block cannot be decoded");
         if id.is_multiple_of(2) {
@@ -355,7 +354,7 @@ impl<T> Reader<T> {
         self.last_stream = id;
         let head = match self.heads.read(block) {
             Err(Refusal::Broken) => return Err(broken(Malformed)),
-            // The client has been informed that this request is not served.
+            // The final GOAWAY has already told the client that this request is not served.
             _ if self.leaving == Leaving::Final => return Ok(()),
             head => head,
         };
@@ -392,7 +391,7 @@ impl<T> Reader<T> {
         Ok(())
     }
 
-    /// Handles fields after a body, which are ignored.
+    /// Handles request trailers. Their fields are ignored.
     fn trailers(&mut self, id: u32, valid: bool) -> Result<(), Fault> {
         let shared = &mut *self.shared.borrow_mut();
         match shared.streams.find(id) {
@@ -462,8 +461,8 @@ impl<T> Reader<T> {
                 _ => {}
             }
         }
-        // A change of this setting visits every stream, and a frame can hold thousands of changes, so only
-        // the last one is applied.
+        // A change of this setting visits every stream, and a frame can hold thousands of changes, so only the last
+        // value is applied.
         if let Some(size) = initial_window {
             shared.set_initial_window(size.into())?;
         }

@@ -1,4 +1,4 @@
-//! Parses the heads of requests from their fields.
+//! Parses request heads (method, path and headers) from HPACK blocks.
 
 use std::{cell::OnceCell, rc::Rc};
 
@@ -14,7 +14,7 @@ use crate::hpack::{Decoder, Field, Malformed, Outline, TIMEOUT};
 
 /// Number of cached heads. An apiserver uses fewer different methods on a connection.
 const KNOWN_MAX: usize = 8;
-/// Longer blocks are not cached, in bytes.
+/// Maximum length of a cached header block, in bytes.
 const KNOWN_LEN_MAX: usize = 256;
 
 /// The head of a request. Requests with identical heads on a connection may share one instance.
@@ -50,10 +50,10 @@ impl From<Malformed> for Refusal {
 #[derive(Debug)]
 pub(crate) struct Heads<T> {
     decoder: Decoder,
-    /// Highest total size of the fields, plus 32 bytes for each.
+    /// Maximum total size of the header fields, counting 32 extra bytes per field.
     bytes_max: usize,
     known: Vec<Known<T>>,
-    /// The position that is replaced next.
+    /// The index in `known` that is evicted next.
     next: usize,
 }
 
@@ -132,7 +132,7 @@ impl<T> Heads<T> {
         Ok((head, timeout))
     }
 
-    /// The timeout of a cached head. `size` is the size of its other fields.
+    /// Reads the timeout of a request whose head is cached. `size` is the size of the request's other fields.
     fn read_timeout(&mut self, outline: &Outline, size: usize) -> Result<Option<HeaderValue>, Refusal> {
         let Some((field, enters)) = &outline.timeout else { return Ok(None) };
         if *enters {
@@ -153,7 +153,7 @@ impl<T> Heads<T> {
         }
     }
 
-    /// Decodes a block after a body, to keep the table in sync. Returns whether it is a valid trailer.
+    /// Decodes trailers, to keep the HPACK table in sync. Returns whether they are valid.
     pub(crate) fn read_trailers(&mut self, block: &[u8]) -> Result<bool, Malformed> {
         let mut valid = true;
         self.decoder.read(block, |field| valid &= !field.name.starts_with(b":"))?;
@@ -324,7 +324,7 @@ mod tests {
     }
 
     proptest! {
-        /// Regardless of the cache, a head always has the fields of its own block.
+        /// The cache never returns a head whose fields differ from those in the request's block.
         #[test]
         fn heads_are_those_of_their_blocks(
             blocks in prop::collection::vec(prop::collection::vec((0..4, 0..8u8, 0..3usize, b'0'..b'3'), 0..5), 1..40),

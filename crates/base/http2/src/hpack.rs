@@ -1,4 +1,4 @@
-//! HPACK, which compresses the fields of heads with a table on each side (RFC 7541).
+//! HPACK, which compresses header fields with a dynamic table on each side (RFC 7541).
 
 mod decode;
 mod encode;

@@ -5,8 +5,8 @@ use crate::{
     frame::{self, Code, HEAD_LEN, Head},
 };
 
-/// DATA frames that are shorter than this, and do not end their request, count as control frames. Messages on
-/// streams can be that short too, but the frames of their replies compensate for them.
+/// DATA frames that are shorter than this, and do not end their request, count as control frames. Legitimate messages
+/// of streaming calls can be that short too, but their cost is offset by the reply frames sent.
 const DATA_SHORT: usize = 32;
 /// Cost of a SETTINGS frame. It may affect all streams, and well-behaved clients send only a few.
 const SETTINGS_COST: u64 = 16;
@@ -25,11 +25,11 @@ pub struct Counts {
 /// Splits bytes into frames.
 #[derive(Debug, Default)]
 pub struct Input {
-    /// The beginning of an incomplete frame. Most frames arrive complete and never get here.
+    /// The beginning of an incomplete frame. Most frames arrive complete and are never buffered.
     partial: Vec<u8>,
     /// Counts so far.
     pub counts: Counts,
-    /// Header blocks that have begun.
+    /// Number of header blocks begun so far.
     blocks: u32,
     /// Whether the last header block is incomplete.
     block_open: bool,
@@ -69,7 +69,7 @@ impl Input {
                 && let head = check(Head::read(head))?
                 && payload.len() == head.len
             {
-                // The buffer is released, so that a silent connection holds no memory.
+                // The buffer is released, so that an idle connection holds no memory.
                 let frame = std::mem::take(&mut self.partial);
                 self.count(head);
                 each(head, &frame[HEAD_LEN..])?;
@@ -97,7 +97,7 @@ impl Input {
         }
     }
 
-    /// The number of a header block that has begun but is incomplete.
+    /// The sequence number of a header block that has begun but is incomplete.
     pub(crate) fn unfinished_headers(&self) -> Option<u32> {
         let partial = self.partial.first_chunk().map(|head| Head::read(head).kind);
         match partial {

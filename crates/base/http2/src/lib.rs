@@ -7,14 +7,14 @@
 //! owner can send all replies of one wake-up in one system call.
 //!
 //! The crate is optimised for many small calls. Repeated heads are parsed once ([`Head::note`] caches what
-//! was derived from them). Small data is copied into memory of its own size, so that a message does not keep
-//! a read buffer alive. Large data is sent without being copied.
+//! was derived from them). Small payloads are copied into exactly sized allocations, so that a message does not keep a
+//! read buffer alive. Large payloads are sent without being copied.
 //!
 //! The memory that a client can consume is bounded by [`Limits`], plus a few hundred bytes for each stream that it
 //! opens. Control frames are counted by their cost ([`Counts`]); the owner decides when there are too many.
 //!
-//! Outside of this crate: the client side of HTTP/2 (but [`frame`], [`hpack`] and [`Input`] work for both
-//! sides), server push, priorities, and CONNECT.
+//! Not implemented here: the client side of HTTP/2 (but [`frame`], [`hpack`] and [`Input`] work for both sides), server
+//! push, priorities, and CONNECT.
 
 mod blocks;
 mod connection;

@@ -22,7 +22,7 @@ pub struct Output {
     shared: VecDeque<(usize, Bytes)>,
     /// Total length of `shared`, in bytes.
     shared_len: usize,
-    /// Bytes that were removed since the beginning.
+    /// Total number of bytes written and removed so far.
     removed: u64,
 }
 
@@ -37,12 +37,12 @@ impl Output {
         self.len() == 0
     }
 
-    /// All bytes that were ever added.
+    /// Total number of bytes ever added.
     pub fn total(&self) -> u64 {
         self.removed + self.len() as u64
     }
 
-    /// All bytes to be written, unless some are in shared buffers.
+    /// All bytes to be written as one slice; `None` if some are in shared buffers.
     pub fn in_one_piece(&self) -> Option<&[u8]> {
         self.shared.is_empty().then(|| &self.own[self.written..])
     }
@@ -67,7 +67,7 @@ impl Output {
         filled
     }
 
-    /// Removes this many bytes, which were written.
+    /// Removes the first `written` bytes, after they were written to the socket.
     pub fn advance(&mut self, mut written: usize) {
         self.removed += written as u64;
         while written > 0 {

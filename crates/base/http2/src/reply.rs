@@ -50,8 +50,8 @@ impl Body {
         Poll::Pending
     }
 
-    /// Like [`Body::data`], but does not wait: `None` if nothing has arrived, or the client is gone. Also
-    /// allows the client to send as much again, like [`Body::release`].
+    /// Like [`Body::data`], but does not wait: `None` if nothing has arrived, or the client is gone. Also reopens the
+    /// client's window by the returned length, like [`Body::release`].
     pub fn arrived(&mut self) -> Option<Bytes> {
         let shared = &mut *self.shared.borrow_mut();
         let stream = shared.streams.get(self.slot);
@@ -79,8 +79,8 @@ impl Drop for Body {
     }
 }
 
-/// The reply to a request: fields, data, and optionally fields again. Dropping both halves before the end
-/// cancels the request.
+/// The reply to a request: headers, data, and optional trailers. Dropping both the `Body` and the `Reply` before the
+/// reply ends cancels the request.
 #[derive(Debug)]
 pub struct Reply {
     pub(crate) shared: Rc<RefCell<Shared>>,
@@ -139,16 +139,16 @@ impl Reply {
         Ok(())
     }
 
-    /// Whether a complete reply with this much data can be sent at once: the client is still there, its
-    /// windows have room for all the data, and the data is short enough to be copied.
+    /// Whether a complete reply with this much data can be sent in one step: the client is still there, its windows
+    /// have room for all the data, and the data is short enough to be copied.
     pub fn takes_whole(&mut self, len: usize) -> bool {
         let shared = &mut *self.shared.borrow_mut();
         len < SHARED_MIN && shared.is_writable(self.slot) && shared.capacity(self.slot, len) == len
     }
 
-    /// Sends a complete reply at once: the status 200 with the headers, `len` bytes that `data` writes, and
-    /// the trailers. [`Reply::takes_whole`] must have allowed it. Fields at the same static address as in the
-    /// previous reply are not encoded again.
+    /// Sends a complete reply in one step: the status 200 with the headers, `len` bytes that `data` writes, and the
+    /// trailers. [`Reply::takes_whole`] must have allowed it. Fields at the same static address as in the previous
+    /// reply are not encoded again.
     ///
     /// # Errors
     /// Fails if the client is gone.

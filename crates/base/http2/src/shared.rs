@@ -16,14 +16,14 @@ use crate::{
 /// If this many bytes are waiting to be written, replies must wait. A reply that was woken for its turn may
 /// exceed this limit, up to twice the size.
 pub(crate) const OUT_MAX: usize = 256 << 10;
-/// Maximum number of bytes that a reply sends at once, so that others get their turn.
+/// Maximum number of bytes that a reply sends per turn, so that other replies are not starved.
 const SEND_MAX: usize = 64 << 10;
 
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) output: Output,
     pub(crate) encoder: Encoder,
-    /// The fields of replies that are sent at once.
+    /// Cached header blocks for replies that are sent in one step.
     blocks: Blocks,
     pub(crate) streams: Streams,
     /// Bytes that the client accepts, on all streams together.
@@ -113,7 +113,7 @@ impl Shared {
             stream.held += data.len() as u32;
             stream.data.push(data);
             stream.wake();
-            // Padding is consumed at once.
+            // Padding is returned to the windows immediately.
             self.release(slot, (len - data.len()) as u32, false);
         }
         self.streams.tidy(slot);
@@ -131,8 +131,8 @@ impl Shared {
         self.streams.tidy(slot);
     }
 
-    /// Returns `len` bytes to the windows of a stream and the connection. `held` says whether the bytes were
-    /// counted as held for the stream.
+    /// Returns `len` bytes to the windows of a stream and the connection. `held` says whether the bytes are included in
+    /// `Stream::held`.
     pub(crate) fn release(&mut self, slot: Slot, len: u32, held: bool) {
         if len == 0 {
             return;
@@ -177,7 +177,7 @@ impl Shared {
         }
     }
 
-    /// Marks a stream as reset, after both ends know it.
+    /// Marks a stream as reset, after RST_STREAM was sent or received.
     pub(crate) fn forget(&mut self, slot: Slot) {
         let stream = self.streams.get(slot);
         stream.is_reset = true;
@@ -215,10 +215,9 @@ impl Shared {
     pub(crate) fn capacity(&mut self, slot: Slot, wanted: usize) -> usize {
         let stream = self.streams.get(slot);
         let out_max = match stream.turn {
-            // Other replies may have used the room that this reply was woken for.
+            // Other replies may have filled the output since this reply was woken, so it gets a higher limit.
             Turn::Called(_) => 2 * OUT_MAX,
-            // A long reply may always have more to send. It gets its next turn after the replies that are
-            // waiting.
+            // Replies that were woken go first. Otherwise a long reply that always has more to send would starve them.
             _ if self.called > 0 => 0,
             _ => OUT_MAX,
         };
@@ -234,7 +233,7 @@ impl Shared {
         self.register(slot, waker);
         let stream = self.streams.get(slot);
         if stream.send_window <= 0 {
-            // An update of the stream's own window will wake it.
+            // A WINDOW_UPDATE for this stream will wake the reply.
             return self.end_turn(slot);
         }
         let number = match stream.turn {
@@ -243,7 +242,7 @@ impl Shared {
                 self.last_turn
             }
             Turn::Waits(number) => number,
-            // The room was too small. The reply keeps its turn.
+            // The reply was woken but found too little capacity. It keeps its position in the queue.
             Turn::Called(number) => {
                 self.called -= 1;
                 number
@@ -253,8 +252,8 @@ impl Shared {
         self.waiting.insert(number, (slot, wanted));
     }
 
-    /// Ends the turn of a reply that has sent data or no longer waits for shared capacity. Its next turn
-    /// comes after the replies that wait now.
+    /// Ends the turn of a reply that has sent data or no longer waits for shared capacity. If it waits again, it joins
+    /// the back of the queue.
     fn end_turn(&mut self, slot: Slot) {
         match std::mem::take(&mut self.streams.get(slot).turn) {
             Turn::None => {}
@@ -338,7 +337,7 @@ impl Shared {
         !self.is_gone && !stream.is_reset && !stream.reply_ended
     }
 
-    /// Sends fields before or after the data of a reply.
+    /// Sends the headers or trailers of a reply.
     pub(crate) fn send_fields(
         &mut self,
         slot: Slot,

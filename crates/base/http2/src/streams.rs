@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 
 use crate::numbers::Numbers;
 
-/// Position of a stream. It is reused when no handle refers to the stream any more.
+/// Index of a stream in `Streams::slots`. A slot is reused when no handle refers to the stream any more.
 pub(crate) type Slot = u32;
 
 /// The turn of a reply that waits for capacity shared by all streams. Lower numbers come first.
@@ -16,7 +16,7 @@ pub(crate) enum Turn {
     #[default]
     None,
     Waits(u64),
-    /// It was woken because there is room, but has not sent anything since.
+    /// The reply was woken because there is capacity, but has not sent anything since.
     Called(u64),
 }
 
@@ -33,7 +33,7 @@ pub(crate) struct Stream {
     pub(crate) owed: u32,
     /// Bytes that the client accepts.
     pub(crate) send_window: i64,
-    /// Its turn. Always `None` after the reply was dropped.
+    /// The reply's position in the queue for send capacity. Always `None` after the reply was dropped.
     pub(crate) turn: Turn,
     /// Bytes that are still missing from a body of known length.
     pub(crate) missing: Option<u64>,
@@ -45,14 +45,14 @@ pub(crate) struct Stream {
     pub(crate) is_reset: bool,
     /// Whether the body was dropped, so that its data is discarded.
     pub(crate) is_deaf: bool,
-    /// Whether incoming frames can still look it up.
+    /// Whether the stream is in `Streams::open`, where incoming frames look it up.
     pub(crate) is_listed: bool,
     /// The number of halves, body and reply, that still exist.
     pub(crate) handles: u8,
     /// Whether a task waits for this stream.
     pub(crate) is_awaited: bool,
-    /// The waker of the task that polled last. Cloning wakers is slow, so it is kept for the next stream in
-    /// this position, which often belongs to the same task.
+    /// The waker of the task that polled last. Cloning wakers is slow, so the waker is kept for the next stream in this
+    /// slot, which often belongs to the same task.
     pub(crate) waker: Option<Waker>,
 }
 
@@ -70,7 +70,7 @@ impl Stream {
     }
 }
 
-/// Received data of a body. Usually a single frame, which is copied into memory of its own length.
+/// Received data of a body. Usually a single frame, which is copied into an exactly sized allocation.
 #[derive(Debug, Default)]
 pub(crate) enum Data {
     #[default]
@@ -151,7 +151,7 @@ impl Streams {
         prefetch::value(&*self.free);
     }
 
-    /// The position of an open stream.
+    /// The slot of an open stream.
     pub(crate) fn find(&mut self, id: u32) -> Option<Slot> {
         self.open.find(id)
     }
@@ -160,13 +160,12 @@ impl Streams {
         &mut self.slots[slot as usize]
     }
 
-    /// The positions of all open streams.
+    /// The slots of all open streams.
     pub(crate) fn open_slots(&self) -> Vec<Slot> {
         self.open.slots().collect()
     }
 
-    /// Removes a finished stream: frames no longer find it, and its position becomes free when no handle
-    /// refers to it.
+    /// Removes a finished stream: frames no longer find it, and its slot becomes free when no handle refers to it.
     pub(crate) fn tidy(&mut self, slot: Slot) {
         let stream = &mut self.slots[slot as usize];
         if !stream.is_closed() {
@@ -176,7 +175,7 @@ impl Streams {
             self.open.remove(stream.id);
         }
         if stream.handles == 0 {
-            // It has no data, because its body was dropped. The next stream in this position replaces it.
+            // The stream holds no data, because its body was dropped. It stays in the slot until the slot is reused.
             debug_assert!(matches!(stream.data, Data::Nothing), "a dropped body keeps data");
             (stream.is_reset, stream.request_ended) = (false, false);
             self.free.push(slot);
@@ -186,7 +185,7 @@ impl Streams {
         }
     }
 
-    /// Releases memory, because many concurrent streams are rare.
+    /// Frees the slots after a burst of concurrent streams, because such bursts are rare.
     fn give_back(&mut self) {
         const KEPT_MAX: usize = 64;
         if self.slots.len() > KEPT_MAX {

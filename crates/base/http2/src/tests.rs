@@ -163,7 +163,7 @@ fn usual_fields_are_right_whatever_the_table_contains() {
     for stream in [11, 13] {
         assert_eq!(answer(&mut client, stream), [b"\x88\xc0".to_vec(), b"\xbf".to_vec()]);
     }
-    // The client has no table any more, which the next reply confirms.
+    // The client sets its table size to zero, and the next reply confirms the change.
     client.send(frame::SETTINGS, 0, 0, &[0, 1, 0, 0, 0, 0]);
     let literals = [b"\x88\x00\x01a\x01b".to_vec(), b"\x00\x01c\x01d".to_vec()];
     assert_eq!(answer(&mut client, 15), [[&b"\x20\x20"[..], &literals[0]].concat(), literals[1].clone()]);
@@ -222,7 +222,7 @@ fn replies_share_a_window_in_turn() {
     assert_eq!(want(2), 30_000);
     client.send(frame::WINDOW_UPDATE, 0, 0, &70_000_u32.to_be_bytes());
     assert_eq!(rung(), [1, 0, 1]);
-    // Now its own window is the smaller one.
+    // Now the stream's window is smaller than the connection's.
     assert_eq!([want(0), want(0)], [25_535, 0]);
     client.send(frame::WINDOW_UPDATE, 0, 1, &1_u32.to_be_bytes());
     assert_eq!(rung(), [2, 0, 1]);
@@ -254,7 +254,7 @@ fn endless_replies_do_not_block_others() {
     }
 }
 
-/// The position of a dropped reply may be reused by another stream.
+/// The slot of a dropped reply may be reused by another stream.
 #[test]
 fn a_reused_position_gets_a_new_turn() {
     let mut client = Client::new(LIMITS);
@@ -360,7 +360,7 @@ fn an_orderly_shutdown() {
     client.0.leave();
     let frames = client.read();
     assert_eq!(frames.iter().map(|frame| frame.0).collect::<Vec<_>>(), [frame::GOAWAY, frame::PING]);
-    // One request was in transit at that time.
+    // One request was in transit when the GOAWAY was sent.
     let second = client.ask(3, true);
     client.send(frame::PING, frame::ACK, 0, &frames[1].3);
     let goaway = [3_u32.to_be_bytes(), [0; 4]].concat();
@@ -416,7 +416,7 @@ fn step() -> impl Strategy<Value = Frame> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
-    /// No sequence of frames makes a connection panic or leak a position, whatever the calls do.
+    /// No sequence of frames makes a connection panic or leak a slot, whatever the calls do.
     #[test]
     fn any_frames(steps in prop::collection::vec((step(), 0..8_u8), 0..60)) {
         let mut client = Client::new(LIMITS);
@@ -467,7 +467,7 @@ fn calls_are_not_reset_when_their_connection_ends() {
     assert_eq!(client.read(), []);
 }
 
-/// Such a client must not be disconnected for its incomplete head.
+/// While a connection is blocked, its input is not read, so an incomplete header block must not time out.
 #[test]
 fn a_blocked_connection_waits_for_no_head() {
     let mut client = Client::new(LIMITS);

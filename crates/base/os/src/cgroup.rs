@@ -24,7 +24,7 @@ fn lowest(groups: &str, root: &Path) -> Option<u64> {
             }
             _ => return None,
         };
-        // In a container the path may be that of the host. The root is then the container's own group.
+        // In a container, the path may refer to the host's hierarchy. The root is then the container's own group.
         let around = Path::new(path.trim_start_matches('/')).ancestors();
         around
             .filter_map(|group| fs::read_to_string(root.join(group).join(file)).ok()?.trim().parse().ok())

@@ -42,15 +42,15 @@ pub fn write_parts_at(file: &File, parts: &[&[u8]], mut offset: u64) -> io::Resu
     Ok(())
 }
 
-/// Writes `buf` at `offset`, and as much of it as possible past the system's cache, which then need not find memory
-/// for it. This waits for the disk, but makes nothing durable. No other thread may use `file` meanwhile.
+/// Writes `buf` at `offset`, bypassing the page cache where possible, so that the kernel need not allocate cache pages.
+/// This waits for the disk, but makes nothing durable. No other thread may use `file` meanwhile.
 ///
 /// # Errors
 /// Like a single write. The beginning of `buf` may be written then.
 pub fn write_uncached_at(file: &File, buf: &[u8], offset: u64) -> io::Result<()> {
     use std::os::unix::fs::FileExt;
 
-    // In the order of the file, so that a killed process leaves no gap.
+    // The parts are written in file order, so that a killed process leaves no gap.
     let head = (offset.next_multiple_of(BLOCK_BYTES as u64) - offset) as usize;
     let (head, rest) = buf.split_at(head.min(buf.len()));
     file.write_all_at(head, offset)?;
@@ -62,7 +62,8 @@ pub fn write_uncached_at(file: &File, buf: &[u8], offset: u64) -> io::Result<()>
 /// Offsets, lengths and addresses of direct writes are multiples of this, which nearly all disks accept.
 const BLOCK_BYTES: usize = 4096;
 
-/// Writes blocks with `O_DIRECT`. Returns how many bytes that were: fewer, or none, if the file system refuses.
+/// Writes blocks with `O_DIRECT`. Returns the number of bytes written, which is short or zero if the file system
+/// refuses direct I/O.
 #[cfg(target_os = "linux")]
 fn write_blocks_direct(file: &File, blocks: &[u8], offset: u64) -> io::Result<usize> {
     use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
@@ -98,8 +99,8 @@ fn write_blocks_direct(_: &File, _blocks: &[u8], _offset: u64) -> io::Result<usi
     Ok(0)
 }
 
-/// Fills `buf` from the system's cache. Returns `false` if a part of it would have to come from the disk; the system
-/// then begins to read it. `None` if the system cannot tell, or the file is too short.
+/// Fills `buf` from the page cache. Returns `false` if some of the data would have to come from the disk; the kernel
+/// then starts reading that data. `None` if the system cannot tell, or the file is too short.
 #[cfg(target_os = "linux")]
 pub fn read_cached_at(file: &File, buf: &mut [u8], mut offset: u64) -> Option<bool> {
     use rustix::io::{ReadWriteFlags, preadv2};
@@ -115,13 +116,14 @@ pub fn read_cached_at(file: &File, buf: &mut [u8], mut offset: u64) -> Option<bo
     Some(true)
 }
 
-/// Returns `None`: the system does not tell what is in its cache.
+/// Returns `None`: this system cannot report what is in its page cache.
 #[cfg(not(target_os = "linux"))]
 pub fn read_cached_at(_: &File, _buf: &mut [u8], _offset: u64) -> Option<bool> {
     None
 }
 
-/// Reserves disk space for a part of a file, and extends the file to its end. Returns whether the space is reserved.
+/// Preallocates disk space for a byte range, and extends the file to cover that range. Returns whether the space is
+/// reserved.
 ///
 /// # Errors
 /// Fails if the disk is full.
@@ -136,7 +138,7 @@ pub fn allocate(file: &File, offset: u64, len: u64) -> io::Result<bool> {
         Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => return Ok(false),
         Err(error) => return Err(error.into()),
     }
-    // Some file systems, such as ZFS, only extend the file. Its blocks are counted in units of 512 bytes.
+    // Some file systems, such as ZFS, only extend the file. `blocks()` counts units of 512 bytes.
     Ok(file.metadata()?.blocks() * 512 >= offset + len)
 }
 
@@ -149,7 +151,7 @@ pub fn allocate(_: &File, _offset: u64, _len: u64) -> io::Result<bool> {
     Ok(false)
 }
 
-/// Locks a file with `flock`. Returns `false` if somebody else has a lock that forbids it.
+/// Locks a file with `flock`. Returns `false` if a conflicting lock is held.
 ///
 /// # Errors
 /// Fails if the file system has no locks.
@@ -165,9 +167,9 @@ pub fn try_flock(file: &File, is_shared: bool) -> io::Result<bool> {
     }
 }
 
-/// Takes a write lock on the whole file that belongs to its open file description, not to the process. Classic POSIX
-/// locks are released as soon as any descriptor of the file is closed. Without such locks, `flock` is used, as in etcd
-/// (contract/semantics.md 14.21).
+/// Takes an open file description (OFD) write lock on the whole file. Classic POSIX locks belong to the process, and
+/// are released as soon as any descriptor of the file is closed. Where OFD locks are unavailable, `flock` is used, as
+/// in etcd (contract/semantics.md 14.21).
 ///
 /// # Errors
 /// Like [`try_flock`].
@@ -186,7 +188,7 @@ pub fn try_lock_description(file: &File) -> io::Result<bool> {
         match fcntl::fcntl(file, fcntl::FcntlArg::F_OFD_SETLK(&whole_file)) {
             Ok(_) => return Ok(true),
             Err(Errno::EAGAIN | Errno::EACCES) => return Ok(false),
-            // The kernel or the file system does not have them.
+            // The kernel or the file system does not support OFD locks.
             Err(Errno::EINVAL) => {}
             Err(error) => return Err(error.into()),
         }

@@ -4,7 +4,7 @@ use std::io;
 
 pub use crate::cgroup::limit;
 
-/// Disables huge pages for this process, regardless of the system setting. Only Linux uses them without being asked.
+/// Disables transparent huge pages for this process, regardless of the system setting. Only Linux has them.
 ///
 /// # Errors
 /// Fails if the kernel refuses.

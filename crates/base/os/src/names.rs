@@ -2,8 +2,8 @@
 
 /// Makes `/etc/hosts` and DNS the only sources of names, whatever `nsswitch.conf` contains.
 ///
-/// For other sources, glibc loads modules of the host. They belong to the host's version of glibc and may
-/// crash a process that is linked with another one. Must be called before any thread is started.
+/// For other sources, glibc loads the host's NSS modules. These are built for the host's glibc and may crash a process
+/// that is linked with another version. Must be called before any thread is started.
 #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
 #[expect(unsafe_code, reason = "no crate offers this function of glibc")]
 pub fn use_files_and_dns() {
@@ -16,6 +16,6 @@ pub fn use_files_and_dns() {
     let _ = unsafe { __nss_configure_lookup(c"hosts".as_ptr(), c"files dns".as_ptr()) };
 }
 
-/// The host's glibc is used, whose modules match.
+/// Does nothing: only a statically linked glibc can mismatch the host's NSS modules.
 #[cfg(not(all(target_env = "gnu", target_feature = "crt-static")))]
 pub fn use_files_and_dns() {}

@@ -7,7 +7,7 @@ use std::{ffi::OsStr, io, os::fd::AsFd, os::unix::net::UnixDatagram, time::Durat
 pub const CAN_RESERVE_PORTS: bool = cfg!(target_os = "linux");
 
 /// Makes the kernel close a TCP connection if sent data is not acknowledged in this time. Only Linux can do that; other
-/// systems give up after their own number of attempts.
+/// systems apply their own retransmission limit.
 ///
 /// # Errors
 /// Fails if the socket refuses the option.

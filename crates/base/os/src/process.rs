@@ -9,7 +9,7 @@ const NICENESS: i32 = 10;
 /// Lowers this thread's priority, so that it only gets spare CPU time. Does nothing on systems other than
 /// Linux, where the same call would slow down the whole process.
 pub fn lower_thread_priority() {
-    // A failure makes no difference.
+    // A failure is harmless.
     #[cfg(target_os = "linux")]
     let _ = rustix::process::setpriority_process(None, NICENESS);
 }
@@ -75,7 +75,7 @@ impl Stat {
     }
 
     fn parse(text: &str) -> Option<Stat> {
-        // The name in brackets may contain brackets and spaces.
+        // The name is in parentheses, and may itself contain parentheses and spaces.
         let (start, rest) = text.rsplit_once(')')?;
         let name = start.split_once('(')?.1.to_owned();
         Some(Stat { name, fields: rest.split_whitespace().map(str::to_owned).collect() })
@@ -113,7 +113,7 @@ mod tests {
         let parent = || all().iter().find(|one| one.id == pid.as_raw_nonzero().get()).map(|one| one.parent);
         assert_eq!(parent(), Some(std::process::id() as i32));
         child.kill().unwrap();
-        // It stays in `/proc` until its status is collected.
+        // The exited child stays in `/proc` until it is reaped.
         waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).unwrap();
         assert_eq!(parent(), None);
         child.wait().unwrap();

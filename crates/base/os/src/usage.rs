@@ -39,7 +39,8 @@ fn boot_time() -> Option<f64> {
 
 /// Number of open file descriptors.
 pub fn open_files() -> Option<u64> {
-    // Since Linux 6.2, the directory's size is the number of descriptors. Reading it is faster than listing them.
+    // Since Linux 6.2, the directory's size is the number of descriptors. Reading the size is faster than listing the
+    // directory.
     match fs::metadata("/proc/self/fd").map_or(0, |folder| folder.len()) {
         0 => Some(fs::read_dir("/proc/self/fd").or_else(|_| fs::read_dir("/dev/fd")).ok()?.count() as u64),
         count => Some(count),

@@ -1,13 +1,13 @@
 //! Decodes messages like Go's protobuf library: a known field with the wrong wire type is treated as an
 //! unknown field. `prost` refuses such messages.
 //!
-//! Messages that `prost` accepts have no additional cost. If it refuses one, the message is compared with the
-//! table of all fields, which `tests/generated` creates. Each field with a wrong type gets an unused number,
-//! so that `prost` ignores it. Lengths do not change, so one pass over a copy is enough. Groups, which etcd's
-//! messages never contain, are also replaced, because `prost` would parse them recursively.
+//! Messages that `prost` accepts have no additional cost. If `prost` refuses a message, the message is compared with
+//! the table of all fields, which `tests/generated` creates. Each field with a wrong type gets an unused number, so
+//! that `prost` ignores it. Lengths do not change, so one pass over a copy is enough. Groups, which etcd's messages
+//! never contain, are also replaced, because `prost` would parse them recursively.
 //!
-//! Transactions may be nested as deeply as in Go's library. Messages that could exceed this are measured
-//! before `prost` decodes them.
+//! Transactions may be nested as deeply as in Go's library. If a message is long enough to exceed that limit, its depth
+//! is checked before `prost` decodes it.
 
 use bytes::Bytes;
 use prost::{Message, Name};
@@ -120,7 +120,7 @@ fn mend(schema: &Schema, bytes: &mut [u8], depth: usize) -> Result<(), Malformed
 
 /// Overwrites the content of a former group with a length-delimited field, whose value does not matter.
 fn fill_with_delimited(bytes: &mut [u8]) {
-    // Five bytes can contain any length here. Lengths may be written with more bytes than necessary.
+    // A varint of five bytes holds any length that occurs here, and varints may be padded.
     let (length, content) = bytes.split_at_mut(bytes.len().min(5));
     let mut left = content.len();
     let last = length.len() - 1;
@@ -130,7 +130,7 @@ fn fill_with_delimited(bytes: &mut [u8]) {
     }
 }
 
-/// The number and the wire type before a value.
+/// A field's tag: the field number and the wire type that precede a value.
 #[derive(Debug)]
 pub(crate) struct Key {
     pub(crate) number: u32,
@@ -163,7 +163,7 @@ impl Key {
     }
 }
 
-/// Moves to the end of a value. Returns its start, which follows the length if there is one.
+/// Moves to the end of a value. Returns the offset at which the value starts, after any length prefix.
 pub(crate) fn value_start(bytes: &[u8], at: &mut usize, key: &Key) -> Result<usize, Malformed> {
     let mut start = *at;
     match key.wire {

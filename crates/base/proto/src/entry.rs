@@ -276,7 +276,7 @@ fn join_sevens(bytes: [u8; 8]) -> u64 {
     by_28 & 0x0fff_ffff | (by_28 & 0x0fff_ffff_0000_0000) >> 4
 }
 
-/// Adds the header to an entry without one.
+/// Appends the header to an entry that has none yet.
 pub fn push_header(entry: &mut BytesMut, id: u64, user: &str, auth_revision: u64) {
     let mut numbers = ShortBytes::new([]);
     if user.is_empty() {
@@ -328,7 +328,7 @@ mod tests {
         entry.encode_to_vec().into()
     }
 
-    /// What an entry means: the id of its proposal, its user with the revision, and its operation.
+    /// The decoded content of an entry: the id of its proposal, its user with the revision, and its operation.
     type Meaning = (u64, String, u64, Option<Operation>);
 
     fn meaning(content: EntryContent<'_>) -> Meaning {

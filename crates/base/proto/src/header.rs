@@ -6,8 +6,8 @@ use crate::{ShortBytes, etcdserverpb::ResponseHeader};
 const KEY: u8 = 0x0a;
 
 impl ResponseHeader {
-    /// Appends the header as the first field of a response. Short responses consist of little else, and prost
-    /// takes much longer to write its large numbers.
+    /// Appends the header as the first field of a response. The header makes up most of a short response, and prost is
+    /// much slower at encoding the header's large varints.
     pub fn push_field(&self, out: &mut Vec<u8>) {
         let mut field = ShortBytes::new([KEY, 0]);
         field.push_field(1, self.cluster_id);

@@ -2,13 +2,12 @@
 //! `src/generated` from `proto/*.proto`.
 //!
 //! There is one module per protobuf package. `bytes` fields are [`bytes::Bytes`] and may share the buffer of
-//! the decoded message, so code that keeps one for long must copy it, or own the buffer.
+//! the decoded message, so code that keeps such a field for long must copy it, or own the buffer.
 //!
-//! [`decode`] accepts the same messages as etcd, and [`weight`] estimates the memory for that. [`json`] is
-//! the JSON form of messages as in Go's protobuf library. An entry of the raft log contains an [`Operation`],
-//! which [`EntryContent`] reads.
-//! An [`EncodedPut`] gets there without being decoded.
-//! `raft` converts between the log records of [`types::raft`] and their wire format.
+//! [`decode`] accepts the same messages as etcd, and [`weight`] estimates the memory needed to decode them. [`json`] is
+//! the JSON form of messages as in Go's protobuf library. An entry of the raft log contains an [`Operation`], which
+//! [`EntryContent`] reads. An [`EncodedPut`] is written to the log without being decoded. `raft` converts between the
+//! log records of [`types::raft`] and their wire format.
 #![allow(missing_docs, reason = "generated code; the fields are described in contract/*.tsv")]
 
 mod decode;

@@ -34,8 +34,8 @@ macro_rules! operations {
                 }
             }
 
-            /// Writes an entry with this operation and without a header, which may be appended later. Writes
-            /// only this field, whereas an `InternalRaftRequest` would check each of its fields.
+            /// Writes an entry with this operation. The header is omitted, and may be appended later. This is faster
+            /// than encoding an `InternalRaftRequest`, which checks each of its fields.
             pub fn encode(&self, out: &mut impl BufMut) {
                 match self {
                     $(Operation::$variant(request) => prost::encoding::message::encode($number, request, out),)*

@@ -1,4 +1,4 @@
-//! Puts, which are most of what a cluster writes. Their bytes go from the request into the log as they are.
+//! Puts, which make up most writes. Their bytes are copied from the request into the log unchanged.
 
 use std::ops::Range;
 
@@ -114,7 +114,7 @@ impl EncodedPut {
         1 + encoded_len_varint(self.message.len() as u64) + self.message.len()
     }
 
-    /// Writes an entry with this put and without a header, which may be appended later.
+    /// Writes an entry with this put. The header is omitted, and may be appended later.
     pub fn write_entry(&self, entry: &mut BytesMut) {
         let mut start = ShortBytes::new([]);
         start.push_varint(u64::from(PUT) << 3 | u64::from(DELIMITED));

@@ -58,7 +58,7 @@ pub fn encode_entry(entry: &Entry, out: &mut BytesMut) {
     out.extend_from_slice(&entry.data);
 }
 
-/// The encoded `entry` without its data, which follows.
+/// The encoded bytes of `entry` that precede its data.
 #[inline]
 pub fn entry_head(entry: &Entry) -> ShortBytes {
     let mut head = match entry.kind {

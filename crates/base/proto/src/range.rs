@@ -17,7 +17,8 @@ impl RangeRequest {
     }
 }
 
-/// The request in a message, which is a part of `buffer`; `None` if it is not valid or has unknown fields.
+/// Decodes the request in `rest`, which is a slice of `buffer`; `None` if the request is not valid or has unknown
+/// fields.
 pub(crate) fn usual(buffer: &Bytes, mut rest: &[u8]) -> Option<RangeRequest> {
     let mut request = RangeRequest::default();
     while !rest.is_empty() {

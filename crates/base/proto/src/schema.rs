@@ -34,7 +34,7 @@ pub(crate) struct Field {
 pub(crate) struct Schema {
     /// The name including the package.
     pub(crate) name: &'static str,
-    /// An unused field number whose key has one byte.
+    /// An unused field number whose tag fits in one byte.
     pub(crate) spare: u8,
     /// Sorted by number.
     pub(crate) fields: &'static [Field],

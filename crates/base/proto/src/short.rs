@@ -6,7 +6,7 @@ use crate::schema::VARINT;
 
 /// Maximum number of bytes: enough for a response header with four long numbers.
 const LEN_MAX: usize = 46;
-/// Maximum number of bytes of a number.
+/// Maximum length of a varint, in bytes.
 const NUMBER_MAX: usize = 10;
 /// The continuation bit of each of eight varint bytes.
 const CONTINUED: u64 = 0x8080_8080_8080_8080;
@@ -15,7 +15,7 @@ const CONTINUED: u64 = 0x8080_8080_8080_8080;
 /// them all at once.
 #[derive(Clone, Copy, Debug)]
 pub struct ShortBytes {
-    /// Has room for any number after `LEN_MAX` bytes, so that a number can be written in one step.
+    /// Has room for a full varint beyond `LEN_MAX`, so that a varint can be written in one step.
     bytes: [u8; LEN_MAX + NUMBER_MAX],
     len: usize,
 }

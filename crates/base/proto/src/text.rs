@@ -10,7 +10,7 @@ use crate::{
 
 /// The size after which nothing is added, because a key may be a megabyte long.
 const TEXT_BYTES_MAX: usize = 4 << 10;
-/// Requests in log entries that are shown only in part. As in etcd, they use different brackets.
+/// Requests in log entries that are shown only in part. As in etcd, they are enclosed in `<>` instead of `{}`.
 const REDACTED: [&str; 7] = [
     "put",
     "txn",
@@ -62,7 +62,8 @@ fn fields(schema: &'static Schema, message: &[u8], depth: usize, out: &mut Strin
     }
 }
 
-/// Formats a nested message. Messages with values use different brackets, as in an older version of Go's library.
+/// Formats a nested message. Puts and transactions are enclosed in `<>` instead of `{}`, as in an older version of Go's
+/// library.
 fn inside(schema: &'static Schema, message: &[u8], depth: usize, out: &mut String) {
     let Some(depth) = depth.checked_sub(1) else { return out.push_str(":{...}") };
     let (open, close) = match schema.name {
@@ -74,7 +75,7 @@ fn inside(schema: &'static Schema, message: &[u8], depth: usize, out: &mut Strin
     out.push_str(close);
 }
 
-/// The fields of a message whose value is replaced with its size. Each ends with a space.
+/// Appends the fields of a message, with `value_size` in place of `value`. Each field ends with a space.
 fn sized(schema: &'static Schema, message: &[u8], out: &mut String) {
     for (field, value) in found(schema, message) {
         if out.len() >= TEXT_BYTES_MAX {

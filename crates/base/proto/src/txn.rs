@@ -1,9 +1,9 @@
 //! [`TxnRequest`] is the only message that can contain itself. It is written by hand.
 //!
 //! `prost` refuses more than 100 levels of nested messages, which means 50 nested transactions. etcd accepts
-//! as many as `--max-txn-ops` allows. Here, the count starts again with each transaction, so `prost` no
-//! longer limits their depth. [`crate::decode`] does, and must therefore be used for every message that can
-//! contain a transaction; a lint test ensures this. For all other messages, the limit of `prost` still
+//! as many as `--max-txn-ops` allows. This implementation resets the recursion count at each transaction, so `prost` no
+//! longer limits their depth. [`crate::decode`] enforces the limit instead, and must therefore be used for every
+//! message that can contain a transaction; a lint test ensures this. For all other messages, the limit of `prost` still
 //! applies.
 //!
 //! Most transactions only compare, put, delete and read keys, like those of kube-apiserver. They are decoded in less
@@ -90,7 +90,7 @@ impl Name for TxnRequest {
     }
 }
 
-/// The transaction in a message; `None` if the message is not valid, or has other parts than comparisons, puts,
+/// The transaction in a message; `None` if the message is not valid, or contains anything other than comparisons, puts,
 /// deletions and ranges.
 fn usual(buffer: &Bytes) -> Option<TxnRequest> {
     let (mut txn, mut rest) = (TxnRequest::default(), &buffer[..]);
@@ -136,7 +136,7 @@ fn usual_op(buffer: &Bytes, mut op: &[u8]) -> Option<RequestOp> {
         Field::Bytes(3, deletion) => Request::RequestDeleteRange(usual_deletion(buffer, deletion)?),
         _ => return None,
     };
-    // `prost` merges the parts of an operation that has several.
+    // An operation with more than one field is left to `prost`, which merges the fields.
     op.is_empty().then_some(RequestOp { request: Some(request) })
 }
 

@@ -1,7 +1,7 @@
 //! Estimates the memory of a decoded message, beyond its bytes, before it is decoded.
 //!
-//! An element of a list may have two bytes on the wire, but its full size in memory. Code that decodes
-//! messages from the network must therefore reserve this amount in its memory budget first.
+//! An element of a list may take only two bytes on the wire, but takes its full struct size in memory. Code that
+//! decodes messages from the network must therefore reserve this amount in its memory budget first.
 
 use crate::{
     decode::{DEPTH_MAX, Key, value_start},
@@ -29,8 +29,8 @@ const ELEMENT_BYTES: usize = {
     }
     most
 };
-/// A vector starts with four elements. While it grows, it exists one and a half times at up to twice its
-/// length.
+/// Upper bound on allocated elements per element of a `Vec`. The first allocation holds four elements. During a
+/// reallocation, the old and the new buffer together hold three times the length.
 const GROWTH: usize = 4;
 const TEXT_BYTES: usize = size_of::<bytes::Bytes>();
 const NUMBER_BYTES: usize = size_of::<i64>();
@@ -41,7 +41,7 @@ pub fn weight(name: &str, bytes: &[u8]) -> usize {
     schema(name).map_or(0, |schema| weigh(schema, bytes, DEPTH_MAX))
 }
 
-/// The [`weight`] of a transaction. That of one without nested transactions takes a third of the time.
+/// The [`weight`] of a transaction. Without nested transactions, it is computed in a third of the time.
 pub fn txn_weight(bytes: &[u8]) -> usize {
     flat_txn_messages(bytes)
         .map_or_else(|| weight("etcdserverpb.TxnRequest", bytes), |count| count * GROWTH * ELEMENT_BYTES)
@@ -77,7 +77,7 @@ fn weigh(schema: &Schema, bytes: &[u8], depth: usize) -> usize {
             }
             Kind::Text | Kind::Bytes if field.repeated => GROWTH * TEXT_BYTES,
             Kind::Message(_) | Kind::Text | Kind::Bytes => 0,
-            // One value, or as many packed ones as there are bytes.
+            // A single value, or packed values, of which there is at most one per byte.
             _ if field.repeated => GROWTH * NUMBER_BYTES * (at - start).max(1),
             _ => 0,
         };

@@ -37,7 +37,7 @@ pub enum KeyType {
 /// A signature algorithm (RFC 7518, 3.1).
 #[derive(Clone, Copy, Debug)]
 pub struct Algorithm {
-    /// The keys that it works with.
+    /// The type of key that the algorithm requires.
     pub key_type: KeyType,
     verification: &'static dyn VerificationAlgorithm,
     padding: Option<&'static dyn RsaEncoding>,
@@ -127,7 +127,7 @@ impl PrivateKey {
         pair.ok().or_else(|| on_curve(der, public)).map(|pair| PrivateKey(Box::new(pair)))
     }
 
-    /// The key that verifies its signatures.
+    /// The matching public key.
     pub fn public(&self) -> PublicKey {
         let (key_type, bytes) = match &*self.0 {
             Pair::Rsa(pair) => (KeyType::Rsa, pair.public_key().as_ref()),

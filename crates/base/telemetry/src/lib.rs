@@ -1,4 +1,4 @@
-//! Metrics with the names of etcd, and logs in the format of zap.
+//! Metrics with etcd's names, and logs in the format of zap.
 //!
 //! Metrics are atomic numbers in [`metrics()`]. One table contains their names, types, labels and buckets,
 //! and a test compares it with contract/metrics.tsv. Logs are lines of JSON (`level, ts, caller, msg, ...`),

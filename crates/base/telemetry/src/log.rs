@@ -37,7 +37,7 @@ const QUEUE_LINES: usize = 8192;
 const QUEUE_BYTES: usize = 16 << 20;
 /// Maximum time for [`flush`]: the process must be able to exit even if nothing reads its log any more.
 const FLUSH_TIME: Duration = Duration::from_secs(10);
-/// Time between two attempts to queue a request while the queue is full.
+/// Time between two attempts to queue a flush request while the queue is full.
 const FLUSH_PAUSE: Duration = Duration::from_millis(10);
 
 /// The severity of a line.
@@ -147,7 +147,7 @@ impl Logger {
         taken
     }
 
-    /// Waits until all lines so far are written, at most for this time.
+    /// Waits up to `time` until all queued lines are written.
     fn flush(&self, time: Duration) {
         let until = Instant::now() + time;
         let (done, written) = sync_channel(1);
@@ -224,7 +224,7 @@ fn write_lines(
         match message {
             Message::Line(line) => {
                 mark(Some(Instant::now()));
-                // Errors of the log must not stop the member.
+                // A failure to write the log must not stop the member.
                 sinks.iter_mut().for_each(|sink| drop(sink.write_all(line.as_bytes())));
                 mark(None);
                 waiting.fetch_sub(line.len(), Ordering::Relaxed);
@@ -411,7 +411,7 @@ mod tests {
         let (queue, lines) = sync_channel(1);
         let logger =
             Logger { queue, waiting: Arc::default(), dropped: AtomicU64::new(0), format: Format::Json };
-        // The first request waits for an answer, and the second one for room in the queue.
+        // The first flush times out waiting for the writer, and the second waiting for room in the queue.
         (0..2).for_each(|_| logger.flush(Duration::from_millis(1)));
         assert_eq!(lines.try_iter().count(), 1);
     }

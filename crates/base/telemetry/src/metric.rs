@@ -84,8 +84,8 @@ impl Histogram {
         self.sum_millionths.fetch_add(millionths.saturating_mul(n), Ordering::Relaxed);
     }
 
-    /// Replaces the counts with those from elsewhere: one per bucket including the last one without a bound,
-    /// and the sum of all observations.
+    /// Replaces the counts with externally collected values: one per bucket including the last one without a bound, and
+    /// the sum of all observations.
     pub fn take_over(&self, counts: impl IntoIterator<Item = u64>, sum: f64) {
         for (place, count) in self.counts.iter().zip(counts) {
             place.store(count, Ordering::Relaxed);
@@ -116,7 +116,7 @@ impl Histogram {
 pub struct Family<M> {
     make: fn(&'static [f64]) -> M,
     bounds: &'static [f64],
-    /// Limited to [`CHILDREN_MAX`], so that label values from outside cannot fill the memory.
+    /// Limited to [`CHILDREN_MAX`], so that untrusted label values cannot exhaust the memory.
     children: Mutex<BTreeMap<Vec<String>, Arc<M>>>,
 }
 

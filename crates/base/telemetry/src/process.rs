@@ -1,4 +1,4 @@
-//! The `process_*` metrics, which the operating system provides. They are read for each page.
+//! The `process_*` metrics, which the operating system provides. They are read on each scrape.
 
 use rustix::process::{Resource, getrlimit};
 

@@ -49,7 +49,7 @@ pub enum Attribute {
     Flag(bool),
 }
 
-/// The part of the server that has created a span, which etcd distinguishes by name.
+/// The instrumentation scope: the part of the server that created a span.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
     /// The gRPC server, with one span per call.
@@ -77,7 +77,7 @@ pub struct Span {
     pub attributes: Vec<(&'static str, Attribute)>,
     /// Events during the span, with their times.
     pub events: Vec<(&'static str, SystemTime)>,
-    /// The error if it was caused by the server.
+    /// The error, if the call failed through a fault of the server.
     pub error: Option<String>,
 }
 

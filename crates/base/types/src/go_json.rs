@@ -1,5 +1,5 @@
-//! Writes JSON exactly like Go's `encoding/json`, because stored and logged data must not depend on the
-//! implementation, and pages are compared as text.
+//! Writes JSON exactly like Go's `encoding/json`, because stored and logged data must be identical to etcd's, and HTTP
+//! responses are compared as text.
 
 /// A JSON object to which fields are added in order.
 #[derive(Debug, Default)]

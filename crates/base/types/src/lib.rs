@@ -1,7 +1,7 @@
 //! Types that all crates share: revisions, ids, key ranges, moments and raft records.
 //!
-//! This crate has no I/O and no wire formats, with two exceptions: [`Revision`] contains its storage
-//! encoding, which defines its order, and [`go_json`] writes JSON for both storage and clients.
+//! This crate has no I/O and no wire formats, with two exceptions: [`Revision`] has a storage encoding, which defines
+//! the sort order of revisions, and [`go_json`] writes JSON for both storage and clients.
 
 pub mod bucket;
 pub mod defaults;

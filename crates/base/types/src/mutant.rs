@@ -18,11 +18,11 @@ pub enum Mutant {
     RevisionFromRows,
     /// Watchers that are behind receive progress replies (etcd #15220).
     EarlyProgress,
-    /// A watcher whose history is compacted continues after it without an error (etcd #17529).
+    /// A watcher whose history is compacted skips the compacted revisions without an error (etcd #17529).
     SkipCompacted,
     /// A tombstone at the compacted revision is deleted with the rows below it (etcd #18089).
     TombstoneGone,
-    /// A repeated read round has the same identifier (etcd #20418).
+    /// A retried read index request reuses its id (etcd #20418).
     ReadNameReused,
     /// Watchers are not updated after an installed snapshot (etcd #9086).
     WatchersForgotten,
@@ -36,13 +36,13 @@ pub enum Mutant {
     OldTermCommitted,
     /// A member that has lost its disk returns with its old id.
     LostDiskRejoins,
-    /// The identifiers of read rounds restart with each process (Mainstay before it was simulated).
+    /// The ids of read index requests repeat after a restart (an early bug in Mainstay).
     ReadNamesAgain,
     /// After a restart, the auth revision is reset (etcd #11651).
     AuthRevisionLost,
     /// The permissions of users are not computed after a restart or an installed snapshot (etcd #14571).
     GrantsForgotten,
-    /// A deleted lease is renewed (etcd #20615).
+    /// A revoked lease is renewed (etcd #20615).
     RenewedAfterEnd,
     /// A former leader still lets leases expire (etcd #16822, #15247).
     DemotedExpires,
@@ -54,13 +54,13 @@ pub enum Mutant {
     SumsIgnored,
     /// After a restart, leases have no keys (similar to etcd #11651).
     LeaseKeysForgotten,
-    /// A key that is written without its lease stays attached to it.
+    /// A key that is written without its lease stays attached to that lease.
     LeaseNotDetached,
     /// A watcher that was behind receives the last event again (etcd #17247).
     EventTwice,
     /// Watchers receive old events again after an installed snapshot (etcd #15271).
     TimeTravel,
-    /// Watchers with a start in the future receive earlier events after an installed snapshot (etcd #20221).
+    /// Watchers with a future start revision receive earlier events after an installed snapshot (etcd #20221).
     FutureWatchNow,
     /// A vote does not depend on the candidate's log (raft paper, 5.4.1).
     VoteForStaleLog,
@@ -75,25 +75,26 @@ pub enum Mutant {
     CommitBeyondMatch,
     /// A write fails if the disk is full (etcd stops).
     FullDiskStops,
-    /// A failed sync is repeated and then trusted.
+    /// A failed sync is retried, and the retry's success is trusted.
     SyncAgain,
     /// A proposal that was forwarded in an earlier term is accepted, although its sender proposes it again.
     LateProposalTaken,
-    /// A write is proposed again as soon as there is a new leader, whose log may have it already.
+    /// A write is proposed again as soon as there is a new leader, whose log may already contain the write.
     RepeatedTooEarly,
     /// A write is proposed again although an installed snapshot may contain it.
     RepeatedAfterSnapshot,
-    /// A write is proposed again although the old leader may still pass it on to the new one.
+    /// A write is proposed again although the old leader may still forward it to the new leader.
     RepeatedUnbound,
     /// A write that may still be applied is refused as if it had not been proposed.
     RefusedButProposed,
-    /// A leader renews leases without confirming its leadership, although a successor may not wait.
+    /// A leader renews leases without confirming its leadership, so a new leader may expire them before the renewed TTL
+    /// is over.
     RenewalUnconfirmed,
     /// Followers wait for an election timeout although the leader's process has exited.
     EvidenceIgnored,
-    /// A follower grants every pre-vote, so one member's false evidence deposes the leader.
+    /// A follower grants every pre-vote, so a single member that wrongly suspects the leader deposes it.
     EvidenceDeposes,
-    /// Entries that were applied before they were durable locally are written to the database before the log.
+    /// Applied entries are committed to the database before they are durable in the local WAL.
     DatabaseBeforeLog,
 }
 

@@ -58,7 +58,7 @@ impl KeyRange {
         key >= &self.key[..] && (self.is_open() || key < &self.end[..])
     }
 
-    /// The bounds for an ordered map. For an empty range, both are equal and nothing is between them.
+    /// The bounds for an ordered map. For an empty range, both bounds are the same key and select nothing.
     pub fn bounds(&self) -> (Bound<&[u8]>, Bound<&[u8]>) {
         let start = Bound::Included(&self.key[..]);
         if self.is_single() {

@@ -2,8 +2,8 @@
 //! is in memory and can lose power.
 //!
 //! All access to files uses [`Disk`] and [`File`], so that tests can interrupt the power at any call, make
-//! calls fail, or damage stored data. Paths are absolute or relative to the current directory. The contents
-//! of files do not matter here.
+//! calls fail, or damage stored data. Paths are absolute or relative to the current directory. This crate does not
+//! interpret the contents of files.
 
 mod real;
 mod sim;
@@ -14,8 +14,8 @@ pub use real::RealDisk;
 use rustix::io::Errno;
 pub use sim::{CrashPlan, Fate, Fault, SimDisk, Unsynced};
 
-/// Zeros for filling files, with the maximum length of one write. They are never modified, so they use no
-/// memory. [`SimDisk`] recognizes them by their address, and neither compares nor stores them.
+/// A buffer of zeros for filling files, as long as the largest such write. It is never modified, so it uses no physical
+/// memory. [`SimDisk`] recognizes the buffer by its address, and neither compares nor stores its bytes.
 pub static ZEROS: [u8; 1 << 20] = [0; 1 << 20];
 
 /// How to open a file.
@@ -70,7 +70,7 @@ pub trait Disk: Send + Sync {
     fn remove_file(&self, path: &Path) -> io::Result<()>;
     /// Deletes a directory with its contents.
     fn remove_dir_all(&self, dir: &Path) -> io::Result<()>;
-    /// Makes changes of names in `dir` durable.
+    /// Makes the creation, renaming and removal of entries in `dir` durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
     /// The free space for this process on the file system of `path`, which must exist, in bytes; `u64::MAX`
     /// if it is unlimited. Other processes can use the space at any time, and user quotas are ignored.
@@ -79,7 +79,7 @@ pub trait Disk: Send + Sync {
     fn total_bytes(&self, _path: &Path) -> io::Result<u64> {
         Ok(u64::MAX)
     }
-    /// The encryption keys that the crate `cipher` has attached. A disk that wraps another must forward this.
+    /// The encryption keys that the crate `cipher` has attached. A disk that wraps another must forward this call.
     fn keys(&self) -> Option<Arc<dyn Any + Send + Sync>> {
         None
     }
@@ -90,8 +90,8 @@ pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// Whether a call has failed because the disk cannot read some data, due to a bad sector or a wrong checksum
-/// of the file system.
+/// Whether a call has failed because the disk cannot read some data, due to a bad sector or a file system checksum
+/// mismatch.
 pub fn is_unreadable(error: &io::Error) -> bool {
     [Errno::IO, Errno::BADMSG].iter().any(|errno| error.raw_os_error() == Some(errno.raw_os_error()))
 }
@@ -99,8 +99,8 @@ pub fn is_unreadable(error: &io::Error) -> bool {
 /// The maximum unit in which disks and page caches lose data, in bytes.
 pub const SECTOR_BYTES: u64 = 4096;
 
-/// Makes changes of names durable in a directory above the data directory. Missing permissions and
-/// unsupported file systems are ignored, because these names were not created by this program.
+/// Syncs an ancestor of the data directory. Missing permissions and unsupported file systems are ignored, because this
+/// program did not create the entries of such a directory.
 ///
 /// # Errors
 /// Fails if the disk fails.
@@ -114,8 +114,8 @@ pub fn sync_dir_above(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     }
 }
 
-/// Replaces the contents of a small file durably: after a crash, it has either the old or the new ones.
-/// Creates its directory if it is missing.
+/// Replaces the contents of a small file durably: after a crash, the file has either the old or the new contents.
+/// Creates the parent directory if it is missing.
 ///
 /// # Errors
 /// Fails if the disk fails. The new contents may not be durable then.
@@ -142,19 +142,19 @@ pub trait File: Send + Sync {
     fn write_parts_at(&self, parts: &[&[u8]], offset: u64) -> io::Result<()> {
         self.write_all_at(&parts.concat(), offset)
     }
-    /// Like [`File::write_all_at`], for much data that is synced next, and not read soon. It may wait for the disk.
-    /// No other thread may use this handle meanwhile.
+    /// Like [`File::write_all_at`], for large writes that are synced next and not read soon. Bypasses the page cache
+    /// where possible, so it may block on the disk. No other thread may use this handle meanwhile.
     fn write_uncached_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         self.write_all_at(buf, offset)
     }
-    /// Like [`File::write_all_at`], for optional data. If the disk is full, this fails immediately, without
-    /// using the reserve or waiting for space.
+    /// Like [`File::write_all_at`], for optional data. If the disk is full, this fails immediately, without using
+    /// reserved disk space or waiting for free space.
     fn write_if_room_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         self.write_all_at(buf, offset)
     }
-    /// Takes disk space for `len` bytes at `offset` without writing them, and extends the file if it is
-    /// shorter. New bytes are zeros. Like [`File::write_if_room_at`], this uses no reserve. Returns `false`
-    /// when the file system does not take space in advance; the file may be longer then.
+    /// Preallocates disk space for `len` bytes at `offset` without writing them, and extends the file if it is shorter.
+    /// New bytes are zeros. Like [`File::write_if_room_at`], this does not use reserved disk space. Returns `false` if
+    /// the file system cannot preallocate; the file may still have been extended.
     fn allocate(&self, _offset: u64, _len: u64) -> io::Result<bool> {
         Ok(false)
     }
@@ -195,7 +195,8 @@ pub trait File: Send + Sync {
         Ok(bytes)
     }
 
-    /// Like [`File::read_vec_at`], but does not wait for the disk, where the system can tell that in advance.
+    /// Like [`File::read_vec_at`], but does not block on the disk, on systems that can tell whether the bytes are
+    /// cached.
     ///
     /// # Errors
     /// Returns `WouldBlock` if the bytes are not in memory.

@@ -1,7 +1,7 @@
 //! Files of the operating system.
 //!
 //! The lower crates reach files only through this module. Each `open` creates a new open file description,
-//! because both kinds of locks belong to it: with a shared one, two owners could have the same lock.
+//! because both kinds of locks belong to the description: if two owners shared one, both could hold the same lock.
 
 use std::{
     fs::{self, OpenOptions},
@@ -122,7 +122,7 @@ impl File for RealFile {
                 Err(error) => return Err(error.into()),
             }
         }
-        // The capacity may be larger.
+        // The read may have gone past `len`, because the capacity may be larger.
         bytes.truncate(len);
         Ok(bytes)
     }
@@ -215,7 +215,7 @@ mod tests {
             file.write_uncached_at(&bytes, offset as u64).unwrap();
             expected.resize(expected.len().max(offset + len), 0);
             expected[offset..offset + len].copy_from_slice(&bytes);
-            // Not aligned, so this also shows that the handle uses the cache again.
+            // The read is unaligned, so it also shows that `O_DIRECT` was cleared again.
             assert!(file.read_vec_at(expected.len() - 1, 1).unwrap() == expected[1..], "{len} at {offset}");
             assert_eq!(file.len().unwrap(), expected.len() as u64);
         }
@@ -228,7 +228,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = RealDisk.open(&dir.path().join("f"), OpenMode::CreateNew).unwrap();
         file.write_all_at(b"abc", 0).unwrap();
-        // Not all file systems can do it.
+        // Not all file systems support preallocation.
         if file.allocate(0, 1 << 20).unwrap() {
             let mut found = vec![9; 1 << 20];
             file.read_exact_at(&mut found, 0).unwrap();

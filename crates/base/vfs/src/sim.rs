@@ -1,7 +1,7 @@
 //! A disk in memory that can lose power.
 //!
 //! The disk makes no random choices. The caller chooses what a crash keeps, which call fails, and which bit
-//! is changed ([`CrashPlan`], [`Fault`]), so that a seed always repeats the same run.
+//! is changed ([`CrashPlan`], [`Fault`]), so that a seed always reproduces the same run.
 //!
 //! The model is stricter than real file systems, because only syncs order changes:
 //! - `write_all_at` and `set_len` are visible immediately, and durable after `sync_data` of the file.
@@ -121,13 +121,13 @@ impl SimDisk {
         SimDisk::from_state(self.lock().crash(&plan))
     }
 
-    /// The disk after this process was killed. All changes are visible, but durable only if they were before.
+    /// The disk after this process was killed. All changes are visible, but unsynced changes are still not durable.
     /// This disk and its open files fail from now on.
     pub fn kill(&self) -> SimDisk {
         SimDisk::from_state(self.lock().kill())
     }
 
-    /// Makes everything durable without counting a call, for the preparation of tests.
+    /// Makes everything durable, for test setup. This does not count as a call.
     pub fn make_durable(&self) {
         self.lock().make_durable();
     }
@@ -330,7 +330,7 @@ impl File for SimFile {
     }
 
     fn allocate(&self, offset: u64, len: u64) -> io::Result<bool> {
-        // The capacity of this disk counts the length of files.
+        // This disk charges file lengths against its capacity, so extending the file reserves the space.
         let end = offset + len;
         if end > self.len()? {
             self.set_len(end)?;

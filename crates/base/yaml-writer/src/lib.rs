@@ -1,4 +1,5 @@
-//! Writes JSON values as YAML. A library would not reproduce the output of released commands byte for byte.
+//! Writes JSON values as YAML. A YAML library is not used, because the output of the commands must stay byte for byte
+//! the same as in earlier releases.
 
 use serde_json::Value;
 

@@ -29,7 +29,7 @@ const REQUEST_BYTES_ADVISED: u64 = 10 << 20;
 /// Minimum interval of progress replies.
 const PROGRESS_MIN: Duration = Duration::from_millis(100);
 
-/// The source of the values, and functions for creating settings.
+/// Where the values come from, and the callbacks that building the settings needs.
 pub(crate) struct Context<'a> {
     /// Whether the values come from a configuration file.
     pub(crate) from_file: bool,
@@ -52,8 +52,8 @@ impl From<Problem> for Failure {
     }
 }
 
-/// Checks the values and creates settings. As in etcd, `running` is logged after the notices about flags and
-/// before the notices about startup.
+/// Checks the values and creates settings. As in etcd, the notices in `running` (the `Running:` log line) are logged
+/// after the notices about flags and before the notices about startup.
 ///
 /// # Errors
 /// Returns the first violated rule.
@@ -133,7 +133,8 @@ fn listeners(values: &Values) -> Listeners {
     }
 }
 
-/// The advertised URLs. The client URLs have no default if `--listen-client-urls` is set outside of a file.
+/// The advertised URLs. The client URLs have no default if `--listen-client-urls` is set on the command line or in the
+/// environment.
 fn advertise(values: &Values, from_file: bool) -> (Vec<Url>, Option<Vec<Url>>) {
     let unset = !from_file && values.is_set("listen-client-urls") && !values.is_set("advertise-client-urls");
     let client = (!unset).then(|| values.urls("advertise-client-urls"));

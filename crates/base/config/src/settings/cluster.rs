@@ -15,7 +15,7 @@ pub struct Cluster {
     pub initial: String,
     /// Whether to create or to join a cluster.
     pub state: ClusterState,
-    /// A text that affects the ids of a new cluster.
+    /// The token from which a new cluster's ids are derived.
     pub token: String,
     /// How to find the other members.
     pub discovery: Discovery,

@@ -43,14 +43,14 @@ pub struct DiscoveryService {
     pub cert: Option<PathBuf>,
     /// Its key (PEM).
     pub key: Option<PathBuf>,
-    /// The authority of the service's certificate (PEM).
+    /// The CA that verifies the service's certificate (PEM).
     pub ca: Option<PathBuf>,
     /// User name and password.
     pub login: Option<(String, String)>,
 }
 
 impl Discovery {
-    /// Must be called after the rules about the sources of members were checked.
+    /// Must be called after validation has ruled out conflicting bootstrap flags.
     pub(super) fn build(values: &Values) -> Discovery {
         let endpoints = values.list("discovery-endpoints");
         let domain = values.text("discovery-srv");
@@ -67,8 +67,8 @@ impl Discovery {
 impl DiscoveryService {
     fn build(values: &Values, endpoints: Vec<String>) -> DiscoveryService {
         let path = |name| values.text_option(name).map(PathBuf::from);
-        // A separate password has priority over one in the user name. Like in etcd, there is no login without
-        // a password.
+        // `--discovery-password` takes precedence over a password in `--discovery-user`. Like in etcd, there is no
+        // login without a password.
         let login = values.text_option("discovery-user").and_then(|user| {
             match (values.text_option("discovery-password"), user.split_once(':')) {
                 (Some(password), _) => Some((user, password)),

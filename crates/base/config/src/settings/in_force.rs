@@ -1,4 +1,4 @@
-//! The settings in the format that etcd logs at its start.
+//! The settings in the format that etcd logs at startup.
 
 use std::time::Duration;
 
@@ -60,7 +60,7 @@ impl Settings {
             ("max-concurrent-streams", self.limits.streams_max.into()),
             ("pre-vote", self.raft.pre_vote.into()),
             ("feature-gates", self.gates.to_string().into()),
-            // This flag no longer exists, and etcd logs its value without the feature gate.
+            // This flag no longer exists. etcd still logs it, as false regardless of the feature gate.
             ("initial-corrupt-check", false.into()),
         ];
         fields.extend(self.compaction_in_force());

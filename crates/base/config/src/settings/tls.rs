@@ -21,7 +21,7 @@ pub struct Tls {
     pub client_cert: Option<PathBuf>,
     /// Its key.
     pub client_key: Option<PathBuf>,
-    /// The authority of the other side's certificates. If it is set, certificates are required.
+    /// The CA that verifies the other side's certificates. If it is set, the other side must present a certificate.
     pub trusted_ca: Option<PathBuf>,
     /// The revocation list for the other side's certificates.
     pub crl: Option<PathBuf>,
@@ -149,8 +149,7 @@ impl Tls {
     }
 
     /// Drops the settings in `others` if the certificate is generated automatically, like in etcd (upstream:
-    /// server/embed/config.go, `PeerSelfCert`). If all members generate their own, none has a certificate
-    /// signed by a CA.
+    /// server/embed/config.go, `PeerSelfCert`). Self-signed certificates could not pass verification against a CA.
     fn alone_if_auto(self, auto: &str, others: &[&str], values: &Values, notices: &mut Vec<Notice>) -> Tls {
         if !self.auto || !self.is_empty() {
             return self;

@@ -134,8 +134,8 @@ pub(super) const UNSAFE: &[Flag] = &[
     Flag::new("unsafe-no-fsync", Kind::Bool, "false", "Do not sync files: a crash can lose data."),
 ];
 
-/// Flags that etcd does not have. Their names start with a prefix that etcd never uses, except for `--ui`,
-/// which users type by hand.
+/// Flags that etcd does not have. Their names start with `mainstay-` to avoid clashes with etcd's flags. `--ui` has no
+/// prefix, because users type it by hand.
 pub(super) const OWN: &[Flag] = &[
     Flag::new(
         "ui",

@@ -19,8 +19,8 @@ pub const IGNORED: &[&str] = &[
     "test.outputdir",
 ];
 
-/// A flag of etcd 3.6 and older that 3.7 no longer has. It is accepted with a warning, and means its
-/// replacement (contract/deviations.tsv).
+/// A flag of etcd 3.6 and older that 3.7 no longer has. It is accepted with a warning, and treated as its replacement
+/// (contract/deviations.tsv).
 #[derive(Clone, Copy, Debug)]
 pub struct Renamed {
     /// The old name.

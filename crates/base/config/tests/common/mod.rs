@@ -5,7 +5,7 @@ use std::{io, path::Path};
 
 use config::{Command, LoadError, Notice, Settings, Sources};
 
-/// The environment of a command line.
+/// The fake environment in which a configuration is loaded.
 #[derive(Default)]
 pub(crate) struct World<'a> {
     /// Environment variables.

@@ -1,4 +1,4 @@
-//! Decodes blocks of fields.
+//! Decodes header blocks.
 
 use std::collections::VecDeque;
 
@@ -19,7 +19,7 @@ pub struct Field {
 }
 
 impl Field {
-    /// Its size as defined for tables and limits.
+    /// The field's size as RFC 7541 counts it, for the table and for header limits.
     pub fn size(&self) -> usize {
         self.name.len() + self.value.len() + ENTRY_OVERHEAD
     }

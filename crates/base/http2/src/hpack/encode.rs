@@ -1,4 +1,4 @@
-//! Encodes blocks of fields.
+//! Encodes header blocks.
 
 use super::table::{ENTRY_OVERHEAD, SIZE_DEFAULT, STATIC};
 
@@ -84,9 +84,9 @@ impl Encoder {
         string(out, value.as_bytes());
     }
 
-    /// The number of entries that are older than this one.
+    /// The position of a field in `entries`, oldest first; `None` if it is not in the table.
     fn position(&self, name: &'static str, value: &'static str) -> Option<usize> {
-        // Usually both point to the same constant, so the bytes need not be compared.
+        // Usually the entry and the arguments point to the same constants, so the bytes need not be compared.
         let same = |entry: &(&str, &str)| std::ptr::eq(entry.0, name) && std::ptr::eq(entry.1, value);
         let mut entries = self.entries.iter();
         entries.position(same).or_else(|| self.entries.iter().position(|entry| *entry == (name, value)))

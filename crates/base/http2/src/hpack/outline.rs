@@ -1,4 +1,4 @@
-//! Recognises blocks with the same fields as an earlier one.
+//! Recognises header blocks that have the same fields as an earlier block.
 
 use super::{
     Decoder, Field,
@@ -6,7 +6,7 @@ use super::{
     table::{STATIC, TIMEOUT},
 };
 
-/// Longer heads are not recognised.
+/// Heads with more fields than this are not recognised.
 const FIELDS_MAX: usize = 24;
 /// Placeholder for the timeout in the list of numbers.
 const OWN: u64 = 0;
@@ -42,8 +42,8 @@ impl Outline {
 }
 
 impl Decoder {
-    /// The outline of a block. `None` if it has fields that are not in the table, or may not be valid. Changes
-    /// nothing.
+    /// The outline of a block. `None` if it has fields that are not in the table, or may not be valid. Does not modify
+    /// the table.
     pub(crate) fn outline(&self, block: &[u8]) -> Option<Outline> {
         let (mut rest, mut outline) = (Cursor(block), Outline::default());
         // Adding the timeout to the table shifts the earlier entries by one for the fields that follow, and
@@ -122,7 +122,7 @@ mod tests {
             assert_eq!(decoder.outline(block).unwrap().numbers(), [2, OWN, 62], "{block:x?}");
             decoder.read(block, drop).unwrap();
         }
-        // A table of 70 bytes has no room for both.
+        // A table of 70 bytes cannot hold both the field and the timeout.
         let mut decoder = Decoder::default();
         decoder.read(b"\x3f\x27\x40\x01a\x01x", drop).unwrap();
         assert!(decoder.outline(blocks[0]).is_none());

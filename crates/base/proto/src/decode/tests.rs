@@ -45,7 +45,7 @@ fn mistyped_fields_of_nested_messages_are_unknown() {
 
 #[test]
 fn values_may_be_packed() {
-    // Filters after a key with a wrong type, separate and packed.
+    // A key with the wrong wire type, followed by filters in unpacked and packed form.
     let created = of::<WatchCreateRequest>(b"\x08\x01\x28\x01\x2a\x02\x00\x01").unwrap();
     assert_eq!(created.filters, [1, 0, 1]);
     assert_eq!(of::<WatchCreateRequest>(b"\x08\x01\x2a\x01\xff"), Err(Malformed::Wire));
@@ -119,7 +119,7 @@ fn groups_nest_as_deep_as_in_go_without_using_stack() {
     assert_eq!(of::<PutRequest>(&groups(1 << 20)), Err(Malformed::Wire));
     let unfinished = [0x0b].repeat(5000);
     assert_eq!(of::<PutRequest>(&unfinished), Err(Malformed::Wire));
-    // In the innermost transaction, where prost restarts its count.
+    // The groups are in the innermost transaction, where prost restarts its recursion count.
     on_a_servers_stack(|| {
         for depth in [100, GROUPS_MAX] {
             let levels = (DEPTH_MAX - 1) / 2;

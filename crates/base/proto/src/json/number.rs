@@ -39,7 +39,7 @@ pub(super) fn whole(number: &[u8]) -> Option<i128> {
     if digits.trim_start_matches('0').len() > DIGITS_MAX {
         return None;
     }
-    // Go also refuses numbers without digits before the point.
+    // This fails if no digits are left before the decimal point, a case that Go refuses too.
     let value: i128 = digits.parse().ok()?;
     Some(if negative { -value } else { value })
 }

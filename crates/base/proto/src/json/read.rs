@@ -38,7 +38,7 @@ struct Reader<'a> {
 /// The fields that a message contains so far.
 #[derive(Default)]
 struct Filled {
-    /// The fields by number. No message has a higher number.
+    /// The numbers of the fields seen so far.
     fields: Vec<u32>,
     oneofs: Vec<&'static str>,
 }

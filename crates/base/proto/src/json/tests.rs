@@ -59,7 +59,7 @@ fn both_names_of_a_field_and_every_way_to_write_a_value() {
     ] {
         assert_eq!(read::<RangeRequest>(body), Ok(expected.clone()), "{body}");
     }
-    // The URL-safe alphabet. The unused bits of the second bytes are all ones.
+    // The URL-safe and the standard alphabet are both accepted, with or without padding.
     for key in ["-_8=", "-_8", "+/8=", "+/8"] {
         let read = read::<RangeRequest>(&format!(r#"{{"key":"{key}"}}"#)).unwrap();
         assert_eq!(read.key, &b"\xfb\xff"[..], "{key}");
@@ -86,7 +86,8 @@ fn messages_within_messages() {
     assert_eq!(txn.success[2].request, None);
 }
 
-/// Texts of etcd 3.7.1, except for a space that its library sometimes replaces.
+/// The error texts of etcd 3.7.1, except that Go's protobuf library sometimes writes a non-breaking space after
+/// `proto:`.
 #[test]
 fn refusals() {
     for (body, text) in [
@@ -283,7 +284,7 @@ proptest! {
             let _ = kind::<TxnRequest>().read(&value);
         }
         let _ = values.last_value();
-        // Also input that was not scanned before.
+        // The reader must not panic on input that the scanner has not checked, either.
         let _ = kind::<TxnRequest>().read(&bytes);
         let _ = Writer::new(kind::<TxnRequest>(), Style::Within).push(&bytes, &mut Vec::new());
     }

@@ -128,8 +128,8 @@ impl<'a> Tokens<'a> {
             }
         }
         let text = from.get(..len).unwrap_or_default();
-        // Like Go's decoder, reports the first error in the text. Both kinds of errors have the same
-        // position.
+        // Like Go's decoder, reports the first error in the text. Invalid UTF-8 and invalid escapes are both reported
+        // at the start of the string.
         let valid = std::str::from_utf8(text);
         let decoded = match (escaped, valid) {
             (false, Ok(text)) => Cow::Borrowed(text),
@@ -149,8 +149,8 @@ impl<'a> Tokens<'a> {
         Ok((decoded, len + 2))
     }
 
-    /// The error text of Go for the escape at `offset` in the string at `start`. It contains six bytes, even
-    /// if the string ends earlier.
+    /// The error text of Go for the escape at `offset` in the string at `start`. The text quotes six bytes of input,
+    /// even if the string ends earlier.
     fn bad_escape(&self, start: usize, offset: usize) -> Refused {
         match self.json.get(start + 1 + offset..).and_then(<[u8]>::first_chunk::<ESCAPE_LEN>) {
             Some(code) => {

@@ -41,7 +41,7 @@ const WHOLE_BYTES_MAX: usize = 64 << 10;
 struct Level {
     schema: &'static Schema,
     object: Object,
-    /// Number of its bytes that are not converted yet; `usize::MAX` at the beginning of the outermost one.
+    /// Number of the message's bytes that are not converted yet. Starts at `usize::MAX` for the outermost message.
     left: usize,
 }
 

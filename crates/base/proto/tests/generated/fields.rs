@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorSet};
 
-/// Field numbers whose encoded key has one byte.
+/// Field numbers whose tag fits in one byte.
 const SHORT: std::ops::RangeInclusive<i32> = 1..=15;
 
 /// Returns the Rust code of `MESSAGES` (sorted by name), `ENUMS`, and `METHODS` (sorted by path).

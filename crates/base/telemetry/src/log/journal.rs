@@ -11,9 +11,9 @@ use std::{
 pub(super) const SOCKET: &str = "/run/systemd/journal/socket";
 /// Log levels and their syslog priorities. All others are critical.
 const PRIORITIES: [(&str, u8); 4] = [("debug", 7), ("info", 6), ("warn", 4), ("error", 3)];
-/// The level and the caller are within this number of bytes of a line.
+/// The level and the caller are found within this many bytes from the start of a line.
 const HEAD_BYTES: usize = 256;
-/// If the journal accepts nothing for this long, writes stop waiting for it until it accepts a line again.
+/// The send timeout. After a timeout, writes are non-blocking until the journal accepts a line again.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// A connection to the journal.
@@ -41,7 +41,7 @@ impl Journal {
 
     fn send(&mut self, datagram: &[u8]) -> io::Result<()> {
         let sent = self.socket.send(datagram);
-        // A timeout also returns this error.
+        // A send timeout is also reported as `WouldBlock`.
         let hangs = sent.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
         if hangs != self.hangs {
             self.socket.set_nonblocking(hangs)?;

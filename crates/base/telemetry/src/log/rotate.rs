@@ -101,14 +101,14 @@ impl RotatingFile {
         // If this fails, lines are still written to the renamed file.
         self.file = OpenOptions::new().create(true).append(true).mode(mode).open(&self.path)?;
         self.len = 0;
-        // Only root may change owners. The log does not depend on it.
+        // Only root may change owners. Logging works even if this fails.
         let _ = chown(&self.path, Some(facts.uid()), Some(facts.gid()));
         self.clean();
         Ok(())
     }
 
     fn clean(&self) {
-        // If a request is already queued, it includes these files.
+        // If a cleanup is already queued, it will cover the new files too.
         let _ = self.cleaner.try_send(());
     }
 }

@@ -104,7 +104,7 @@ impl Profile {
         profile
     }
 
-    /// Sets the measured time. The last value increases in steps of `period`.
+    /// Sets the duration of the profile and its sampling period, which is in the unit of the last sample type.
     pub(super) fn measured(&mut self, time: Duration, period: i64) {
         self.0.duration_nanos = nanos(time);
         self.0.period_type = self.0.sample_type.last().copied();

@@ -25,7 +25,7 @@ fn cpu_time_is_reported_by_thread() {
         panic!("it takes time")
     };
     assert_eq!(time, Duration::from_secs(30));
-    // As if this thread had used one second less before.
+    // Lowers the baseline, so that this thread appears to use one more second of CPU time.
     let id = rustix::thread::gettid().as_raw_nonzero().get() as u64;
     let mine = measurement.before.get_mut(&id).unwrap();
     mine.name = "other".into();

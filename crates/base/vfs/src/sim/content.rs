@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::ZEROS;
 
-/// Size of the units that are stored, and that a disk shares with its crash images, in bytes.
+/// Size of a chunk, in bytes. Contents are stored in chunks, which a disk shares with its crash images.
 const CHUNK_LEN: usize = 4096;
 /// Size of the units in which a power loss tears a write, in bytes. Disks write them atomically.
 pub(super) const SECTOR_LEN: u64 = 512;
@@ -54,7 +54,7 @@ impl Deref for Chunk {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Content {
     len: u64,
-    /// By offset / `CHUNK_LEN`. Invariant: bytes after `len` are zero.
+    /// Keyed by `offset / CHUNK_LEN`. Invariant: bytes after `len` are zero.
     chunks: BTreeMap<u64, Chunk>,
 }
 

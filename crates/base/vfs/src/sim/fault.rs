@@ -5,8 +5,8 @@ use std::path::PathBuf;
 /// A fault, scheduled with [`SimDisk::fail_at`](super::SimDisk::fail_at). Each occurs once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// The power is lost. A write or a change of names has already started, so a crash may keep it; a sync has not.
-    /// This call and all later ones fail with "power lost".
+    /// The power is lost. If this call is a write or a directory change, it may survive the crash. If it is a sync, it
+    /// has no effect. This call and all later ones fail with "power lost".
     Crash,
     /// A modifying call has no effect and fails with `EIO`. A sync fails like with `SyncFails`.
     Eio,
@@ -15,7 +15,8 @@ pub enum Fault {
     /// The next sync fails with `EIO`. Later syncs never make its data durable, although it stays readable,
     /// as in Linux file systems.
     SyncFails,
-    /// The next write stores one wrong bit, counted from the start of the written data, modulo its length.
+    /// The next write stores one flipped bit. Its position counts from the start of the written data, modulo the data's
+    /// length.
     BitFlip {
         /// The position of the bit.
         bit: u64,
@@ -34,7 +35,8 @@ pub enum Fault {
     },
     /// The next read fails with `EIO`.
     ReadEio,
-    /// The next read returns one wrong bit, counted from the start of the read data, modulo its length.
+    /// The next read returns one flipped bit. Its position counts from the start of the read data, modulo the data's
+    /// length.
     ReadBitFlip {
         /// The position of the bit.
         bit: u64,

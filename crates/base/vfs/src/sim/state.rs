@@ -83,7 +83,8 @@ struct FileNode {
     /// Changes since the last sync, oldest first.
     pending: Vec<Ordered<FileChange>>,
     handles: usize,
-    /// Whether no name refers to it, not even after a crash. It is then removed with its last handle.
+    /// Whether the file has no name, and cannot regain one in a crash. Such a file is removed when its last handle is
+    /// dropped.
     nameless: bool,
     /// The numbers of unreadable sectors.
     broken: BTreeSet<u64>,
@@ -95,7 +96,7 @@ struct FileNode {
 struct Ordered<T> {
     order: u64,
     change: T,
-    /// Whether a sync of it has failed, so that later syncs cannot make it durable.
+    /// Whether a sync of this change has failed. Later syncs then cannot make the change durable.
     given_up: bool,
 }
 
@@ -165,8 +166,8 @@ impl State {
         Ok(fault)
     }
 
-    /// Like `begin` for calls on names and lengths. `Ok(true)` means that it must be executed and then fail
-    /// with "power lost".
+    /// Like `begin` for calls on names and lengths. `Ok(true)` means that the call must be executed and then fail with
+    /// "power lost".
     fn begin_other(&mut self) -> io::Result<bool> {
         match self.begin(Call::Other)? {
             Some(Fault::Crash) => Ok(true),

@@ -13,8 +13,8 @@ use super::{
     State, Unsynced, apply_change,
 };
 
-/// Directly changed contents are stored in pieces of this size, because most of a segment consists of zeros,
-/// which are not stored.
+/// Directly changed contents are stored in pieces of this size, because most of a WAL segment consists of zeros, which
+/// are not stored.
 const DAMAGE_LEN: usize = 64 << 10;
 
 impl State {
@@ -106,7 +106,7 @@ impl State {
         image
     }
 
-    /// The disk after this process was killed: all changes are visible, and as durable as before.
+    /// The disk after this process was killed: all changes are visible, but unsynced changes are still not durable.
     pub(in crate::sim) fn kill(&mut self) -> State {
         let image = State {
             inodes: std::mem::take(&mut self.inodes),

@@ -56,7 +56,7 @@ impl State {
         self.names.push(Ordered { order, change, given_up: false });
     }
 
-    /// Applies a change of names. Returns whether something may have lost its last name.
+    /// Applies a change of names. Returns whether an inode may have lost its last link.
     pub(super) fn apply_name(&mut self, change: &NameChange, durable: bool) -> bool {
         let mut set = |dir: Ino, name: &str, ino: Option<Ino>| {
             // A deleted directory is removed with all its names.
