@@ -1,5 +1,5 @@
-//! A gRPC client for benchmarks. It must cost less than the server that it measures, so it has its own
-//! HTTP/2, runs on one thread, and neither retries calls nor reconnects. Messages are bytes.
+//! A gRPC client for benchmarks. It must use less CPU than the server that it measures, so it has its own HTTP/2
+//! implementation, runs on one thread, and neither retries calls nor reconnects. Messages are bytes.
 
 mod link;
 
@@ -169,12 +169,14 @@ impl Body {
         }
     }
 
-    /// Passes the rest of the reply to `tap` as it arrives, without a copy. [`Body::chunk`] then waits for its end.
+    /// Passes the rest of the reply to `tap` as it arrives, without a copy. [`Body::chunk`] then only waits for the end
+    /// of the reply.
     pub fn tap(&self, tap: impl FnMut(&[u8]) + 'static) {
         self.link.borrow_mut().tap(self.id, Box::new(tap));
     }
 
-    /// Reads until `buffer` starts with a complete message, and removes it from there; `None` at the end.
+    /// Reads until `buffer` starts with a complete message, then removes and returns that message; `None` at the end of
+    /// the reply.
     ///
     /// # Errors
     /// Fails if the server refuses the call, or the connection ends.

@@ -21,7 +21,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// Maximum number of bytes that are read at a time.
 const BUFFER: usize = 64 << 10;
-/// After a part of this length, more of the reply is expected.
+/// A DATA frame of at least this length suggests that more follow, so a full buffer is reserved.
 const LONG: usize = 8 << 10;
 
 /// Number of header fields of a call without a token.
@@ -42,7 +42,7 @@ pub(super) type Tap = Box<dyn FnMut(&[u8])>;
 pub(super) struct Stream {
     /// Data that the reader has not taken yet.
     pub(super) data: BytesMut,
-    /// Gets the data instead of the reader.
+    /// If set, receives the data, which is then not buffered for the reader.
     tap: Option<Tap>,
     pub(super) status: Option<Rc<Status>>,
     pub(super) ended: bool,
@@ -180,7 +180,7 @@ impl Link {
         id
     }
 
-    /// Sends as much as the windows allow. Returns how much that was.
+    /// Sends as much as the windows allow. Returns the number of bytes sent.
     pub(super) fn poll_send(
         &mut self,
         cx: &mut Context<'_>,
@@ -218,7 +218,7 @@ impl Link {
         Poll::Pending
     }
 
-    /// Passes what arrives from now on to `tap`, beginning with data that the reader has not taken.
+    /// Passes all further data to `tap`, beginning with data that the reader has not taken.
     pub(super) fn tap(&mut self, id: u32, mut tap: Tap) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         let data = std::mem::take(&mut stream.data);
@@ -354,7 +354,7 @@ impl Reader {
                 }
                 stream.data.extend_from_slice(payload);
                 stream.ended |= head.has(frame::END_STREAM);
-                // The status usually follows at once.
+                // The trailers with the status usually follow immediately.
                 stream.waker.take().into_iter().for_each(Waker::wake);
             }
             frame::RST_STREAM => {

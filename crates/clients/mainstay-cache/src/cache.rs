@@ -57,7 +57,7 @@ impl Options {
         Options::default()
     }
 
-    /// Sets the maximum age and size of the history. Older changes are forgotten.
+    /// Sets the maximum age and size of the history. Older changes are evicted.
     pub fn history(mut self, age_max: Duration, bytes_max: usize) -> Options {
         self.bounds = Bounds { age_max, bytes_max };
         self
@@ -123,9 +123,9 @@ pub(crate) struct Shared {
     state: Mutex<State>,
     /// All changes up to this revision have been received. Updated after each change of the state.
     seen: watch::Sender<Revision>,
-    /// Whether the progress that the watch's member reports is reliable, which depends on its version.
+    /// Whether the member that serves the watch reports progress reliably. This depends on the member's version.
     trusted: AtomicBool,
-    /// Whether a reader has timed out although the store responds, and the watch has sent nothing since.
+    /// Set if a reader timed out although the store was reachable. Cleared by the next message from the watch.
     silent: AtomicBool,
     /// Notified when a reader needs to know up to which revision the watch is complete.
     pub(crate) ask: Notify,
@@ -188,7 +188,7 @@ impl Cache {
         Options::new().open(client, prefix).await
     }
 
-    /// The current content of the cache. It may be old, for example if the store cannot be reached.
+    /// The current content of the cache. It may be stale, for example if the store cannot be reached.
     #[must_use]
     pub fn any(&self) -> Snapshot {
         self.shared.read(History::newest)
@@ -229,7 +229,8 @@ impl Cache {
         }
         match self.at_least(revision).await {
             Err(error @ Error::Unavailable { .. }) => {
-                // If the store cannot be reached either, the watch is not to blame, and this read fails.
+                // Tells an unreachable store from a silent watch: if the store is unreachable, this read returns the
+                // error.
                 self.client.range(&self.probe).await?;
                 let silent = self.shared.read(History::seen) == before;
                 self.shared.silent.store(silent, Ordering::Relaxed);
@@ -254,7 +255,7 @@ impl Cache {
         Err(Error::Unsupported { reason: reason.to_owned() })
     }
 
-    /// Follows the changes after a revision, for example that of a [`Snapshot`].
+    /// Follows the changes after a revision, for example the revision of a [`Snapshot`].
     #[must_use]
     pub fn follow(&self, after: Revision) -> Follower {
         Follower::new(self.clone(), after)

@@ -11,8 +11,8 @@ use tokio::{sync::watch, task::AbortHandle};
 
 use crate::{Cache, Follower, Snapshot};
 
-/// A configuration that is read from the keys of a [`Cache`] again after each change. If the new keys are
-/// invalid, the last valid value is kept. Clones share the task that reads the keys.
+/// A configuration that is reloaded from the keys of a [`Cache`] after each change. If the new keys are invalid, the
+/// last valid value is kept. Clones share the task that reads the keys.
 ///
 /// ```no_run
 /// # async fn example(client: mainstay_client::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -78,7 +78,7 @@ type Read<T> = Box<dyn Fn(&Snapshot) -> Result<T, Refused> + Send>;
 /// Wraps `read`, so that its errors contain the revision.
 fn reader<T, E: fmt::Display>(read: impl Fn(&Snapshot) -> Result<T, E> + Send + 'static) -> Read<T> {
     Box::new(move |keys| {
-        // A panic must not end this task, or `next` would return at once on every call.
+        // A panic must not end this task, or `next` would return immediately on every call.
         let value = catch_unwind(AssertUnwindSafe(|| read(keys).map_err(|error| error.to_string())));
         let value = value.unwrap_or_else(|_| Err("its reader panicked".to_owned()));
         value.map_err(|reason| Refused { revision: keys.revision(), reason })

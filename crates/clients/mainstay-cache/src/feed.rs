@@ -11,7 +11,7 @@ use crate::{
     snapshot::{Map, alone},
 };
 
-/// Maximum random pause before the first relist. It doubles with each failure.
+/// Maximum random pause before the first relist. The maximum doubles with each failure.
 const RELIST_PAUSE: Duration = Duration::from_millis(500);
 const DOUBLINGS_MAX: u32 = 6;
 

@@ -19,7 +19,7 @@ pub struct Follower {
     reader: Arc<Reader>,
     /// The last revision that was reported without changes; `None` if the reader does not want such reports.
     progress: Option<Revision>,
-    /// Whether it is an error to get only the differences after a relist.
+    /// Whether `next` fails after a relist, instead of returning the differences.
     without_gaps: bool,
 }
 
@@ -92,7 +92,8 @@ impl Follower {
     }
 
     /// Makes [`Follower::next`] fail with `Compacted` instead of returning the differences across revisions that the
-    /// cache has missed. These differences are not in revision order, so a reader that forwards revisions needs this.
+    /// cache has missed. These differences are not in revision order, so a reader that passes on each revision needs
+    /// this option.
     #[must_use]
     pub fn without_gaps(mut self) -> Follower {
         self.without_gaps = true;

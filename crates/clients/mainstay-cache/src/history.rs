@@ -12,7 +12,7 @@ use crate::{
 
 /// Estimated size of an event in addition to its keys and values, including its entry in the map.
 const EVENT_BYTES: usize = 384;
-/// Estimated size of a map node. A new state has its own nodes on the path to each changed key.
+/// Estimated size of a map node. Each new state copies the nodes on the path to each changed key.
 const NODE_BYTES: usize = 48;
 
 /// Limits of the history.

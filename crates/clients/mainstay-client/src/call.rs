@@ -56,7 +56,7 @@ impl Client {
         Ok(Answered { first, bytes: reply.len(), talk: opened.talk, in_doubt: opened.in_doubt })
     }
 
-    /// The version of the member that handles another call; empty if it does not report one.
+    /// Asks for the server version on the connection of another call. Empty if the member does not report a version.
     pub(crate) async fn version_beside(&self, place: (Connection, Uri)) -> String {
         let asked = self.inner.ask_beside(place, STATUS, framed(&wire::Nothing {}));
         match timeout(self.timeout, asked).await {
@@ -68,7 +68,7 @@ impl Client {
         }
     }
 
-    /// The number of the current token.
+    /// The sequence number of the current token.
     pub(crate) fn token_number(&self) -> u64 {
         self.inner.identity.token().number
     }

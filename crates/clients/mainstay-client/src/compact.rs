@@ -1,4 +1,4 @@
-//! Compacts the history, and finds out how much of it is left.
+//! Compacts the history, and finds the oldest readable revision.
 
 use crate::{
     Client, Error, Keys, Revision,
@@ -13,8 +13,8 @@ impl Client {
     /// be read.
     ///
     /// # Errors
-    /// `Compacted` if the history was already compacted up to there. `Refused` with the server's message if
-    /// the user has no permission to read all keys.
+    /// `Compacted` if the history was already compacted up to `revision`. `Refused` with the server's message if the
+    /// user has no permission to read all keys.
     pub async fn compact(&self, revision: Revision) -> Result<(), Error> {
         let request = wire::CompactionRequest { revision: revision.0, physical: false };
         let method = Method::new("/etcdserverpb.KV/Compact", Class::Write);
@@ -35,8 +35,8 @@ impl Client {
         }
     }
 
-    /// The oldest readable revision, or `None` without permission to watch these keys. Servers only report it
-    /// to watches that start before it.
+    /// The oldest readable revision, or `None` without permission to watch these keys. Servers report this revision
+    /// only when they cancel a watch that starts earlier.
     async fn oldest(&self, keys: &Keys) -> Result<Option<Revision>, Error> {
         let (key, range_end) = keys.to_wire(&self.namespace);
         let create = wire::WatchCreate { key, range_end, start_revision: 1, ..Default::default() };

@@ -41,7 +41,7 @@ pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 pub(crate) struct Engine {
     pub(crate) pool: Pool,
     pub(crate) identity: Identity,
-    /// The default for calls.
+    /// The default retry limits for calls.
     pub(crate) patience: Patience,
     /// The last error, while no member has responded since.
     trouble: Mutex<Option<String>>,
@@ -54,7 +54,7 @@ pub(crate) struct Method<'a> {
     pub(crate) class: Class,
     /// Whether members without a leader refuse the call, instead of waiting for one.
     pub(crate) needs_leader: bool,
-    /// The interval at which the server may batch the events of a watch; `None` to send them at once.
+    /// The interval at which the server may batch the events of a watch; `None` to send them immediately.
     pub(crate) gather: Option<Duration>,
     /// The headers of the original caller, if a proxy forwards its call.
     pub(crate) foreign: Option<&'a HeaderMap>,
@@ -122,7 +122,7 @@ impl From<Failed> for Error {
     }
 }
 
-/// The state of a call that is needed if the time limit is reached.
+/// The progress of a call, kept for handling a timeout.
 #[derive(Debug, Default)]
 struct Notes {
     reason: Option<String>,
@@ -293,9 +293,9 @@ impl Engine {
         Ok((first_reply(&mut talk, method.shape).await?, talk))
     }
 
-    /// Checks that the member has a leader. A member that has not noticed the loss of its leader would
-    /// forward a write to it. The write would get no reply, and its result would be unknown. This check, in
-    /// contrast, can be repeated safely.
+    /// Checks that the member has a leader. A member that has not noticed the loss of its leader would forward a write
+    /// to the lost leader. The write would get no reply, and its result would be unknown. This check, in contrast, can
+    /// be repeated safely.
     async fn find_leader(&self, connection: &Connection, head: Head) -> Result<(), Failure> {
         let question = framed(&wire::MemberList { linearizable: true });
         let shape = head.shape;
@@ -315,7 +315,7 @@ impl Engine {
         }
     }
 
-    /// Sends a request to the member that handles another call, on the same connection. The place comes from
+    /// Sends a request to the member that handles another call, on the same connection. `place` comes from
     /// [`Talk::place`].
     pub(crate) fn ask_beside(
         &self,

@@ -32,7 +32,7 @@ impl Get {
         self
     }
 
-    /// Reads the data of the member that is asked, which may be old. This is cheaper and works without a
+    /// Reads from the local state of the responding member, which may be stale. This is cheaper and works without a
     /// leader.
     pub fn serializable(mut self) -> Get {
         self.serializable = true;

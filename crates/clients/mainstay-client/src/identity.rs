@@ -17,7 +17,7 @@ pub(crate) struct Identity {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Token {
-    /// Distinguishes a token from the previous one.
+    /// A sequence number that distinguishes this token from earlier tokens.
     pub(crate) number: u64,
     pub(crate) value: Option<HeaderValue>,
 }

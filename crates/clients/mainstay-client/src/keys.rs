@@ -17,7 +17,7 @@ use crate::Key;
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Keys {
-    /// The first key. It may be empty, although no key is.
+    /// The first key. It may be empty, although a stored key never is.
     start: Bytes,
     end: End,
 }
@@ -79,8 +79,8 @@ impl Keys {
         let zero = || Bytes::from_static(b"\0");
         let end = match &self.end {
             End::One => Bytes::new(),
-            // No key comes before these ends. On the wire they would mean "only this key" and "no end", so an
-            // empty range is sent instead.
+            // No key sorts before an end of `""` or `"\0"`. On the wire these ends would mean "only this key" and "no
+            // end", so an empty range is sent instead.
             End::Before(end) if namespace.is_empty() && matches!(&end[..], b"" | b"\0") => {
                 let start = self.start.clone().max(Bytes::from_static(b"\x01"));
                 return (start.clone(), start);
@@ -89,8 +89,8 @@ impl Keys {
             End::Open => end_of_prefix(namespace).unwrap_or_else(zero),
         };
         let start = join(namespace, &self.start);
-        // An empty key is only replaced in ranges. The server refuses a request for a single empty key, as it
-        // should.
+        // An empty start key is replaced with a zero byte only in ranges. The server refuses a request for a single
+        // empty key, as it should.
         let start = if start.is_empty() && self.end != End::One { zero() } else { start };
         (start, end)
     }

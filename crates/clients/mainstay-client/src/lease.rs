@@ -40,7 +40,7 @@ impl Lease {
         self.id
     }
 
-    /// The TTL, which starts again with each renewal. The server may have raised a TTL that was too short.
+    /// The TTL, which each renewal resets. The server may have raised a TTL that was too short.
     #[must_use]
     pub fn ttl(&self) -> Duration {
         self.ttl
@@ -100,7 +100,7 @@ async fn grant(client: Client, request: wire::LeaseGrant) -> Result<(Revoker, Du
 }
 
 /// Runs a task to completion even if the caller stops waiting, because a sent request cannot be cancelled. If
-/// the caller has stopped waiting, the result is dropped, which undoes its effect.
+/// the caller has stopped waiting, the result is dropped, and its destructor undoes the request.
 pub(crate) async fn finish<T: Send + 'static>(
     work: impl Future<Output = Result<T, Error>> + Send + 'static,
 ) -> Result<T, Error> {
@@ -198,7 +198,7 @@ mod tests {
                     let mut replies = answer.send_response(Response::new(()), false).unwrap();
                     replies.send_data(framed(&wire::LeaseReply { id: 7, ttl: 5 }), false).unwrap();
                     while let Some(Ok(_)) = requests.data().await {}
-                    // etcd's proxy ends each such call like this.
+                    // etcd's gRPC proxy ends a keepalive call with `CANCELLED` once its request stream ends.
                     let mut end = HeaderMap::new();
                     end.insert("grpc-status", HeaderValue::from_static("1"));
                     replies.send_trailers(end).unwrap();

@@ -170,9 +170,9 @@ impl Client {
             failure: vec![wire::RequestOp { request: Some(read) }],
         };
         let class = match expected {
-            // After a deletion, the key is absent again. A delayed first attempt would then restore it.
+            // Not safe to retry: if the key is created and then deleted, a delayed first attempt would create it again.
             Revision(0) => Class::Write,
-            // A key never returns to an earlier revision, so a second attempt cannot succeed.
+            // A key never returns to an earlier revision, so at most one attempt can succeed.
             _ => Class::Repeatable,
         };
         let answered = self.open::<wire::TxnResponse>(Method::new(crate::txn::PATH, class), &request).await?;

@@ -19,7 +19,7 @@ pub(crate) const PATH: &str = "/etcdserverpb.KV/Range";
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Listing {
-    /// The revision. A watch that starts at the next one misses nothing.
+    /// The revision. A watch that starts at the next revision misses nothing.
     pub revision: Revision,
     /// The entries, sorted by key.
     pub entries: Vec<Entry>,
@@ -49,7 +49,7 @@ pub struct Range {
     client: Client,
     /// Keys that have not been requested yet; `None` after the last page.
     rest: Option<Keys>,
-    /// The revision of the first page; 0 before it.
+    /// The revision of the first page; 0 until that page is read.
     revision: Revision,
     serializable: bool,
     keys_only: bool,
@@ -91,7 +91,7 @@ impl Range {
         self
     }
 
-    /// Reads the data of the member that is asked, which may be old. This is cheaper and works without a
+    /// Reads from the local state of the responding member, which may be stale. This is cheaper and works without a
     /// leader.
     pub fn serializable(mut self) -> Range {
         self.serializable = true;

@@ -67,13 +67,13 @@ pub enum Kind {
     Write,
 }
 
-/// What a bidirectional call demands of the server.
+/// Options that a bidirectional call requests from the server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Demands {
     /// Members without a leader refuse the call, instead of waiting for one.
     pub leader: bool,
-    /// The events of a watch may be batched at this interval. Only Mainstay supports this; other servers send
-    /// events at once.
+    /// The events of a watch may be batched at this interval. Only Mainstay supports this; other servers send events
+    /// immediately.
     pub gather: Option<Duration>,
 }
 
@@ -84,7 +84,7 @@ pub enum Refusal {
     Refused {
         /// The gRPC status code.
         code: u32,
-        /// The server's message, or that of Go's library.
+        /// The server's message, or the message that Go's gRPC library would produce.
         message: String,
     },
     /// The time limit was reached. Contains the last error, if there was one.
@@ -139,7 +139,7 @@ pub struct Passed<'a> {
 /// How long a forwarded call waits for a reachable endpoint. This is enough for a cluster with a single
 /// member to restart.
 const REACH: Duration = Duration::from_secs(3);
-/// Maximum number of refusals because of temporary problems, for a call without a time limit.
+/// Maximum number of transient refusals, for a call without a time limit.
 const REFUSALS_MAX: u32 = 100;
 
 /// A client of one cluster. Clones share connections.

@@ -20,7 +20,7 @@ use crate::{
     lease::{Revoker, renew},
 };
 
-/// The per-key locks with which the tasks of one session take turns.
+/// Per-key mutexes that serialize the tasks of one session.
 type Turns = std::sync::Mutex<std::collections::HashMap<Key, Arc<Mutex<()>>>>;
 
 /// A lease that is renewed as long as the session exists. Clones share it. When the last clone is dropped,
@@ -143,7 +143,7 @@ impl Session {
         }
     }
 
-    /// The lock with which the tasks of this session take turns for a key.
+    /// The mutex that serializes this session's tasks on a key.
     pub(crate) fn turn(&self, key: &Key) -> Arc<Mutex<()>> {
         let mut turns = self.0.turns.lock().unwrap_or_else(PoisonError::into_inner);
         if turns.len() == turns.capacity() {

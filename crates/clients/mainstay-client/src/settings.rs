@@ -87,8 +87,7 @@ impl Settings {
         self
     }
 
-    /// Sets the trusted authorities and the client certificate. By default, `https` uses the authorities of
-    /// the operating system.
+    /// Sets the trusted CAs and the client certificate. By default, `https` uses the operating system's CAs.
     #[must_use]
     pub fn tls(mut self, tls: Tls) -> Settings {
         self.tls = Some(tls);
@@ -132,13 +131,13 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// Trusts the authorities of the operating system, without a client certificate.
+    /// Trusts the operating system's CAs, without a client certificate.
     #[must_use]
     pub fn new() -> Tls {
         Tls::default()
     }
 
-    /// Trusts servers whose certificates are signed by an authority in this file.
+    /// Trusts servers whose certificates are signed by a CA in this file.
     #[must_use]
     pub fn ca(mut self, file: impl Into<PathBuf>) -> Tls {
         self.ca = Some(file.into());

@@ -53,8 +53,8 @@ impl Snapshot {
     /// The next piece; `None` after the last.
     ///
     /// # Errors
-    /// `Unavailable` if the connection breaks. In this case start again, because the files of other members
-    /// differ.
+    /// `Unavailable` if the connection breaks. Restart the download in this case: it cannot resume, because each
+    /// member's database file is different.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         if let Some(piece) = self.first.take() {
             return Ok(Some(piece));

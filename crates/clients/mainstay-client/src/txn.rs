@@ -27,7 +27,7 @@ pub struct Compare {
     target: i32,
     result: i32,
     operand: Operand,
-    /// The namespace of `keys`, if it differs from that of the transaction.
+    /// The namespace of `keys`, if it differs from the transaction's namespace.
     namespace: Option<Bytes>,
 }
 
@@ -111,7 +111,7 @@ impl Compare {
         Compare::create_revision(keys).equals(Revision(0))
     }
 
-    /// Uses this namespace instead of that of the transaction.
+    /// Uses this namespace instead of the transaction's namespace.
     pub(crate) fn within(self, namespace: Bytes) -> Compare {
         Compare { namespace: Some(namespace), ..self }
     }

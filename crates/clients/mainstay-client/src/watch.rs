@@ -65,8 +65,8 @@ impl IntoFuture for WatchOptions {
                 key,
                 range_end,
                 start_revision: 0,
-                // Progress replies are always requested, so that the position of a quiet watch is not
-                // compacted.
+                // Progress replies are always requested, so that an idle watch advances its resume revision ahead of
+                // compaction.
                 progress_notify: true,
                 prev_kv: self.previous,
                 fragment: true,
@@ -141,7 +141,7 @@ pub struct Watch {
     /// A task that opens a new stream. It continues even if the caller does not poll [`Watch::next`].
     opening: JoinSet<Result<Opened, Error>>,
     pause: Pause,
-    /// The number of an expired token.
+    /// The sequence number of an expired token.
     old_token: Option<u64>,
     /// Whether there is a new token that no server has accepted yet.
     logged_in: bool,
@@ -194,8 +194,8 @@ impl Watch {
     /// watch was created [`with_progress`](WatchOptions::with_progress).
     ///
     /// The server does not reply while the watch is catching up, and a reply can be lost with the connection,
-    /// so repeat the request after a while. A reply that adds nothing to [`Watch::position`] is not returned,
-    /// so check the position first. Members with [unreliable progress](Watch::tells_progress) are not asked.
+    /// so repeat the request after a while. A reply that does not advance [`Watch::position`] is not returned, so check
+    /// the position first. Members with [unreliable progress](Watch::tells_progress) are not asked.
     pub fn ask_progress(&mut self) {
         if let (true, Some(talk)) = (self.tells_progress, &mut self.talk) {
             talk.send(&wire::WatchRequest { order: Some(WatchOrder::Progress(wire::Nothing {})) });

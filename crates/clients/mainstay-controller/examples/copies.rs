@@ -1,6 +1,6 @@
-//! A small controller. For each key `example/wishes/NAME` with a number, it keeps that many keys
-//! `example/copies/NAME/0`, `/1` and so on. If several processes run it, one is active, and another one takes
-//! over if it dies.
+//! A small controller. For each key `example/wishes/NAME` whose value is a number, it maintains that many keys
+//! `example/copies/NAME/0`, `/1` and so on. If several processes run it, one is active, and another one takes over if
+//! it dies.
 //!
 //! ```sh
 //! mainstay demo --stay                       # shows its endpoint

@@ -127,7 +127,7 @@ fn memory_is_bounded_by_size_and_age() {
     assert!(history.at(Revision(7)).is_ok() && history.at(Revision(6)).is_err());
     history.apply(changes(10, ""), Duration::from_secs(61));
     assert_eq!((history.steps.len(), history.newest().len()), (1, 8));
-    // Each state needs some map nodes of its own.
+    // The map nodes that each state copies count towards the size.
     let words: Vec<_> = (0..1000).map(|key| format!("k{key:03}=1")).collect();
     let unlimited = Bounds { age_max: Duration::MAX, bytes_max: usize::MAX };
     let mut many = History::new(snapshot(1, &words.join(" ")), unlimited);

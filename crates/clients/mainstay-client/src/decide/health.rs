@@ -9,7 +9,7 @@ use super::retry::{Failure, LEARNER, NO_LEADER};
 pub enum Health {
     /// It has a leader, and reports that it can serve.
     Serving,
-    /// It was not checked recently, or it refuses connections, which costs a call no time.
+    /// It was not checked recently, or it refuses connections. A refused connection fails fast, so trying it is cheap.
     #[default]
     Unknown,
     /// It responds, but cannot serve writes and linearizable reads.
@@ -30,14 +30,15 @@ const IN_USE: Duration = Duration::from_secs(5);
 /// leader at the same moment.
 const GRACE: Duration = Duration::from_secs(1);
 /// How long a member may be unable to serve before its calls are aborted. This is longer than an election,
-/// because aborting the writes that wait for one would leave their result unknown.
+/// because aborting writes that wait for a new leader would leave their result unknown.
 const ELECTION_GRACE: Duration = Duration::from_secs(2);
 
 /// The status `SERVING` of gRPC's health service.
 const SERVING: i32 = 1;
 
 impl Health {
-    /// Interprets the reply to a check that requires a leader. etcd reports `SERVING` even without one.
+    /// Interprets the reply to a health check. The check is sent as requiring a leader, because etcd otherwise reports
+    /// `SERVING` even without a leader.
     pub(crate) fn of(reply: &Result<i32, Failure>) -> Health {
         match reply {
             Ok(SERVING) => Health::Serving,
@@ -56,7 +57,7 @@ impl Health {
     }
 }
 
-/// Whether the failure of any call shows that the member cannot serve.
+/// Whether this failure, of any kind of call, shows that the member cannot serve.
 pub(crate) fn is_inability(failure: &Failure) -> bool {
     matches!(failure, Failure::Refused { message, .. } | Failure::NotReady { message, .. }
         if message == NO_LEADER || message == LEARNER)
@@ -69,7 +70,7 @@ pub struct Roster(Vec<Record>);
 #[derive(Clone, Copy, Debug, Default)]
 struct Record {
     health: Health,
-    /// When it got this health.
+    /// When the member entered this health state.
     since: Duration,
     /// When this health was last confirmed.
     checked: Option<Duration>,
@@ -84,7 +85,7 @@ fn within(moment: Option<Duration>, time: Duration, now: Duration) -> bool {
 }
 
 impl Roster {
-    /// Nothing is known yet about this number of members.
+    /// A roster of `members` members, all of unknown health.
     #[must_use]
     pub fn new(members: usize) -> Roster {
         Roster(vec![Record::default(); members])
@@ -112,7 +113,7 @@ impl Roster {
     }
 
     /// Whether a member must be checked now. An idle client checks no members. A busy client checks only the
-    /// members that it uses, until one of them is in trouble.
+    /// members that it uses, until one of them is unhealthy, and then checks all members.
     pub(crate) fn is_due(&self, member: usize, now: Duration) -> bool {
         let needs_other = |(at, record): (usize, &Record)| {
             within(record.used.max(record.streamed), IN_USE, now) && self.health(at, now) > Health::Unknown

@@ -37,7 +37,7 @@ impl Pages {
         self.keys = fitting.clamp(1, (self.keys * 4).min(KEYS_MAX));
     }
 
-    /// Reduces the size after a page that would have had this many bytes.
+    /// Reduces the page size after a page of `bytes` bytes was refused as too large.
     pub(crate) fn was_too_large(&mut self, bytes: usize) {
         let fitting = self.keys.saturating_mul(PAGE_BYTES) / bytes.max(1);
         self.keys = fitting.clamp(1, (self.keys / 2).max(1));

@@ -7,8 +7,8 @@ use std::time::Duration;
 const MARGIN_PART: u32 = 10;
 /// The number of renewals in a TTL.
 const RENEWALS: u32 = 3;
-/// Each attempt may take half of the remaining time. A slow server then has time to respond, and there are
-/// further attempts if members accept connections but do not respond.
+/// Each attempt times out after half of the remaining time. This gives a slow server time to respond, and leaves time
+/// to retry if a member accepts connections but does not respond.
 const ATTEMPT_PART: u32 = 2;
 /// Each attempt gets at least a twentieth of the TTL, because a server rarely responds in less time.
 const ATTEMPT_MIN_PART: u32 = 20;
@@ -16,7 +16,7 @@ const ATTEMPT_MIN_PART: u32 = 20;
 /// The state of a lease that is kept alive.
 #[derive(Clone, Copy, Debug)]
 pub struct Renewal {
-    /// When the last successful request was sent. The server counts the TTL from a later time.
+    /// When the last successful request was sent. The server starts the TTL later, so this errs on the safe side.
     since: Duration,
     ttl: Duration,
 }
@@ -24,7 +24,7 @@ pub struct Renewal {
 /// The next action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Renew the lease, and wait for the reply for at most this time.
+    /// Renew the lease, with this timeout.
     Renew(Duration),
     /// Wait for this time.
     Wait(Duration),

@@ -8,7 +8,7 @@ use crate::Error;
 /// Whether a request may be sent again although the previous attempt may have been executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Class {
-    /// The request changes nothing, or nothing that matters if it fails.
+    /// The request changes nothing, or its effect is harmless if the call fails.
     Read,
     /// The request writes. It is only sent again if it was certainly not executed.
     Write,
@@ -23,7 +23,8 @@ pub(crate) enum Manner {
     /// Requests that were certainly not executed are sent again, whatever the server replied.
     Persistent,
     /// The reply of a server is final, except for a read if the server is unavailable. Go's client does the
-    /// same, and tools print the reply. A write also goes to the next member if this one has no leader.
+    /// same, and tools print the reply. A write is still retried on the next member if the current member has no
+    /// leader.
     Plain,
 }
 
@@ -65,7 +66,7 @@ pub(crate) enum Next {
     },
     /// Get a new token, then try again.
     LogIn,
-    /// Try the same endpoint again: the users changed while it checked the request.
+    /// Try the same endpoint again: the auth revision changed while the server checked the request.
     Again,
     /// Return the error to the caller.
     Fail,
@@ -125,7 +126,7 @@ impl Failure {
         matches!(self.next(Class::Read, Asker::Foreign, Manner::Persistent), Next::Retry { .. })
     }
 
-    /// Converts the error of the check for a leader, after which the actual request was not sent.
+    /// Converts a failure of the leader check that precedes a request. The request itself was not sent.
     pub(crate) fn of_question(self) -> Failure {
         match self {
             Failure::Refused { code, message } if message != LEARNER => Failure::NotReady { code, message },
@@ -134,7 +135,7 @@ impl Failure {
     }
 
     /// Whether this failure remains the result of a round even if the remaining members cannot be reached.
-    /// Their absence is probably why there is no leader.
+    /// Those members being down is probably why there is no leader.
     pub(crate) fn explains_others(&self) -> bool {
         matches!(self, Failure::Refused { message, .. } if message == NO_LEADER)
     }
@@ -145,7 +146,7 @@ impl Failure {
     }
 
     /// Converts the failure into an error for the caller. [`crate::Client`] handles compacted revisions,
-    /// because it has to request the oldest one.
+    /// because the oldest readable revision needs another request.
     pub(crate) fn into_error(self) -> Error {
         let (code, message) = match self {
             Failure::NotSent(reason) | Failure::Broken(reason) => return Error::Unavailable { reason },
@@ -179,7 +180,7 @@ pub(crate) const COMPACTED: &str = "etcdserver: mvcc: required revision has been
 pub(crate) const AUTH_IS_OFF: &str = "etcdserver: authentication is not enabled";
 pub(crate) const LEASE_EXISTS: &str = "etcdserver: lease already exists";
 
-/// How long to continue if no member executes the call.
+/// How long to keep retrying if no member executes the call.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Patience {
     pub(crate) manner: Manner,
@@ -190,7 +191,7 @@ pub(crate) struct Patience {
 }
 
 impl Patience {
-    /// No limit except that of the call.
+    /// No limit except the call's timeout.
     pub(crate) const ENDLESS: Patience =
         Patience { manner: Manner::Persistent, unreached: Duration::MAX, refusals: u32::MAX };
     /// Tries each member once.
@@ -245,10 +246,10 @@ impl Tally {
     }
 }
 
-/// Maximum number of immediate attempts, in case users change all the time.
+/// Maximum number of immediate retries, in case the auth revision keeps changing.
 const AGAIN_MAX: u32 = 100;
 
-/// The pause before all endpoints are tried again.
+/// The backoff before all endpoints are tried again.
 #[derive(Debug, Default)]
 pub struct Pause(u32);
 

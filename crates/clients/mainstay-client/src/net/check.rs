@@ -33,7 +33,7 @@ pub(super) async fn check(member: &Member) -> Result<Health, String> {
         let mut steps = 0;
         while steps < SILENT_STEPS {
             sleep(STEP).await;
-            // A large reply to another call may be ahead of this one.
+            // A large reply to another call may be delaying the reply to the check.
             let is_heard = opened.get().is_some_and(|connection| connection.load.silence() < STEP);
             steps = if is_heard { 0 } else { steps + 1 };
         }

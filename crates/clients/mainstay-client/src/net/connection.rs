@@ -33,8 +33,8 @@ const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
 /// Minimum time between pings. etcd closes connections of clients that ping more often than every 5 seconds.
 const PING_GAP: Duration = Duration::from_secs(6);
 
-/// Number of streams that stay free, if the server limits them. They are for calls that choose the connection
-/// at the same time, and for short calls when all connections are full.
+/// Number of streams kept in reserve if the server limits concurrent streams. The reserve covers concurrent calls that
+/// pick the same connection, and short calls when all connections are full.
 const SPARE_STREAMS: usize = 8;
 
 /// The error if a server accepts the connection but does not respond.

@@ -20,12 +20,12 @@ use tokio_rustls::TlsConnector;
 
 use super::{Endpoint, connection::Load, race::first, reason};
 
-/// Time without data before the kernel checks the connection, as in Go. Connections without calls are not
-/// pinged, so the loss of a machine would otherwise go unnoticed.
+/// Idle time before TCP keepalive probes start, as in Go. Connections without calls are not pinged, so the loss of a
+/// machine would otherwise go unnoticed.
 const KERNEL_KEEPALIVE: Duration = Duration::from_secs(15);
 
 /// How long sent data may stay unacknowledged. Otherwise the kernel would retransmit it for 15 minutes after
-/// the loss of a machine, and calls without a time limit, such as a proxy's, would wait just as long.
+/// the loss of a machine, and calls without a time limit, such as those that a proxy forwards, would wait just as long.
 #[cfg(target_os = "linux")]
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(20);
 
@@ -33,7 +33,8 @@ const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(20);
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
-/// Connects to an endpoint. The certificate must have `name`, or else the endpoint's host.
+/// Connects to an endpoint. The server's certificate must be valid for `name` if given, otherwise for the endpoint's
+/// host.
 ///
 /// # Errors
 /// Returns an I/O error; [`reason::of`] converts it into text.

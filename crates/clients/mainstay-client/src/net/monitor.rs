@@ -1,4 +1,4 @@
-//! Checks the members of a pool in the background. [`Roster`] decides when, and what to do with the results.
+//! Checks the members of a pool in the background. [`Roster`] decides when to check and how to act on the results.
 
 use std::{
     sync::{
@@ -38,7 +38,8 @@ impl Monitor {
         Monitor { shared: Arc::new(shared), tasks: Mutex::default() }
     }
 
-    /// Starts the tasks unless they are running. They also stop with their runtime, which a client can outlive.
+    /// Starts the tasks unless they are running. They may need a restart, because a client can outlive the runtime that
+    /// ran them.
     pub(super) fn start(&self, members: &[Arc<Member>]) {
         let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
         if tasks.iter().all(AbortHandle::is_finished) {

@@ -31,7 +31,7 @@ use crate::{
 /// Maximum number of connections to a member. A new connection is opened when all streams that the server
 /// allows are in use. At this limit, calls wait for a free stream instead.
 const CONNECTIONS_MAX: usize = 64;
-/// After this time without data from a member, it is checked before it gets a write.
+/// A member that has sent no data for this long is checked before it gets a write.
 const IDLE: Duration = Duration::from_secs(3);
 
 /// The endpoints of a cluster, and how to connect to them.
@@ -160,7 +160,8 @@ impl Pool {
         self.members[member].kept().retain(|kept| !Arc::ptr_eq(&kept.load, &broken.load));
     }
 
-    /// Whether the leader may have been lost. Other members forward writes to it until they notice.
+    /// Whether the leader may have been lost. Other members keep forwarding writes to a lost leader until they notice
+    /// the loss.
     pub(crate) fn is_shaken(&self) -> bool {
         self.shaken.load(Ordering::Relaxed)
     }
@@ -283,7 +284,7 @@ impl Member {
         if kept.len() < before {
             self.shaken.store(true, Ordering::Relaxed);
         }
-        // Only one connection without calls is kept for later.
+        // At most one idle connection is kept.
         kept.retain(|connection| connection.load.calls() > 0 || !std::mem::replace(&mut has_unused, true));
         match kept.iter().find(|connection| !connection.is_full()) {
             None if kept.len() >= CONNECTIONS_MAX => least_used(&kept),

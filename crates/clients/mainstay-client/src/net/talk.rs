@@ -249,8 +249,8 @@ pub(crate) fn decoded<A: Message + Default>(reply: &[u8]) -> Result<A, Failure> 
 }
 
 fn broken(error: h2::Error) -> Failure {
-    // In both cases, the server has not processed the request. When a server closes a connection, it names
-    // the last stream that it has processed, and later ones end with this error.
+    // After REFUSED_STREAM or GOAWAY, the server has not processed the request. GOAWAY names the last stream that the
+    // server has processed, and only later streams fail with that error.
     let untouched =
         error.reason() == Some(Reason::REFUSED_STREAM) || (error.is_go_away() && error.is_remote());
     match untouched {

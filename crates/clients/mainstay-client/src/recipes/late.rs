@@ -1,7 +1,7 @@
-//! Deletes keys that are created after their owner has left.
+//! Deletes lock and election keys that a delayed request creates after their owner has left the queue.
 //!
 //! After a broken connection, the request that creates a key is sent again. The first request may still be
-//! executed much later, after the key was deleted. The new key would then block all other sessions until its
+//! executed much later, after the key was deleted. The new key would then block all other sessions until its own
 //! session ends.
 
 use std::time::Duration;
@@ -53,7 +53,7 @@ async fn delete_next(client: &Client, lease: LeaseId, key: &Key, turn: &Mutex<()
         };
     };
     {
-        // If a task was using the key, it has deleted it by now.
+        // Once this lock is acquired, any task that was using the key has deleted the key.
         let _turn = turn.lock().await;
         let same = Compare::create_revision(key).equals(entry.create_revision);
         let txn = client.txn().when(same).when(Compare::lease(key).equals(lease)).then(Op::delete(key));

@@ -34,12 +34,12 @@ pub(crate) struct Ticket {
     pub(crate) found: bool,
     others: Keys,
     what: &'static str,
-    /// A revision at which the key was at the front, if it has been there.
+    /// A revision at which the key was at the front of the queue; `None` if it has not reached the front.
     pub(super) front: Option<Revision>,
     /// Whether another request that creates the key may still be executed.
     late: bool,
-    /// Tasks of the same session share its key, and take turns. `None` for a key that stays until the session
-    /// ends, and after the key was deleted.
+    /// The guard that gives this task exclusive use of the key, which all tasks of the session share. `None` for a key
+    /// that stays until the session ends, and after the key was deleted.
     turn: Option<OwnedMutexGuard<()>>,
     /// The runtime that deletes the key. A thread without a runtime may drop this value while the session
     /// still exists.
@@ -61,8 +61,8 @@ impl Ticket {
         Ticket::take_in_turn(session, claim, Some(turn)).await
     }
 
-    /// Like [`Ticket::take`], for a caller that already has the turn. Without a turn, the key stays until the
-    /// session ends: other tasks of the session may rely on it, so neither a failure nor dropping the result
+    /// Like [`Ticket::take`], for a caller that already holds the guard `turn`. If `turn` is `None`, the key stays
+    /// until the session ends: other tasks of the session may rely on it, so neither a failure nor dropping the result
     /// deletes it.
     pub(crate) async fn take_in_turn(
         session: &Session,
@@ -87,7 +87,8 @@ impl Ticket {
         turn: Option<OwnedMutexGuard<()>>,
     ) -> Result<Option<Ticket>, Error> {
         let Claim { key, value, others, what } = claim;
-        // Created before the request: if the reply is lost, dropping it deletes the key that may exist.
+        // The `Ticket` is created before the request is sent. If the reply is lost, dropping the `Ticket` deletes the
+        // key, which may have been created.
         let mut place = Ticket {
             session,
             key,
@@ -134,7 +135,7 @@ impl Ticket {
         self.front.is_some()
     }
 
-    /// Waits until the key is at the front. Returns a revision at which it was.
+    /// Waits until the key is at the front. Returns a revision at which it was at the front.
     ///
     /// # Errors
     /// `Lost` if the key or the session has ended.

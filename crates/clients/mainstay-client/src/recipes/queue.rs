@@ -11,10 +11,10 @@ use crate::{
     decide::retry::Class, wire,
 };
 
-/// Maximum number of items in a list. The server sorts the whole queue for each list, so a consumer of a long
-/// queue requests many at once.
+/// Maximum number of items per list request. The server sorts the whole queue for each request, so a consumer of a long
+/// queue fetches many items at a time.
 const LISTED_MAX: i64 = 4096;
-/// Each list is longer than the previous one by this factor.
+/// The limit of each list request grows by this factor.
 const GROWTH: i64 = 8;
 /// The list counts as stale once this many items in a row were already removed by other consumers.
 const MISSES_MAX: u32 = 8;
@@ -141,7 +141,7 @@ impl Queue {
     }
 }
 
-/// The oldest items, up to the end of the last list.
+/// The oldest items, cached from the last list request.
 #[derive(Debug, Default)]
 struct Listed {
     /// The keys and their last revisions, oldest first.

@@ -26,7 +26,7 @@ fn a_write_is_in_doubt_unless_it_was_certainly_not_executed() {
     }
     let stale = refused(16, "etcdserver: invalid auth token");
     assert_eq!(stale.next(Class::Read, Asker::Nameless, Manner::Persistent), Next::Fail);
-    // This message can also answer a login, which must not wait for another login.
+    // A login can also fail with this message, and must then not wait for another login.
     for (asker, next) in
         [(Asker::User, Next::LogIn), (Asker::Nameless, Next::Again), (Asker::Foreign, Next::Fail)]
     {
@@ -59,7 +59,7 @@ fn a_failed_check_for_a_leader_leaves_no_doubt() {
     assert!(timed_out.may_pass() && !refused(7, "etcdserver: permission denied").may_pass());
     let after = timed_out.of_question().next(Class::Write, Asker::Nameless, Manner::Plain);
     assert_eq!(after, retry(false, false));
-    // A refusal by a learner is kept, because it matters whether there are other members.
+    // A learner's refusal is kept unchanged, because the call gives up if all members are learners.
     assert_eq!(refused(9, LEARNER).of_question(), refused(9, LEARNER));
 }
 
