@@ -196,7 +196,7 @@ pub(crate) enum RawStream {
 #[derive(Clone)]
 pub(crate) struct ThreadQueue {
     pub(crate) sender: mpsc::UnboundedSender<Accepted>,
-    /// The number of its connections.
+    /// The number of connections that the thread serves.
     pub(crate) load: Arc<AtomicUsize>,
 }
 
@@ -209,7 +209,7 @@ pub(crate) struct Purpose {
     pub(crate) mixed: bool,
 }
 
-/// Accepts connections and gives each to the thread with the fewest.
+/// Accepts connections and assigns each to the thread that has the fewest connections.
 pub(crate) struct Dispatcher {
     pub(crate) queues: Vec<ThreadQueue>,
     pub(crate) places: Arc<Semaphore>,
@@ -346,8 +346,7 @@ mod tests {
         assert!(count < 130, "{count} attempts in two minutes");
     }
 
-    /// This happens with `less` behind `curl`. With a timeout in the kernel, such a client would count as
-    /// dead.
+    /// A client stops reading when `curl` is piped into `less`. A TCP user timeout would treat such a client as dead.
     #[test]
     fn a_client_may_stop_reading() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -14,8 +14,8 @@ use crate::{
 
 /// A flag byte and a big-endian length.
 pub const PREFIX_LEN: usize = 5;
-/// Maximum number of bytes by which the buffer for a message grows at a time. The announced length of a
-/// message alone thus allocates nothing.
+/// Maximum number of bytes by which the buffer for a message grows at a time. A client therefore cannot force
+/// an allocation just by declaring a large length.
 const GROW_MAX: usize = 256 << 10;
 /// Longest message that can be sent, in bytes.
 const SEND_MAX: usize = i32::MAX as usize;
@@ -88,13 +88,13 @@ impl Framed {
         }
     }
 
-    /// Sets whether the first message must also begin before the timeout, as clients send it with the head.
+    /// Sets whether the first message must also begin before the timeout. Clients normally send it with the headers.
     pub fn set_due(&mut self, is_due: bool) {
         self.is_due = is_due;
     }
 
-    /// The first message, if all of it has arrived. Otherwise [`Framed::next`] returns it. Most messages come
-    /// with the head of their request, and a future would cost more than the rest of reading them.
+    /// The first message, if all of it has arrived. Otherwise [`Framed::next`] returns it. Most messages
+    /// arrive with the request headers, and creating a future would cost more than reading the message.
     pub fn first(&mut self) -> Result<Option<Bytes>, ReadError> {
         let Some(mut chunk) = self.body.arrived() else { return Ok(None) };
         if chunk.first() == Some(&0) && self.framed_len(&chunk)? == Some(chunk.len()) {
@@ -148,7 +148,7 @@ impl Framed {
         if held { Ok(()) } else { Err(ReadError::Refused(Status::over_budget())) }
     }
 
-    /// Allows the client to send more, as many bytes as were consumed. Dropping the body does the same.
+    /// Returns the consumed bytes to the client's flow-control window. Dropping the body does the same.
     #[inline]
     pub fn release(&mut self) {
         let n = std::mem::take(&mut self.unreleased);
@@ -269,7 +269,7 @@ pub fn is_compressed(len: usize, encoding: Encoding) -> bool {
     encoding == Encoding::Gzip && COMPRESSED.contains(&len)
 }
 
-/// Writes a reply after its prefix. `append` adds the message, which `look` then sees.
+/// Writes the prefix and then the reply. `append` adds the message, and `look` is called with its bytes.
 pub fn write(
     prefix: [u8; PREFIX_LEN],
     out: &mut Vec<u8>,
@@ -284,13 +284,13 @@ pub fn write(
 
 /// Appends a message of `len` bytes.
 pub fn append(message: &impl Message, len: usize, out: &mut Vec<u8>) {
-    // In prost, each byte of a number costs one store when written to a slice, but a function call for a vector.
+    // prost writes each byte of an integer with one store into a slice, but with a function call into a `Vec`.
     let begin = out.len();
     out.resize(begin + len, 0);
     message.encode(&mut &mut out[begin..]).expect("it has this length");
 }
 
-/// A reply with its prefix. `look` sees the message before it is compressed.
+/// A reply with its prefix. `look` is called with the uncompressed message.
 ///
 /// # Errors
 /// Like [`prefix`].

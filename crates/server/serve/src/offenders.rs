@@ -52,7 +52,7 @@ struct Record {
 pub(crate) struct Penalty {
     /// Offences of this address, including this one.
     pub(crate) offences: u32,
-    /// How long the socket stays open, and its slot; `None` if all slots are taken.
+    /// How long the socket stays open, and the slot reserved for it; `None` if all slots are taken.
     pub(crate) hold: Option<(Duration, HoldSlot)>,
 }
 

@@ -1,5 +1,5 @@
-//! A timeout for messages and replies that a client has only partly sent or read, because they occupy memory
-//! that others need.
+//! A timeout for requests that a client has only partly sent and replies that it has only partly read. Both
+//! occupy memory that other clients need.
 
 use std::{
     future::{Future, poll_fn},

@@ -1,8 +1,8 @@
 //! Lets a task wait until the thread has polled all sockets once.
 //!
-//! It is not enough that a task wakes itself: the runtime runs up to 61 such tasks before it polls the
-//! sockets again. `yield_now` alone is not enough either, because any other wake-up ends it, for example from
-//! a call that the client has reset.
+//! A task cannot simply wake itself: the runtime runs up to 61 such tasks before it polls the sockets again.
+//! `yield_now` alone is not enough either, because any other wake-up ends it, for example from a call that
+//! the client has reset.
 
 use std::{
     future::{Future, poll_fn},
@@ -14,7 +14,7 @@ use std::{
     task::{Context, Poll, Wake, Waker},
 };
 
-/// Ends when the thread has polled its sockets.
+/// A pause that ends when the thread has polled its sockets.
 #[derive(Debug)]
 pub(crate) struct Pause(Arc<PauseEnd>);
 
@@ -32,7 +32,7 @@ impl Wake for PauseEnd {
 }
 
 impl Pause {
-    /// Begins a pause. It wakes the task of `cx` at its end.
+    /// Begins a pause. The task of `cx` is woken when the pause ends.
     pub(crate) fn begin(cx: &Context<'_>) -> Pause {
         let bell = Arc::new(PauseEnd { rang: AtomicBool::new(false), task: cx.waker().clone() });
         let waker = Waker::from(Arc::clone(&bell));

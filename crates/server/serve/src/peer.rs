@@ -34,8 +34,8 @@ impl Peer {
         self.must_reconnect.set(true);
     }
 
-    /// The number of open requests of an HTTP/2 connection. Each has a clone of the peer, and so has the
-    /// connection.
+    /// The number of open requests of an HTTP/2 connection. Each request holds a reference to this `Peer`,
+    /// and the connection holds one more.
     pub fn open_requests(self: &Rc<Self>) -> usize {
         Rc::strong_count(self) - 1
     }

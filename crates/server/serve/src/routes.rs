@@ -211,8 +211,7 @@ pub struct Call {
     pub parts: Parts,
     /// The client.
     pub peer: Rc<Peer>,
-    /// The network thread of the call. A stream that would not end by itself should end when
-    /// [`Thread::draining`] does.
+    /// The network thread of the call. A long-lived stream should end when [`Thread::draining`] completes.
     pub thread: Rc<Thread>,
     /// The messages from the client.
     pub requests: Requests,

@@ -32,7 +32,7 @@ use crate::{
 
 /// Maximum number of threads for blocking work, for each network thread.
 const BLOCKING_THREADS_MAX: usize = 4;
-/// Timeout for the threads to end after [`Phase::Closing`] has begun.
+/// Timeout for the threads to exit after [`Phase::Closing`] has begun.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why a server cannot start.
@@ -53,7 +53,7 @@ pub struct Server {
     /// The number of connections of each thread.
     loads: Vec<Arc<AtomicUsize>>,
     threads: Vec<JoinHandle<()>>,
-    /// Closed when the last thread has ended.
+    /// Closed when the last thread has exited.
     ended: std_mpsc::Receiver<()>,
 }
 
@@ -138,7 +138,7 @@ impl Server {
             };
             let body = move || {
                 let thread = NetworkThread { index, inbox, load, queues, sockets };
-                // As a task, because the future of `block_on` is polled whenever any task is woken.
+                // Spawned as a task, because the future of `block_on` is polled whenever any task is woken.
                 let tasks = LocalSet::new();
                 let main = tasks.spawn_local(thread.run(shared, make_app));
                 // A panic has already been reported.
@@ -154,7 +154,7 @@ impl Server {
             self.threads.push(thread.map_err(StartError::Thread)?);
         }
         drop(starting);
-        // Nothing is sent: this ends when each thread has made its app, or has panicked.
+        // Nothing is ever sent: `recv` returns when every thread has created its `App` or has panicked.
         let _ = started.recv();
         Ok(())
     }
@@ -169,21 +169,21 @@ impl Server {
         self.loads.iter().map(|load| load.load(Relaxed)).collect()
     }
 
-    /// Whether a network thread has ended by itself, because the code for all its connections has panicked.
-    /// The server then serves only a part of its clients, or none, and has to be stopped.
+    /// Whether a network thread has exited unexpectedly, after a panic in code that all its connections
+    /// share. The server then serves only some of its clients, or none, and must be stopped.
     pub fn has_ended(&self) -> bool {
         self.threads.iter().any(JoinHandle::is_finished)
     }
 
     /// Stops the server. New connections and calls are refused, streams end, and calls may finish within
-    /// `grace`; then everything is closed. Blocks until all threads have ended.
+    /// `grace`; then everything is closed. Blocks until all threads have exited.
     pub fn shutdown(mut self, grace: Duration) {
         self.stop(grace);
     }
 
     fn stop(&mut self, grace: Duration) {
         for (phase, patience) in [(Phase::Draining, grace), (Phase::Closing, CLOSE_TIMEOUT)] {
-            // An error means that all threads have ended.
+            // An error means that all threads have exited.
             let _ = self.phase.send(phase);
             let start = StdInstant::now();
             while let Err(std_mpsc::RecvTimeoutError::Timeout) =
@@ -260,7 +260,8 @@ impl NetworkThread {
                 Some(_) = connections.join_next(), if !connections.is_empty() => {}
                 Some(task) = detached_new.recv() => drop(detached.spawn_local(task)),
                 Some(_) = detached.join_next(), if !detached.is_empty() => {}
-                // They may end, but after a panic nobody would accept connections or answer calls.
+                // These tasks may finish normally. If one panics, connections or calls would go unserved, so
+                // the thread exits.
                 Some(ended) = helpers.join_next(), if !helpers.is_empty() => if ended.is_err() { break },
                 _ = shared_closing(shared.phase.clone()), if draining => break,
             }

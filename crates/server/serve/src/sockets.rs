@@ -47,7 +47,7 @@ pub struct Sockets {
 }
 
 impl Sockets {
-    /// Their actual addresses, in the order of the configuration.
+    /// The actual addresses of the listeners, in the order of the configuration.
     pub fn addresses(&self) -> &[Bound] {
         &self.addresses
     }
@@ -72,7 +72,7 @@ impl Reserved {
     }
 
     /// # Errors
-    /// Fails if another server has begun to listen at one of them.
+    /// Fails if another server has started listening on one of the reserved addresses.
     pub fn open(self) -> Result<Sockets, OpenError> {
         self.0.listening.iter().try_for_each(listen::begin).map_err(OpenError::Listen)?;
         Ok(self.0)

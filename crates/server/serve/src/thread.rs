@@ -72,12 +72,12 @@ pub struct Thread {
     pub(crate) handshakes: Semaphore,
 }
 
-/// The clock of a thread. While a connection runs its calls, it is read only once, since each call takes only
-/// microseconds.
+/// The clock of a thread. The time is read only once while a connection runs its calls, since each call takes
+/// only microseconds.
 #[derive(Debug, Default)]
 pub(crate) struct Clock {
     turn: Cell<Turn>,
-    /// The earliest time for which the running call waits.
+    /// The earliest deadline that the running call is waiting for.
     alarm: Cell<Option<Instant>>,
 }
 
@@ -94,7 +94,8 @@ enum Turn {
 impl Clock {
     /// Runs the calls of a connection.
     pub(crate) fn turn<T>(&self, run: impl FnOnce() -> T) -> T {
-        /// A panic ends only one connection. The others must not continue with a clock that stands still.
+        /// Clears the cached time even on a panic, which ends only one connection. The other connections must
+        /// not see a frozen clock.
         struct End<'a>(&'a Cell<Turn>);
 
         impl Drop for End<'_> {
@@ -192,7 +193,7 @@ impl Thread {
 
 /// Returns each phase of a shutdown once.
 pub(crate) struct Phases {
-    /// Tells whether a phase has begun since the start.
+    /// Reports a change once any shutdown phase has begun since this value was created.
     started: watch::Receiver<Phase>,
     rare: Rare,
     next: Pin<Box<dyn Future<Output = (Phase, watch::Receiver<Phase>)>>>,

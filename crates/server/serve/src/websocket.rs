@@ -1,4 +1,4 @@
-//! The server side of WebSocket (RFC 6455): the handshake, and the end of a socket.
+//! The server side of WebSocket (RFC 6455): the opening handshake, and closing a socket.
 
 pub mod frame;
 
@@ -24,7 +24,7 @@ use frame::{Close, Opcode};
 
 /// The constant of RFC 6455 for `Sec-WebSocket-Accept`.
 const MAGIC: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
-/// Timeout for the last frame on a socket.
+/// Timeout for sending the close frame.
 const FAREWELL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether a request asks for a WebSocket.
@@ -73,7 +73,7 @@ pub fn accept(request: &Parts, protocol: Option<&str>) -> Result<Response<Bytes>
     response.body(Bytes::new()).map_err(|_| StatusCode::BAD_REQUEST)
 }
 
-/// Closes a socket, and tells the client why if it still reads.
+/// Closes a socket, and sends the reason if the client is still reading.
 pub async fn close(writer: &mut (impl AsyncWrite + Unpin), how: Close) {
     let farewell = async {
         if let Close::With(code) = how {

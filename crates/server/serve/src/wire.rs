@@ -146,7 +146,7 @@ impl Rewound {
         Rewound { prefix, socket }
     }
 
-    /// The socket, without the data that was read.
+    /// Returns the socket and discards the bytes that were already read.
     pub(crate) fn into_socket(self) -> Socket {
         self.socket
     }

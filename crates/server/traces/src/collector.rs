@@ -1,5 +1,5 @@
-//! The call to a collector. It is made on HTTP/2 directly, because the decision to retry needs the details of
-//! a gRPC status, which etcd never sends and our client library does not keep.
+//! The gRPC call to a collector. It uses HTTP/2 directly, because the decision to retry needs the `details`
+//! field of the gRPC status. etcd never sends that field, so our client library drops it.
 
 use std::{fmt::Display, time::Duration};
 
@@ -51,7 +51,7 @@ impl Refusal {
         match self.code {
             // The batch itself may be too large.
             RESOURCE_EXHAUSTED => self.delay.map(|delay| delay.max(pause)),
-            // The other codes of OTLP: cancelled, aborted, out of range, data loss.
+            // The other retryable codes in OTLP: cancelled, aborted, out of range, data loss.
             DEADLINE_EXCEEDED | UNAVAILABLE | 1 | 10 | 11 | 15 => {
                 Some(self.delay.unwrap_or_default().max(pause))
             }
@@ -64,7 +64,7 @@ impl Refusal {
 pub(crate) struct Collector {
     endpoint: Endpoint,
     url: String,
-    /// The task drives the connection, and ends when it is dropped.
+    /// The task drives the connection, and is aborted when the `JoinSet` is dropped.
     connection: Option<(SendRequest<Bytes>, JoinSet<()>)>,
 }
 
@@ -83,7 +83,8 @@ impl Collector {
     ) -> Result<ExportTraceServiceResponse, Refusal> {
         let message = frame(request.encoded_len(), |buffer| _ = request.encode(buffer));
         let attempts = async {
-            // The collector may have closed an idle connection. It recognizes repeated spans by their ids.
+            // The collector may have closed an idle connection. Resending is safe, because it recognizes
+            // duplicate spans by their ids.
             if let Some((sender, task)) = self.connection.take()
                 && let Ok(reply) = call(sender.clone(), &self.url, message.clone()).await
             {

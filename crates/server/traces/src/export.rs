@@ -36,7 +36,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Maximum time for all attempts to send a batch.
 const RETRY_TIME: Duration = Duration::from_secs(60);
-/// Maximum time for the remaining spans when the member stops, even if the collector does not respond.
+/// Maximum time for flushing the remaining spans when the member stops, even if the collector does not respond.
 const FAREWELL: Duration = Duration::from_secs(2);
 /// Interval at which the thread checks whether it must exit.
 const TICK: Duration = Duration::from_millis(200);
@@ -114,7 +114,7 @@ struct Sender {
     identity: Identity,
     tracer: Arc<Tracer>,
     closing: Arc<AtomicBool>,
-    /// Whether the last request has failed, which was logged.
+    /// Whether the last request failed. If so, the failure has already been logged.
     is_failing: bool,
 }
 

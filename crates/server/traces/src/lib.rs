@@ -1,4 +1,4 @@
-//! Sends the spans of distributed traces to a collector, like in etcd with OTLP over gRPC and without TLS.
+//! Sends the spans of distributed traces to a collector. Like etcd, it uses OTLP over gRPC without TLS.
 //!
 //! The spans come from the queue of a [`telemetry::span::Tracer`]. A separate thread collects them in
 //! batches, and sends each until the collector accepts it or a minute has passed. Meanwhile the queue may

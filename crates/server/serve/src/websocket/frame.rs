@@ -9,8 +9,8 @@ use crate::{
     patience::Patience,
 };
 
-/// Payloads are read in steps of at most this many bytes, so that an announced length alone allocates no
-/// memory.
+/// Payloads are read in steps of at most this many bytes, so that a client cannot force an allocation just by
+/// declaring a large length.
 const GROW_MAX: usize = 64 << 10;
 /// Longest payload of a control frame.
 const CONTROL_MAX: u64 = 125;
@@ -98,7 +98,7 @@ impl<R: AsyncRead + Unpin> Frames<R> {
         Frames { reader, len_max, partial: None, share, hold: None, patience }
     }
 
-    /// Returns the memory reservation of the last message, for its new owner.
+    /// Hands the memory reservation of the last message over to the caller.
     pub fn take_hold(&mut self) -> Option<Hold> {
         self.hold.take()
     }
@@ -165,7 +165,7 @@ impl<R: AsyncRead + Unpin> Frames<R> {
         Ok(bytes)
     }
 
-    /// Reads more of a message, which must be finished in time.
+    /// Reads more of the current message, subject to its timeout.
     async fn fill(&mut self, bytes: &mut [u8]) -> Result<(), Close> {
         let read = self.patience.wait(pin!(self.reader.read_exact(bytes))).await;
         read.ok_or(Close::With(TOO_SLOW))??;
