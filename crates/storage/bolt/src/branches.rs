@@ -1,4 +1,4 @@
-//! The branches of one state that its readers have used.
+//! A cache of the branch pages that readers of one committed state have used.
 
 use std::sync::{Arc, OnceLock};
 
@@ -9,11 +9,11 @@ use crate::{format::PageId, page::Page};
 const PLACES: usize = 1024;
 
 /// Branches by page number. Every search passes through the same few branches, and finds them here without a
-/// lock and without changing a reference count. They stay as long as their state. If two branches map to the
-/// same slot, the second one is always taken from the cache.
+/// lock and without changing a reference count. They are kept as long as the state exists. If two branches
+/// map to the same slot, the second one is always taken from the cache.
 #[derive(Default)]
 pub(crate) struct Branches {
-    /// Allocated for the first branch, because many states are never read, and small trees have none.
+    /// Allocated when the first branch is added, because many states are never read, and small trees have no branches.
     places: OnceLock<Box<[Place]>>,
 }
 
@@ -34,7 +34,7 @@ impl Branches {
 }
 
 fn place_of(id: PageId) -> usize {
-    // Fibonacci hashing, because branches are often at regular distances.
+    // Fibonacci hashing, because branches are often at regular intervals in the file.
     (id.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - PLACES.ilog2())) as usize
 }
 

@@ -6,7 +6,7 @@
 //!
 //! Commits put their pages here, because most of them are soon read. The cache begins small, and grows with
 //! each page that readers miss for the second time. Pages that are read only once, as by a scan or as the
-//! previous values of updates, are not worth a copy beside the one in the system's cache. The cache shrinks
+//! previous values of updates, are not worth caching here in addition to the OS page cache. The cache shrinks
 //! again while few pages are missed twice.
 
 mod index;
@@ -20,9 +20,10 @@ const SHARDS: usize = 16;
 /// The cache shrinks by this fraction of the pages that it evicts, and grows by each page that readers miss
 /// again. So it stays at its maximum size unless repeated misses are rare.
 const SHRINK_FRACTION: usize = 8;
-/// Its smallest size, as a fraction of the maximum.
+/// The minimum size of the cache, as a fraction of the maximum.
 const SMALLEST_FRACTION: usize = 16;
-/// Missed pages that a shard remembers: together, more than a member's cache can hold.
+/// Number of cache misses that a shard remembers. All shards together remember more pages than a member's
+/// cache can hold.
 const MISSED_MAX: usize = 1024;
 
 /// A sharded second-chance (CLOCK) cache that can be used on any thread.

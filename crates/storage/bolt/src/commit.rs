@@ -5,8 +5,8 @@
 //! 3. The older of the two meta pages is overwritten, and synced.
 //! 4. Only now do readers get the new state. The end of the file is removed if neither meta page needs it.
 //!
-//! A power loss before the end of step 3 leaves the old state, and a later one the new state. After a failed
-//! write or sync, the state on disk is only known after a restart, so the writer is poisoned.
+//! A power loss before the end of step 3 leaves the old state on disk; a later power loss leaves the new state. After a
+//! failed write or sync, the state on disk is only known after a restart, so the writer is poisoned.
 
 use std::sync::Arc;
 
@@ -73,9 +73,9 @@ impl Db {
         Ok(stats)
     }
 
-    /// The number of the next state, and the meta page for it, which is the one that does not contain
-    /// `current`. In a file created by `WriteTo`, the newest state may be in the other meta page than its
-    /// txid suggests. One number is then skipped, because bbolt derives the meta page from the txid.
+    /// The next state with its txid, and the meta page to write it to: the one that does not contain
+    /// `current`. In a file created by `WriteTo`, the newest state may not be in the meta page that its txid
+    /// implies. One txid is then skipped, because bbolt derives the meta page from the txid.
     fn next_meta(&self) -> (Meta, PageId) {
         let mut meta = self.current.meta().clone();
         meta.freelist = NO_FREELIST;

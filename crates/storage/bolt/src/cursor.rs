@@ -35,8 +35,8 @@ pub struct Cursor {
 
 /// After this many consecutive leaves, neighbouring leaves are read together, bypassing the cache.
 const READ_AHEAD_AFTER: u32 = 3;
-/// Maximum number of leaves that are read together. A value that the caller keeps also keeps all of them in
-/// memory.
+/// Maximum number of leaves that are read together. They share a buffer, so holding on to one value keeps all
+/// these leaves in memory.
 pub(crate) const READ_AHEAD_PAGES: usize = 16;
 
 #[derive(Clone, Debug)]
@@ -232,7 +232,8 @@ impl Cursor {
         let parent = &self.path[branch].page;
         let id = parent.child(index);
         if branch + 2 < self.path.len() {
-            // The child is a branch. A feeder may have passed on its leaves already, so they are kept.
+            // The child is a branch. `ahead` is left intact, because a `Feeder` may already have delivered
+            // the leaves under that branch.
             return self.snapshot.page(id);
         }
         while let Some(page) = self.ahead.pop_front() {

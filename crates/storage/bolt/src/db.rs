@@ -58,7 +58,7 @@ pub enum Lock {
     /// No other process has the file open for writing. This is bbolt's lock for reading.
     #[default]
     Shared,
-    /// None, for a file that never changes, such as a copy.
+    /// No lock, for a file that never changes, such as a copy.
     Unlocked,
 }
 
@@ -158,7 +158,7 @@ impl Db {
         self.change(op.bucket.as_bytes(), op.key.clone(), op.value.clone())
     }
 
-    /// Like [`Db::apply`], for a bucket with any name, and without copying references to key and value.
+    /// Like [`Db::apply`], for a bucket with any name, and takes key and value by ownership instead of cloning them.
     ///
     /// # Errors
     /// Like [`Db::apply`].

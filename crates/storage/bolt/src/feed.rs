@@ -1,5 +1,5 @@
-//! Loads the leaves of a bucket on another thread, for a cursor that reads all of them. A start on an encrypted
-//! file would otherwise spend a third of its time on decryption.
+//! Loads the leaves of a bucket on another thread, for a cursor that reads all of them. Startup with an
+//! encrypted file would otherwise spend a third of its time on decryption.
 
 use std::{
     collections::VecDeque,
@@ -60,8 +60,8 @@ impl Drop for Feed {
 }
 
 impl Feeder {
-    /// Returns when all leaves are passed on, the [`Feed`] is dropped, or a page is invalid. Cursors load what
-    /// is left themselves, and so find that error.
+    /// Returns when all leaves are passed on, the [`Feed`] is dropped, or a page is invalid. Cursors load the
+    /// remaining leaves themselves, so they report an invalid page as usual.
     pub fn run(mut self) {
         if let Ok(root) = self.snapshot.page(self.root) {
             self.subtree(root, 0).and_then(|()| self.pass_on());

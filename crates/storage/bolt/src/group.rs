@@ -1,7 +1,7 @@
 //! Reads the values of several keys together.
 //!
-//! A single read waits for memory three times in a row: for the element of its key, the key, and the value. Here, the
-//! first two steps are taken for all keys together, so that their loads overlap.
+//! A single read waits for memory three times in a row: for the element of its key, the key, and the value.
+//! This module performs the first two loads for all keys together, so that the waits overlap.
 
 use std::sync::Arc;
 
@@ -64,13 +64,13 @@ impl Snapshot {
 }
 
 impl Group {
-    /// The value of `key`, which had this position among the keys. `None` is inconclusive: its leaf may not
-    /// have been in memory, or was guessed wrong.
+    /// The value of `key`, which was at `position` in the list of keys. `None` is inconclusive: its leaf may
+    /// not have been in memory, or was guessed wrong.
     #[inline]
     pub fn value(&self, position: usize, key: &[u8]) -> Option<&[u8]> {
         let (leaf, index) = self.place(position)?;
         let value = leaf.value_near(key, Some(index))?;
-        // The next value arrives while the caller copies this one.
+        // The next value is prefetched while the caller copies this one.
         if let Some((leaf, index)) = self.place(position + 1) {
             prefetch::value(leaf.leaf_entry(index).value);
         }

@@ -66,7 +66,7 @@ impl Image {
         Ok(wanted)
     }
 
-    /// The pages from `start` on that are of the same kind, at most `max`.
+    /// Up to `max` consecutive pages from `start` on that are either all used or all unused.
     fn pages(&self, start: PageId, max: u64) -> Result<Vec<u8>, BoltError> {
         let store = self.snapshot.store();
         let page_size = store.page_size;
@@ -79,7 +79,8 @@ impl Image {
         if used { store.read_verified(run, high_water) } else { Ok(vec![0; len * page_size]) }
     }
 
-    /// Whether page `start` is used, and how many pages from there up to `end` (exclusive) are the same.
+    /// Whether page `start` is used, and for how many consecutive pages, up to `end` (exclusive), the answer
+    /// is the same.
     fn kind(&self, start: PageId, end: PageId) -> Result<(bool, usize), BoltError> {
         let store = self.snapshot.store();
         let mut found = self.usage.lock().unwrap_or_else(PoisonError::into_inner);

@@ -73,17 +73,17 @@ pub struct BucketStats {
     pub depth: u64,
     /// Size of the branch pages in bytes.
     pub branch_bytes: u64,
-    /// Used bytes of these.
+    /// Bytes in use in the branch pages.
     pub branch_bytes_used: u64,
     /// Size of the leaf pages in bytes.
     pub leaf_bytes: u64,
-    /// Used bytes of these.
+    /// Bytes in use in the leaf pages.
     pub leaf_bytes_used: u64,
     /// Number of buckets, including this one and nested ones.
     pub buckets: u64,
     /// Number of buckets without a page of their own.
     pub inline_buckets: u64,
-    /// Used bytes of these.
+    /// Bytes in use in the inline buckets.
     pub inline_bytes_used: u64,
 }
 
@@ -117,8 +117,8 @@ impl Snapshot {
         self.meta().high_water
     }
 
-    /// Finds all unused pages, by reading the others. If this succeeds, no page is referred to twice, so that
-    /// a walk over nested buckets ends.
+    /// Finds all unused pages by reading the used ones. If this succeeds, no page is referenced twice, so a
+    /// walk over nested buckets terminates.
     ///
     /// # Errors
     /// `Damaged` or `Corrupt` when a page is invalid, `Io`.
@@ -240,7 +240,7 @@ fn element(snapshot: &Snapshot, leaf: &Page, index: usize) -> Result<Element, Bo
         return Ok(Element::Key(key, value));
     }
     let root = bucket_root(leaf.id(), &value)?;
-    // It is long enough, because it contains the root page.
+    // `value` is long enough, because the root page number was parsed from the same header.
     let sequence = u64_at(&value, 8);
     Ok(Element::Bucket(key, Bucket { snapshot: snapshot.clone(), root, sequence }))
 }

@@ -57,7 +57,8 @@ pub struct MetaFields {
 /// An element of a leaf.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeafItem<'a> {
-    /// If the value is a bucket: its root page, its sequence number, and its only page if it is inline.
+    /// Whether the element is a bucket. `value` then holds its root page number, its sequence number and, for
+    /// an inline bucket, its only page.
     pub is_bucket: bool,
     /// The key, or the name of the bucket.
     pub key: &'a [u8],
@@ -150,7 +151,7 @@ impl Pages {
         }
         let pages = u64::from(header.overflow) + 1;
         let len = self.file.len().map_err(BoltError::io("reading the length of the database"))?;
-        // Checked before memory is allocated for them.
+        // Checked before memory is allocated for the overflow pages.
         if pages > len / self.page_size {
             return Err(BoltError::corrupt(id, "page has more overflow pages than the file has pages"));
         }
@@ -161,7 +162,7 @@ impl Pages {
         let Some(offset) = id.checked_mul(self.page_size).filter(|at| *at <= i64::MAX as u64) else {
             return Ok(None);
         };
-        // At most the length of the file, which fits.
+        // The size is at most the length of the file, which fits in a `usize`.
         let mut bytes = vec![0; (pages * self.page_size) as usize];
         match self.file.read_exact_at(&mut bytes, offset) {
             Ok(()) => Ok(Some(bytes)),
@@ -209,7 +210,7 @@ impl RawPage {
         meta_fields(&self.bytes)
     }
 
-    /// Element `index`, read as that of a leaf.
+    /// Element `index`, parsed as a leaf element.
     ///
     /// # Errors
     /// `Corrupt` when it is not within the page.
@@ -221,7 +222,7 @@ impl RawPage {
         Ok(LeafItem { is_bucket: u32_at(&self.bytes, at) & BUCKET_ELEMENT_FLAG != 0, key, value })
     }
 
-    /// Element `index`, read as that of a branch.
+    /// Element `index`, parsed as a branch element.
     ///
     /// # Errors
     /// `Corrupt` when it is not within the page.

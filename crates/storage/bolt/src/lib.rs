@@ -16,8 +16,8 @@
 //! - `settle`, `spill`, `commit`: writing. `space` tracks which pages may be reused, and `shrink` makes the
 //!   file smaller.
 //! - `sums`, `side`: a checksum for every page, in a separate file, because bbolt has none.
-//! - `page_file`: the file itself, which is encrypted if the disk carries keys. `reencrypt` moves it to a new
-//!   key.
+//! - `page_file`: the file itself, which is encrypted if the disk carries keys. `reencrypt` re-encrypts it
+//!   with a new key.
 //! - `inspect`, `inspect_pages`: tools for examining any bbolt file, including nested buckets and single
 //!   pages.
 //! - `open`, `walk`: finding the state and the free pages of any file. `check` verifies a whole file.

@@ -202,13 +202,13 @@ fn newest_meta(file: &PageFile) -> Result<Newest, BoltError> {
     newest.ok_or(BoltError::Invalid { what: why.unwrap_or("no valid meta page") })
 }
 
-/// Makes the found state durable. After a failed sync, the operating system considers a meta page written: it
-/// is readable but may still be lost, and then the pages of the previous state would already be overwritten.
+/// Rewrites the newest meta page to make it durable. After a failed sync, the OS marks the page clean: it is readable
+/// but may not be on disk. If it were lost later, the pages of the previous state would already have been overwritten.
 fn write_again(file: &PageFile, newest: &Newest) -> Result<(), BoltError> {
     let size = newest.meta.page_size as usize;
     let (mut page, offset) = (vec![0; size], newest.slot * size as u64);
     let written = match file.encrypted() {
-        // The first block has all fields; the others of a large page are zeros.
+        // The first block holds all fields; the remaining blocks of a large page contain only zeros.
         Some(encrypted) => encrypted.write_again(offset / cipher::BLOCK_BYTES as u64, 1),
         None => {
             file.read_exact_at(&mut page, offset).map_err(BoltError::io("reading the newest meta page"))?;
@@ -239,9 +239,9 @@ pub(crate) fn has_meta(file: &PageFile) -> bool {
 /// may be a mixture of files, an incomplete copy, or the current file without its newest pages, which the
 /// disk has lost.
 ///
-/// So it is not enough that all pages are valid: a later page may be in the place of an older one that looks
-/// similar. The pages of the last commit are overwritten first, and the nonce in its meta page shows whether
-/// they are there.
+/// It is not enough that all pages are valid, because a newer page may have replaced an older one that looks
+/// similar. Later commits overwrite the pages of this file's last commit first, and the nonce in that
+/// commit's meta page shows whether those pages are intact.
 fn check_whole(store: &Store, newest: &Newest) -> Result<(), BoltError> {
     let damaged = |page| BoltError::Damaged {
         page,

@@ -30,23 +30,24 @@ pub(crate) struct Page {
     keys: OnceLock<KeyPrefixes>,
 }
 
-/// A search uses this short array first, instead of accessing different places in the page.
+/// A compact array of key prefixes. A search checks it first, to avoid scattered memory accesses within the page.
 #[derive(Debug)]
 struct KeyPrefixes {
     /// The common prefix of all keys, up to [`SHARED_LEN_MAX`] bytes. It is a copy, so that a search need not
     /// load the first key.
     shared: [u8; SHARED_LEN_MAX],
-    /// Its length; zeros follow.
+    /// The length of the common prefix; the rest of `shared` is zeros.
     shared_len: usize,
     /// For each key, the eight bytes after the common prefix as a big-endian number, padded with zeros.
     prefixes: Box<[u64]>,
 }
 
-/// The keys under one child of a branch, as far as their [`KeyPrefixes`] tell. Only good for guesses.
+/// The approximate key range under one child of a branch, derived from the [`KeyPrefixes`]. Only suitable for
+/// estimates.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Span {
     shared_len: usize,
-    /// The prefix of its first key, and the prefix of the next child's first key.
+    /// The prefix of the child's first key, and the prefix of the next child's first key.
     first: u64,
     next: u64,
 }
@@ -268,7 +269,7 @@ impl Page {
     pub(crate) fn leaf_entry(&self, index: usize) -> LeafEntry<'_> {
         debug_assert!(self.leaf);
         let at = element_at(index);
-        // All of it at once, because lists call this for each row.
+        // The whole element is sliced once, because lists call this for each row.
         let element = &self.bytes[at..at + ELEMENT_LEN];
         let key = at + u32_at(element, 4) as usize;
         let value = key + u32_at(element, 8) as usize;
@@ -312,13 +313,14 @@ impl Page {
         Err(low)
     }
 
-    /// Like [`Page::search`], but first looks where `key` must be if `part` of all keys are below it. Rows of
-    /// etcd mostly have consecutive revisions, and are found at once, without loading other keys.
+    /// Like [`Page::search`], but first tries the position that `key` would have if the fraction `part` of
+    /// all keys were below it. etcd's rows mostly have consecutive revisions, so the first try usually finds
+    /// them without loading other keys.
     pub(crate) fn search_near(&self, key: &[u8], part: f64) -> Result<usize, usize> {
         self.guess(part).filter(|guess| self.key(*guess) == key).map_or_else(|| self.search(key), Ok)
     }
 
-    /// The position of a key if `part` of all keys are below it; `None` in an empty page.
+    /// The position of a key if the fraction `part` of all keys are below it; `None` in an empty page.
     #[inline]
     pub(crate) fn guess(&self, part: f64) -> Option<usize> {
         Some(((part * self.count as f64 + 0.5) as usize).min(self.count.checked_sub(1)?))
@@ -373,9 +375,8 @@ fn element_at(index: usize) -> usize {
     PAGE_HEADER_LEN + index * ELEMENT_LEN
 }
 
-/// The lowest and highest number of pages that is consistent with the element array in `head`, the first page
-/// of a run. `None` if the array is longer than that page. This prevents large allocations because of an
-/// invalid overflow count.
+/// The number of pages implied by the element array in `head`, the first page of a run. `None` if the array
+/// is longer than that page. This prevents large allocations because of an invalid overflow count.
 pub(crate) fn plausible_pages(head: &[u8], page_size: usize) -> Option<u64> {
     let header = PageHeader::read(head);
     let last = element_at(usize::from(header.count).checked_sub(1)?);

@@ -1,8 +1,8 @@
-//! The file of a database, clear or encrypted (docs/format/encryption.md).
+//! The file of a database, plaintext or encrypted (docs/format/encryption.md).
 //!
-//! An encrypted file has the same content, in blocks that are authenticated one by one. A checksum of a clear
-//! page would reveal something about it, so the side file has the page's *version* instead. That is derived
-//! from its nonces, and exposes an authentic page that is older than the one last written there.
+//! An encrypted file has the same content, in blocks that are authenticated one by one. A checksum of the plaintext
+//! would leak information, so the side file stores the page's *version* instead. The version is derived from the page's
+//! nonces. It detects a stale page: one that authenticates, but is older than the last write to that position.
 
 use std::{io, ops::Deref, path::Path, sync::Arc};
 
@@ -18,7 +18,7 @@ use crate::{
 
 const BLOCK: u64 = BLOCK_BYTES as u64;
 
-/// Dereferences to the clear content.
+/// Dereferences to the plaintext.
 pub(crate) enum PageFile {
     Clear(Arc<dyn File>),
     Encrypted(Box<EncryptedFile>),
@@ -53,7 +53,8 @@ impl PageFile {
         }
     }
 
-    /// Replaces `error`, about missing meta pages, if the reason is that there are no keys.
+    /// Replaces an `error` about missing meta pages if the real cause is that the file is encrypted and no
+    /// keys were given.
     pub(crate) fn explain(&self, error: BoltError, path: &Path) -> BoltError {
         match self {
             PageFile::Clear(raw) if cipher::is_encrypted_file(&**raw).unwrap_or(false) => {
@@ -95,7 +96,8 @@ impl PageFile {
         self.read_run(run, page_size)
     }
 
-    /// What the side file would have for the stored page `id`; `None` when that is missing or unreadable.
+    /// The checksum or version of page `id` as it is on disk, in the form that the side file uses; `None`
+    /// when the page is missing or unreadable.
     pub(crate) fn stored_sum(&self, id: PageId, page_size: usize) -> Result<Option<u32>, BoltError> {
         let is_lost = |error: &io::Error| {
             error.kind() == io::ErrorKind::UnexpectedEof
@@ -109,7 +111,8 @@ impl PageFile {
         }
     }
 
-    /// Up to `len` bytes from the start, with zeros for blocks that are not authentic, and whether all are.
+    /// Up to `len` bytes from the start, with zeros for blocks that fail authentication. Also returns whether
+    /// all blocks passed.
     pub(crate) fn read_start(&self, len: usize) -> io::Result<(Vec<u8>, bool)> {
         let (mut bytes, mut filled, mut is_authentic) = (vec![0; len], 0, true);
         let piece = if self.encrypted().is_some() { BLOCK_BYTES } else { len };
@@ -128,7 +131,7 @@ impl PageFile {
         Ok((bytes, is_authentic))
     }
 
-    /// The nonces for `pages` that are about to be written; `None` for a clear file.
+    /// The nonces for `pages` that are about to be written; `None` for an unencrypted file.
     pub(crate) fn nonces(&self, pages: u64, page_size: usize) -> Result<Option<Nonces>, BoltError> {
         let nonces = self.encrypted().map(|file| file.nonces(pages * page_size as u64 / BLOCK));
         nonces.transpose().map_err(BoltError::io("encrypting pages"))

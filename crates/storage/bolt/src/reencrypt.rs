@@ -1,9 +1,9 @@
-//! Moves an encrypted file to a new data key, a few pages with each commit.
+//! Re-encrypts a file with a new data key, a few pages with each commit.
 //!
 //! No page is encrypted again in place, where a power loss could destroy it. The first pass over the file marks used
-//! pages that have an old key as changed, so that commits write them elsewhere. The second pass overwrites what is left
-//! of old keys in free pages, and waits at a page that a reader still holds. Every write uses the new key, so nothing
-//! behind the second pass has an old key. Progress is not stored: each block names its key.
+//! pages that have an old key as changed, so that commits write them elsewhere. The second pass overwrites free pages
+//! that are still encrypted with an old key, and waits at a page that a reader still holds. Every write uses the new
+//! key, so nothing behind the second pass has an old key. Progress is not stored: each block names its key.
 
 use cipher::BLOCK_BYTES;
 use vfs::ZEROS;
@@ -39,13 +39,13 @@ pub enum Reencryption {
     },
 }
 
-/// The position of a re-encryption.
+/// The progress of a re-encryption.
 #[derive(Debug, Default)]
 pub(crate) struct Sweep {
-    /// Blocks with lower numbers are old.
+    /// The target data key. Blocks with a lower key number must be re-encrypted.
     data_key: u32,
-    /// The length of the file when that key was introduced. Later pages have it from their first write, and a pass that
-    /// followed the end of a growing file would never finish.
+    /// The length of the file when that key was introduced. Pages beyond this point use the new key from
+    /// their first write, and a pass that followed the end of a growing file would never finish.
     end: PageId,
     is_second_pass: bool,
     next: PageId,
@@ -54,8 +54,8 @@ pub(crate) struct Sweep {
 }
 
 impl Db {
-    /// Prepares about `pages_max` pages to be written with the current data key by the next [`Db::commit`], and
-    /// reports the progress to the keys. A clear file has nothing to do.
+    /// Prepares about `pages_max` pages to be written with the current data key by the next [`Db::commit`],
+    /// and reports the progress to `Keys`. Does nothing for an unencrypted file.
     ///
     /// # Errors
     /// `ReadOnly`, `Poisoned`; `Damaged`, `Corrupt` or `Io` when a page that must be rewritten cannot be read.
@@ -121,14 +121,14 @@ impl Db {
         Ok(Reencryption::Continues)
     }
 
-    /// Handles an old page in the second pass. Returns a result if the pass must stay at this page.
+    /// Handles a page with an old key in the second pass. Returns a result if the pass must stay at this page.
     fn erase_or_stop(&mut self, page: PageId) -> Result<Option<Reencryption>, BoltError> {
         if page >= FIRST_DATA_PAGE && self.space.is_free(page) {
             self.sweep.to_erase.push(page);
             self.changed = true;
             return Ok(None);
         }
-        // Commits replace these anyway.
+        // Commits replace the meta pages and bbolt's freelist anyway.
         let is_replaced = page < FIRST_DATA_PAGE
             || self.foreign_freelist.is_some_and(|run| (run.start..run.end()).contains(&page));
         if is_replaced || self.is_in_tree(page) && self.move_run_of(page)?.is_some() {
@@ -191,8 +191,8 @@ impl Db {
         Ok(None)
     }
 
-    /// Overwrites free pages that have an old key. A commit calls this when it has placed its own pages, and the
-    /// side file knows that it has begun.
+    /// Overwrites free pages that have an old key. A commit calls this after it has allocated its own pages
+    /// and recorded its start in the side file.
     pub(crate) fn erase_free_pages(&mut self) -> Result<(), BoltError> {
         let mut pages = std::mem::take(&mut self.sweep.to_erase);
         pages.retain(|page| self.space.is_free(*page));

@@ -100,7 +100,7 @@ impl Settler<'_> {
             && left.size + right.size - PAGE_HEADER_LEN <= self.page_size
     }
 
-    /// Merges very small nodes with a neighbour, even if that must be read.
+    /// Merges very small nodes with a neighbour, even if the neighbour must be read first.
     fn merge_small(&mut self, edges: &mut Vec<Edge>) -> Result<(), BoltError> {
         let mut index = 0;
         while index < edges.len() && edges.len() > 1 {

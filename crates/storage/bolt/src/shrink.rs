@@ -37,7 +37,7 @@ pub(crate) struct Progress {
     stalls: u32,
 }
 
-/// What one step has prepared for the next commit.
+/// The work that one step has prepared for the next commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shrink {
     /// Number of pages at the end of the file that the next commit will move.
@@ -213,7 +213,7 @@ impl Db {
 
 /// The result for the run at the end of the file.
 enum Tail {
-    /// It was marked as changed, and with it `dirtied` pages.
+    /// The run was marked as changed, which made `dirtied` pages dirty.
     Moves { run: Run, dirtied: u64 },
     /// There are enough free pages, but they are not consecutive.
     LacksHole { run: Run },
@@ -227,7 +227,7 @@ struct Plan {
     moved: u64,
     /// Number of pages that the commit will write.
     dirty: u64,
-    /// Runs that the commit will free anyway: the end of each, with its start.
+    /// Runs that the commit will free anyway: maps the end of each run to its start.
     replaced: BTreeMap<PageId, PageId>,
 }
 

@@ -1,12 +1,11 @@
 //! The side file `db.sums` contains the page checksums, and the number of the current commit.
 //!
-//! It consists of blocks of 4 KiB. Each block has two slots that are written alternately, so that an
-//! interrupted commit does not damage the previous version: slot `s` of block `i` is at `(2 i + s) * 4096`.
-//! Block 0 is the header, and block `b + 1` contains the checksums of the pages from `1016 b` on. Every slot
-//! has its own checksum, the store id, and the txid of its commit. A slot with a higher txid than the current
-//! state belongs to a commit that was never finished, and is overwritten by the next one. If either slot of a
-//! block is unreadable, the content of the block is unknown, because the unreadable one may have been the
-//! newer. docs/format/bolt.md describes every byte.
+//! It consists of blocks of 4 KiB. Each block has two slots that are written alternately, so that an interrupted commit
+//! does not damage the previous version: slot `s` of block `i` is at `(2 i + s) * 4096`. Block 0 is the header, and
+//! block `b + 1` contains the checksums of the pages from `1016 b` on. Every slot has its own checksum, the store id,
+//! and the txid of its commit. A slot with a higher txid than the current state belongs to a commit that was never
+//! finished, and is overwritten by the next one. If either slot of a block is unreadable, the content of the block is
+//! unknown, because the unreadable slot may have been the newer one. docs/format/bolt.md describes every byte.
 
 use std::{path::Path, sync::Arc};
 
@@ -74,7 +73,7 @@ pub(crate) struct SideFile {
     blocks: Vec<BlockState>,
 }
 
-/// What the side file says about a database file.
+/// The result of comparing the side file with a database file.
 pub(crate) enum Found {
     /// It belongs to the current state, and the table is complete. `plain` has the meaning of [`FLAG_PLAIN`].
     Ours { plain: bool },
@@ -204,9 +203,9 @@ impl SideFile {
         Ok(())
     }
 
-    /// Whether the newest commit, `last`, has left no trace in `db`. In this case, `db` is a copy that has
-    /// replaced the file to which that commit was written. A single different page proves that there is a
-    /// trace. Equal pages prove nothing, because a page may get the same content again.
+    /// Whether the newest commit, `last`, is missing from `db`. In that case, `db` is a copy that has
+    /// replaced the file to which the commit was written. One page that differs from what the commit wrote is
+    /// proof. Matching pages prove nothing, because a page may be rewritten with the same content.
     fn is_copy_from_before(
         &self,
         db: &PageFile,
@@ -274,8 +273,8 @@ impl SideFile {
         self.blocks[first..=last].iter_mut().for_each(|block| block.dirty = true);
     }
 
-    /// Writes and syncs the changed blocks, and the announcement of commit `next`. Pages of the database may
-    /// only be written after this.
+    /// Writes and syncs the changed blocks, and a header that records the start of commit `next`. Pages of
+    /// the database may only be written after this.
     pub(crate) fn begin(&mut self, next: CommitId, table: &SumTable) -> Result<(), BoltError> {
         for block in 0..self.blocks.len() {
             let state = self.blocks[block];

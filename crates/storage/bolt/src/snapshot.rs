@@ -211,7 +211,7 @@ impl Snapshot {
         self.pinned.store.page_to_replace(id, self.pinned.meta.high_water)
     }
 
-    /// See [`Store::load_neighbours`]. A single page is not worth it.
+    /// See [`Store::load_neighbours`]. Reading ahead is skipped for a single page.
     pub(crate) fn pages_ahead(&self, id: PageId, count: u64) -> VecDeque<Arc<Page>> {
         if count < 2 {
             return VecDeque::new();

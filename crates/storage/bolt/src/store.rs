@@ -57,8 +57,8 @@ impl Store {
         }
     }
 
-    /// Page `id`, from the cache or from disk. `high_water` is that of the reader's state; there are no pages
-    /// beyond it.
+    /// Page `id`, from the cache or from disk. `high_water` is the high-water mark of the reader's state;
+    /// there are no pages beyond it.
     ///
     /// # Errors
     /// `Damaged` when its checksum is wrong, `Corrupt` when it violates the format, `Io`.

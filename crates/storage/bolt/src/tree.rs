@@ -51,8 +51,8 @@ impl Tree {
     /// Sets `item.key`. After an error, the tree is unchanged.
     ///
     /// # Errors
-    /// `Incompatible` when the key is a bucket and `item` is not, or the other way round; those of loading a
-    /// page.
+    /// `Incompatible` when the key is a bucket and `item` is not, or the other way round; any error from
+    /// loading a page.
     pub(crate) fn put(&mut self, base: &Snapshot, item: Item) -> Result<(), BoltError> {
         let page_size = base.store().page_size;
         let root = dirty(&mut self.root, base)?;
@@ -111,7 +111,7 @@ impl Tree {
     /// The entry of `key`, including uncommitted changes.
     ///
     /// # Errors
-    /// Those of loading a page.
+    /// Any error from loading a page.
     pub(crate) fn find(&self, base: &Snapshot, key: &[u8]) -> Result<Option<Item>, BoltError> {
         let mut child = &self.root;
         loop {
@@ -131,7 +131,7 @@ impl Tree {
     /// pages became dirty; 0 when the page was not found or was dirty before.
     ///
     /// # Errors
-    /// Those of loading a page.
+    /// Any error from loading a page.
     pub(crate) fn touch(&mut self, base: &Snapshot, key: &[u8], target: PageId) -> Result<u64, BoltError> {
         if !leads_to(&self.root, base, key, target)? {
             return Ok(0);
@@ -195,7 +195,7 @@ fn incompatible(key: &[u8]) -> BoltError {
     BoltError::Incompatible { name: String::from_utf8_lossy(key).into_owned() }
 }
 
-/// A put on its way through the tree.
+/// The state of a put while it descends the tree.
 struct Edit<'a> {
     base: &'a Snapshot,
     page_size: usize,

@@ -64,7 +64,7 @@ impl Usage {
     /// order.
     ///
     /// # Errors
-    /// Those of [`usage`]. After an error, the incomplete result must not be used.
+    /// Like [`usage`]. After an error, the incomplete result must not be used.
     pub(crate) fn find_overflows(&mut self, store: &Store, end: PageId) -> Result<(), BoltError> {
         let high_water = self.used.len;
         for id in self.overflows_end..end {

@@ -294,7 +294,7 @@ fn killed_and_then_power_cut() {
         let left = first.kill();
         let (whole, cut) = (CrashPlan::KeepUnsynced, CrashPlan::LoseUnsynced);
         let found = contents(&try_open(&left.crash(whole.clone()), &options).unwrap().snapshot());
-        // Repeated for each point, on a disk with the same unsynced data, which is what `kill` produces.
+        // For each point of power loss, repeat the run and the kill, to get a disk with the same unsynced data.
         for cut_at in [1, 2, 4, 6, 8, 11] {
             let first = disk();
             let killed = KilledAt { disk: first.clone(), calls_left: Arc::new(AtomicU64::new(kill_at)) };
@@ -412,7 +412,8 @@ fn disks_that_ignore_syncs_are_detected() {
         {
             let disk = disk();
             disk.fail_at(disk.io_count() + at, fault);
-            // Not opened again, because a lost meta page looks the same as a commit that never happened.
+            // The database is not reopened during the run, because a lost meta page looks the same as a
+            // commit that never happened.
             let outcome = work_reopening(&disk, &options, &Model::new(), 5, 10, usize::MAX);
             let read = try_open(&disk, &options).and_then(|db| try_contents(&db.snapshot()));
             if let Ok(found) = read {

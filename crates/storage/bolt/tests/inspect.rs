@@ -83,7 +83,7 @@ fn damaged_single_pages_do_not_panic() {
     assert!(item.is_bucket && item.key == b"key");
     assert!(leaf.leaf_item(u16::MAX).is_err());
     assert!(pages.page(u64::MAX).unwrap().is_none() && pages.bytes(1 << 40).unwrap().is_none());
-    // Arbitrary bytes in a page yield an error or a page, but never to a panic.
+    // Arbitrary bytes in a page yield an error or a page, but never a panic.
     let file = disk.open(Path::new(DB_PATH), OpenMode::ReadWrite).unwrap();
     for at in 0..64 {
         file.write_all_at(&[0xff], 2 * 4096 + at).unwrap();
@@ -108,7 +108,7 @@ fn locks_of_readers() {
 }
 
 /// NFS only grants an exclusive lock if the file is open for writing. Two readers at the same time show that
-/// none is taken.
+/// no exclusive lock is taken.
 #[test]
 fn a_reader_takes_no_exclusive_lock_by_default() {
     let dir = tempfile::tempdir().unwrap();

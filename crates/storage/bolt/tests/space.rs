@@ -172,8 +172,8 @@ fn each_state_is_read_from_its_own_pages() {
     assert!(sizes[39] < sizes[0] * 10, "pages are not reused: {sizes:?}");
 }
 
-/// Creating an image must be fast, because other requests wait for that thread. Reading its first bytes must be fast
-/// too.
+/// Creating an image must be fast, because it blocks the thread that other requests wait for. Reading its
+/// first bytes must be fast too.
 #[test]
 fn an_image_reads_the_file_on_demand() {
     let disk = disk();

@@ -11,8 +11,8 @@ use vfs::{DirEntry, Disk, File, OpenMode};
 
 use crate::{error::KeyError, file::EncryptedFile, keys::Keys, random::system_randomness};
 
-/// `disk` with `keys` attached. Its own calls still read and write raw bytes; databases, logs and the files of
-/// [`open`] are encrypted.
+/// `disk` with `keys` attached. The `Disk` methods still read and write raw bytes; databases, logs and the
+/// files of [`open`] are encrypted.
 pub fn with_keys(disk: Arc<dyn Disk>, keys: Arc<Keys>) -> Arc<dyn Disk> {
     Arc::new(KeyedDisk { disk, keys })
 }
@@ -34,7 +34,7 @@ pub fn scratch(disk: Arc<dyn Disk>) -> Result<Arc<dyn Disk>, KeyError> {
 /// Opens a database or a scratch file for access to its plaintext. It is encrypted if `disk` carries keys.
 ///
 /// # Errors
-/// Those of [`Disk::open`] and [`EncryptedFile::new`].
+/// The errors of [`Disk::open`] and [`EncryptedFile::new`].
 pub fn open(disk: &dyn Disk, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
     let file = disk.open(path, mode)?;
     match keys_of(disk) {

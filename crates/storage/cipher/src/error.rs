@@ -92,7 +92,7 @@ pub enum Unauthentic {
     /// Neither copy of the header is valid.
     #[error("the file is not encrypted, or its header is damaged")]
     Header,
-    /// The block with this number is not what was written there.
+    /// The block with this number fails authentication.
     #[error("block {0} of the encrypted file was damaged or changed")]
     Block(u64),
 }

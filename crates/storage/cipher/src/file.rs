@@ -71,7 +71,7 @@ impl EncryptedFile {
     /// Opens the raw file at `path`. If it is `writable`, an empty file gets a header, which is synced.
     ///
     /// # Errors
-    /// [`Unauthentic::Header`]; [`KeyError::Ring`] when it belongs to other keys; those of the disk.
+    /// [`Unauthentic::Header`]; [`KeyError::Ring`] when the file belongs to another key ring; any disk error.
     pub fn new(
         raw: Arc<dyn File>,
         path: &Path,
@@ -112,11 +112,13 @@ impl EncryptedFile {
     /// writes of a block, and reveal nothing about its content.
     ///
     /// # Errors
-    /// `UnexpectedEof`; [`Unauthentic::Block`]; [`KeyError::Ring`] when a block has a later key than the ring.
+    /// `UnexpectedEof`; [`Unauthentic::Block`]; [`KeyError::Ring`] when a block's data key is newer than any
+    /// key in the ring.
     pub fn read_blocks(&self, first: u64, count: usize, mut each: impl FnMut(u32)) -> io::Result<Vec<u8>> {
         let mut cipher = None;
         if count == 1 {
-            // The result may be cached, and with room for the trailer the allocator would use a quarter more.
+            // Read into a stack buffer: the result may be cached, and leaving room for the trailer in it
+            // would make the allocation a quarter larger.
             let mut stored = [0; STRIDE];
             self.raw.read_exact_at(&mut stored, offset_of(first))?;
             each(self.decrypt(first, &mut stored, 0, &mut cipher)?);
@@ -147,7 +149,7 @@ impl EncryptedFile {
     /// and for one that the disk cannot read.
     ///
     /// # Errors
-    /// When the disk fails otherwise.
+    /// On any other disk error.
     pub fn data_keys(&self, first: u64, count: usize) -> io::Result<Vec<Option<u32>>> {
         let start = offset_of(first);
         let len = raw_len(first + count as u64).saturating_sub(start);
@@ -311,7 +313,7 @@ fn write_over(file: &dyn File, bytes: &[u8], offset: u64) -> io::Result<()> {
         written => return written,
     };
     let end = offset + bytes.len() as u64;
-    // Twice, because the transfer from the disk may have failed.
+    // The read is tried twice, because the transfer from the disk may have failed.
     let is_lost = |at: u64| (0..2).all(|_| file.read_at(&mut [0], at).is_err_and(|e| vfs::is_unreadable(&e)));
     let before = if is_lost(offset) { offset % SECTOR_BYTES } else { 0 };
     let after = if is_lost(end - 1) { end.next_multiple_of(SECTOR_BYTES) - end } else { 0 };

@@ -19,9 +19,9 @@ const FILE_BYTES_MAX: u64 = 64 << 20;
 /// The content of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct KeyRing {
-    /// Random. Encrypted files repeat it, so that another directory's ring is not mistaken for damage.
+    /// Random. Encrypted files store it too, so that another directory's ring is not mistaken for damage.
     pub(crate) id: [u8; 8],
-    /// Grows with each change, and decides between the two copies.
+    /// Incremented with each change. If the two copies differ, the higher generation wins.
     pub(crate) generation: u64,
     /// In ascending order of their numbers; never empty. The last key is used for encryption.
     pub(crate) keys: Vec<StoredKey>,

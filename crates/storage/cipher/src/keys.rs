@@ -93,7 +93,8 @@ struct Home {
 
 struct Held {
     ring: KeyRing,
-    /// By number. Keys that have left the ring stay here, for readers of a file that was replaced.
+    /// Keyed by data key number. Keys that were removed from the ring stay here, for readers of a file that
+    /// was replaced.
     unwrapped: BTreeMap<u32, KeyBytes>,
     progress: Rotation,
 }
@@ -155,9 +156,9 @@ impl Keys {
         ring.write(&*self.home()?.disk, member_dir)
     }
 
-    /// Makes memory and both copies on disk equal. Called at startup with the directory locked: a new
-    /// ring is saved, a lost copy is replaced, and changes made by the previous process are adopted.
-    /// `disk` may have more room than the one with which the keys were loaded.
+    /// Brings the ring in memory and both copies on disk into sync. Called at startup with the directory
+    /// locked: a new ring is saved, a lost copy is replaced, and changes made by the previous process are
+    /// adopted. `disk` may have more free space than the `Disk` that the keys were loaded from.
     ///
     /// # Errors
     /// Like [`Keys::load`].

@@ -1,15 +1,16 @@
 //! Encryption at rest, with AES-256-GCM and HKDF from `ring` (docs/format/encryption.md has every byte).
 //!
 //! A data directory has a key ring: data keys, each wrapped by a key-encryption key that is kept elsewhere
-//! ([`KeyWrapper`]). [`Keys`] holds them unwrapped, and [`with_keys`] attaches them to a [`vfs::Disk`]. `bolt`
-//! and `wal` look for them there: with keys they open only encrypted files, and without keys only unencrypted files.
+//! ([`KeyWrapper`]). [`Keys`] holds them unwrapped, and [`with_keys`] attaches them to a [`vfs::Disk`].
+//! `bolt` and `wal` take the keys from the `Disk`: with keys they open only encrypted files, and without keys
+//! only unencrypted files.
 //!
 //! - `keys`, `key_ring`: the data keys in memory and on disk, and their rotation.
 //! - `file`: databases and scratch files, encrypted in blocks.
 //! - `records`: the keys with which the log encrypts its records.
 //!
-//! No nonce depends on anything that is stored. Each time a file or a log is opened for writing, it draws a
-//! random starting point or a random key, so a crash, a restore or a copy of the directory cannot repeat a nonce.
+//! No nonce depends on anything that is stored. Each time it is opened for writing, a file starts from a random nonce,
+//! and a log gets a random key. So a crash, a restore or a copy of the directory cannot repeat a nonce.
 //!
 //! Outside of this crate: where key-encryption keys come from, clocks, and the rewriting of old data.
 

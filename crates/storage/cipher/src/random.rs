@@ -21,7 +21,7 @@ pub trait Randomness: Debug + Send + Sync {
     fn nonce_used(&self, _used: NonceUse) {}
 }
 
-/// One encryption. Two with the same key and nonce must have the same tag, that is, the same content.
+/// One encryption. Two encryptions with the same key and nonce must have the same tag, that is, the same content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NonceUse {
     /// A fingerprint of the key.

@@ -13,7 +13,7 @@ use crate::{
     random::draw,
 };
 
-/// What a reader needs to derive a [`RecordKey`]. It is not secret.
+/// The parameters from which a reader derives a [`RecordKey`]. They are not secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordKeyName {
     /// The id of the key ring.

@@ -5,11 +5,11 @@ use crate::format::{PageId, Run};
 /// Pages per bitmap word.
 const WORD: u64 = 64;
 
-/// A set of pages as a bitmap, because every second page may be a run of its own, and a search for
-/// used pages must skip all of them. It is not used for allocation; `FreeRuns` is.
+/// A set of pages as a bitmap, because the set may consist of very many short runs, and a search for a used
+/// page must skip them quickly. Allocation uses `FreeRuns` instead.
 #[derive(Debug, Default)]
 pub(crate) struct Unused {
-    /// Begins with the lowest page and bit. Pages after the last word are not in the set.
+    /// Page 0 is the lowest bit of the first word. Pages after the last word are not in the set.
     words: Vec<u64>,
 }
 

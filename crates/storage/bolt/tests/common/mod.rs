@@ -22,7 +22,7 @@ thread_local! {
     static KEYS: RefCell<Option<Arc<Keys>>> = const { RefCell::new(None) };
 }
 
-/// Makes the calling test use new keys from now on. Their ring is on a disk of its own.
+/// Makes the calling test use new keys from now on. The key ring is stored on a separate disk.
 pub fn encrypt() -> Arc<Keys> {
     let source = KeySource::new(Arc::new(LocalKeys::new([1; 32], Vec::new(), cipher::system_randomness())));
     let keys = Keys::generate(Arc::new(SimDisk::new()), Path::new("/member"), source, 0).unwrap();
@@ -224,7 +224,7 @@ pub fn step_key(key: u16, key_len: usize) -> Vec<u8> {
     bytes
 }
 
-/// The key of appended row `n`, above all of [`step_key`] in the `key` bucket.
+/// The key of appended row `n`, which sorts after every result of [`step_key`] in the `key` bucket.
 pub fn appended_key(n: u64) -> Vec<u8> {
     let mut key = vec![0xFF];
     key.extend(n.to_be_bytes());

@@ -57,8 +57,8 @@ impl EncryptedFile {
         Ok(())
     }
 
-    /// Appends encrypted zeros while the file is shorter than `wanted`. Returns its length. Holes cannot stand
-    /// for zeros, because then zeroed blocks would be accepted.
+    /// Appends encrypted zeros while the file is shorter than `wanted`. Returns its length. Sparse holes
+    /// cannot be used, because a block zeroed by damage would then be accepted as valid.
     fn extend_to(&self, wanted: u64, write: RawWrite) -> io::Result<u64> {
         let mut len = self.len()?;
         while len < wanted {

@@ -14,10 +14,10 @@ pub(super) const MAGIC: &[u8; 16] = b"mainstay blocks\n";
 pub(super) const HEADER_BYTES: usize = 48;
 /// The two copies of the header are in different sectors.
 pub(super) const HEADER_OFFSETS: [u64; 2] = [0, 4096];
-/// The room for both headers, and for each of the first two blocks. These are a database's meta pages, which
-/// must not be lost together, so they share no sector with anything.
+/// The space reserved for the two headers together, and for each of the first two blocks. Those blocks are a
+/// database's meta pages, which must not be lost together, so they share no sector with anything.
 pub(super) const SLOT_BYTES: u64 = 8192;
-/// The first block that is followed immediately by the next.
+/// From this block on, blocks are stored without padding between them.
 pub(super) const FIRST_PACKED: u64 = 2;
 
 /// The position of `block` in the file.
@@ -61,7 +61,7 @@ impl Header {
     }
 }
 
-/// What follows the encrypted bytes of a block.
+/// The fields stored after the ciphertext of a block.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Trailer {
     pub(super) data_key: u32,
