@@ -1,4 +1,4 @@
-//! Waits until a time.
+//! Sleeps until a precise point in time.
 
 use std::time::Instant;
 
@@ -8,10 +8,10 @@ use rustix::time::{
 };
 use tokio::{io::AsyncReadExt, net::unix::pipe::Receiver};
 
-/// A timer of the kernel. Those of the runtime are up to a millisecond late.
+/// A kernel timer. The runtime's timers fire up to a millisecond late.
 ///
-/// A loop that reads the clock would be even more exact. But the host of a virtual machine may limit the time of all
-/// its processors and of its disk together, and then stops the whole machine for a tenth of the time.
+/// Busy-waiting would be even more precise. But the host of a virtual machine may enforce one shared quota
+/// for the VM's CPUs and disk, and would then pause the whole VM for a tenth of the time.
 pub(crate) struct Alarm(Receiver);
 
 impl Alarm {
@@ -24,7 +24,7 @@ impl Alarm {
 
     /// Returns at once if `time` has passed.
     pub(crate) async fn wait_until(&mut self, time: Instant) -> Result<()> {
-        // A time of zero would stop the timer.
+        // A duration of zero would disarm the timer.
         while let Some(left) = time.checked_duration_since(Instant::now()).filter(|left| !left.is_zero()) {
             let once = Itimerspec { it_interval: Timespec::default(), it_value: left.try_into()? };
             timerfd_settime(&self.0, TimerfdTimerFlags::empty(), &once)?;

@@ -43,7 +43,7 @@ impl Authority {
         Ok(Authority { client: Arc::new(client) })
     }
 
-    /// The flags for a member that uses the files in `dir` towards clients and members.
+    /// The flags for a member that uses the files in `dir` for client and peer connections.
     pub(crate) fn flags(dir: &Path) -> Vec<String> {
         let file = |name: &str| dir.join(name).display().to_string();
         let mut flags = vec!["--client-cert-auth".to_owned(), "--peer-client-cert-auth".to_owned()];

@@ -23,8 +23,8 @@ pub(crate) struct Plan {
     etcd: String,
     /// Number of requests of loads that saturate a server. The sizes of other loads depend on it.
     pub(crate) requests: u64,
-    /// Those loads take at least this long. Otherwise the faster server would be done before its log needs a new
-    /// file, and one slow moment of the machine would decide its figure.
+    /// Minimum duration of the saturating loads. Otherwise the faster server would finish before its log
+    /// needs a new file, and one brief slowdown of the machine would dominate its result.
     pub(crate) at_least: Duration,
     pub(crate) rounds: usize,
     /// Members per cluster. Requests go to all of them.
@@ -33,17 +33,17 @@ pub(crate) struct Plan {
     pub(crate) keys: u64,
     /// Whether clients and members authenticate with certificates.
     pub(crate) tls: bool,
-    /// Whether all members share one processor, while the load generator uses another.
+    /// Whether all members share one CPU, while the load generator uses another.
     pub(crate) pinned: bool,
     /// Names of the benchmarks to run; empty for all.
     pub(crate) only: Vec<String>,
-    /// The program of `tests/interop/suite/cmd/everyday`.
+    /// The binary built from `tests/interop/suite/cmd/everyday`.
     pub(crate) clients: Option<PathBuf>,
     /// The directory for `bench.json` and plots.
     pub(crate) out: Option<PathBuf>,
 }
 
-/// The processor of the members, and that of the load generator.
+/// The CPU of the members, and the CPU of the load generator.
 pub(crate) const CORES: (usize, usize) = (0, 1);
 
 impl Plan {
@@ -94,11 +94,11 @@ pub(crate) fn run(plan: &Plan) -> Result<()> {
     }
     let floor = format!("{} {}", std::env::current_exe()?.display(), floor::COMMAND);
     let mut report = Report::new(plan);
-    // The maximum rate of etcd. Loads below it are the same for both.
+    // The maximum rate of etcd. Rate-limited loads are derived from it, so they are the same for both servers.
     let mut etcd_rate = None;
     for round in 0..plan.rounds {
         for work in &works {
-            // etcd is measured first, so that its rate is known. After that they take turns.
+            // etcd is measured first, so that its rate is known. After that, the two servers take turns going first.
             let sides =
                 if round % 2 == 0 { [Side::Etcd, Side::Mainstay] } else { [Side::Mainstay, Side::Etcd] };
             for side in sides.into_iter().chain((work.needs == Needs::Clients).then_some(Side::Floor)) {

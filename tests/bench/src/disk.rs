@@ -26,7 +26,8 @@ pub(crate) fn worst_sync(dir: &Path) -> Result<Duration> {
     Ok(worst)
 }
 
-/// Makes such writes for as long as `goes_on` says so, which gets the number and the time of each.
+/// Makes small synced writes while `goes_on` returns true. `goes_on` is called with the number and the
+/// duration of each write.
 pub(crate) fn probe(
     dir: &Path,
     pause: Duration,
@@ -34,7 +35,8 @@ pub(crate) fn probe(
 ) -> Result<()> {
     let path = dir.join("alone");
     let file = File::create(&path)?;
-    // In small writes: the system would sync a large one as a whole, whenever a part of it changes.
+    // Fill the file with small writes. After one large write, the kernel would sync that whole range whenever
+    // a part of it changes.
     (0..WRITES).try_for_each(|number| file.write_all_at(&[0; BYTES as usize], number * BYTES))?;
     file.sync_all()?;
     for number in 0.. {

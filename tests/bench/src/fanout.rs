@@ -85,14 +85,14 @@ impl Crowd {
 /// Number of messages between two requests for progress.
 const PROGRESS_EVERY: u64 = 100;
 
-/// What a stream's task must know of the replies, which are counted where they arrive.
+/// State shared between a stream's task and the code that counts the replies as they arrive.
 #[derive(Default)]
 struct Reader {
     created: Cell<usize>,
     /// Requests for progress that are due.
     due: Cell<u64>,
     fault: RefCell<Option<anyhow::Error>>,
-    /// Wakes the task when one of these has changed.
+    /// Wakes the task when one of the fields above has changed.
     news: Notify,
 }
 

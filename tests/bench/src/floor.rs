@@ -1,8 +1,9 @@
-//! The floor of the everyday load: what its messages and syncs cost on this machine, without a store.
+//! The floor is a lower bound for the `everyday` load: the cost of its messages and syncs on this machine,
+//! without a store.
 //!
 //! Three processes with one thread each answer the same clients over the same TLS. They send each other the
-//! messages that raft needs for an update and for a linearizable get, and sync as often as a member must. They
-//! keep no keys, check nothing and elect nobody: the first one leads.
+//! messages that raft needs for an update and for a linearizable get, and sync as often as a member must.
+//! They store no keys, validate nothing and hold no elections: the first process is the leader.
 
 mod clients;
 mod files;
@@ -108,7 +109,7 @@ fn report_health(address: &str) -> Result<()> {
     let listener = std::net::TcpListener::bind(address)?;
     std::thread::spawn(move || {
         for mut socket in listener.incoming().flatten() {
-            // The asker tries again after a failure.
+            // The health checker retries after a failure.
             let _ = socket.read(&mut [0; 1024]).and_then(|_| socket.write_all(br#"{"health":"true"}"#));
         }
     });
@@ -117,12 +118,13 @@ fn report_health(address: &str) -> Result<()> {
 
 #[derive(Default)]
 struct Log {
-    /// The first process that each entry was sent to, from the one after `applied` on.
+    /// For each entry after `applied`, the process that received it from a client.
     origins: VecDeque<u8>,
     applied: u64,
-    /// The last entry that a follower has synced. The leader syncs before it reads that.
+    /// The last entry that a follower has synced. The leader syncs its own log before it reads the acknowledgement.
     acknowledged: u64,
-    /// The rounds of heartbeats for the leader's own gets, one for each: those begun, and those answered.
+    /// Each get on the leader needs one heartbeat round. `rounds` counts the rounds started, `confirmed` the
+    /// rounds answered.
     rounds: u64,
     confirmed: u64,
 }
@@ -157,7 +159,7 @@ impl Member {
             }
         }
         self.flush(cx)?;
-        // After the followers have their appends, so that all sync at the same time.
+        // Sync only after the appends were sent to the followers, so that all processes sync in parallel.
         if self.files.sync_log()? && self.number != 0 {
             self.send(APPENDED, self.log.applied + self.log.origins.len() as u64, &[]);
             self.flush(cx)?;

@@ -28,7 +28,7 @@ impl Delays {
         self.0.iter().sum()
     }
 
-    /// The delay that this part of all events does not exceed, in microseconds.
+    /// The delay at the quantile `part`, in microseconds.
     fn part(&self, part: f64) -> u64 {
         let mut left = (self.count() as f64 * part) as u64;
         let step = self.0.iter().position(|count| {
@@ -46,7 +46,7 @@ fn sent(value: &[u8]) -> Option<u64> {
     std::str::from_utf8(text).ok()?.parse().ok()
 }
 
-/// Prints `ready` when the cache is filled, and the delays after some seconds. Ends when its input ends.
+/// Prints `ready` when the cache is filled, and the delays after some seconds. Exits when stdin is closed.
 pub(crate) fn run(endpoint: &str, prefix: &str, watchers: u64, seconds: u64) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
@@ -71,7 +71,7 @@ pub(crate) fn run(endpoint: &str, prefix: &str, watchers: u64, seconds: u64) -> 
         sleep(Duration::from_secs(seconds)).await;
         let delays = delays.lock().unwrap_or_else(PoisonError::into_inner);
         println!("{} {} {}", delays.count(), delays.part(0.5), delays.part(0.99));
-        // The caller first measures this process.
+        // Stay alive until the caller has measured this process.
         stdin().read_to_end(&mut Vec::new())?;
         Ok(())
     })

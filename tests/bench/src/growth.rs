@@ -1,8 +1,7 @@
 //! Measures how the cost of one operation depends on the number of keys, watchers and members.
 //!
-//! Each row of a table is measured on a new cluster. Processor time is the sum of all members, because other
-//! processes on the machine influence it least. The conclusions about each column are computed from its
-//! figures.
+//! Each row of a table is measured on a new cluster. The cost is the total CPU time of all members, because CPU time is
+//! least affected by other processes on the machine. The conclusions about each column are computed from its figures.
 
 mod table;
 
@@ -57,7 +56,7 @@ fn start(server: &str, dir: &Path, members: usize) -> Result<Cluster> {
     Cluster::set_up(&Setup { core: Some(CORES.0), ..Setup::new(server, dir, members) })
 }
 
-/// Processor time of all members per request of a load, in microseconds.
+/// CPU time of all members per request of a load, in microseconds.
 fn cost(cluster: &Cluster, load: Load) -> Result<f64> {
     let before = cluster.cpu_secs()?;
     let outcome = load::run(&cluster.targets, &load)?;
@@ -108,7 +107,7 @@ fn watchers(server: &str, plan: &Plan) -> Result<Table> {
     Ok(table)
 }
 
-/// Measures this many watchers of this many keys. Returns the processor time per put with its events, in
+/// Measures this many watchers of this many keys. Returns the CPU time per put with its events, in
 /// microseconds, and the memory per watcher, in bytes.
 fn watched(server: &str, watchers: u64, keys: u64, puts: u64) -> Result<(f64, f64)> {
     let scratch = tempfile::tempdir()?;

@@ -30,7 +30,7 @@ pub(crate) enum Kind {
     Get,
     /// A serializable get of a random key.
     SerializableGet,
-    /// An update like those of kube-apiserver: a transaction that writes the key if it has not changed, and
+    /// An update as kube-apiserver sends it: a transaction that writes the key if it has not changed, and
     /// otherwise reads it.
     Update,
     /// All keys of the list, in one reply.
@@ -39,7 +39,7 @@ pub(crate) enum Kind {
     PagedList,
     /// All keys of the list, as a stream.
     StreamedList,
-    /// A new lease of one hour.
+    /// A new lease with a TTL of one hour.
     Grant,
     /// The mix of a control plane: 56 % reads, 40 % updates, 2.5 % leases, 1.5 % pages of a list.
     Kubernetes,
@@ -77,7 +77,7 @@ pub(crate) struct Load {
     /// request is due.
     pub(crate) rate: Option<f64>,
     pub(crate) requests: u64,
-    /// A load without a rate makes more requests until it has run for so long.
+    /// A load without a rate makes more requests until it has run for this long.
     pub(crate) at_least: Duration,
     pub(crate) value_bytes: usize,
     /// Number of keys, of which a random one is used each time; 0 writes new keys in order.
@@ -110,7 +110,7 @@ pub(crate) struct Outcome {
     pub(crate) worst: Duration,
     /// Number of requests that the server did not complete; see [`drive_while`].
     pub(crate) given_up: u64,
-    /// Processor time of this process, in seconds.
+    /// CPU time of this process, in seconds.
     pub(crate) own_cpu: f64,
 }
 
@@ -220,7 +220,7 @@ pub(crate) async fn drive(targets: &[Target], load: Load) -> Result<Outcome> {
 }
 
 /// Like [`drive`], but a load with a rate continues while `busy`. Requests that the server does not complete
-/// are not errors: they count with the time that they waited, and are reported.
+/// are not errors: their waiting time is recorded as their latency, and they are reported.
 pub(crate) async fn drive_while(targets: &[Target], load: Load, busy: &dyn Fn() -> bool) -> Result<Outcome> {
     let progress = Rc::new(Progress::new(&load));
     let mut clients = Vec::new();
@@ -268,8 +268,8 @@ async fn closed(clients: &[Client], load: Load, progress: &Rc<Progress>) -> Resu
     Ok(())
 }
 
-/// Requests of a fixed rate are due at multiples of this. A virtual processor that sleeps for less keeps running on
-/// its host, with the same effect as a loop that reads the clock; see [`Alarm`].
+/// At a fixed rate, requests are due at multiples of this interval. With shorter sleeps, the host keeps the
+/// virtual CPU running, which has the same effect as busy-waiting; see [`Alarm`].
 const TICK: Duration = Duration::from_millis(1);
 
 /// Sends requests at a fixed rate. Latency counts from the time when a request was due, so that delays of
@@ -311,8 +311,8 @@ async fn open(
     Ok(())
 }
 
-/// How long a server tries to complete a request (contract/semantics.md 9.13). A request that it refuses
-/// immediately because of overload counts with the same time.
+/// How long a server tries to complete a request (contract/semantics.md 9.13). A request that is refused
+/// immediately because of overload is recorded with this latency too.
 const PATIENCE: Duration = Duration::from_secs(7);
 
 /// Whether the server did not complete a request because of overload.

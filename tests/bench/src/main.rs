@@ -1,11 +1,10 @@
 //! Measures running members, and compares two clusters.
 //!
-//! `bench load ADDRESS ...` sends requests to a running server. `bench compare ...` starts clusters of two
-//! binaries in turn with the same flags, runs the same loads on each, and prints a table with ratios.
-//! Processor time per request is read from the operating system for all processes of all members, because
-//! noise influences it least.
+//! `bench load ADDRESS ...` sends requests to a running server. `bench compare ...` starts clusters of two binaries in
+//! turn with the same flags, runs the same loads on each, and prints a table with ratios. CPU time per request is read
+//! from the operating system for all processes of all members, because it is the measure least affected by noise.
 //!
-//! `bench threads` shows which threads of a member need processor time, `bench redis` compares puts with Redis.
+//! `bench threads` shows which threads of a member use CPU time, `bench redis` compares puts with Redis.
 //!
 //! `bench growth` measures how the cost of an operation depends on the number of keys, watchers and members.
 //!

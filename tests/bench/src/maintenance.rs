@@ -41,7 +41,7 @@ pub(crate) async fn status(target: &Target) -> Result<StatusResponse> {
     Ok(StatusResponse::decode(message(reply)?)?)
 }
 
-/// Passes the replies with a whole snapshot to `save`.
+/// Streams a whole snapshot, and passes each reply to `save`.
 pub(crate) async fn snapshot(target: &Target, mut save: impl FnMut(&[u8]) -> io::Result<()>) -> Result<()> {
     let client = target.connect().await?;
     let path = "/etcdserverpb.Maintenance/Snapshot";

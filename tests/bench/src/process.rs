@@ -19,7 +19,7 @@ use crate::{authority::Authority, client::Target};
 
 /// The command that makes this program become a member.
 pub(crate) const MEMBER: &str = "member";
-/// Maximum time until all members are healthy. Ten million keys need long.
+/// Maximum time until all members are healthy. Startup with ten million keys is slow.
 const START_MAX: Duration = Duration::from_secs(600);
 /// Contained in the health page of a healthy member.
 const HEALTHY: &str = "\"health\":\"true\"";
@@ -40,14 +40,14 @@ pub(crate) struct Setup<'a> {
     pub(crate) members: usize,
     /// The certificate authority and the directory of its files; without it, TLS is not used.
     pub(crate) authority: Option<(&'a Authority, &'a Path)>,
-    /// The processor that all members share.
+    /// The CPU that all members share.
     pub(crate) core: Option<usize>,
-    /// More flags. They override the others.
+    /// Additional flags, which override the default flags.
     pub(crate) flags: &'a [&'a str],
 }
 
 impl<'a> Setup<'a> {
-    /// Without TLS, and on all processors.
+    /// Without TLS, and on all CPUs.
     pub(crate) fn new(command: &'a str, dir: &'a Path, members: usize) -> Setup<'a> {
         Setup { command, dir, members, authority: None, core: None, flags: &[] }
     }
@@ -117,7 +117,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Stops one member and waits until it has ended.
+    /// Stops one member and waits until it has exited.
     pub(crate) fn stop_one(&mut self, number: usize) -> Result<()> {
         self.members[number].ask_to_stop()?;
         self.members[number].child.wait()?;
@@ -152,7 +152,7 @@ impl Cluster {
         self.members.iter().map(|member| member.child.id()).collect()
     }
 
-    /// Processor time of all members so far, user and system, in seconds.
+    /// CPU time of all members so far, user and system, in seconds.
     pub(crate) fn cpu_secs(&self) -> Result<f64> {
         self.members.iter().map(Member::cpu_secs).sum()
     }
@@ -195,7 +195,7 @@ impl Cluster {
         })
     }
 
-    /// Stops all members and waits until they have ended.
+    /// Stops all members and waits until they have exited.
     pub(crate) fn stop(mut self) -> Result<()> {
         self.end()
     }
@@ -256,7 +256,7 @@ impl Member {
     }
 
     fn ask_to_stop(&self) -> Result<()> {
-        // The server may run below a program that passes on no signals, such as `unshare`.
+        // The server may run as the child of a program that does not forward signals, such as `unshare`.
         let pid = self.child.id().to_string();
         let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap_or_default();
         Command::new("kill").args(["-TERM", children.split_whitespace().next().unwrap_or(&pid)]).status()?;
@@ -286,13 +286,13 @@ impl Member {
 
 impl Drop for Member {
     fn drop(&mut self) {
-        // Both calls fail if the process has already ended.
+        // Both calls fail if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Processor time of a process with its threads so far, user and system, in seconds.
+/// CPU time of a process with its threads so far, user and system, in seconds.
 pub(crate) fn cpu_secs(pid: u32) -> Result<f64> {
     let text = fs::read_to_string(format!("/proc/{pid}/stat"))?;
     let (_, rest) = text.rsplit_once(") ").context("no command name in stat")?;
@@ -301,7 +301,7 @@ pub(crate) fn cpu_secs(pid: u32) -> Result<f64> {
     Ok(ticks / TICKS_PER_SEC)
 }
 
-/// Binds this process to one processor.
+/// Pins this process to one CPU.
 pub(crate) fn pin(core: usize) -> Result<()> {
     let pid = std::process::id().to_string();
     let done = Command::new("taskset").args(["-acp", &core.to_string(), &pid]).stdout(Stdio::null()).status();
@@ -310,14 +310,13 @@ pub(crate) fn pin(core: usize) -> Result<()> {
     Ok(())
 }
 
-/// Starts a program without output. It ends when this process ends, in whatever way; see [`become_member`].
+/// Starts a program without output. It is killed when this process exits, for whatever reason; see [`become_member`].
 pub(crate) fn spawn(words: &[String]) -> Result<Child> {
     let mut command = Command::new(env::current_exe()?);
     command.arg(MEMBER).args(words).spawn().with_context(|| format!("starting {}", words.join(" ")))
 }
 
-/// Replaces this process with another program, which is killed when its parent process ends. Returns only on
-/// an error.
+/// Replaces this process with another program, which is killed when its parent process exits. Returns only on an error.
 pub(crate) fn become_member(words: &[&str]) -> Result<()> {
     let (binary, arguments) = words.split_first().context("an empty command")?;
     set_parent_process_death_signal(Some(Signal::KILL))?;
@@ -336,7 +335,8 @@ fn page(address: &str, path: &str) -> Result<String> {
     Ok(answer)
 }
 
-/// Different ports that nobody uses. All are taken before the first is released, because the system may offer one twice.
+/// Distinct free ports. All are bound before the first is released, because the OS could otherwise return the
+/// same port twice.
 pub(crate) fn free_ports(count: usize) -> Result<Vec<u16>> {
     let taken = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>()?;
     taken.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()

@@ -31,7 +31,7 @@ impl Default for Plan {
 
 /// Maximum time for all clients, including retries.
 const TIME: Duration = Duration::from_secs(120);
-/// Maximum memory of the server beyond its memory at rest, in bytes.
+/// Maximum memory of the server above its idle memory, in bytes.
 const BYTES_MAX: u64 = 512 << 20;
 /// More log entries than a server keeps in memory.
 const ENTRIES_KEPT: u64 = 20_000;
@@ -68,7 +68,7 @@ async fn fill(address: &str, mib: u64) -> Result<()> {
         let put = PutRequest { key: key(n).into(), value: value.into(), ..PutRequest::default() };
         client.call(PUT, &put.encode_to_vec()).await?;
     }
-    // Servers keep their newest log entries in memory for other members. These must not be the large ones.
+    // Servers keep their newest log entries in memory for other members. Push the large entries out with small ones.
     for n in 0..ENTRIES_KEPT {
         let put = PutRequest { key: (n % 100).to_string().into(), ..PutRequest::default() };
         client.call(PUT, &put.encode_to_vec()).await?;
@@ -112,7 +112,7 @@ async fn read(cluster: &Cluster, plan: &Plan) -> Result<()> {
     let address = &cluster.addresses[0];
     let client = Target::plain(address).connect().await?;
     let expected = expected(&client, plan.mib).await?;
-    // By now the server has released the memory that its start needed.
+    // By now the server has released the memory that it needed for startup.
     let idle = cluster.resident_bytes()?;
     let clients = connect(address, plan.clients).await?;
     cluster.reset_peak()?;
@@ -153,7 +153,7 @@ struct Listed {
     took: Duration,
 }
 
-/// Repeats the request until it succeeds or the time is over.
+/// Repeats the request until it succeeds or the deadline passes.
 async fn list(client: Rc<Client>, expected: Sum, begun: Instant) -> Result<Listed> {
     let request = RangeRequest { key: "/big/".into(), range_end: "/big0".into(), ..RangeRequest::default() };
     let request = request.encode_to_vec();

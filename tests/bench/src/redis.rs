@@ -1,4 +1,4 @@
-//! Puts beside the SETs of Redis with `appendfsync always`, which people compare with.
+//! Compares puts with Redis `SET` commands under `appendfsync always`, a common point of reference.
 
 use std::{
     io::{Read, Write},
@@ -23,7 +23,7 @@ const PAIRS: usize = 9;
 const BAR: f64 = 0.9;
 const START_MAX: Duration = Duration::from_secs(10);
 
-/// Measures both in turn, on the same processor and disk, and prints the figures as JSON.
+/// Measures both servers in turn, on the same CPU and disk, and prints the figures as JSON.
 pub(crate) fn run(server: &str, requests: u64) -> Result<()> {
     process::pin(CORES.1)?;
     let load = Load { requests, ..Load::new(Kind::Put) };
@@ -82,7 +82,7 @@ impl Redis {
         Ok(&answer == b"+PONG")
     }
 
-    /// Has Redis' own generator make the same load.
+    /// Runs the same load with Redis's own load generator.
     fn sets_per_second(self, load: &Load) -> Result<f64> {
         let Load { connections, in_flight, value_bytes, keys, requests, .. } = load;
         let options = format!(
@@ -98,7 +98,7 @@ impl Redis {
 
 impl Drop for Redis {
     fn drop(&mut self) {
-        // Both calls fail if the process has already ended.
+        // Both calls fail if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

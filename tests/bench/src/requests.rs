@@ -53,7 +53,7 @@ pub(crate) struct Worker {
     number: u64,
     /// The last known revision of that key.
     revision: i64,
-    /// The last put or get, encoded. The next one only has another number in its key.
+    /// The last put or get, encoded. The next request differs only in the number in its key.
     request: Vec<u8>,
 }
 

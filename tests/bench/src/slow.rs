@@ -49,12 +49,12 @@ impl Default for Plan {
 
 /// Number of watchers that read without pauses, each on its own connection.
 const FAST: usize = 8;
-/// Maximum memory of the server beyond its memory at rest, in bytes.
+/// Maximum memory of the server above its idle memory, in bytes.
 const BYTES_MAX: u64 = 512 << 20;
 /// Maximum time from a write to its event at a fast watcher.
 const P99_MAX: Duration = Duration::from_millis(100);
-/// Time in which the windows of slow watchers fill up. Until then the server cannot know that they are slow,
-/// and sends each event to all of them. Latencies in this time are counted separately.
+/// Time that the flow-control windows of slow watchers need to fill up. Until then the server cannot know
+/// that they are slow, and sends each event to all of them. Latencies in this time are counted separately.
 const FILLING: Duration = Duration::from_secs(5);
 
 /// Runs the test and prints the figures.
@@ -111,7 +111,8 @@ async fn drive(cluster: &Cluster, plan: &Plan) -> Result<()> {
         let (address, plan, test) = (address.clone(), *plan, Arc::clone(&test));
         thread::spawn(move || crowd::run(&address, &plan, first, &test, &ready))
     };
-    // If the thread ends without a signal, it has failed. Its own error is then reported first.
+    // If the thread exits without signalling that the watchers are open, it has failed. Its own error is then
+    // reported first.
     if opened.recv().is_err() {
         return crowd.join().map_err(|_| anyhow!("the slow watchers' thread has panicked"))?;
     }

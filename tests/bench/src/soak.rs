@@ -1,4 +1,4 @@
-//! The load of a cluster with 100,000 nodes on one member, for long enough that growth would show.
+//! The load of a cluster with 100,000 nodes on one member, for long enough to reveal growing memory use.
 
 mod verdict;
 
@@ -53,15 +53,16 @@ const LEASE_BYTES: usize = 400;
 const POD_BYTES: usize = 8 << 10;
 /// With its key, a pod takes three pages of the database.
 const STORED_POD_BYTES: u64 = 12 << 10;
-/// For each pod. One is updated in every millisecond.
+/// Lease updates per pod update. One pod is updated every millisecond.
 const LEASE_UPDATES: u64 = 10;
 /// Pods are updated in steps of this prime, which scatters them over the file.
 const POD_STEP: u64 = 1_000_003;
 const WATCHERS: usize = 3;
 const FILLING: u64 = 256;
-/// The system would write gigabytes of the backup at once, and the disk would do nothing else for seconds.
+/// The backup is synced after this many bytes. Otherwise the kernel would flush gigabytes at once, and block
+/// the disk for seconds.
 const UNSYNCED_MAX: usize = 2 << 20;
-/// Pause before a refused update is sent again. Its latency includes that.
+/// Pause before a refused update is sent again. The pause counts towards the update's latency.
 const RETRY: Duration = Duration::from_millis(20);
 /// Time for the watchers to receive the last events.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -113,7 +114,7 @@ impl Objects {
 /// Runs the load, and prints the figures of each minute and of the whole time as JSON.
 ///
 /// # Errors
-/// Fails if there is too little disk space, if a request or the backup fails, or if a bar is missed.
+/// Fails if there is too little disk space, if a request or the backup fails, or if a target is missed.
 pub(crate) fn run(server: &str, plan: &Plan) -> Result<()> {
     let scratch = tempfile::tempdir()?;
     // The database with ten minutes of history, and its copy.
@@ -132,7 +133,7 @@ pub(crate) fn run(server: &str, plan: &Plan) -> Result<()> {
     let (minutes, probed, backup) = thread::scope(|scope| {
         let target = &cluster.targets[0];
         let backup = scope.spawn(|| load::blocking(back_up(target, &scratch.path().join("backup"))));
-        // It ends when the load has ended, and has dropped the receiver.
+        // The probe stops when the load has finished and dropped the receiver.
         let probe =
             scope.spawn(|| disk::probe(scratch.path(), PROBE_PAUSE, |_, took| measured.send(took).is_ok()));
         let minutes = load::blocking(drive(&cluster, plan, (&leases, &pods), syncs));

@@ -1,5 +1,5 @@
 //! Thousands of logins at the same time as other requests. Correct passwords are cached; each wrong one uses
-//! some hundredths of a second of processor time.
+//! tens of milliseconds of CPU time.
 
 use std::{
     cell::Cell,

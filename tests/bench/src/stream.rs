@@ -25,9 +25,9 @@ impl Default for Plan {
     }
 }
 
-/// Maximum ratio of the processor times of the list with and without writes.
+/// Maximum ratio of the CPU times of the list with and without writes.
 const DEARER_MAX: f64 = 1.2;
-/// Maximum memory of the member beyond its memory at rest, in bytes.
+/// Maximum memory of the member above its idle memory, in bytes.
 const BYTES_MAX: u64 = 64 << 20;
 /// Number of lists without writes; the median counts.
 const RUNS: usize = 3;
@@ -36,7 +36,7 @@ const WRITING_SECS: u64 = 10;
 /// Runs the test and prints the figures.
 ///
 /// # Errors
-/// Fails if the list uses too much processor time or memory.
+/// Fails if the list uses too much CPU time or memory.
 pub(crate) fn run(server: &str, plan: &Plan) -> Result<()> {
     let scratch = tempfile::tempdir()?;
     let mut cluster = Cluster::start(server, scratch.path(), 1)?;
@@ -90,7 +90,7 @@ pub(crate) fn run(server: &str, plan: &Plan) -> Result<()> {
     Ok(())
 }
 
-/// Processor time of the member for a load, in seconds.
+/// CPU time of the member for a load, in seconds.
 fn cost(cluster: &Cluster, load: &Load) -> Result<f64> {
     let before = cluster.cpu_secs()?;
     load::run(&cluster.targets, load)?;

@@ -1,4 +1,4 @@
-//! Processor time of each thread of a member, for each kind of request.
+//! CPU time of each thread of a member, for each kind of request.
 
 use std::{collections::BTreeMap, fs};
 
@@ -13,10 +13,10 @@ use crate::{
     requests::key,
 };
 
-/// Threads that need less for all requests are not listed, in µs.
+/// Threads that use less CPU time per request than this, in µs, are not listed.
 const LISTED_MIN: f64 = 0.05;
 
-/// Measures `server` on one processor, and prints the microseconds of each thread for each kind of request, as JSON.
+/// Measures `server` on one CPU, and prints the microseconds of each thread for each kind of request, as JSON.
 pub(crate) fn run(server: &str, requests: u64) -> Result<()> {
     let scratch = tempfile::tempdir()?;
     process::pin(CORES.1)?;
@@ -52,12 +52,12 @@ pub(crate) fn run(server: &str, requests: u64) -> Result<()> {
     cluster.stop()
 }
 
-/// What threads have used so far.
+/// The CPU usage of threads so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Used {
-    /// Processor time.
+    /// CPU time.
     pub(crate) nanos: u64,
-    /// How often they got a processor.
+    /// Number of times the threads were scheduled on a CPU.
     pub(crate) switches: u64,
 }
 
@@ -68,7 +68,7 @@ impl Used {
     }
 }
 
-/// What all threads of these processes have used.
+/// The total CPU usage of all threads of these processes.
 pub(crate) fn total(pids: &[u32]) -> Result<Used> {
     let mut total = Used::default();
     for pid in pids {
@@ -77,13 +77,13 @@ pub(crate) fn total(pids: &[u32]) -> Result<Used> {
     Ok(total)
 }
 
-/// What the threads of a process have used, by their names.
+/// The CPU usage of a process's threads, keyed by thread name.
 fn by_name(pid: u32) -> Result<BTreeMap<String, Used>> {
     let mut threads = BTreeMap::<String, Used>::new();
     for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
         let path = thread?.path();
         let file = |name: &str| fs::read_to_string(path.join(name));
-        // A thread may have ended since it was listed.
+        // A thread may have exited since it was listed.
         let (Ok(name), Ok(times)) = (file("comm"), file("schedstat")) else { continue };
         let numbers: Vec<u64> = times.split_whitespace().map(str::parse).collect::<Result<_, _>>()?;
         let [nanos, _, switches] = numbers[..] else { bail!("{} has no statistics", path.display()) };

@@ -91,7 +91,7 @@ pub(crate) fn update() -> Run {
     })
 }
 
-/// For a hub whose watchers do not request previous key-value pairs.
+/// A stub for a hub whose watchers do not request previous key-value pairs.
 struct Unasked;
 
 impl PrevRows for Unasked {

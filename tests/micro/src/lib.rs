@@ -137,7 +137,7 @@ fn scatter(number: u64) -> u64 {
     number.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(23)
 }
 
-/// A key like those of kube-apiserver.
+/// A key in the style of kube-apiserver.
 fn key(number: u64) -> bytes::Bytes {
     format!("/registry/pods/namespace/object-{:010}", number % 10_000_000_000).into()
 }

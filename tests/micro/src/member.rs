@@ -30,7 +30,7 @@ const STEP_NANOS: u64 = 1_000_000;
 /// The function that `cargo xtask instructions` counts.
 pub(crate) const COUNTED: &str = "*core_turn*";
 
-/// One turn of the core thread. Returns whether it needs another one at once.
+/// One turn of the core thread. Returns whether another turn is needed immediately.
 #[inline(never)]
 fn core_turn(member: &mut Stepped) -> bool {
     member.turn();

@@ -1,6 +1,6 @@
-//! `member PORT DIR` serves as the only member of a cluster, without commands, pages and certificates. It is
-//! built much faster than `mainstay`, and serves calls with the same code, so its threads show what a change
-//! saves. Unused memory stays for a second, not 100 ms as in `mainstay`.
+//! `member PORT DIR` serves as the only member of a cluster, without subcommands, HTTP endpoints or TLS. It
+//! builds much faster than `mainstay` and serves calls with the same code, so profiling its threads shows the
+//! effect of a change. Unused memory is returned to the OS after a second, not after 100 ms as in `mainstay`.
 
 use std::{env, process::ExitCode, sync::Arc};
 

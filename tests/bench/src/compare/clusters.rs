@@ -1,4 +1,4 @@
-//! Members that return to their cluster, and repeated compactions.
+//! Benchmarks for a member that catches up after a restart, and for repeated compactions.
 
 use std::{
     cell::Cell,

@@ -12,10 +12,10 @@ use serde_json::Value;
 use super::works::{Bench, Figure, MIB, figure};
 use crate::threads;
 
-/// The time for which the load is measured, as a multiple of that of a load at full speed.
+/// The duration of the measurement, as a multiple of the minimum duration of a saturating load.
 const LENGTH: u32 = 5;
 
-/// Measures this many updates a second; with 0, the clients only watch.
+/// Measures a load of `rate` updates per second; with 0, the clients only watch.
 pub(super) fn run(bench: &Bench<'_>, rate: u32) -> Result<Vec<Figure>> {
     let program = bench.plan.clients.as_ref().context("name the program of the clients with --clients")?;
     let (_, certificates) = bench.authority.context("the everyday load needs --tls 1")?;

@@ -51,14 +51,13 @@ const BARS: &[(&str, &str, f64)] = &[
     ("everyday-300", "CPU of all members, %", 0.33),
     ("everyday-300", "resident, MiB", 0.35),
 ];
-/// A bar for processor time or latency is at least this multiple of the floor.
+/// The target for CPU time or latency is never lower than this multiple of the floor's result.
 const ABOVE_FLOOR: f64 = 1.5;
-/// Maximum number of context switches of all members for one of 300 updates a second.
+/// Maximum number of context switches per update, summed over all members, at 300 updates per second.
 const SWITCHES_MAX: f64 = 20.0;
 /// Maximum duration of any put during maintenance, in milliseconds.
 const STALL_MAX: f64 = 100.0;
-/// Maximum processor usage of the load generator, in percent. Above it, the generator was measured and not
-/// the server.
+/// Maximum CPU usage of the load generator, in percent. Above this, the generator is the bottleneck, not the server.
 const OWN_SHARE_MAX: f64 = 80.0;
 
 /// One figure in all rounds.
@@ -82,8 +81,8 @@ impl Row {
         self.spread(Side::Mainstay).median / self.spread(Side::Etcd).median
     }
 
-    /// The required ratio, if there is one, and whether it is reached. A figure that is 0 for both, such as what
-    /// reaches the disk when files are in memory, has none.
+    /// The required ratio, if there is one, and whether it is reached. No ratio is required for a figure that
+    /// is 0 for both servers, such as disk writes when the files are in memory.
     fn bar(&self) -> Option<(String, bool)> {
         if ["stalls", "compactions"].contains(&self.work.name) && self.name.starts_with("worst put beside a")
         {
@@ -96,7 +95,7 @@ impl Row {
         if self.ratio().is_nan() {
             return None;
         }
-        // Without a floor this is not a number, which `max` ignores.
+        // If the floor was not measured, this is NaN, which `max` ignores.
         let floor = ABOVE_FLOOR * self.spread(Side::Floor).median / self.spread(Side::Etcd).median;
         let bar = if self.name.starts_with("resident") { *bar } else { bar.max(floor) };
         let (sign, reached) = if self.name.ends_with("/s") {

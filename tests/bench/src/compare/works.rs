@@ -151,7 +151,7 @@ impl Bench<'_> {
         (self.plan.requests / share).max(1)
     }
 
-    /// `load`, long enough to be measured.
+    /// `load`, extended to run long enough for a stable measurement.
     fn lasting(&self, share: u64, load: Load) -> Load {
         Load { requests: self.requests(share), at_least: self.plan.at_least, ..load }
     }
@@ -161,7 +161,7 @@ pub(super) fn figure(name: impl Into<String>, value: f64) -> Figure {
     Figure { name: name.into(), value }
 }
 
-/// Adds the figures of a load: rate, latencies, and processor time of both sides.
+/// Adds the figures of a load: rate, latencies, and the CPU time of the servers and of the load generator.
 fn measure(cluster: &Cluster, load: Load, one: &str, figures: &mut Vec<Figure>) -> Result<Outcome> {
     let before = cluster.cpu_secs()?;
     let outcome = load::run(&cluster.targets, &load)?;
@@ -208,7 +208,7 @@ fn latencies(bench: &Bench<'_>) -> Result<Vec<Figure>> {
     Ok(figures)
 }
 
-/// Processor time when both servers get the same puts in the same time.
+/// CPU time when both servers get the same puts in the same time.
 fn steady(bench: &Bench<'_>) -> Result<Vec<Figure>> {
     let rate = Some(bench.etcd_rate()? / 2.0);
     let cluster = bench.start()?;
@@ -221,7 +221,7 @@ fn steady(bench: &Bench<'_>) -> Result<Vec<Figure>> {
         &mut figures,
     )?;
     cluster.stop()?;
-    // The rate was given.
+    // The rate is an input here, not a result.
     figures.remove(0);
     Ok(figures)
 }

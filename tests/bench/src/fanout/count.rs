@@ -14,7 +14,7 @@ const EVENTS: u8 = 11 << 3 | LEN;
 const VARINT: u8 = 0;
 const LEN: u8 = 2;
 
-/// What has arrived on a stream.
+/// Counts of the messages and events received on a stream.
 #[derive(Debug, Default)]
 pub(super) struct Count {
     pub(super) messages: u64,
@@ -30,7 +30,7 @@ pub(super) struct Count {
 }
 
 impl Count {
-    /// Counts what is in the next bytes.
+    /// Parses the next bytes of the stream and updates the counts.
     pub(super) fn feed(&mut self, mut bytes: &[u8]) -> Result<()> {
         loop {
             let skipped = self.skipped.min(bytes.len());
@@ -58,8 +58,8 @@ impl Count {
         }
     }
 
-    /// Reads the prefix of a message, or a field up to its content. Returns the number of bytes, or `None` if some are
-    /// missing.
+    /// Reads the prefix of a message, or a field up to its content. Returns the number of bytes, or `None` if
+    /// more bytes are needed.
     fn item(&mut self, bytes: &[u8]) -> Result<Option<usize>> {
         if self.left == 0 {
             let Some([_, a, b, c, d]) = bytes.first_chunk::<PREFIX>() else { return Ok(None) };

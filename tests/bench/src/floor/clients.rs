@@ -1,4 +1,4 @@
-//! The client of a process of the floor. It gets replies of the right form and size, with made-up content.
+//! Serves the client of a floor process. The client gets replies of the right form and size, with made-up content.
 
 use std::{
     collections::VecDeque,
@@ -132,7 +132,7 @@ impl Client {
 
 impl Outgoing {
     fn begin(mut reply: Reply, message: &impl Message) -> Outgoing {
-        // A client that is gone is noticed at its socket.
+        // Errors are ignored: a disconnected client is detected on its socket.
         let _ = reply.fields(false, |encoder, out| {
             encoder.status(200, out);
             encoder.known("content-type", "application/grpc", out);

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::Result;
 
-/// The log is written over and over, because a sync costs least where the disk has blocks already.
+/// The log file is overwritten in a cycle, because a sync is cheapest when the blocks are already allocated.
 const LOG_BYTES: u64 = 64 << 20;
 const PAGE: [u8; 4096] = [0; 4096];
 
@@ -25,7 +25,8 @@ impl Files {
     pub(super) fn create(dir: &Path) -> Result<Files> {
         fs::create_dir_all(dir)?;
         let (log, database) = (File::create(dir.join("log"))?, File::create(dir.join("database"))?);
-        // Page by page: after a large write, the system would keep the file in large pieces, and sync them whole.
+        // Page by page: after a large write, the kernel would cache the file in large chunks, and sync each
+        // chunk as a whole.
         (0..LOG_BYTES).step_by(PAGE.len()).try_for_each(|at| log.write_all_at(&PAGE, at))?;
         log.sync_all()?;
         let database_end = PAGE.len() as u64;

@@ -17,7 +17,7 @@ use tokio::{
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-/// The room for one read: a TLS record.
+/// Buffer size for one read: one TLS record.
 const READ_BYTES: usize = 16 << 10;
 
 pub(super) type Stream = TlsStream<TcpStream>;

@@ -1,5 +1,5 @@
-//! Reads a page of a list as it arrives, and keeps only what the request for the next page needs. To decode all rows
-//! would take longer than the server needs to send them.
+//! Reads a page of a list as it arrives, and keeps only what the request for the next page needs. Decoding
+//! all rows would take longer than the server needs to send them.
 
 use anyhow::{Result, ensure};
 use prost::{Message, encoding::decode_varint};
@@ -9,7 +9,7 @@ use crate::client::PREFIX;
 
 /// The tag of `RangeResponse.kvs`.
 const ROW: u8 = 0x12;
-/// The wire type of a field with a length. The others of a `RangeResponse` are numbers.
+/// The wire type of a field with a length. All other fields of a `RangeResponse` are varints.
 const HAS_LENGTH: u8 = 2;
 
 /// The part of a reply that has arrived.
@@ -27,7 +27,7 @@ pub(super) struct Page {
 }
 
 impl Page {
-    /// Takes the next bytes.
+    /// Parses the next bytes of the reply.
     pub(super) fn feed(&mut self, bytes: &[u8]) -> Result<()> {
         let (prefix, mut bytes) = bytes.split_at(bytes.len().min(PREFIX - self.skipped));
         self.skipped += prefix.len();
@@ -61,14 +61,14 @@ impl Page {
         Ok(())
     }
 
-    /// The reply without the rows before the last one.
+    /// The decoded reply, with only its last row.
     pub(super) fn with_last_row(self) -> Result<RangeResponse> {
         ensure!(self.begun.is_empty(), "a list ends in the middle of a field");
         Ok(RangeResponse::decode(&[self.others, self.last_row].concat()[..])?)
     }
 }
 
-/// The length of the field with which `bytes` begin; `None` if they are too few to know it.
+/// The length of the first field in `bytes`; `None` if more bytes are needed to determine it.
 fn field_len(bytes: &[u8]) -> Option<usize> {
     let (tag, mut rest) = bytes.split_first()?;
     let number = decode_varint(&mut rest).ok()?;

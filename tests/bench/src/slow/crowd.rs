@@ -20,7 +20,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Window of a stream in Go's gRPC client, in bytes.
 const STREAM_WINDOW: u32 = 64 << 10;
 
-/// Opens all watchers, signals that, and reads until everything is written.
+/// Opens all watchers, signals that they are open, and reads until everything is written.
 pub(super) fn run(
     address: &str,
     plan: &Plan,

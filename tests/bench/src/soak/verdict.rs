@@ -1,27 +1,28 @@
-//! The figures of a long run, and its bars.
+//! The figures of a long run, and the targets that they must meet.
 
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-/// How much the p99 of updates may exceed that of the disk's syncs, in milliseconds.
+/// How much the p99 latency of updates may exceed the p99 latency of disk syncs, in milliseconds.
 const BEYOND_DISK_MAX: f64 = 25.0;
 const RESIDENT_MIB_MAX: u64 = 1024;
-/// Memory is flat if the last third of the run needs at most this multiple of the most before it.
+/// Memory use counts as flat if its peak in the last third of the run is at most this multiple of the earlier peak.
 const GROWTH_MAX: f64 = 1.1;
 
 /// Pause between two syncs that measure the disk.
 pub(super) const PROBE_PAUSE: Duration = Duration::from_millis(10);
 
-/// What happened in one minute.
+/// The measurements of one minute.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Minute {
-    /// In microseconds, from when each was due.
+    /// Update latencies in microseconds, measured from the time each update was due.
     updates: Vec<u32>,
-    /// Of the probe of the disk, also from when each was due.
+    /// Sync latencies of the disk probe, also measured from the time each sync was due.
     syncs: Vec<Duration>,
-    /// How often the member has refused an update: as one of too many, or because the one before it was late.
+    /// Number of retried updates: the member answered "too many requests", or the previous update of the same
+    /// object was still pending.
     pub(super) refusals: u64,
     resident_mib: u64,
 }
@@ -31,8 +32,8 @@ impl Minute {
         self.updates.push(u32::try_from(took.as_micros()).unwrap_or(u32::MAX));
     }
 
-    /// The probe makes one sync at a time. Those that were due meanwhile count, too, as the updates do: otherwise a
-    /// disk that stands still for a second would be one slow sync, but thousands of slow updates.
+    /// The probe makes one sync at a time. Syncs that became due meanwhile are recorded too, as for updates.
+    /// Otherwise a disk stall of one second would count as one slow sync, but as thousands of slow updates.
     pub(super) fn add_sync(&mut self, took: Duration) {
         self.syncs.extend(std::iter::successors(Some(took), |took| took.checked_sub(PROBE_PAUSE)));
     }
@@ -80,7 +81,7 @@ fn most_resident(minutes: &[Minute]) -> u64 {
     minutes.iter().map(|minute| minute.resident_mib).max().unwrap_or(0)
 }
 
-/// The bars that were missed.
+/// The targets that were missed.
 fn missed(minutes: &[Minute]) -> Vec<&'static str> {
     let (earlier, last) = minutes.split_at(minutes.len() - minutes.len() / 3);
     let is_slow = |minutes| {
@@ -96,7 +97,7 @@ fn missed(minutes: &[Minute]) -> Vec<&'static str> {
     bars.into_iter().filter(|(is_missed, _)| *is_missed).map(|(_, bar)| bar).collect()
 }
 
-/// Prints the figures, and fails if a bar was missed. `database` is its size at the end, in bytes.
+/// Prints the figures, and fails if a target was missed. `database` is the database size at the end, in bytes.
 pub(super) fn print(mut minutes: Vec<Minute>, database: f64, backup: Duration) -> Result<()> {
     let (missed, all) = (missed(&minutes), whole(&minutes).json());
     let minutes: Vec<Value> = minutes.iter_mut().map(Minute::json).collect();
