@@ -213,9 +213,9 @@ fn shape_of_json(json: Value) -> Value {
     }
 }
 
-/// Repeats a recorded script and compares the results. JSON may have new fields, and the formats `fields` and
-/// YAML, reports and the output of `version` may have new lines. Everything else must be equal. If the run
-/// records a release, the results are then stored.
+/// Replays a recorded script and compares the results. JSON output may have new fields. New lines are allowed
+/// in the `fields` and YAML formats, in reports, and in the output of `version`. Everything else must be
+/// equal. If the run records a release, the results are then stored.
 ///
 /// # Panics
 /// Panics if there are differences, and lists them.

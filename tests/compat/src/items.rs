@@ -1,8 +1,8 @@
 //! Lists the public items of a library from its source: one line for each type, field, variant, function,
 //! constant and implemented trait.
 //!
-//! A line disappears when its item does, or changes its signature. Names of parameters, documentation and the
-//! file of an item are not part of it, and neither are items that are hidden from the documentation. Types are
+//! A line disappears when its item is removed or its signature changes. Names of parameters, documentation and the file
+//! of an item are not part of the list, and neither are items that are hidden from the documentation. Types are
 //! compared as they are spelled. Traits that the compiler implements, such as `Send`, are not listed.
 
 mod modules;
@@ -221,7 +221,8 @@ fn implementation(block: &ItemImpl, is_private: &dyn Fn(&str) -> bool) -> Vec<St
             ImplItem::Type(member) => {
                 facts.push(format!("{within}type {} = {}", member.ident, text(&member.ty)));
             }
-            // A table of methods, whose rows end with semicolons. Documentation is `#` and a group.
+            // The macro call is a table of methods, whose rows end with semicolons. Doc comments arrive as a
+            // `#` token and a bracketed group, and are skipped.
             ImplItem::Macro(member) => {
                 let tokens = member.mac.tokens.clone().into_iter().map(|token| token.to_string());
                 let table: String = tokens.filter(|token| !token.starts_with(['#', '['])).collect();

@@ -84,7 +84,7 @@ impl Stored {
 
     fn pack(&self, dir: &Path, facts: &str) {
         fs::create_dir_all(self.archive.parent().expect("it is in a folder")).expect("a folder can be made");
-        // Segments and databases consist mostly of zeros. As holes, these are also unpacked quickly.
+        // Segments and databases consist mostly of zeros. Archiving them as sparse files also makes unpacking fast.
         let sparse = ["--sparse", "--hole-detection=raw", "--owner=0", "--group=0", "-czf"];
         tar(Command::new("tar").args(sparse).arg(&self.archive).arg("-C").arg(dir).arg("."));
         fs::write(self.expectation(), facts).expect("the expectation can be written");

@@ -161,7 +161,7 @@ impl Cluster {
         found.expect("no leader is known to all members")
     }
 
-    /// The position of the leader, and those of the other members. All members must be running.
+    /// The position of the leader, and the positions of the other members. All members must be running.
     pub fn leader(&self) -> (usize, Vec<usize>) {
         let all: Vec<usize> = (0..self.members.len()).collect();
         let leader = self.leader_among(&all);
@@ -169,7 +169,7 @@ impl Cluster {
     }
 }
 
-/// The id of a member, and that of the leader that it knows.
+/// The id of a member, and the id of the leader as that member sees it.
 fn status(client: &Client) -> (u64, u64) {
     let status = client.ok(StatusRequest {});
     (status.header.expect("replies have headers").member_id, status.leader)

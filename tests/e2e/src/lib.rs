@@ -30,7 +30,7 @@ use std::{
     time::Duration,
 };
 
-/// Maximum time to wait for something that normally happens at once. A busy machine can be slow.
+/// Maximum time to wait for something that normally happens immediately. A busy machine can be slow.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The root of the repository.

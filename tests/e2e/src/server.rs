@@ -402,7 +402,7 @@ impl Drop for Server {
     }
 }
 
-/// The flags of every server, except those that `flags` contains.
+/// The default flags of every server, except any that `flags` already sets.
 fn base_flags(data: &Path, flags: &[&str]) -> Vec<String> {
     let base = [
         format!("--name={NAME}"),

@@ -259,7 +259,7 @@ fn leaders_are_elected_in_order_and_observed() {
     });
 }
 
-/// Without the key, another client gets the lock although this session continues.
+/// If its key is deleted, a lock is lost and another client can take it, even though the session is still alive.
 #[test]
 fn locks_and_leaderships_end_with_their_keys() {
     with_server(&[], async |address| {
@@ -286,7 +286,7 @@ fn an_observer_survives_a_compaction() {
         let leader = Election::campaign(&session, "e", "a").await.unwrap();
         let mut observer = Observer::new(&client, "e");
         assert_eq!(observer.next().await.unwrap().kvs[0].value, "a");
-        // The observer continues with the next revision, which no longer exists.
+        // Compact the revision at which the observer would resume.
         let mut revision = 0;
         for _ in 0..3 {
             revision = client.put(put("b", "1")).await.unwrap().header.unwrap().revision;

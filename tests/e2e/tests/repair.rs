@@ -89,8 +89,8 @@ fn a_member_with_a_damaged_log_and_database_repairs_itself() {
     let data = cluster.members[hurt].data().to_owned();
     let mut keys = KEYS;
     for round in 0..3 {
-        // In the first round the member is stopped cleanly. Then it is killed, so that rows of the last
-        // second may be missing.
+        // In the first round the member is stopped cleanly. In later rounds it is killed, so that rows
+        // written in the last second may be missing.
         if round == 0 {
             cluster.members[hurt].signal("TERM");
             cluster.members[hurt].wait();

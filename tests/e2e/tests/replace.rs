@@ -28,7 +28,7 @@ fn members(client: &Client) -> Vec<Member> {
 }
 
 fn cluster() -> Cluster {
-    // The member must find the others, but etcd's default client URL is the same for each.
+    // The member must find the others, but etcd's default client URL is the same for all members.
     let listen = format!("--listen-client-urls={OWN_URL}");
     let advertise = format!("--advertise-client-urls={OWN_URL}");
     Cluster::start(3, &["--replace-lost-member", &listen, &advertise])

@@ -111,7 +111,8 @@ pub(super) fn imports(item: &Item) -> Vec<(String, Path)> {
     }
 }
 
-/// The items that macros of the module define. Only one form is known: documentation, and the `$name` of a type.
+/// The items that macros of the module define. Only one macro form is supported: doc comments followed by the
+/// `$name` of a type.
 fn expansions(items: &[Item]) -> Vec<Item> {
     let macros =
         || items.iter().filter_map(|item| if let Item::Macro(item) = item { Some(item) } else { None });

@@ -17,13 +17,13 @@ use tempfile::TempDir;
 
 use super::{FIRST_RELEASE, Process, Stored, TEST_KEY, facts, make};
 
-/// Prefix of the keys that backups write themselves.
+/// Prefix of the keys that the backup process itself writes to the cluster.
 const OWN: &[u8] = b"mainstay/backup/";
 
 /// How a backup is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Packing {
-    /// As it is.
+    /// Neither compressed nor encrypted.
     Plain,
     /// Compressed and encrypted.
     Encrypted,
@@ -38,7 +38,7 @@ impl Packing {
     }
 }
 
-/// The keys of a cluster at a revision, without those of the backup itself.
+/// The keys of a cluster at a revision, except the keys that the backup process writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct State {
     /// The revision.

@@ -20,7 +20,7 @@ fn public_items_stay() {
         let sources = e2e::root().join(folder).join("src");
         let mut lines = items::public(&|file| fs::read_to_string(sources.join(file)).ok());
         if name == "client" {
-            // Its structs and enums may grow: see `users_of_client`.
+            // The structs and enums of `client` may gain fields and variants: see `users_of_client`.
             lines.retain(|line| !line.contains(items::EXHAUSTIVE));
         }
         offered.extend(lines.iter().map(|line| format!("{name}::{line}")));

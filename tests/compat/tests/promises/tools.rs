@@ -23,7 +23,7 @@ fn reports_on_clusters_stay() {
     calls::hold("status", &Tools::new(&cluster.members[0].address().to_string()));
 }
 
-/// The member keeps a backup in `kept`, and the script takes others.
+/// The member keeps a backup in `kept`, and the script takes additional backups.
 #[test]
 fn backup_commands_stay() {
     let kept = tempfile::TempDir::new().unwrap();

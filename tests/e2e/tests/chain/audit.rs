@@ -109,7 +109,7 @@ impl Audit {
         Audit { position, over, task }
     }
 
-    /// Compacts the revisions that were read here, immediately after the slowest reader.
+    /// Repeatedly compacts up to the last revision that the audit has read, so that the audit itself loses no history.
     pub(crate) fn compact(
         &self,
         client: &Client,

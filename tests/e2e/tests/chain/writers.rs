@@ -81,8 +81,8 @@ impl Writers {
             {
                 match cache.latest().await {
                     Ok(latest) => assert!(latest.revision() >= written.revision, "the latest state is old"),
-                    // Unsupported: the store is available again, but the watch did not recover within the
-                    // reader's time limit.
+                    // `Unsupported` means that the store is available again, but the watch did not recover
+                    // within the reader's time limit.
                     Err(Error::Unavailable { .. } | Error::Unsupported { .. }) => {}
                     Err(error) => panic!("{error}"),
                 }

@@ -18,7 +18,7 @@ use crate::client::{key, put, run, settings, with_server, with_users};
 fn a_silent_endpoint_delays_no_request() {
     with_server(&["--bcrypt-cost=4"], async |address| {
         let login = with_users(&address).await;
-        // The operating system accepts connections for it, but no program answers.
+        // The operating system accepts connections on this socket, but no program answers.
         let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoints = vec![silent.local_addr().unwrap().to_string(), address];
         let client = Client::open(&Settings { endpoints, ..login }).await.unwrap();
@@ -34,7 +34,7 @@ fn the_next_endpoint_replaces_a_learner() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let voter = listener.local_addr().unwrap().to_string();
         tokio::spawn(async move {
-            // The learner is therefore the first endpoint that is reached.
+            // The voter only answers after the learner was asked, so the client reaches the learner first.
             asked.notified().await;
             loop {
                 let (mut client, _) = listener.accept().await.unwrap();

@@ -136,7 +136,7 @@ fn deep_nesting() {
     assert_alive(&server);
 }
 
-/// Comparisons with an undefined target, and undefined filters: accepted or refused like in etcd.
+/// Comparisons with an undefined target, and undefined filters: they are accepted or refused as in etcd.
 fn undefined_enums() {
     let server = Server::shared();
     let client = server.client();
@@ -228,11 +228,11 @@ fn unknown_fields_are_ignored() {
 fn wrong_wire_types_are_unknown_fields() {
     let server = Server::shared();
     let client = server.client();
-    // The key is a number, so there is no key.
+    // The key field is encoded as a varint, so it is ignored and the key is empty.
     let status = client.unary::<PutResponse>("etcdserverpb.KV/Put", b"\x08\x01".to_vec()).unwrap_err();
     assert_eq!(status, promised("ErrGRPCEmptyKey"));
-    // The same in a put of a transaction, where a group replaces the key, and in a stream, where a string replaces the
-    // id.
+    // The same applies to a put in a transaction, with a key field encoded as a group, and to a watch
+    // request, with the id encoded as a string.
     let put = b"\x0b\x08\x01\x0c\x0a\x06bad/wt\x12\x01v\x1a\x01x";
     let op = [&[0x12, put.len() as u8][..], put].concat();
     let txn = [&[0x12, op.len() as u8][..], &op].concat();

@@ -99,7 +99,7 @@ fn txns() {
     assert_eq!(client.fails(TxnRequest { failure: gets(129), ..Default::default() }), too_many);
     let compare = pb::Compare { key: text("k"), ..Default::default() };
     assert_eq!(client.fails(TxnRequest { compare: vec![compare; 129], ..Default::default() }), too_many);
-    // A nested transaction may use the remaining operations of its parent.
+    // A nested transaction may use whatever its parent leaves of the `--max-txn-ops` limit.
     let nested = |inner: usize| txn([vec![txn_op(txn(gets(inner)))], gets(99)].concat());
     client.ok(nested(28));
     assert_eq!(client.fails(nested(29)), too_many);
@@ -230,7 +230,7 @@ fn no_space() {
             Ok(_) => written += 1,
             Err(status) => break status,
         }
-        // The size counts after the next commit, which a busy disk delays.
+        // The database size is only updated at the next commit, which a busy disk may delay.
         assert!(written < 2_000, "the quota is never reached");
     };
     assert_eq!(refused, no_space);

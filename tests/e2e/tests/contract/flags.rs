@@ -189,8 +189,8 @@ const VALUES: &[Given] = &[
 
 const NOWHERE: &str = "--data-dir=/dev/null/e2e";
 
-/// Runs a server without a usable data directory. Listeners are opened before that is noticed, on any port
-/// unless the flags name one.
+/// Runs a server without a usable data directory. The server opens its listeners before it notices the
+/// problem. They use free ports unless the flags specify others.
 fn start_nowhere(flags: &[&str], environment: &[(&str, &str)]) -> Exit {
     let is_given = |name: &str| {
         let variable = format!("ETCD_{}", name.to_uppercase().replace('-', "_"));
@@ -407,7 +407,7 @@ fn removed_flags() {
             Some(now) => format!("--{name}={}", now.expect("a flag with a value").value),
             None => format!("--{name}=true"),
         };
-        // Persistent checkpoints need the other gate.
+        // Persistent checkpoints need the `LeaseCheckpoint` gate.
         let flags = [flag.as_str(), "--feature-gates=LeaseCheckpoint=true"];
         let needs_gate = name == "experimental-enable-lease-checkpoint-persist";
         let exit = start_nowhere(if needs_gate { &flags } else { &flags[..1] }, &[]);
@@ -437,7 +437,7 @@ fn gates() {
         let (name, default) = (row.cell("flag"), row.cell("default") == "true");
         let flipped = !default;
         let needs = if name == "LeaseCheckpointPersist" { ",LeaseCheckpoint=true" } else { "" };
-        // Enabling a whole stage enables this gate too, which requires another gate.
+        // `AllAlpha` would also enable `LeaseCheckpointPersist`, which requires another gate.
         let needs = if name == "AllAlpha" { ",LeaseCheckpointPersist=false" } else { needs };
         for value in [default, flipped] {
             let flag = format!("--feature-gates={name}={value}{needs}");

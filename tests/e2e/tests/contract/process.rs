@@ -139,8 +139,8 @@ fn the_peer_port_describes_the_member() {
     assert!(!matches!(refused, Ok(Ok(_))), "a client is served on the peer port");
 }
 
-/// Liveness probes use this listener. If they failed during startup, they would kill the first member that comes back,
-/// and the cluster would never have a quorum.
+/// Liveness probes use this listener. If they failed during startup, the kubelet would kill the first member
+/// that comes back, and the cluster would never have a quorum.
 fn a_member_without_a_quorum_answers_on_its_metrics_listener() {
     let server = Server::start_lonely(&["--listen-metrics-urls=http://127.0.0.1:0"]);
     let address = poll(|| {

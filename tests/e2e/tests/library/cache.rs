@@ -53,7 +53,7 @@ fn the_latest_state_contains_all_writes() {
             let latest = cache.latest().await.unwrap();
             assert_eq!(latest.get("app/a").unwrap().value, round.to_string().as_str());
             assert!(latest.revision() >= written);
-            // Without changes below the prefix, only the store knows that the cache is complete.
+            // With no changes under the prefix, the cache must ask the store to learn that it is up to date.
             let elsewhere = other.put("other", "1").await.unwrap();
             assert!(cache.latest().await.unwrap().revision() >= elsewhere);
         }

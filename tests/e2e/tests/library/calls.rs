@@ -122,7 +122,7 @@ fn a_write_is_repeated_only_if_its_result_can_be_determined() {
 #[test]
 fn a_dead_endpoint_costs_time_once() {
     with_server(&[], async |address| {
-        // The operating system accepts connections for it, but no program answers.
+        // The operating system accepts connections on this socket, but no program answers.
         let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         silent.set_nonblocking(true).unwrap();
         let tried = || std::iter::from_fn(|| silent.accept().ok()).count();
@@ -203,8 +203,8 @@ fn a_leader_is_replaced(signal: &str) {
                 Err(error) => panic!("{error:?}"),
             }
         }
-        // At most one write is lost: the one that was sent to the leader. Members that do not know yet that
-        // the leader is gone receive none.
+        // At most one write is lost: the one that was sent to the leader. No write is sent to a member that
+        // does not yet know that the leader is gone.
         assert!(written.len() >= 19, "{written:?}");
         // Each acknowledged write appears once, in order.
         let mut seen = Vec::new();

@@ -17,7 +17,7 @@ use crate::{
 
 const TTL: Duration = Duration::from_secs(60);
 
-/// Waits until this many keys have a prefix.
+/// Waits until exactly `count` keys start with `prefix`.
 async fn until(client: &Client, prefix: &str, count: u64) {
     while client.range(Keys::prefix(prefix)).count().await.unwrap() != count {}
 }
@@ -116,7 +116,7 @@ fn a_late_lock_request_blocks_no_others() {
         assert_eq!(relay.lost(), 1);
         let key = lock.key().clone();
         lock.unlock().await.unwrap();
-        // If the lost request were executed only now, it would have this effect.
+        // Simulates the lost request being executed late, after the unlock.
         direct.put(key, "").lease(&session).await.unwrap();
         other.lock("m").await.unwrap();
     });
@@ -137,7 +137,7 @@ fn a_dropped_second_attempt_leaves_the_lock_alone() {
             dropped += u32::from(timeout(Duration::from_micros(micros), join()).await.is_err());
         }
         assert!(dropped > 0);
-        // If the key had been deleted meanwhile, it would have been created again.
+        // An unchanged create revision proves that no dropped attempt deleted the key.
         let again = join().await.unwrap();
         assert_eq!(client.get(again.key()).await.unwrap().unwrap().create_revision, created);
     });

@@ -25,7 +25,7 @@ fn a_session_lives_as_long_as_its_owner() {
         let direct = connect(&address).await;
         let mut session = outlive_ttl(&relay, Duration::from_secs(4)).await;
         if session.is_none() {
-            // A busy machine may stall for that long, but is unlikely to stall three times as long.
+            // A busy machine may stall for longer than the first TTL, so retry with a TTL three times as long.
             session = outlive_ttl(&relay, Duration::from_secs(12)).await;
         }
         let session = session.expect("both were lost");

@@ -34,7 +34,8 @@ fn watches_survive_broken_connections() {
     });
 }
 
-/// Each watch uses a stream. Other calls would have to wait for the end of a watch if they got no new connection.
+/// Each watch uses a stream. Once all streams are taken, other calls need a new connection, or they would
+/// block until a watch ends.
 #[test]
 fn watches_leave_streams_for_other_calls() {
     with_server(&["--max-concurrent-streams=4"], async |address| {
@@ -50,7 +51,7 @@ fn watches_leave_streams_for_other_calls() {
     });
 }
 
-/// A `select!` with another frequent event interrupts the wait in this way.
+/// Cancels the wait repeatedly, as a `select!` with another, frequently ready branch would.
 #[test]
 fn an_interrupted_wait_loses_no_events() {
     with_server(&[], async |address| {

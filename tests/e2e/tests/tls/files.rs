@@ -121,7 +121,7 @@ fn invalid_files_at_runtime_change_nothing() {
     }
 }
 
-/// An outdated list still revokes certificates. It must not block all other clients.
+/// An expired revocation list still revokes certificates. It must not block all other clients.
 #[test]
 fn an_outdated_list_still_revokes() {
     let change =

@@ -144,7 +144,7 @@ fn members_count_snapshots_that_fail() {
     let url = format!("http://{}", other.members[0].listeners().peer.unwrap());
     let client = cluster.members[0].client();
     let learner = client.ok(MemberAddRequest { peer_ur_ls: vec![url], is_learner: true }).member.unwrap();
-    // It claims to have no entries.
+    // The learner claims to have no entries.
     let status = client.ok(StatusRequest {});
     let message = raftpb::Message {
         r#type: Some(MessageType::MsgAppResp.into()),

@@ -386,8 +386,8 @@ fn callers_without_permission_are_refused() {
     }
     assert_eq!(stream("/raft/stream/message/cafe", &[]), (404, text("rafthttp unknown sender")));
     let astray = raftpb::Message { to: Some(0xcafe), ..ghost.message() }.encode_to_vec();
-    // The reason is only logged. As a response, it would make an etcd member stop. etcd itself closes the
-    // connection in the middle of the response.
+    // The reason is only logged. If the response contained it, an etcd member would stop. etcd itself closes
+    // the connection in the middle of the response.
     if !binary::is_etcd() {
         assert_eq!(raft(&[], &astray), (500, "error processing raft message".into()));
         let logged = "rejected Raft message to mismatch member";

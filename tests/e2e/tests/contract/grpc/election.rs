@@ -175,7 +175,7 @@ fn observers_see_each_value_once() {
         assert_eq!(told(&next), format!("e/{b:x}=two@3"), "it joined the queue before the last value");
         assert!(revision(&next.header) >= 6);
     }
-    // First there is no leader, then a key that was written directly.
+    // The election has no leader for a moment, and then a key that was written with a plain put becomes the leader.
     waits.message();
     client.ok(delete(&format!("e/{b:x}")));
     put_ok(&client, "e/by hand", "three");

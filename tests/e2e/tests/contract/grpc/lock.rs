@@ -74,7 +74,7 @@ fn locks_are_granted_in_order() {
     assert_eq!(client.ok(lock("l", 26)), first, "the owner gets it again");
     let held = client.ok(range("l/1a")).kvs.remove(0);
     assert_eq!((held.lease, &held.value[..]), (26, &b""[..]));
-    // The order is that of the revisions, not of the keys: `-5` sorts before `7`, but comes after it.
+    // Waiters are ordered by revision, not by key: `-5` sorts before `7`, but gets the lock later.
     let mut second = wait(&client, "l", 7, 2);
     let mut third = wait(&client, "l", -5, 3);
     assert_eq!(revision(&client.ok(unlock("l/1a")).header), 5);

@@ -196,8 +196,8 @@ fn move_leader_to_oneself() {
     assert_eq!(client.fails(MoveLeaderRequest { target_id: 1 }), promised("ErrGRPCBadLeaderTransferee"));
 }
 
-/// contract/semantics.md 9.10: each step checks only what is always true. A server may find that all servers
-/// of the cluster have the target version, and end the downgrade.
+/// contract/semantics.md 9.10: the assertions do not depend on timing. At any moment, a server may find that
+/// all servers of the cluster have the target version, and end the downgrade.
 fn downgrade_is_validated_enabled_and_canceled() {
     let server = Server::start(&[]);
     let client = server.client();

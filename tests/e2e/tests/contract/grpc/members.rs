@@ -142,7 +142,7 @@ fn members_added_in_one_second_have_the_same_id() {
         if refused == promised("ErrGRPCMemberExist") {
             return true;
         }
-        // The next second began in between.
+        // The clock moved on to the next second between the two calls.
         assert_eq!(refused, promised("ErrGRPCPeerURLExist"));
         false
     });

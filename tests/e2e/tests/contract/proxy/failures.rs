@@ -22,7 +22,7 @@ e2e::cases! { KNOWN_GAPS;
     writes_wait_for_owners_with_the_callers_token => "flags" [];
 }
 
-/// Two clusters with the same lease simulate members. This takes 10 s.
+/// Two separate clusters with the same lease stand in for two members of one cluster. This takes 10 s.
 fn renewals_leave_a_member_that_hangs() {
     let servers = [Server::start(&[]), Server::start(&[])];
     for server in &servers {

@@ -255,7 +255,7 @@ fn messages_are_bounded() {
     assert!(refused.message.starts_with("grpc: received message larger than max ("), "{refused}");
 }
 
-/// Two clusters simulate members with different states.
+/// Two separate clusters stand in for members at different revisions.
 fn no_reply_is_older_than_one_before() {
     let (far, behind) = (Server::start(&[]), Server::start(&[]));
     for value in ["1", "2", "3"] {
@@ -332,7 +332,7 @@ fn endpoints_follow_the_members() {
     let proxy = before(&first, &["--endpoints-auto-sync-interval=20ms"]);
     let client = proxy.client();
     let moved = poll(|| {
-        // The second member advertises an unused address, and the proxy may already use it.
+        // The put may fail: `target` advertises an unused address, and the proxy may already have switched to it.
         let _ = client.call(put("k", "v"));
         get(&target.client(), "k")
     });
