@@ -1,7 +1,7 @@
-//! A process that keeps a backup of the cluster, using the product's own code for all decisions. Its watch
-//! breaks, its target fails, members that are behind send it their databases, the process is killed and restarted, and
-//! stored objects are damaged. Every revision that the backup offers must be restored exactly as in the model, and the
-//! process must repair the damage.
+//! A process that keeps a backup of the cluster, using the product's own code for all decisions. The
+//! simulator injects faults: the watch breaks, the backup target fails, lagging members send their databases,
+//! the process is killed and restarted, and stored objects are damaged. Every revision that the backup offers
+//! must be restored exactly as in the model, and the process must repair the damage.
 
 mod answer;
 mod bucket;
@@ -49,7 +49,7 @@ pub(crate) struct Backups {
     /// Whether objects are damaged in this run, and whether any has been damaged yet.
     is_harmful: bool,
     is_harmed: bool,
-    /// The newest revision at the times of the checks.
+    /// The time of each check, with the newest revision at that time.
     revisions: Vec<(u64, i64)>,
 }
 

@@ -38,7 +38,7 @@ const ASK_AGAIN: u64 = 50 * MILLIS;
 #[derive(Debug, Default)]
 pub(crate) struct Cached {
     remembered: Option<Remembered>,
-    /// `None` until there is a list from which it can continue.
+    /// `None` until the cache has a list from which its watch can resume.
     following: Option<Following>,
     /// Whether a list is in progress.
     lists: bool,
@@ -47,7 +47,7 @@ pub(crate) struct Cached {
     wants: Option<Wants>,
 }
 
-/// Whether a reader waits for a revision.
+/// The revision that a reader is waiting for.
 #[derive(Clone, Copy, Debug)]
 struct Wants {
     revision: Revision,

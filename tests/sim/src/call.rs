@@ -219,7 +219,7 @@ impl Ask {
                     |op| matches!(&op.request, Some(OpRequest::RequestRange(range)) if range.serializable),
                 )
             }
-            // Whether the answer depends on the clock or on the member's file.
+            // These answers depend on the clock or on the member's file.
             Ask::HashKv(_) | Ask::KeepAlive(_) | Ask::MoveLeader(_) | Ask::Defragment(_) => true,
             // Headers of these answers have no revision.
             Ask::Members(_) | Ask::Add(_) | Ask::Promote(_) | Ask::Remove(_) => true,

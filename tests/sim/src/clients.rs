@@ -16,7 +16,7 @@ use crate::{
 const PROBE: usize = usize::MAX;
 /// The operator's client number.
 pub(crate) const OPERATOR: usize = usize::MAX - 1;
-/// Period in seconds, and its busy part, for clients whose activity varies.
+/// Bursty clients are busy for `BURST` seconds out of every `BURST_EVERY`.
 const BURST: u64 = 12;
 const BURST_EVERY: u64 = 100;
 /// Longest mean pause while a member restarts repeatedly.
@@ -80,7 +80,7 @@ impl World {
         if let Ask::KeepAlive(_) | Ask::MoveLeader(_) = &ask
             && let Some(leader) = self.leader()
         {
-            // Only a leader answers these calls. Others forward them outside of the core.
+            // Only a leader answers these calls. Followers forward them, but that code is outside of the core.
             place = leader;
         }
         if let Ask::Revoke(request) = &ask {
@@ -137,7 +137,7 @@ impl World {
     pub(crate) fn call(&mut self, client: usize, place: usize, ask: Ask) {
         let who = match &ask {
             _ if client >= CACHES => Who::Internal,
-            // Usually only the operator has the permission for these.
+            // These calls need admin rights, so they are usually made as root.
             Ask::Auth(_) | Ask::Alarm(_) if self.load.random.below(8) > 0 => {
                 self.load.root(self.history.model.users.now())
             }
@@ -228,8 +228,7 @@ impl World {
         }
     }
 
-    /// Whether the client should make its next call at once. A fault may also follow directly after a
-    /// compaction.
+    /// Whether the client should make its next call immediately. A fault may also follow directly after a compaction.
     fn follow_up(&mut self, client: usize, ask: &Ask, outcome: &Outcome) -> bool {
         let Ok(answer) = outcome else { return false };
         if !self.options.close || self.settling {

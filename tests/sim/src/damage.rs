@@ -75,7 +75,7 @@ impl World {
                 machine.disk.fail_at(machine.disk.io_count() + self.chance.below(WRITES_MAX), fault);
             }
             _ => {
-                // While the member is stopped, or while it runs.
+                // Half of the time the member is killed first; otherwise the damage hits it while it runs.
                 if self.chance.one_in(2) {
                     self.kill(place);
                 }
@@ -98,8 +98,7 @@ impl World {
         }
     }
 
-    /// Whether a quorum of healthy members remains without this one, which is healthy now and known to the
-    /// others.
+    /// Whether a quorum of healthy members remains without this member, and this member is itself healthy.
     fn can_do_without(&self, place: usize) -> bool {
         let known = self.machines.iter().filter(|machine| !machine.gone).count();
         let well = self.machines.iter().filter(|machine| machine.is_well()).count();
@@ -206,7 +205,8 @@ impl World {
         }
     }
 
-    /// Once a member has exited, we know whether the planned fault has happened.
+    /// Called after a member has exited. If the planned write fault never happened, the member is no longer
+    /// considered hurt.
     pub(crate) fn look_at_writes(&mut self, place: usize) {
         let machine = &mut self.machines[place];
         let waits = |fault: &Fault| matches!(fault, Fault::LostWrite | Fault::MisdirectedWrite { .. });

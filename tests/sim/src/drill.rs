@@ -1,5 +1,5 @@
 //! The end of a run with a healthy cluster: one more fault, after which clients may wait only as long as
-//! docs/failover.md promises. Its figures are for a fast network and disk, so the seed's delays are added.
+//! docs/failover.md promises. The documented figures assume a fast network and disk, so the seed's delays are added.
 
 use proto::etcdserverpb as pb;
 
@@ -11,7 +11,8 @@ use crate::{
     world::World,
 };
 
-/// Seeds whose messages take longer have no drill, because the members' turns to campaign would overlap.
+/// The drill is skipped for seeds with a longer message delay, because the members' time slots for
+/// campaigning would overlap.
 const DELAY_MAX: u64 = 5 * MILLIS;
 /// How long a slow disk takes.
 const SLOW_SYNC: u64 = 200 * MILLIS;
@@ -27,7 +28,7 @@ enum Trouble {
     SlowDisk,
     CutOff,
     FalseEvidence,
-    /// All others replace the leader on false evidence, and it does not learn of that.
+    /// All other members wrongly conclude that the leader is dead and elect a new one, without the old leader noticing.
     Deposed,
 }
 
@@ -40,7 +41,7 @@ fn read() -> Ask {
 }
 
 impl World {
-    /// Runs a drill, if the cluster is one that the promises are made for.
+    /// Runs a drill, if the failover guarantees apply to this cluster.
     pub(crate) fn drill(&mut self) -> Checked {
         let options = &self.options;
         let is_plain =
@@ -100,7 +101,7 @@ impl World {
                 )?;
                 self.isolate(leader, 10 * timeout);
                 others.iter().for_each(|place| self.report_refusal(*place, leader, self.now));
-                // The lease checker knows what the old leader has promised.
+                // Keep renewing at the old leader. The lease checker verifies every TTL that it confirms.
                 for _ in 0..2 * timeout / tick {
                     self.probe(leader, Ask::KeepAlive(pb::LeaseKeepAliveRequest { id: LEASE }));
                     self.run_until(self.now + tick)?;

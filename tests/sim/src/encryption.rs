@@ -173,7 +173,7 @@ impl World {
         }
         life.rotation_failed = keys.rotate(self.now / SECOND).is_err();
         if !life.rotation_failed {
-            // The operator destroys the earlier keys at once.
+            // The operator destroys the earlier keys immediately.
             let mut known = service.keys();
             *known = known.last().copied().into_iter().collect();
             drop(known);
@@ -183,7 +183,8 @@ impl World {
         }
     }
 
-    /// What happens to the keys of a machine before it starts. Returns `false` if the start must wait.
+    /// Sets up a machine's keys before it starts, and may inject a key fault or convert its directory.
+    /// Returns `false` if the start must wait.
     pub(crate) fn prepare_keys(&mut self, place: usize) -> bool {
         let encryption = self.options.encryption;
         let machine = &mut self.machines[place];
@@ -261,7 +262,7 @@ impl World {
                 self.count("directory converted");
             }
             Err(BootError::Mismatch(text)) if text.contains("was installing") => {}
-            // A start would create the database, and apply the whole log.
+            // There is no database yet. A normal start would create it and apply the whole log.
             Err(BootError::Backend { source: bolt::BoltError::Io { source, .. }, .. })
                 if source.kind() == io::ErrorKind::NotFound => {}
             Err(error) => {

@@ -75,7 +75,7 @@ impl World {
         // within that second, nothing remains that could reveal it (RELIABILITY.md, P3).
         let plan = if machine.hurt == Some(Hurt::Write) { CrashPlan::KeepUnsynced } else { plan };
         let image = machine.disk.crash(plan);
-        // Writes of the member while it is being dropped are lost.
+        // Anything that the member writes while it is being dropped is lost.
         let life = machine.life.take();
         machine.disk = image;
         self.ended(place, life);
@@ -120,7 +120,7 @@ impl World {
         self.heap.plan(self.now + down, Event::Start { place });
     }
 
-    /// Whether the member has exited on its own, on request or because of a failure.
+    /// Handles a member that has exited by itself, either on request or because of a failure.
     pub(crate) fn check_ended(&mut self, place: usize) {
         let machine = &mut self.machines[place];
         let may_give_up = machine.may_give_up();
@@ -139,7 +139,7 @@ impl World {
         let mut turns = 0;
         for part in Part::ALL {
             while life.stepped.take_jobs(part) && turns < LAST_TURNS_MAX {
-                // Nothing waits for disk space any more.
+                // The member is exiting, so its workers no longer wait for disk space.
                 _ = life.stepped.work(part, false);
                 turns += 1;
             }

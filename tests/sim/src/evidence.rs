@@ -1,4 +1,5 @@
-//! Tells members that a peer refuses connections, either because its process has exited or as false evidence.
+//! Tells members that a peer refuses connections, either truthfully, because its process has exited, or
+//! falsely, as an injected fault.
 
 use node::PeerInput;
 
@@ -18,8 +19,8 @@ impl World {
         }
     }
 
-    /// Some or all members get false evidence against a member. It may be cut off from then on, so that a leader
-    /// does not learn of its successor.
+    /// Some or all members are wrongly told that a member refuses connections. That member may be cut off
+    /// from then on, so that a leader does not learn of its successor.
     pub(crate) fn slander(&mut self, place: usize) {
         let by_all = self.chance.one_in(2);
         for other in 0..self.machines.len() {

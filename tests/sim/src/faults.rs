@@ -162,7 +162,7 @@ impl World {
         }
     }
 
-    /// Which data a power loss may preserve.
+    /// Chooses which unsynced data survives a power loss.
     pub(crate) fn crash_plan(&mut self) -> CrashPlan {
         let seed = self.chance.next();
         match self.chance.below(5) {
@@ -191,7 +191,7 @@ impl World {
             FaultKind::OneWay => {
                 let other = (place + 1 + self.chance.below(members as u64 - 1) as usize) % members;
                 self.network.cut(place, other);
-                // The connections from or to all others may be affected.
+                // Sometimes all outgoing or all incoming connections of the member are cut too.
                 match self.chance.below(3) {
                     0 => {}
                     1 => (0..members).for_each(|other| self.network.cut(place, other)),

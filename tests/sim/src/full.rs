@@ -50,7 +50,7 @@ impl World {
         let spare = self.chance.below(64 << 10);
         self.machines[place].filled = full;
         let disk = &self.machines[place].disk;
-        // A little later, it also takes the space that the member has freed.
+        // This runs repeatedly, so the other process soon also takes any space that the member frees.
         disk.set_capacity(full.then(|| disk.used() + spare));
         if !full {
             self.count("disk freed");

@@ -203,7 +203,7 @@ impl Load {
         if let Ask::Put(put) = ask
             && self.random.one_in(3)
         {
-            // The next member that is asked must know the result.
+            // Read the key back: whichever member is asked must already see the put.
             return Some(Ask::Range(pb::RangeRequest {
                 key: put.key.clone(),
                 ..pb::RangeRequest::default()
@@ -261,7 +261,7 @@ impl Load {
     /// Start and end of a range. The end may be open or missing.
     pub(crate) fn range(&mut self) -> (Bytes, Bytes) {
         if self.keys > MANY_KEYS && !self.random.one_in(20) {
-            // Creating all of them at once takes long.
+            // With many keys, wide ranges are slow, so most ranges are narrow.
             let first = self.random.below(self.keys);
             let end = first + self.random.between(1, 300);
             return (format!("key-{first:06}").into(), format!("key-{end:06}").into());

@@ -31,7 +31,7 @@ impl World {
         self.crash_loop = CrashLoop { place, until };
         self.network.make_late(place, LATE, until);
         if self.chance.one_in(2) {
-            // About as long as the process runs, and too short for an election.
+            // The extra delay is about as long as the process lives, but too short to trigger an election.
             let more = self.chance.below(self.options.election_timeout() / 2);
             self.network.make_far(place, more, until);
         }

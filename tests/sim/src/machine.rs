@@ -30,7 +30,7 @@ use crate::{
 /// The wall clock at the beginning of each simulation, in milliseconds since 1970.
 const BEGIN_UNIX_MS: i64 = 1_760_000_000_000;
 const MILLION: i128 = 1_000_000;
-/// With more keys, small steps would take too long.
+/// Maximum number of keys for `small_steps`, which would be too slow with more.
 const SMALL_STEPS_KEYS_MAX: u64 = 1_000;
 
 /// A simulated machine.
@@ -108,7 +108,7 @@ pub(crate) struct Life {
     born_at: u64,
     /// The time of the next turn of the core.
     pub(crate) turn_at: Option<u64>,
-    /// Number of consecutive turns that the core requested at once, without any input.
+    /// Number of consecutive turns that the core requested immediately, without any input.
     pub(crate) spins: u32,
     /// Which workers are busy.
     pub(crate) busy: [bool; Part::ALL.len()],

@@ -53,7 +53,7 @@ impl World {
     pub(crate) fn operator_told(&mut self, place: usize, outcome: &Outcome) {
         self.operator_waits = false;
         if matches!(outcome, Err(node::Error::Unhealthy)) {
-            // It was refused at once, so the member has not been removed, unless it had been before.
+            // The request was refused before it was proposed, so it has not removed any member.
             self.machines
                 .iter_mut()
                 .filter(|machine| !machine.gone)
@@ -163,8 +163,8 @@ impl World {
         let add = members.len() < 3 || !self.options.membership || self.load.random.one_in(2);
         let ask = if members.len() < most && add {
             let url = peer_url(&format!("m{}", self.machines.len()));
-            // A voter that was never started must not cause the loss of the quorum, because the operator
-            // could not remove it again.
+            // Small clusters add only learners. A voter that is never started could cost them the quorum, and
+            // the operator could then not remove it again.
             let is_learner = members.len() < 3 || !self.options.membership || !self.load.random.one_in(4);
             Ask::Add(pb::MemberAddRequest { peer_ur_ls: vec![url], is_learner })
         } else if members.len() > 1 {

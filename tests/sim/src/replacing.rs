@@ -91,7 +91,7 @@ impl World {
         noted && node::is_new(&machine.config, &machine.disk).is_ok_and(|new| new)
     }
 
-    /// That id counts as used, so the member is replaced again.
+    /// Replaces a member again after it exited before its log existed, because its new id already counts as used.
     pub(crate) fn begin_again(&mut self, place: usize) {
         self.count("member did not get to begin");
         self.machines[place].broken = true;

@@ -111,7 +111,7 @@ impl World {
         // A removed member that does not know of its removal still serves its old data to watchers.
         let counts = |place: usize| !self.machines[place].leaving && !self.machines[place].broken;
         let mut watchers = self.watchers.iter().filter(|watcher| watcher.at.is_none_or(counts));
-        // Nothing is owed to a cache that has its first list, but no stream yet.
+        // A cache that has its first list but no stream yet has no missing events, so also require an open stream.
         watchers.all(|watcher| {
             watcher.watched.owed(&self.history.model).is_none()
                 && (watcher.cache.is_none() || watcher.at.is_some())

@@ -27,7 +27,7 @@ pub fn shrink(mut options: Options, without: &[String], duration: Duration, fail
         let mut less = options.clone();
         less.leave_out(&part);
         if let Err(failure) = run_with(seed, less.clone(), shrunk.duration, false) {
-            // Most failures are noticed at once. Failures in the final phase need a full-length run.
+            // Most failures are noticed immediately. Failures in the final phase need a full-length run.
             shrunk.duration = shrunk.duration.min(failure.after);
             shrunk.failure = *failure;
             shrunk.without.push(part);

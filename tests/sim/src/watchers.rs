@@ -199,7 +199,7 @@ impl World {
         let watcher = self.load.random.below(self.watchers.len() as u64) as usize;
         let Watcher { watched, at, cache, .. } = &mut self.watchers[watcher];
         if cache.is_some() {
-            // It continues from its previous position.
+            // A watcher that feeds a cache must resume from its previous position.
             return;
         }
         let Some(place) = at.take() else { return };

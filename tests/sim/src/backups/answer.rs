@@ -10,12 +10,12 @@ use crate::{
     world::World,
 };
 
-/// A backup that counts as current has every revision older than this: the allowed lag plus the time the cluster can
-/// take to answer.
+/// A backup that is reported as current must contain every revision older than this: the allowed lag plus the
+/// time the cluster can take to answer.
 const LAG_MAX: u64 = 50 * SECOND;
 
 impl World {
-    /// The answer of a process that reads everything while the target does not fail.
+    /// The coverage that an inspector reports while the target's errors are disabled.
     pub(super) fn backup_answer(&self) -> Option<Coverage> {
         let backups = self.backups.as_ref()?;
         backups.bucket.calm(true);
@@ -62,7 +62,8 @@ impl World {
         let has = |range: &backup::Range| {
             Some(range.lineage) == lineage && (range.first..=range.last).contains(&revision)
         };
-        // A damage note applies until a full read, even if the intact object is back under the noted version.
+        // An object stays marked as damaged until a full verification, even if an intact copy with the same
+        // version has reappeared.
         let is_offered = answer.ranges.iter().any(has)
             || restored.is_ok() && {
                 let verified =

@@ -53,7 +53,7 @@ impl Inside {
         match self.chance.between(0, 8) {
             0 | 1 => drop(self.objects.remove(&name)),
             2 => self.put(&name, &bytes[..at]),
-            // A changed digit leaves a valid document, which has no checksum.
+            // JSON objects are skipped: they have no checksum, and would still be valid with a changed digit.
             3 if !name.ends_with(".json") && !bytes.is_empty() => {
                 let mut changed = bytes.to_vec();
                 changed[at] ^= 1;

@@ -40,7 +40,7 @@ const GATHERED: Duration = Duration::from_millis(100);
 const PACE: u64 = SECOND;
 /// Interval at which the keeper inspects its target.
 const LOOK: u64 = 10 * SECOND;
-/// Time after which a keeper gives up on a member that does not prove the earlier history.
+/// Time after which a keeper gives up on a member that has not proved that its history continues the backup.
 const PATIENCE: u64 = 10 * SECOND;
 
 type Snapshot = Pin<Box<dyn Future<Output = Result<SnapshotImage, node::Error>>>>;
@@ -208,8 +208,8 @@ impl Keeper {
         Ok(())
     }
 
-    /// Whether no member has proved in time that it continues the stored history. Another member may be able
-    /// to.
+    /// Whether the timeout has passed without proof that the cluster continues the stored history. Another
+    /// member may still be able to prove it.
     fn is_late(&self, now: u64) -> bool {
         !self.feed.is_proved() && now > self.born + PATIENCE
     }

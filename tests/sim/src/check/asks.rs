@@ -1,4 +1,4 @@
-//! What a call refers to: entries, revisions, leases.
+//! Finds the log entries, revisions and leases that a call refers to.
 
 use node::AuthCall;
 use proto::etcdserverpb::{self as pb, request_op::Request as OpRequest};

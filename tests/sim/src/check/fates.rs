@@ -1,5 +1,5 @@
-//! Checks that a put which was refused with "no leader" has no effect, before or after, because clients retry it. Puts
-//! are identified by their keys and values, which the load never repeats.
+//! Checks that a put which was refused with "no leader" is never applied, neither before nor after the refusal, because
+//! clients retry it. Puts are identified by their keys and values, which the load never repeats.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use proto::etcdserverpb::PutRequest;
 use super::{Checked, violation};
 use crate::trace::digest;
 
-/// What is known about a put's outcome.
+/// The known outcome of a put.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {
     Applied,

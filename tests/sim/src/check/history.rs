@@ -16,7 +16,7 @@ use super::{
 };
 use crate::call::{Answer, Ask, Outcome, Who};
 
-/// What all clients knew when a call began.
+/// The state known to clients when a call began.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Called {
     pub(crate) at: u64,
@@ -150,8 +150,8 @@ impl History {
             // that.
             _ => matches!(ask, Ask::Auth(_)) || users.any(|users| !users.grant(who, &needs, |_| None)),
         };
-        // While authentication is disabled, the operator has no user either, and its credentials may become
-        // outdated.
+        // While authentication is disabled, the operator's calls carry no user either, and its credentials
+        // may become outdated.
         let changed = self.model.users.since(called.applied).count() > 1;
         let fair = match (who, rejection) {
             (Who::Internal, AuthRejection::OldRevision) => changed,
@@ -236,8 +236,8 @@ impl History {
             }
             (Ask::HashKv(_), Answer::HashKv(hash)) => {
                 let place = (hash.hash_revision, hash.compact_revision);
-                // At a compacted revision, the member that compacted it remembers a hash without the
-                // tombstones there, as in etcd.
+                // At a compacted revision, a member that ran the compaction returns a cached hash that omits
+                // the tombstones of that revision, as in etcd.
                 if self.model.compactions.contains(&place.0) {
                     return Ok(());
                 }
@@ -251,7 +251,7 @@ impl History {
         }
     }
 
-    /// Whether a lease may exist on a member that had applied this much, or more since.
+    /// Whether a lease may exist on a member whose applied index is at least `applied`.
     fn may_be_there(&self, id: i64, applied: u64) -> bool {
         let ended = self.model.leases_ended.get(&id);
         self.model.leases_seen.contains(&id) && ended.is_none_or(|index| *index > applied)

@@ -110,7 +110,8 @@ impl Model {
         }
     }
 
-    /// The revisions of every member that has applied exactly this index; `None` if no member has.
+    /// The revision and compacted revision that a member must have at this applied index; `None` if no member
+    /// has reached it.
     pub(crate) fn stands_at(&self, index: u64) -> Option<(i64, i64)> {
         self.stands.get(index as usize).copied()
     }
@@ -155,7 +156,7 @@ impl Model {
                 self.compacted = compaction.revision;
             }
         } else if let Some(grant) = request.lease_grant {
-            // An existing lease is refused.
+            // A grant for an existing lease is refused, so that lease stays unchanged.
             self.leases.entry(grant.id).or_default();
             self.leases_seen.insert(grant.id);
             self.leases_ended.remove(&grant.id);

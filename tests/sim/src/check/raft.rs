@@ -13,7 +13,7 @@ use crate::trace::digest;
 /// What a member has sent and stored so far.
 #[derive(Debug, Default)]
 struct Shown {
-    /// Since its last start.
+    /// The member's latest raft state; `None` if it has reported none since its last start.
     figures: Option<RaftFigures>,
     /// The highest term in a message that must not be sent before its term is durable.
     promised_term: u64,
@@ -194,7 +194,7 @@ impl RaftChecks {
         Ok(())
     }
 
-    /// Whether the proposal with this id was applied for the first time.
+    /// Checks that the proposal with this id has not been applied before.
     pub(crate) fn proposal(&mut self, id: u64, index: u64) -> Checked {
         if id != 0 && !self.proposals.insert(id) {
             return violation(format!("proposal {id:x} was applied twice, again at {index}"));
