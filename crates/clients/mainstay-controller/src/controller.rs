@@ -71,7 +71,7 @@ impl fmt::Debug for Controller {
 const AGAIN: Duration = Duration::from_millis(500);
 
 impl Controller {
-    /// Processes the keys of an informer. Writes use its client. All other informers must use a client with
+    /// Processes the keys of an informer. Writes use that informer's client. All other informers must use a client with
     /// the same namespace.
     pub fn new<T: Send + Sync + 'static>(informer: &Informer<T>) -> Controller {
         let concerns = Arc::new(|change: &crate::Change<T>| vec![change.key.clone()]);
@@ -87,8 +87,8 @@ impl Controller {
         }
     }
 
-    /// Adds objects that belong to keys of the first informer. If an object changes or is deleted, its owner
-    /// is processed. `owner` returns the keys of the owners, if there are any.
+    /// Adds an informer whose objects are owned by keys of the first informer. When such an object changes or is
+    /// deleted, its owners are processed. `owner` returns the keys of the owners, if there are any.
     pub fn owns<T, I, K>(
         mut self,
         informer: &Informer<T>,
@@ -119,14 +119,14 @@ impl Controller {
         self
     }
 
-    /// Sets the pauses after failures. After an [`Undecodable`](crate::Undecodable) error, the longest pause
-    /// applies immediately, unless the value changes.
+    /// Sets the retry backoff. After an [`Undecodable`](crate::Undecodable) error, the maximum delay applies
+    /// immediately, unless the value changes.
     pub fn backoff(mut self, backoff: Backoff) -> Controller {
         self.backoff = backoff;
         self
     }
 
-    /// Sets how long running tasks may continue after a stop; the default is 30 seconds.
+    /// Sets how long running tasks may continue after shutdown begins; the default is 30 seconds.
     pub fn drain(mut self, longest: Duration) -> Controller {
         self.drain = longest;
         self

@@ -12,8 +12,8 @@ use tokio::{sync::watch, task::AbortHandle};
 
 use crate::store::{Change, Decode, Index, Store, View};
 
-/// A typed copy of all keys with a prefix, which follows the store. Clones share it, and it stops when the
-/// last one is dropped.
+/// A typed cache of all keys with a prefix, kept in sync with the store. Clones share the cache, which stops when the
+/// last clone is dropped.
 pub struct Informer<T>(Arc<Inner<T>>);
 
 struct Inner<T> {
@@ -93,14 +93,14 @@ impl<T: Send + Sync + 'static> Options<T> {
     /// Reads all keys with a prefix, and then follows their changes.
     ///
     /// # Errors
-    /// As for a list and a watch.
+    /// Fails for the same reasons as a list or a watch.
     pub async fn open(self, client: &Client, prefix: impl Into<Key>) -> Result<Informer<T>, Error> {
         let prefix = prefix.into();
         let cache = self.cache.open(client, &prefix).await?;
         Ok(self.over(&cache, prefix))
     }
 
-    /// Uses the keys with a prefix from an existing cache, which adds no load on the store.
+    /// Builds an informer on an existing cache, for the keys with a prefix. This adds no load on the store.
     pub fn over(self, cache: &Cache, prefix: impl Into<Key>) -> Informer<T> {
         let all = cache.any();
         let mut store = Store::new(self.decode, prefix.into(), self.indexes);
@@ -133,7 +133,7 @@ async fn follow<T>(cache: Cache, mut follower: Follower, shared: Ending<T>) {
     }
 }
 
-/// Reports the end of the task to waiting readers, even after a panic.
+/// Tells waiting readers that the informer's task has exited, even after a panic.
 struct Ending<T>(Arc<Shared<T>>);
 
 impl<T> Drop for Ending<T> {
@@ -218,7 +218,7 @@ impl<T: Send + Sync + 'static> Informer<T> {
     /// cannot. [`Options`] also supports indexes.
     ///
     /// # Errors
-    /// As for a list and a watch.
+    /// Fails for the same reasons as a list or a watch.
     pub async fn open<E: fmt::Display>(
         client: &Client,
         prefix: impl Into<Key>,
@@ -274,7 +274,7 @@ impl<T: Send + Sync + 'static> Informer<T> {
     }
 
     /// Waits until the informer can no longer follow the store, and returns the reason. The informer keeps running
-    /// while the store is unreachable, but stops if the store refuses it.
+    /// while the store is unreachable, but stops if the store rejects its requests.
     pub async fn ended(&self) -> Error {
         ended(self.0.shared.over.subscribe()).await
     }

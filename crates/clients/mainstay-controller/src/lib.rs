@@ -35,9 +35,10 @@
 //! ```
 //!
 //! Features:
-//! - **No concurrent work on a key.** If it changes in the meantime, it is processed once more afterwards.
+//! - **No concurrent work on a key.** If a key changes while it is being processed, it is processed once more
+//!   afterwards.
 //! - **Failed work is retried** with exponential backoff, or immediately if the key changes.
-//! - **Changes have priority over existing keys**, so that a restart hardly delays them.
+//! - **Changes have priority over existing keys**, so the initial pass after a restart hardly delays new changes.
 //! - **No work with stale data**: a key is only processed again after the informers have received the
 //!   previous writes.
 //! - **A former leader cannot write**: each write of [`Work`] requires that its process is the leader.

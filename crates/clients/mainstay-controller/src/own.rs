@@ -32,12 +32,12 @@ impl Own {
         self.anywhere = self.anywhere.max(revision);
     }
 
-    /// Whether there is a write with an unknown result, so that the store has to be asked for its revision.
+    /// Whether any write has an unknown result. If so, the current revision must be fetched from the store.
     pub(crate) fn is_unknown(&self) -> bool {
         self.open > 0
     }
 
-    /// The last write below a prefix. The informer receives an event for it.
+    /// The revision of the last write under a prefix. The informer receives an event for that write.
     pub(crate) fn below(&self, prefix: &[u8]) -> Revision {
         let below = self.keys.iter().filter(|(key, _)| key.starts_with(prefix));
         below.map(|(_, revision)| *revision).max().unwrap_or_default()

@@ -6,8 +6,8 @@ use std::{
     time::Duration,
 };
 
-/// The priority of a key. If two keys are due, the one with the higher priority goes first. This advantage is
-/// limited in time by [`Priority::head_start`], so that no key waits forever.
+/// The priority of a key. If two keys are due, the one with the higher priority goes first. This advantage is bounded
+/// by [`Priority::head_start`], so that no key waits forever.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Priority {
     /// Keys that existed when the program started, and periodic checks.
@@ -20,7 +20,7 @@ pub enum Priority {
 }
 
 impl Priority {
-    /// A key with the highest priority may be due up to this much later and still go before a key with this
+    /// How much later a key with the highest priority may become due and still be processed before a key with this
     /// priority.
     #[must_use]
     pub fn head_start(self) -> Duration {
@@ -56,9 +56,9 @@ impl Backoff {
     }
 }
 
-/// A queue of keys. A key that is being processed is not returned again before the caller is done; if it is
-/// added in the meantime, it is processed once more afterwards. Adding a key twice keeps one entry, with the
-/// earlier time and the higher priority.
+/// A queue of keys. A key that is being processed is not returned again before the caller is done; if it is added in
+/// the meantime, it is processed once more afterwards. Adding a key twice results in a single entry, with the earlier
+/// time and the higher priority.
 ///
 /// ```
 /// use std::time::Duration;

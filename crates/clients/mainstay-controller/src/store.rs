@@ -67,8 +67,8 @@ impl<T> Change<T> {
 
 type Terms<T> = dyn Fn(&Object<T>) -> Vec<Key> + Send + Sync;
 
-/// An index for finding objects by terms other than their key. A function returns the terms of an object.
-/// Clones refer to the same index.
+/// A secondary index, for finding objects by something other than their key. A function returns the terms under which
+/// an object is indexed. Clones refer to the same index.
 ///
 /// ```
 /// use mainstay_controller::Index;
@@ -250,7 +250,7 @@ impl<T> Store<T> {
         &self.view
     }
 
-    /// Applies the changes of the next revision, or progress without changes.
+    /// Applies the changes of the next revision, or a progress notification.
     pub(crate) fn apply(&mut self, changes: &Changes) -> Vec<Change<T>> {
         let told = changes.events.iter().filter_map(|event| self.set(event.key(), event.entry())).collect();
         self.view.revision = self.view.revision.max(changes.revision);

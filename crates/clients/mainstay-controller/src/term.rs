@@ -38,7 +38,7 @@ pub(crate) struct Term<'a, R> {
     stopping: watch::Sender<bool>,
 }
 
-/// The queue, and the signal for added keys.
+/// The queue, and a signal that fires when a key is added.
 struct Feed {
     begun: Instant,
     queue: Mutex<Queue<Key>>,
@@ -191,7 +191,7 @@ impl<'a, R: Reconcile> Term<'a, R> {
             }
             Err(error) => {
                 let pause = match error.is::<Undecodable>() {
-                    // Another attempt cannot succeed until the value is written again, which is a change.
+                    // A retry cannot succeed until the value is rewritten, and that write enqueues the key anyway.
                     true => {
                         let pause = self.controller.backoff.longest;
                         queue.done(&key);

@@ -6,8 +6,8 @@ use mainstay_client::{Client, Compare, Error, Key, Op, OpResult, Revision, Txn, 
 
 use crate::own::Own;
 
-/// A task for one key. Its writes are only executed while this process is the leader, if there is an
-/// election. The informers receive them before the key is processed again.
+/// A task for one key. If leader election is used, its writes succeed only while this process is the leader. The
+/// informers receive these writes before the key is processed again.
 #[derive(Debug)]
 pub struct Work {
     key: Key,
@@ -132,7 +132,8 @@ impl Work {
             Some(fence) => self.client.txn().when(fence.clone()).then(Op::txn(txn)),
             None => txn,
         };
-        // The write stays open if the caller drops this future, or if its result is unknown.
+        // The write's result remains marked as unknown if the caller drops this future, or if the request fails with
+        // `OutcomeUnknown`.
         self.own().begin();
         let answer = txn.commit().await;
         if !matches!(answer, Err(Error::OutcomeUnknown { .. })) {

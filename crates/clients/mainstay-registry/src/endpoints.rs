@@ -104,7 +104,7 @@ async fn follow(cache: Cache, tell: &mpsc::Sender<Result<Change<Key, Endpoint>, 
         loop {
             for change in told {
                 if tell.send(Ok(change)).await.is_err() {
-                    // The receiver was dropped. The caller notices that, too, and drops this future.
+                    // The receiver was dropped. The caller detects this as well and drops this future.
                     std::future::pending::<()>().await;
                 }
             }

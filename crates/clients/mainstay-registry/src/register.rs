@@ -48,7 +48,7 @@ impl Service {
     /// Follows the addresses of the service.
     ///
     /// # Errors
-    /// As for a list and a watch.
+    /// Fails for the same reasons as a list or a watch.
     pub async fn follow(&self) -> Result<Endpoints, Error> {
         Endpoints::open(&self.client, [&self.name[..], b"/"].concat().into()).await
     }
@@ -70,7 +70,7 @@ impl Registration {
         &self.key
     }
 
-    /// Removes the address, and waits for the result. After that, new clients no longer use it.
+    /// Removes the address, and waits for the result. After that, new clients no longer use the address.
     ///
     /// # Errors
     /// As for any write. If it fails, the address expires after 10 seconds.
@@ -90,7 +90,7 @@ impl Offer {
     async fn make(&self) -> Result<Session, Error> {
         let session = self.client.session(TTL).await?;
         if let Err(error) = self.client.put(&self.key, &self.value).lease(&session).await {
-            // The address may still be written later, but only with its lease, which no longer exists.
+            // The put may still arrive later. Revoking the lease first ensures that it then has no effect.
             session.close().await?;
             return Err(error);
         }

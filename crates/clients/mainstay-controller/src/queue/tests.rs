@@ -18,7 +18,7 @@ fn pauses_grow_with_each_failure_until_a_success() {
         assert_eq!(queue.retry(&"a", now), at(pause));
         assert_eq!(queue.take(now + at(pause) - Duration::from_nanos(1)), None);
     }
-    // A change during the pause is due immediately.
+    // A key that changes during its backoff is due immediately.
     queue.add("a", Priority::Normal, at(40));
     assert_eq!(queue.take(at(40)), Some("a"));
     queue.done(&"a");
