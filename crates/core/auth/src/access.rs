@@ -37,7 +37,7 @@ pub enum Access {
     AdminOrHolder(String),
     /// A right to all keys in a range.
     Keys(Right, KeyRange),
-    /// A right to all keys of certain leases. Callers with the role root always have it, regardless of their
+    /// A right to all keys of certain leases. Callers with the role root always have this right, regardless of their
     /// auth revision.
     LeaseKeys(Right, WhichLeases),
 }

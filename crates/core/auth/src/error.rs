@@ -1,7 +1,7 @@
 //! Refusals, and errors that stop a member.
 
-/// A refusal that is the same on every member. The variants have the names in contract/errors.tsv, and the
-/// texts are those that etcd uses internally. `rpc` chooses the texts for clients.
+/// A rejection that is the same on every member. The variants are named as in contract/errors.tsv, and the messages are
+/// etcd's internal ones. `rpc` chooses the messages that clients see.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejection {
     /// Auth was enabled without the user root.
@@ -31,7 +31,7 @@ pub enum Rejection {
     /// The name of the new user or role is too long for the backend.
     #[error("auth: name is longer than 32768 bytes")]
     NameTooLong,
-    /// The request to grant a permission contains none.
+    /// A request to grant a permission does not contain a permission.
     #[error("auth: permission not given")]
     PermissionNotGiven,
     /// The user does not exist or the password is wrong. The error does not reveal which.
@@ -59,8 +59,7 @@ pub enum Rejection {
     /// The request would delete or demote root while auth is enabled, or its range cannot contain any key.
     #[error("auth: invalid auth management")]
     InvalidAuthMgmt,
-    /// An entry of etcd 3.4 or older with a password in clear text, which every member would hash
-    /// differently.
+    /// An entry written by etcd 3.4 or older that has a plaintext password, which every member would hash differently.
     #[error("auth: entry carries a clear-text password")]
     ClearTextPassword,
 }

@@ -11,9 +11,9 @@ use crate::{Access, Right, WhichLeases};
 
 /// A request whose required permissions are known.
 ///
-/// For requests of clients, these are checked before they are executed or proposed ([`crate::METHODS`] shows
-/// which methods need any). For an [`Operation`], they are checked when the entry is applied. The two differ
-/// intentionally for entries that the server itself proposes without credentials (contract/semantics.md 7.9):
+/// For client requests, permissions are checked before the request is executed or proposed ([`crate::METHODS`] shows
+/// which methods need any). For an [`Operation`], they are checked when the entry is applied. The two checks
+/// intentionally differ for entries that the server itself proposes without credentials (contract/semantics.md 7.9):
 /// compactions, alarms and versions.
 pub trait Guarded {
     /// All required permissions. Empty if everybody may make the request.
@@ -82,8 +82,8 @@ impl Needs {
         self.keys(Right::Read, &request.key, &request.range_end);
     }
 
-    /// A put with a lease also needs permission for the lease's other keys, because the lease deletes them all
-    /// together.
+    /// A put with a lease also needs permission for the lease's other keys, because revoking the lease deletes all of
+    /// its keys.
     fn put(&mut self, request: &pb::PutRequest) {
         let single = bytes::Bytes::new();
         self.keys(Right::Write, &request.key, &single);
@@ -224,7 +224,7 @@ always! {
     vec![Access::Admin] => pb::CompactionRequest, pb::MemberAddRequest, pb::MemberRemoveRequest,
         pb::MemberUpdateRequest, pb::MemberPromoteRequest, pb::DefragmentRequest, pb::HashRequest,
         pb::HashKvRequest, pb::SnapshotRequest, pb::MoveLeaderRequest, pb::DowngradeRequest;
-    // The requests that these services make themselves are checked.
+    // Locks and elections need no permission of their own: the requests that they make internally are checked.
     Vec::new() => v3lockpb::LockRequest, v3lockpb::UnlockRequest, v3electionpb::CampaignRequest,
         v3electionpb::ProclaimRequest, v3electionpb::LeaderRequest, v3electionpb::ResignRequest;
 }

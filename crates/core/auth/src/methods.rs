@@ -84,7 +84,7 @@ mod tests {
 
     const CONTRACT: &str = include_str!("../../../../contract/grpc.tsv");
 
-    /// The checks that are possible for a class of the contract.
+    /// The checks that are possible for an authorization class in the contract.
     fn allowed(service: &str, class: &str) -> &'static [PermissionCheck] {
         match (service, class) {
             (_, "none") => &[PermissionCheck::Open],

@@ -31,7 +31,7 @@ impl Span {
         Span { start: range.key.clone(), end }
     }
 
-    /// Whether it extends at least to `end`.
+    /// Whether the span extends at least to `end`.
     fn reaches(&self, end: &[u8]) -> bool {
         self.end.as_ref().is_none_or(|own| end <= &own[..])
     }
@@ -197,8 +197,8 @@ mod tests {
             prop_assert!(searches.get() <= set.spans.len());
         }
 
-        /// A range is covered if and only if each of its keys is in one of the ranges. The keys are longer and
-        /// higher than the boundaries, so that gaps and open ends are always noticed.
+        /// A range is covered if and only if each of its keys is in one of the ranges. The test keys include some that
+        /// are longer or greater than any range boundary, so that gaps and open ends are always noticed.
         #[test]
         fn range_checks_equal_single_key_checks(
             grants in prop::collection::vec(any_range(), 0..6),

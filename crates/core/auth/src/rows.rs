@@ -14,7 +14,8 @@ const NAME_BYTES_MAX: usize = 32_768;
 const ON: &[u8] = &[1];
 const OFF: &[u8] = &[0];
 
-/// Checks whether a row can have this name. etcd members crash when they apply a name that is too long.
+/// Checks that a name is short enough to be the key of a row. etcd members crash when they apply a name that is too
+/// long.
 ///
 /// # Errors
 /// Returns `NameTooLong`.

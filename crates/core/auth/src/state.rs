@@ -172,7 +172,7 @@ impl Auth {
         self.holds(user, ROOT)
     }
 
-    /// The keys that the roles of `user` give access to, without the role root.
+    /// The keys that the roles of `user` give access to. The implicit rights of the role root are not included.
     pub fn grants(&self, user: &str, right: Right) -> &RangeSet {
         match (self.grants.get(user), right) {
             (Some(grants), Right::Read) => &grants.read,
@@ -183,7 +183,7 @@ impl Auth {
 
     /// Increases the revision and returns its row.
     pub(crate) fn next_revision(&mut self) -> Write {
-        // It can only overflow if the stored row was damaged, which must not cause a panic.
+        // The revision can only overflow if the stored row was damaged, which must not cause a panic.
         self.revision = self.revision.wrapping_add(1).max(FIRST_REVISION);
         revision_row(self.revision)
     }

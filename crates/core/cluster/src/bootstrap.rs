@@ -13,9 +13,8 @@ use crate::{Change, Member};
 /// The term of the first entries of a new cluster.
 const BOOTSTRAP_TERM: u64 = 1;
 
-/// The first entries of a new cluster: one conf change per member, sorted by id, with the indexes 1..n and
-/// the term 1. Every initial member creates the same ones (contract/semantics.md 15.10) and commits them
-/// immediately.
+/// The first entries of a new cluster: one conf change per member, sorted by id, with the indexes 1..n and the term 1.
+/// Every initial member creates the same entries (contract/semantics.md 15.10) and commits them immediately.
 pub fn bootstrap_entries(members: &[Member]) -> Vec<Entry> {
     let mut sorted: Vec<&Member> = members.iter().collect();
     sorted.sort_by_key(|member| member.id);
@@ -23,8 +22,8 @@ pub fn bootstrap_entries(members: &[Member]) -> Vec<Entry> {
     entries(changes, BOOTSTRAP_TERM, 1)
 }
 
-/// Entries after `last_index` that remove all members except `local`. If `ids` (voters and learners) does not
-/// contain `local`, it is added first, because raft always needs a voter.
+/// Entries after `last_index` that remove all members except `local`. If `ids` (voters and learners) does not contain
+/// `local`, `local` is added first, because raft always needs a voter.
 pub fn forced_entries(ids: &[MemberId], local: MemberId, term: u64, last_index: u64) -> Vec<Entry> {
     let placeholder =
         Member { id: local, peer_urls: vec!["http://localhost:2380".to_owned()], ..Member::default() };
@@ -70,7 +69,7 @@ mod tests {
         bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// Recorded from Bootstrap of raft 3.7, called like in etcd 3.7.1.
+    /// Recorded from Bootstrap of raft 3.7, with the arguments used by etcd 3.7.1.
     #[test]
     fn bootstrap_is_upstreams_byte_for_byte() {
         let text = "infra2=http://127.0.0.1:2,infra1=http://127.0.0.1:12380,infra1=https://a.b:1";

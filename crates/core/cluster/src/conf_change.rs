@@ -60,11 +60,11 @@ impl Change {
 /// A conf change entry, decoded as far as necessary for checking it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfChange {
-    /// The member for raft.
+    /// The member id that is passed to raft.
     pub node_id: MemberId,
     /// Whether raft adds a learner. The number of learners is limited.
     pub(crate) adds_learner: bool,
-    /// The change of the membership. Its id may differ, see [`ConfChange::into_change`].
+    /// The change of the membership. Its member id may differ from `node_id`; see [`ConfChange::into_change`].
     pub(crate) change: Change,
 }
 
@@ -103,8 +103,8 @@ impl ConfChange {
         }
     }
 
-    /// Returns the change, after comparing the two ids. Must be called after all other checks, because etcd
-    /// compares the ids last.
+    /// Returns the change, after checking that its member id equals `node_id`. Must be called after all other checks,
+    /// because etcd compares the ids last.
     ///
     /// # Errors
     /// Returns `Malformed` if raft and the membership would change different members.
@@ -121,7 +121,8 @@ impl ConfChange {
     }
 }
 
-/// The member in the context, and whether it is promoted. Like in etcd, a missing id is read as 0.
+/// The member in the conf change's context, and whether the change is a promotion. Like in etcd, a missing id is read
+/// as 0.
 fn context(wire: &raftpb::ConfChange) -> Result<(Member, bool), ClusterError> {
     let json = MemberJson::parse(wire.context.as_deref().unwrap_or_default())
         .map_err(|reason| ClusterError::Malformed(format!("conf change context: {reason}")))?;

@@ -6,7 +6,7 @@ use types::go_json::Object;
 
 use crate::Version;
 
-/// Whether a downgrade is active, and its target, with the text of the entry that started it.
+/// Whether a downgrade is active, and its target version as written in the entry that started the downgrade.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Downgrade {
     /// The target version `X.Y.0`; empty if no downgrade is active.
@@ -15,7 +15,8 @@ pub struct Downgrade {
     pub enabled: bool,
 }
 
-/// The reason why a downgrade cannot be validated or enabled, with the client-facing messages minus etcd's prefix.
+/// The reason why a downgrade cannot be validated or enabled, with the messages that clients see (without etcd's
+/// prefix).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DowngradeRejection {
     /// The target is not a version.

@@ -4,9 +4,8 @@ use types::MemberId;
 
 use crate::Version;
 
-/// A conf change that is refused when it is applied. That is the same on every member: raft applies a change
-/// without an effect, and the proposer receives this error (contract/semantics.md 8.2, 15.10). The texts are
-/// those of etcd.
+/// A conf change that is refused when it is applied. Every member refuses it in the same way: raft applies a no-op
+/// change, and the proposer receives this error (contract/semantics.md 8.2, 15.10). The messages are etcd's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejection {
     /// The id was removed before and cannot be used again.
@@ -53,7 +52,7 @@ pub enum ClusterError {
         /// The version of the cluster.
         cluster: Version,
     },
-    /// The storage version cannot be changed to that of this binary. The texts are those of etcd.
+    /// The file cannot be migrated to this binary's storage version. The messages are etcd's.
     #[error("{0}")]
     StorageVersion(String),
     /// A row is invalid.

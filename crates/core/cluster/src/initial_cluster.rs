@@ -15,13 +15,13 @@ pub struct InitialCluster {
     urls: BTreeMap<String, Vec<String>>,
 }
 
-/// The reason why a member cannot start with this initial cluster, with the texts of etcd.
+/// The reason why a member cannot start with this initial cluster, with etcd's messages.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InitialClusterError {
-    /// The member itself is missing.
+    /// The local member is not listed.
     #[error("couldn't find local name {0:?} in the initial cluster configuration")]
     LocalNameMissing(String),
-    /// A peer URL appears twice. The text contains the whole cluster.
+    /// A peer URL appears twice. The message contains the whole cluster.
     #[error("initial cluster {0} has duplicate url")]
     DuplicateUrl(InitialCluster),
     /// A URL is in the initial cluster but not advertised.
@@ -55,9 +55,9 @@ pub enum InitialClusterError {
         "member count is unequal: the running cluster has {running}, --initial-cluster names {local}; it must name all members, this one included once it was added"
     )]
     CountUnequal {
-        /// The peer URLs of its members, with their number.
+        /// The number of members in the running cluster, followed by their peer URLs.
         running: String,
-        /// The members in `--initial-cluster`, with their number.
+        /// The number of members in `--initial-cluster`, followed by their names and URLs.
         local: String,
     },
     /// No member in `--initial-cluster` has the peer URLs of a running member.
@@ -118,8 +118,8 @@ impl InitialCluster {
         }
     }
 
-    /// Explains why the `advertised` peer URLs differ from those of `name`, after the comparison of resolved
-    /// addresses has failed for `reason`. `None` if the texts are equal.
+    /// Explains why the `advertised` peer URLs differ from the URLs listed for `name`, after the comparison of resolved
+    /// addresses has failed for `reason`. `None` if the URLs are textually equal.
     pub fn advertise_mismatch(
         &self,
         name: &str,
@@ -148,7 +148,7 @@ impl InitialCluster {
         (!missing.is_empty()).then_some(InitialClusterError::NotListed { missing, cluster })
     }
 
-    /// The members with the ids that a new cluster has with this `token`, sorted by name.
+    /// The members of a new cluster, sorted by name, with ids derived from `token`.
     ///
     /// # Errors
     /// Fails if two members have the same id, or if an id is 0.

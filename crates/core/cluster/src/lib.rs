@@ -7,7 +7,7 @@
 //! caller stops the member with a reason.
 //!
 //! This is the only source of truth for membership. The conf state for raft, the rows of the backend, the first entries
-//! of a cluster, and the v2 tree that older peers expect in snapshots are derived from it.
+//! of a cluster, and the v2 tree that older peers expect in snapshots are derived from `Cluster`.
 //!
 //! Other modules contain stateless rules: versions and their order ([`Version`],
 //! [`check_storage_version`]), `--initial-cluster` ([`InitialCluster`]), peer URLs ([`parse_urls`]) and ids

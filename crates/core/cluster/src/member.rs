@@ -9,11 +9,11 @@ use types::{ClusterId, MemberId, go_json::Object};
 pub struct Member {
     /// Never 0.
     pub id: MemberId,
-    /// The addresses for other members. They are sorted if they came from flags or a request.
+    /// The addresses at which other members reach this one. They are sorted if they came from flags or a request.
     pub peer_urls: Vec<String>,
     /// Whether it receives the log without a vote.
     pub is_learner: bool,
-    /// Empty until the member has started and published it.
+    /// Empty until the member has started and published its name.
     pub name: String,
     /// The addresses for clients; empty until the member has published them.
     pub client_urls: Vec<String>,
@@ -39,7 +39,7 @@ impl Member {
         }
     }
 
-    /// Whether it has published its name, which is the first action of a member.
+    /// Whether the member has published its name, which is the first thing it does after starting.
     pub fn is_started(&self) -> bool {
         !self.name.is_empty()
     }
@@ -55,12 +55,12 @@ impl Member {
         self.attributes(self.raft_attributes(object))
     }
 
-    /// The JSON in the v2 tree.
+    /// The member's `raftAttributes` in the v2 tree, as JSON.
     pub(crate) fn raft_attributes_json(&self) -> String {
         self.raft_attributes(Object::new()).finish()
     }
 
-    /// The JSON in the v2 tree.
+    /// The member's `attributes` in the v2 tree, as JSON.
     pub(crate) fn attributes_json(&self) -> String {
         self.attributes(Object::new()).finish()
     }

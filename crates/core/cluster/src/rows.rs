@@ -7,7 +7,7 @@ use types::{MemberId, Write, bucket};
 
 use crate::{ClusterError, Downgrade, Member, Version, member::MemberJson};
 
-/// The value of removed ids.
+/// The value stored for each removed id.
 const REMOVED: &[u8] = b"removed";
 
 /// All rows of the three buckets at startup.
@@ -55,8 +55,8 @@ pub fn member_row(member: &Member) -> Write {
     Write::put(bucket::MEMBERS, id_key(member.id), member.to_json())
 }
 
-/// The writes that turn `rows` into those of a new cluster with `members`. All members and removed ids are
-/// deleted, but the cluster version and the downgrade are kept (contract/semantics.md 13.3).
+/// The writes that turn `rows` into the rows of a new cluster with `members`. All members and removed ids are deleted,
+/// but the cluster version and the downgrade are kept (contract/semantics.md 13.3).
 pub fn reset_rows(rows: &Rows, members: &[Member]) -> Vec<Write> {
     let deletes = |bucket, rows: &[(Bytes, Bytes)]| -> Vec<Write> {
         rows.iter().map(|(key, _)| Write::delete(bucket, key.clone())).collect()

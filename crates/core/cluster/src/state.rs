@@ -92,9 +92,9 @@ impl Cluster {
     }
 }
 
-// Changes by entries. The restored rows include the effects of all entries up to the consistent index, so
-// these are not applied again. etcd applies three kinds of them again in memory, with the same result
-// (contract/semantics.md 14.18).
+// Methods that apply entries. The restored rows already reflect all entries up to the consistent index, so those
+// entries are not replayed. etcd replays three kinds of entries in memory, with the same result (contract/semantics.md
+// 14.18).
 impl Cluster {
     /// Decodes a conf change and checks whether it can be applied now. Changes nothing.
     ///
@@ -112,7 +112,7 @@ impl Cluster {
             (Change::Add(_), Some(_)) => return Err(Rejection::IdExists.into()),
             (Change::Add(member), None) => {
                 self.check_unused(&member.peer_urls, None)?;
-                // Like in etcd, only learners that both raft and the membership know are counted.
+                // As in etcd, the limit applies only if both raft and the membership treat the new member as a learner.
                 let learners = self.learners().count() + 1;
                 if member.is_learner && conf_change.adds_learner && learners > self.learners_max {
                     return Err(Rejection::TooManyLearners.into());
@@ -285,8 +285,8 @@ impl Cluster {
         started >= quorum(voters)
     }
 
-    /// Whether there are enough started voters for the new quorum after a learner is promoted, which counts
-    /// as started.
+    /// Whether there are enough started voters for the new quorum after a learner is promoted. The learner counts as
+    /// started.
     pub fn may_promote(&self) -> bool {
         let (voters, started) = self.count_voters(None);
         started + 1 >= quorum(voters + 1)
@@ -338,7 +338,7 @@ fn quorum(voters: usize) -> usize {
     voters / 2 + 1
 }
 
-/// The minor version of the cluster must not exceed that of the binary.
+/// The minor version of the cluster must not exceed the binary's minor version.
 fn check_server(server: Version, cluster: Version) -> Result<(), ClusterError> {
     let server = server.minor_only();
     if server < cluster { Err(ClusterError::ServerTooOld { server, cluster }) } else { Ok(()) }

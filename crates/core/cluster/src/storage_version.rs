@@ -5,8 +5,7 @@ use types::{Write, bucket};
 
 use crate::{ClusterError, Version};
 
-/// Versions whose format differs from that of the previous version. The first of them introduced the version row in the
-/// file.
+/// Versions whose format differs from the previous version's. The first of them introduced the version row in the file.
 const KNOWN_MINORS: [Version; 2] = [STORED_SINCE, Version::new(3, 7, 0)];
 /// Older files contain no version.
 const STORED_SINCE: Version = Version::new(3, 6, 0);
@@ -20,11 +19,11 @@ pub fn read_storage_version(row: Option<&[u8]>, has_term: bool) -> Option<Versio
     stored.or(has_term.then_some(UNMARKED))
 }
 
-/// Checks whether a binary with the version `server` can use a file of the version `stored`. If that is
-/// `None`, the caller only logs a warning.
+/// Checks whether a binary with the version `server` can use a file of the version `stored`. If `stored` is `None`, the
+/// caller only logs a warning.
 ///
 /// # Errors
-/// Returns `StorageVersion` with the text of etcd.
+/// Returns `StorageVersion` with etcd's message.
 pub fn check_storage_version(stored: Option<Version>, server: Version) -> Result<(), ClusterError> {
     stored.map_or(Ok(()), |stored| plan(stored, server))
 }
@@ -33,7 +32,7 @@ pub fn check_storage_version(stored: Option<Version>, server: Version) -> Result
 /// is the lowest version that can read all entries in the WAL, which matters for a downgrade.
 ///
 /// # Errors
-/// Returns `StorageVersion` with the text of etcd. Nothing may be written then.
+/// Returns `StorageVersion` with etcd's message. In that case, the caller must not write anything.
 pub fn migrate_storage(
     stored: Option<Version>,
     target: Version,
@@ -59,7 +58,7 @@ pub fn migrate_storage(
     Ok(if stored.minor_only() == target { Vec::new() } else { vec![storage_version_row(target)] })
 }
 
-/// Before 3.6, this row did not exist.
+/// The write that stores `version`, or deletes the row for versions before 3.6, which did not have it.
 fn storage_version_row(version: Version) -> Write {
     let key = Bytes::from_static(bucket::meta::STORAGE_VERSION);
     if version < STORED_SINCE {

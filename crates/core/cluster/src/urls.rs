@@ -1,10 +1,10 @@
 //! The URLs of members.
 //!
-//! Member ids are hashes of these texts, so they must be written like in etcd: unchanged, but with the scheme
-//! in lower case. Go's URL parser also changes percent signs in host names and empty fragments, but addresses
-//! never contain these.
+//! Member ids are hashes of the URL strings, so URLs must be normalized exactly as in etcd: only the scheme is changed,
+//! to lower case. Go's URL parser also changes percent signs in host names and empty fragments, but addresses never
+//! contain these.
 
-/// The reason why a URL is invalid for members, with the texts of etcd.
+/// The reason why a URL is invalid for members, with etcd's messages.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UrlError {
     /// The list is empty.

@@ -12,8 +12,8 @@ use types::go_json::{Object, quote};
 
 use crate::Cluster;
 
-/// Size of the store's event history. It must have this size even if it is empty, because readers access it
-/// by index.
+/// Size of the store's event history. The history must have this size even if it is empty, because readers access it by
+/// index.
 const HISTORY_SLOTS: usize = 1000;
 /// The version of the v2 store's format.
 const STORE_VERSION: u64 = 2;

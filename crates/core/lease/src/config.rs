@@ -10,8 +10,8 @@ pub const TTL_SECS_MAX: i64 = 9_000_000_000;
 pub struct Config {
     /// The minimum TTL in seconds, to which lower TTLs are raised; see [`ttl_min_secs`].
     pub ttl_secs_min: i64,
-    /// The time until [`crate::Leases::expired`] returns an expired lease again. Its revocation should be
-    /// applied by then (in etcd: the request timeout, by default 7 s).
+    /// The delay before [`crate::Leases::expired`] returns an expired lease again. Its revocation should be applied by
+    /// then (in etcd: the request timeout, by default 7 s).
     pub revoke_retry: Duration,
     /// The checkpoint interval. Only leases with more time left than this are checkpointed.
     pub checkpoint_interval: Duration,

@@ -2,9 +2,9 @@
 
 use types::LeaseId;
 
-/// An error of a lease operation. `NotFound`, `Exists` and `TtlTooLarge` of applied entries are
-/// replies, and equal on every member. `NotPrimary` and `Expired` concern only this member, and `Corrupt`
-/// stops it.
+/// An error of a lease operation. When an entry is applied, `NotFound`, `Exists` and `TtlTooLarge` are replies to the
+/// client, and are the same on every member. `NotPrimary` and `Expired` concern only this member, and `Corrupt` stops
+/// the member.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LeaseError {
     /// The lease was never granted or is already revoked. Also returned for granting id 0.

@@ -6,11 +6,11 @@ use std::{
     sync::Arc,
 };
 
-/// An attached key. The lease and the lookup by key share its bytes.
+/// An attached key. Its bytes are shared between the lease and the key-to-lease map.
 pub type Key = Arc<[u8]>;
 
-/// The keys of a lease. Most leases have one key (a heartbeat of a node, a lock), which is stored inline.
-/// Some have a thousand (events), which are stored in a tree.
+/// The keys of a lease. Most leases have one key (a node heartbeat, a lock), which is stored inline. Some have a
+/// thousand keys (Kubernetes events), which are stored in a tree.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Keys {
     /// No keys.
@@ -18,7 +18,8 @@ pub(crate) enum Keys {
     None,
     /// One key.
     One(Key),
-    /// Any number of keys. A tree stays a tree when it shrinks. It is copied if it changes while it is being listed.
+    /// Any number of keys. The set stays in this form when it shrinks. It is copied on write while a reader is listing
+    /// it.
     Many(Arc<BTreeSet<Key>>),
 }
 

@@ -14,7 +14,7 @@ use types::{LeaseId, Write, bucket};
 
 use crate::{Config, Key, LeaseError, TTL_SECS_MAX, keys::Keys, primary::Primary};
 
-/// All leases. There is no clock: methods that concern the leader receive the current time.
+/// All leases. This type reads no clock: the leader's methods take the current time as an argument.
 #[derive(Debug, Default)]
 pub struct Leases {
     pub(crate) config: Config,
@@ -22,7 +22,7 @@ pub struct Leases {
     pub(crate) by_id: BTreeMap<LeaseId, Lease>,
     /// Invariant: `by_key[k] = id` if and only if `by_id[id].keys` contains `k`, so a key has at most one lease.
     by_key: BTreeMap<Key, LeaseId>,
-    /// The deadlines. Exist between `promote` and `demote`.
+    /// The deadlines, which exist only between `promote` and `demote`.
     pub(crate) primary: Option<Primary>,
 }
 
@@ -75,13 +75,13 @@ impl Lease {
         Write::put(bucket::LEASE, row_key(id), row.encode_to_vec())
     }
 
-    /// The duration with which a new leader starts it.
+    /// The time that a new leader gives this lease before it expires.
     pub(crate) fn span(&self) -> Duration {
         secs(if self.remaining_secs > 0 { self.remaining_secs } else { self.ttl_secs })
     }
 }
 
-// Changes by log entries. They do not depend on the time and are equal on every member.
+// Methods that apply log entries. They do not depend on the time and have the same result on every member.
 impl Leases {
     /// Creates an empty set of leases, on a follower.
     pub fn new(config: Config) -> Leases {
@@ -149,9 +149,9 @@ impl Leases {
         Ok(Revoked { keys, writes: vec![Write::delete(bucket::LEASE, row_key(id))] })
     }
 
-    /// Records the remaining time at a checkpoint. Unknown leases are ignored. The current deadline does not
-    /// change, because only the next leader uses checkpoints. `persist` determines whether it is also written (with
-    /// cluster version 3.6 or the feature gate).
+    /// Records the remaining time at a checkpoint. Unknown leases are ignored. The current deadline does not change,
+    /// because only the next leader uses checkpoints. `persist` determines whether the checkpoint is also written to
+    /// the backend (with cluster version 3.6 or the feature gate).
     pub fn checkpoint(&mut self, id: LeaseId, remaining_secs: i64, persist: bool) -> Option<Write> {
         let lease = self.by_id.get_mut(&id)?;
         lease.remaining_secs = remaining_secs;
@@ -250,8 +250,8 @@ impl Leases {
         })
     }
 
-    /// Whether a checkpoint of 0 must be logged before a renewal, so that no later leader uses the old checkpoint.
-    /// That is also necessary if checkpoints are disabled here, because another leader may have created one.
+    /// Whether a checkpoint of 0 must be logged before a renewal, so that no later leader uses the old checkpoint. This
+    /// is necessary even if checkpoints are disabled here, because another leader may have created one.
     pub fn has_checkpoint(&self, id: LeaseId) -> bool {
         self.by_id.get(&id).is_some_and(|lease| lease.remaining_secs > 0)
     }

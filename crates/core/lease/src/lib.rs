@@ -7,8 +7,8 @@
 //!   [`Leases::detach`], [`Leases::checkpoint`]). It does not depend on the time, is equal on every member,
 //!   and returns the writes for the backend.
 //! - The **leader's part** (modules `primary` and `timers`) contains the deadlines. It exists between
-//!   [`Leases::promote`] and [`Leases::demote`], is never stored, and its methods receive the current time. A
-//!   new leader restarts all leases, so a change of leader may extend a lease but never shortens it.
+//!   [`Leases::promote`] and [`Leases::demote`], is never stored, and its methods take the current time as an argument.
+//!   A new leader restarts all leases, so a change of leader may extend a lease but never shortens it.
 //!
 //! Expiry itself changes nothing: the leader's driver calls [`Leases::expired`] and proposes to revoke each expired
 //! lease. The lease exists until that entry is applied. Followers never expire leases.

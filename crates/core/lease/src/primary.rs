@@ -43,10 +43,9 @@ impl Leases {
         self.primary.is_some()
     }
 
-    /// Starts the deadlines at `now`: each lease gets the remaining TTL of its checkpoint, or the full one,
-    /// plus `extend` (the election timeout). With 1000 leases or more, the deadlines are spread so that at
-    /// most 750 are in the same second. Called when a new leader applies its first entry. A second call
-    /// restarts them.
+    /// Starts the deadlines at `now`: each lease gets the remaining TTL of its checkpoint, or the full one, plus
+    /// `extend` (the election timeout). With 1000 leases or more, the deadlines are spread so that at most 750 are in
+    /// the same second. Called when a new leader applies its first entry. A second call restarts the deadlines.
     pub fn promote(&mut self, now: Moment, extend: Duration) {
         let own = |span| if mutant::is_on(Mutant::LeaseNotExtended) { Duration::ZERO } else { span };
         let deadlines = self
@@ -119,7 +118,7 @@ impl Leases {
     pub fn list(&self) -> Vec<LeaseId> {
         let mut ids: Vec<LeaseId> = self.by_id.keys().copied().collect();
         if let Some(primary) = &self.primary {
-            // A lease without a deadline was just granted. It comes after the others, sorted by TTL.
+            // A lease without a deadline was just granted. Such leases come last, sorted by TTL.
             let order = |id: &LeaseId| match primary.timers.deadline(*id) {
                 Some(deadline) => (false, deadline, 0),
                 None => (true, Moment::default(), self.by_id[id].ttl_secs),

@@ -10,7 +10,7 @@ const SPREAD_LEASES_MIN: usize = 1000;
 /// capacity for other revocations.
 const EXPIRES_PER_SEC_MAX: u32 = 750;
 
-/// Sorts by deadline. If there are many, delays deadlines until they are at least 1/[`EXPIRES_PER_SEC_MAX`] s
+/// Sorts by deadline. If there are many leases, delays deadlines until they are at least 1/[`EXPIRES_PER_SEC_MAX`] s
 /// apart, without changing their order and by no more than necessary.
 pub(crate) fn spread(mut deadlines: Vec<(Moment, LeaseId)>) -> Vec<(Moment, LeaseId)> {
     deadlines.sort_unstable();

@@ -7,8 +7,7 @@ use std::{
 
 use types::{LeaseId, Moment};
 
-/// The remaining TTL of a lease for the log. The next leader starts the lease with it instead of the full
-/// TTL.
+/// The remaining TTL of a lease, to be written to the log. The next leader uses this value instead of the full TTL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Checkpoint {
     /// The lease.
@@ -22,7 +21,7 @@ pub struct Checkpoint {
 struct Timer {
     /// The time at which the lease expires.
     deadline: Moment,
-    /// The time at which [`Timers::take_due`] returns it: first the deadline, later the time for a retry.
+    /// The time at which [`Timers::take_due`] returns the lease: first the deadline, later the time for a retry.
     due: Moment,
     /// The time of the next checkpoint; `None` for short leases.
     checkpoint: Option<Moment>,
@@ -41,8 +40,8 @@ pub(crate) struct Timers {
 }
 
 impl Timers {
-    /// Sets or changes the deadline of `id`. A checkpoint is scheduled only if there is none, because
-    /// otherwise frequent renewals would delay it forever.
+    /// Sets or changes the deadline of `id`. A checkpoint is scheduled only if none is scheduled yet; otherwise
+    /// frequent renewals would postpone it forever.
     pub(crate) fn arm(&mut self, id: LeaseId, deadline: Moment, checkpoint: Option<Moment>) {
         let planned = self.remove(id).and_then(|old| old.checkpoint);
         let timer = Timer { deadline, due: deadline, checkpoint: planned.or(checkpoint) };

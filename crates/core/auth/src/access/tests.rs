@@ -138,7 +138,7 @@ fn lease_access_needs_every_attached_key_but_not_from_root() {
         (subject("bob", now), all.clone(), Ok(())),
         (subject("alice", now), all.clone(), Err(Rejection::PermissionDenied)),
         (subject("root", now), all.clone(), Ok(())),
-        // Expired leases are revoked as root. A simultaneous change of auth must not prevent that.
+        // Expired leases are revoked as root. A concurrent change to users or roles must not prevent that.
         (subject("root", 0), one(Right::Write, 2), Ok(())),
     ] {
         assert_eq!(auth.check(&who, &access, &leases), expected, "{who:?} {access:?}");

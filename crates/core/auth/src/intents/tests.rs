@@ -180,7 +180,7 @@ fn needs_by_method() -> BTreeMap<&'static str, (Vec<Access>, Vec<Access>)> {
     ])
 }
 
-/// The permissions for a class of the contract, for an empty request.
+/// The permissions for an authorization class in the contract, for an empty request.
 fn class(name: &str) -> Vec<Access> {
     match name {
         "read" => vec![read("", "")],

@@ -9,7 +9,7 @@ pub(crate) fn range(key: &'static str, end: &'static str) -> KeyRange {
     KeyRange::new(key, end)
 }
 
-/// Creates states with the same methods as entries.
+/// Builds test states by calling the methods that apply entries.
 #[derive(Default)]
 pub(crate) struct AuthBuilder(Auth);
 

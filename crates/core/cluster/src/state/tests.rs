@@ -87,7 +87,7 @@ fn a_removed_id_is_refused_whatever_the_context_says() {
     };
     assert_eq!(cluster.change(&wire(9)), Err(Rejection::IdRemoved.into()));
     assert!(matches!(cluster.change(&wire(8)), Err(ClusterError::Malformed(_))));
-    // Different ids stop the member, but only if the change is valid otherwise.
+    // A mismatch between the node id and the member id is fatal, but only if the change is valid otherwise.
     let mut mixed = Change::Add(member(4)).to_wire(1);
     mixed.node_id = Some(5);
     assert!(matches!(cluster.change(&mixed), Err(ClusterError::Malformed(_))));

@@ -1,5 +1,5 @@
-//! Requests of the v2 API in the log. etcd 3.5 and older write two kinds of them: each member publishes its
-//! name and client URLs at startup, and the first leader sets the cluster version (contract/semantics.md
+//! Requests of the v2 API in the log. etcd 3.5 and older write two kinds of such requests themselves: each member
+//! publishes its name and client URLs at startup, and the first leader sets the cluster version (contract/semantics.md
 //! 14.18). All other requests came from v2 clients, for keys below `/1`.
 
 use bytes::Bytes;
@@ -23,8 +23,7 @@ pub struct V2Request {
     value: Bytes,
 }
 
-/// Before 3.5, requests of the v2 API were contained in the current message type, in a field that was removed
-/// later.
+/// Before 3.5, a v2 request could be wrapped in the current API's message type, in a field that was later removed.
 #[derive(Clone, PartialEq, Message)]
 struct Wrapped {
     #[prost(message, optional, tag = "2")]
@@ -43,13 +42,13 @@ pub enum V2Metadata {
 }
 
 impl V2Request {
-    /// Decodes the request in an entry that is not a request of the current API.
+    /// Decodes an entry that is not a request of the current API as a v2 request.
     pub fn parse(data: &Bytes) -> Option<V2Request> {
         let request = V2Request::decode(data.clone()).ok()?;
         (!request.method.is_empty() && request.path.starts_with(b"/")).then_some(request)
     }
 
-    /// Decodes a client's request in an entry, which may be contained in a request of the current API.
+    /// Decodes a v2 client's request from an entry. The request may be wrapped in a message of the current API.
     pub fn of_client(entry: &Entry) -> Option<V2Request> {
         if entry.kind != EntryKind::Normal {
             return None;
@@ -61,7 +60,7 @@ impl V2Request {
             .or_else(|| Wrapped::decode(entry.data.clone()).ok()?.request.filter(is_clients))
     }
 
-    /// The data about members in it; `None` for requests of clients.
+    /// The membership data in this request; `None` for requests of clients.
     pub fn metadata(&self) -> Option<V2Metadata> {
         let path = std::str::from_utf8(&self.path).ok().filter(|_| self.method == "PUT")?;
         let of_member = path.contains("/members/");
@@ -117,7 +116,7 @@ mod tests {
         assert_eq!(put("/0/version", "3.5.0").metadata(), Some(version));
     }
 
-    /// etcd 3.7.4 ignores them, whatever they contain.
+    /// etcd 3.7.4 ignores these entries, whatever they contain.
     #[test]
     fn similar_v2_entries_have_no_effect() {
         for (path, value) in [

@@ -109,7 +109,7 @@ fn expiry_is_at_the_deadline_and_retried() {
     assert_eq!(leases.renew(LeaseId(1), at(1000)), Err(LeaseError::NotFound(LeaseId(1))));
 }
 
-/// Renewals cannot be handled during a long turn of the core, so that time does not count against leases.
+/// Renewals cannot be handled while the core thread is stalled, so that time does not count against leases.
 #[test]
 fn time_that_is_left_out_extends_all_leases() {
     let mut leases = primary();
