@@ -45,7 +45,7 @@ pub enum Transition {
     JointExplicit = 2,
 }
 
-/// A change with one step: `raftpb.ConfChange`, the only form that etcd writes.
+/// A change with a single step: `raftpb.ConfChange`, the only form that etcd writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConfChange {
     /// Identifies the waiting proposer; 0 if there is none.

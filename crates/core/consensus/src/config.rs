@@ -13,7 +13,7 @@ pub enum ReadMode {
     LeaseBased,
 }
 
-/// The settings of a node. [`Config::new`] returns those of etcd (contract/semantics.md 15.8).
+/// The settings of a node. [`Config::new`] returns etcd's settings (contract/semantics.md 15.8).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     /// The id of this member. Not 0, and not one of the two highest numbers.
@@ -51,11 +51,12 @@ pub struct Config {
     pub read_mode: ReadMode,
     /// Whether a follower forwards proposals to the leader. Otherwise it drops them.
     pub proposal_forwarding: bool,
-    /// Whether a follower responds to an append that only raises its commit index. The response repeats an earlier
-    /// one. If that was lost, the leader asks again after the next heartbeat, with the same commit index.
+    /// Whether a follower responds to an append that only raises its commit index. Such a response repeats an earlier
+    /// one. If the earlier response was lost, the leader sends another append with the same commit index after the next
+    /// heartbeat.
     pub acknowledge_commits: bool,
-    /// Whether a member that asks for a read index counts towards the quorum that confirms it. With three voters,
-    /// the read of a follower then needs no heartbeats.
+    /// Whether a member that asks for a read index counts towards the quorum that confirms the read. With three voters,
+    /// a read on a follower then needs no heartbeats.
     pub reader_confirms: bool,
     /// Whether the leader refuses conf changes that do not fit the active configuration. Otherwise the caller
     /// must ensure that they fit when they are applied.
@@ -95,7 +96,7 @@ impl Config {
         }
     }
 
-    /// Replaces zeros by the values that they mean, and refuses invalid settings.
+    /// Replaces each 0 with the default that it stands for, and rejects invalid settings.
     pub(crate) fn validated(mut self) -> Result<Config, StartError> {
         let refuse = |what| Err(StartError::Config(what));
         if self.id == 0 || RESERVED_IDS.contains(&self.id) {

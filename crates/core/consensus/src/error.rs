@@ -69,7 +69,7 @@ pub enum StartError {
     /// The contents of the store are inconsistent, or do not match `Config::applied`.
     #[error("inconsistent raft state: {what} {value} is out of range [{low}, {high}]")]
     State {
-        /// Names the wrong index.
+        /// The name of the invalid index.
         what: &'static str,
         /// Its value.
         value: u64,

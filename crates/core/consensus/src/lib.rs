@@ -46,20 +46,20 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //! # Duties of the driver
-//! Each of these was discovered by `tests/simulated`, or is checked there.
+//! Each of these rules was discovered by `tests/simulated`, or is checked there.
 //! - Work of one kind must be reported in the order in which it was handed out. The two kinds are
 //!   independent, with one exception: a snapshot in [`AppendWork::snapshot`] replaces the log and the state
 //!   machine, and all earlier [`ApplyWork`] becomes obsolete. Whatever remains of that work must be reported without
 //!   being applied.
-//! - Entries are applied before the commit index that covers them is durable. Snapshots and compactions must
-//!   not exceed the durable commit index; otherwise the log may start after its commit index at the next start. Conf
-//!   changes must also wait for the durable commit index: a member that restarts with an older configuration may wait
-//!   for votes of removed members.
+//! - Entries are applied before the commit index that covers them is durable. Snapshots and compactions must not exceed
+//!   the durable commit index; otherwise, after a restart, the first index of the log could be past the commit index.
+//!   Conf changes must also wait for the durable commit index: a member that restarts with an older configuration may
+//!   wait for votes of removed members.
 //! - At startup, [`Config::applied`] must be at least the index of the snapshot that the store's
 //!   [`types::raft::ConfState`] belongs to.
 //! - Snapshots for followers should contain the newest applied state. A follower that is not yet a member in an older
-//!   snapshot's configuration would refuse that snapshot repeatedly. Each snapshot must be reported, whether it was
-//!   delivered or not.
+//!   snapshot's configuration would refuse that snapshot repeatedly. The outcome of sending each snapshot must be
+//!   reported, whether it was delivered or not.
 //! - After [`Error::Diverged`] or [`Error::Store`], the member must stop.
 //!
 //! # Modules

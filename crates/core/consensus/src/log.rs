@@ -1,4 +1,4 @@
-//! The replicated log of a node: the durable entries in the store, the others in memory, and the indexes up
+//! The replicated log of a node: the durable entries in the store, the remaining entries in memory, and the indexes up
 //! to which entries are committed and applied.
 
 mod mem_log;
@@ -28,7 +28,7 @@ use crate::{
 pub(crate) struct RaftLog<S> {
     pub(crate) store: S,
     unstable: Unstable,
-    /// The last entry, or the snapshot that replaces it. A copy, for fast access.
+    /// The last entry, or the snapshot that replaces it. Cached for fast access.
     last: EntryId,
     /// The highest index that is durable on a quorum.
     committed: u64,
@@ -40,7 +40,8 @@ pub(crate) struct RaftLog<S> {
     applying_bytes_max: u64,
     /// Encoded size of the entries that were handed out but not reported as applied.
     applying_bytes: u64,
-    /// Whether more entries must wait for reports, because the next one would exceed the limit.
+    /// Whether handing out entries is paused until some are reported as applied, because the next entry would exceed
+    /// the limit.
     applying_paused: bool,
     /// Consecutive entries after `applying` that have become durable; possibly empty. They are handed out directly,
     /// because cloning them from the store would touch each entry's reference count.
@@ -48,7 +49,7 @@ pub(crate) struct RaftLog<S> {
 }
 
 impl<S: LogStore> RaftLog<S> {
-    /// Creates the log of a store. All entries before its first one count as committed and applied.
+    /// Creates the log of a store. All entries before the store's first index count as committed and applied.
     pub(crate) fn new(store: S, applying_bytes_max: u64) -> Result<RaftLog<S>, StoreError> {
         let compacted = store.first_index() - 1;
         let index = store.last_index();
@@ -120,8 +121,8 @@ impl<S: LogStore> RaftLog<S> {
         (their.term, their.index) >= (self.last.term, self.last.index)
     }
 
-    /// The last entry up to `index` with at most this term. After it, a log whose terms do not exceed `term`
-    /// cannot match this one. Its term is 0 if it is unknown.
+    /// The last entry up to `index` whose term is at most `term`. A log whose terms do not exceed `term` cannot match
+    /// this log after that entry. The returned term is 0 if it is unknown.
     pub(crate) fn find_conflict_by_term(&self, index: u64, term: u64) -> EntryId {
         let mut index = index;
         while index > 0 {
@@ -161,7 +162,7 @@ impl<S: LogStore> RaftLog<S> {
         Ok(Some(last_new))
     }
 
-    /// Counts the first entries that the log already contains; `None` if it contains all.
+    /// Counts the leading `entries` that the log already contains; `None` if it contains all of them.
     fn count_known(&self, entries: &[Entry], journal: &mut Journal) -> Option<usize> {
         let known = entries.iter().position(|entry| !self.matches(EntryId::of(entry)))?;
         let EntryId { term, index } = EntryId::of(&entries[known]);
@@ -218,7 +219,7 @@ impl<S: LogStore> RaftLog<S> {
         self.unstable.restore(snapshot);
     }
 
-    /// Reads entries from `low` to the end of the log, with at most `bytes_max`, but at least one.
+    /// Reads entries from `low` to the end of the log, up to `bytes_max` in total, but at least one entry.
     pub(crate) fn entries_from(&self, low: u64, bytes_max: u64) -> Result<Vec<Entry>, StoreError> {
         if low > self.last.index {
             return Ok(Vec::new());
@@ -226,7 +227,7 @@ impl<S: LogStore> RaftLog<S> {
         self.slice(low, self.last.index + 1, bytes_max)
     }
 
-    /// Reads the first entries of `[low, high)`, with at most `bytes_max`, but at least one.
+    /// Reads the first entries of `[low, high)`, up to `bytes_max` in total, but at least one entry.
     fn slice(&self, low: u64, high: u64, bytes_max: u64) -> Result<Vec<Entry>, StoreError> {
         if low < self.first_index() {
             return Err(StoreError::Compacted);
@@ -359,8 +360,8 @@ impl<S: LogStore> RaftLog<S> {
         Ok(entries)
     }
 
-    /// Takes the next entries up to `end` out of `durable`, with at most `bytes_max`, but at least one. `None` if
-    /// some are not there.
+    /// Takes the next entries up to `end` out of `durable`, up to `bytes_max` in total, but at least one entry. `None`
+    /// if `durable` lacks some of them.
     fn take_durable(&mut self, end: u64, bytes_max: u64) -> Option<Vec<Entry>> {
         let (first, last) = (self.durable.first()?.index, self.durable.last()?.index);
         if first != self.applying + 1 || last < end {

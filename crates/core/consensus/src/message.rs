@@ -142,7 +142,7 @@ pub struct Message {
     pub index: u64,
     /// Entries after `index`, proposals, or the identifier of a read.
     pub entries: Vec<Entry>,
-    /// The sender's commit index, as far as the receiver may use it.
+    /// The sender's commit index, capped at what is safe for the receiver to commit.
     pub commit: u64,
     /// Only in [`MessageKind::Snapshot`].
     pub snapshot: Option<Box<Snapshot>>,
@@ -150,7 +150,7 @@ pub struct Message {
     pub reject: bool,
     /// The last index at which the follower's log may match the leader's.
     pub reject_hint: u64,
-    /// Opaque to the receiver. After a leadership transfer, it marks the votes of the campaign.
+    /// Context for heartbeats and votes. Vote requests use it to mark a campaign caused by a leadership transfer.
     pub context: Bytes,
 }
 

@@ -5,8 +5,8 @@
 pub(crate) struct Prng(u64);
 
 impl Prng {
-    /// Members need different timeouts, because otherwise they would always campaign at the same time. The id
-    /// is therefore mixed in, in a way that does not cancel out if the seed was derived from it.
+    /// Members need different timeouts, because otherwise they would always campaign at the same time. The id is
+    /// therefore mixed in, in a way that does not cancel out if the seed was derived from the id.
     pub(crate) fn new(seed: u64, id: u64) -> Prng {
         Prng(Prng(seed).next().wrapping_add(Prng(id).next().rotate_left(32)))
     }

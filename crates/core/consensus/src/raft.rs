@@ -95,7 +95,8 @@ impl<S: LogStore> Raft<S> {
     pub(crate) fn step_remote(&mut self, mut message: Message) -> Result<(), Error> {
         check::remote(&message, self.core.id())?;
         if message.kind == MessageKind::Propose && message.term != 0 {
-            // The sender retries this proposal in a later term, so it must not be forwarded either.
+            // A proposal bound to a term is accepted only by that term's leader. It must not be forwarded, because the
+            // sender retries it in a later term.
             let is_due = message.term == self.core.term && matches!(self.role, Role::Leader(_));
             if !is_due && !mutant::is_on(Mutant::LateProposalTaken) {
                 return Err(Error::ProposalDropped);
@@ -145,8 +146,8 @@ impl<S: LogStore> Raft<S> {
         if matches!(kind, MessageKind::Vote | MessageKind::PreVote) && self.ignores_candidate(message) {
             return false;
         }
-        // A pre-vote and its grant contain a term that the candidate has not entered yet. A refusal contains
-        // the term of its sender.
+        // A pre-vote request and a response that grants it contain a term that the candidate has not entered yet. A
+        // refusal contains the term of its sender.
         let hypothetical =
             *kind == MessageKind::PreVote || *kind == MessageKind::PreVoteResp && !message.reject;
         if !hypothetical {
@@ -165,8 +166,8 @@ impl<S: LogStore> Raft<S> {
     }
 
     /// Messages of lower terms are usually ignored. There are two exceptions. A stale leader gets a response that makes
-    /// it step down: if no member may ask it for a vote, it might never learn of the higher term. A stale candidate is
-    /// told that it has lost, because otherwise a cluster that turns on pre-votes could get stuck.
+    /// it step down; with check-quorum or pre-votes, it might otherwise never learn of the higher term. A stale
+    /// candidate is told that it has lost, because otherwise a cluster that turns on pre-votes could get stuck.
     fn answer_lower_term(&mut self, message: &Message) {
         let core = &mut self.core;
         let Message { kind, from, term, .. } = message;

@@ -97,8 +97,8 @@ impl<S: LogStore> RawNode<S> {
         self.input(|raft| raft.step_remote(message))
     }
 
-    /// Handles a message from this node to itself. It comes from [`crate::AppendWork::responses`], and must
-    /// be passed after that work is durable. [`RawNode::persisted`] does this for all of them.
+    /// Handles a message from this node to itself. It comes from [`crate::AppendWork::responses`], and must be passed
+    /// after that work is durable. [`RawNode::persisted`] does this for all such messages.
     ///
     /// # Errors
     /// Returns `UnknownPeer` if this node was removed in the meantime, and `Malformed` for other messages.
@@ -134,8 +134,8 @@ impl<S: LogStore> RawNode<S> {
     }
 
     /// Like [`RawNode::propose_batch`], but the entries get the current term or are lost: no member forwards them to a
-    /// later leader. A caller that applies an entry of a later term without having seen them may therefore propose them
-    /// again. The leader must implement this rule, which upstream does not have.
+    /// later leader. So if a caller applies an entry of a later term without having seen these entries, it may safely
+    /// propose them again. This requires support from the leader; upstream does not implement it.
     ///
     /// # Errors
     /// Returns `ProposalDropped`. Accepted proposals may still be lost.
@@ -197,8 +197,8 @@ impl<S: LogStore> RawNode<S> {
         let _ = self.input(|raft| raft.step(message));
     }
 
-    /// The index that a linearizable read must wait for, if this node knows it without asking others: because it
-    /// is the only voter, or by its lease. Otherwise, [`RawNode::read_index`] determines it.
+    /// The index that a linearizable read must wait for, if this node knows it without asking others: because it is the
+    /// only voter, or because it holds the leader lease. Otherwise, use [`RawNode::read_index`].
     pub fn known_read_index(&self) -> Option<u64> {
         match &self.raft.role {
             Role::Leader(_) if self.fault().is_none() => self.raft.core.known_read_index(),
@@ -219,8 +219,8 @@ impl<S: LogStore> RawNode<S> {
         self.raft.resign();
     }
 
-    /// Makes a follower give up its leader, or a pre-candidate its campaign, so that it grants the pre-votes of
-    /// others. Its election timeout starts again. Not for lease-based reads, which rely on followers waiting out the
+    /// Makes a follower forget its leader, or a pre-candidate abandon its campaign, so that it grants other members'
+    /// pre-votes. Its election timeout starts again. Not for lease-based reads, which rely on followers waiting out the
     /// election timeout.
     pub fn stand_back(&mut self) {
         self.raft.stand_back();

@@ -20,7 +20,7 @@ impl EntryId {
     }
 }
 
-/// The state that is not stored.
+/// The volatile state, which is not persisted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SoftState {
     /// The leader of the current term; 0 if it is unknown.
@@ -70,7 +70,7 @@ pub struct AppendWork {
     /// A snapshot that replaces the log and the state machine. All earlier [`ApplyWork`] becomes obsolete,
     /// and whatever remains of it must be reported without being applied.
     pub snapshot: Option<Snapshot>,
-    /// Messages that acknowledge this write, to other members and to this node itself, for
+    /// Messages that acknowledge this write, addressed to other members or to this node. Pass them to
     /// `RawNode::persisted`. Empty without asynchronous storage writes.
     pub responses: Vec<Message>,
     /// For `RawNode::persisted`. `None` without asynchronous storage writes, or if no report is needed.

@@ -1,8 +1,8 @@
 //! Runs scripts: commands for a group of nodes, whose output must match the recorded output.
 //!
 //! The scripts of this project are in `scenarios`. `RAFT_SCRIPTS` can name a directory with the scripts of etcd-io/raft
-//! and their `SHA256SUMS`. Those are not part of this project, and verify it independently. Without the variable, their
-//! test is skipped, except under `CI`, where it fails.
+//! and their `SHA256SUMS`. Those scripts are not part of this project, so they verify it independently. If the variable
+//! is not set, the test that runs them is skipped, except under `CI`, where it fails.
 
 mod confchange;
 mod datadriven;
@@ -46,7 +46,7 @@ fn upstream_scripts_pass() {
     assert_passed(&results);
 }
 
-/// With `UPDATE_SCRIPTS=1`, it records the outputs instead.
+/// With `UPDATE_SCRIPTS=1`, this test records the outputs instead of comparing them.
 #[test]
 fn our_scripts_pass() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts/scenarios");

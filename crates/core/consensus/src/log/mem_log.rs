@@ -1,4 +1,4 @@
-//! The log store of members: all entries since the last compaction, in memory.
+//! The log store that members use: all entries since the last compaction, in memory.
 //!
 //! The WAL provides durability. The driver appends entries here after the WAL has synced them.
 
@@ -48,7 +48,7 @@ impl MemLog {
         Ok(log)
     }
 
-    /// Stores the hard state, for nodes that start with this log later.
+    /// Stores the hard state, so that a node restarted from this log finds it.
     pub fn set_hard_state(&mut self, state: HardState) {
         self.hard_state = state;
     }

@@ -1,4 +1,4 @@
-//! The sizes of entries in protobuf, which all limits on messages refer to.
+//! The protobuf-encoded sizes of entries. All message size limits use these sizes.
 
 use types::raft::{Entry, EntryKind, data_len};
 
@@ -23,10 +23,10 @@ pub(crate) fn encoded_len_sum(entries: &[Entry]) -> u64 {
     entries.iter().map(encoded_len).fold(0, u64::saturating_add)
 }
 
-/// An entry takes at most this much more than its data.
+/// Maximum encoding overhead of an entry, in bytes.
 const FRAME_MAX: u64 = 40;
 
-/// Counts the first entries that fit into `bytes_max`, but at least one.
+/// Counts the leading entries that fit into `bytes_max`. The first entry always counts.
 pub(crate) fn count_within<'a>(
     entries: impl ExactSizeIterator<Item = &'a Entry> + Clone,
     bytes_max: u64,

@@ -25,8 +25,8 @@ pub enum StoreError {
 /// The durable part of a log: the entries from `first_index` to `last_index`, and a snapshot of the state
 /// before them.
 ///
-/// The node only reads it. The driver appends the entries from `Ready`. Between two calls of the node, it may
-/// also compact the log and create snapshots, but only of applied entries.
+/// The node only reads the store. The driver appends the entries from `Ready`. Between calls to the node, the driver
+/// may also compact the log and create snapshots, but only of applied entries.
 pub trait LogStore {
     /// The state before the restart.
     ///
@@ -49,7 +49,7 @@ pub trait LogStore {
     /// The index of the first stored entry, or `last_index + 1` if there are none.
     fn first_index(&self) -> u64;
 
-    /// The index of the last entry, or that of the snapshot if there are none.
+    /// The index of the last entry, or the snapshot's index if there are no entries.
     fn last_index(&self) -> u64;
 
     /// A snapshot for a follower that needs entries before `first_index`. Its index is at least `first_index

@@ -1,4 +1,4 @@
-//! The state of a node that exists in every role, and sending.
+//! The node state that all roles share, and the sending of messages.
 
 use types::{
     mutant::{self, Mutant},
@@ -59,9 +59,9 @@ impl<S: LogStore> Core<S> {
         }
     }
 
-    /// Queues a message. Messages that acknowledge durable state wait for it. Campaign messages and votes
-    /// have their own term, as do proposals that are bound to a term. Reads have no term, and all other messages get
-    /// the current term.
+    /// Queues a message. Messages that acknowledge state are held until that state is durable. Campaign messages and
+    /// votes have their own term, as do proposals that are bound to a term. Reads have no term, and all other messages
+    /// get the current term.
     pub(super) fn send(&mut self, mut message: Message) {
         use MessageKind::{PreVote, PreVoteResp, Vote, VoteResp};
         if message.from == NO_NODE {
@@ -116,7 +116,7 @@ impl<S: LogStore> Core<S> {
         self.log.commit_to(index)
     }
 
-    /// Sends an append to all other members, with the entries that each lacks.
+    /// Sends an append to all other members, with the entries that each member is missing.
     pub(super) fn broadcast_append(&mut self) {
         for id in self.tracker.others(self.id()) {
             self.append_to(id, Appending::EvenIfEmpty);

@@ -47,14 +47,13 @@ impl<S: LogStore> Raft<S> {
         }
     }
 
-    /// Starts a campaign on request of the application.
+    /// Starts a campaign at the application's request.
     pub(crate) fn campaign_now(&mut self) {
         self.hup(self.usual_campaign());
     }
 
-    /// Starts a campaign, unless the node already leads or may not campaign: it is not a voter, a snapshot or
-    /// a conf change must be applied first, or the highest term is reached, which only a forged message can
-    /// cause.
+    /// Starts a campaign, unless the node already leads or may not campaign: it is not a voter, a snapshot or a conf
+    /// change must be applied first, or the term has reached its maximum value, which only a forged message can cause.
     fn hup(&mut self, campaign: Campaign) {
         let core = &mut self.core;
         let (id, term) = (core.id(), core.term);
@@ -128,7 +127,7 @@ impl<S: LogStore> Raft<S> {
         }
     }
 
-    /// Makes a follower or pre-candidate a follower without a leader, whose election timeout starts again.
+    /// Turns a follower or pre-candidate into a follower without a leader, and restarts its election timeout.
     pub(crate) fn stand_back(&mut self) {
         if matches!(self.role_kind(), RoleKind::Follower | RoleKind::PreCandidate) {
             self.become_follower(self.core.term, NO_NODE);

@@ -135,7 +135,7 @@ fn append<S: LogStore>(core: &mut Core<S>, message: Message) -> Result<(), Error
         core.id(),
         core.log.term_or_zero(index)
     );
-    // The leader's entries up to there have at most this term, so entries with higher terms cannot match.
+    // The leader's entries up to `index` have at most the term `log_term`, so entries with higher terms cannot match.
     let hint = core.log.find_conflict_by_term(index.min(core.log.last().index), log_term);
     core.send(Message { index, reject: true, reject_hint: hint.index, log_term: hint.term, ..response });
     Ok(())

@@ -46,7 +46,8 @@ impl Leader {
         let mut leader = Leader {
             transferee: NO_NODE,
             offered: false,
-            // The uncommitted entries may contain a conf change. Waiting costs less than searching.
+            // The uncommitted entries may contain a conf change. Waiting until all of them are applied is cheaper than
+            // scanning them.
             pending_conf_index: core.log.last().index,
             uncommitted_bytes: 0,
             heartbeat_elapsed: 0,
@@ -181,8 +182,8 @@ impl Leader {
             Debug,
             "{own:x} snapshot {outcome}, resumed sending replication messages to {id:x} [{progress}]"
         );
-        // After a delivery, the follower's acknowledgement follows. After a failure, the next heartbeat
-        // response resumes replication.
+        // If the snapshot was delivered, the follower's acknowledgement resumes replication. After a failure, the next
+        // heartbeat response resumes replication.
         progress.pause();
     }
 

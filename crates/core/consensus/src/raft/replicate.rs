@@ -31,8 +31,8 @@ impl<S: LogStore> Core<S> {
             Ok(term) => term,
             Err(error) => return self.snapshot_instead(to, error),
         };
-        // If the window is full, only empty appends are sent. If all messages in the window were lost, the
-        // rejection of an empty one restarts replication.
+        // If the window is full, only empty appends are sent. If all messages in the window were lost, the rejection of
+        // an empty append restarts replication.
         let read = if replicating && full {
             Ok(Vec::new())
         } else {

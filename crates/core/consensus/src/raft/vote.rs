@@ -57,7 +57,7 @@ impl<S: LogStore> Raft<S> {
         let term = self.core.term;
         self.note_verdict(message, "rejected", &format_args!("at term {term}"));
         if term == 0 {
-            // A new member has no term in which it could answer.
+            // A new member is still at term 0, which is not valid in a response.
             return;
         }
         let response = Message::new(response_to(message.kind), message.from);

@@ -103,8 +103,8 @@ impl<S: LogStore> RawNode<S> {
         assert!(!self.asynchronous, "advance is for synchronous storage writes");
         let Some(Advance { own_messages, appended, applied }) = self.on_advance.take() else { return };
         for message in own_messages {
-            // A removed leader still acknowledges its own entries, which is refused. Other errors do not
-            // occur.
+            // A removed leader still acknowledges its own entries, and that acknowledgement is rejected. Other errors
+            // do not occur.
             let _ = self.input(|raft| raft.step(message));
         }
         if let Some(ack) = appended {
@@ -115,9 +115,9 @@ impl<S: LogStore> RawNode<S> {
         }
     }
 
-    /// Reports that an [`AppendWork`] is durable and in the store, with its responses and its
-    /// acknowledgement. Returns the responses for other members, which can now be sent. Must be called in the
-    /// order of the work.
+    /// Reports that an [`AppendWork`] is durable and in the store, passing back its responses and its acknowledgement.
+    /// Returns the responses for other members, which can now be sent. Must be called in the order in which the work
+    /// was handed out.
     pub fn persisted(&mut self, responses: Vec<Message>, ack: Option<AppendAck>) -> Vec<Message> {
         let id = self.id();
         let (own, others): (Vec<_>, Vec<_>) = responses.into_iter().partition(|message| message.to == id);
@@ -138,8 +138,8 @@ impl<S: LogStore> RawNode<S> {
         }
     }
 
-    /// Reports that an [`ApplyWork`] is applied, or obsolete because of a later snapshot. Must be called in
-    /// the order of the work.
+    /// Reports that an [`ApplyWork`] is applied, or obsolete because of a later snapshot. Must be called in the order
+    /// in which the work was handed out.
     pub fn applied(&mut self, ack: &ApplyAck) {
         if self.fault().is_none() {
             self.raft.on_applied(ack);

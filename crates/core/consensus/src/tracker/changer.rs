@@ -130,7 +130,8 @@ impl Tracker {
         self.config.voters.incoming.0.insert(id);
     }
 
-    /// A voter of the outgoing half keeps its vote until the joint configuration ends, so it is only staged.
+    /// A voter of the outgoing half keeps its vote until the joint configuration ends, so it is only staged in
+    /// `learners_next`.
     fn make_learner(&mut self, last_index: u64, id: u64) {
         let fresh = self.newcomer(last_index, true);
         let progress = self.progress.entry(id).or_insert(fresh);
@@ -152,8 +153,8 @@ impl Tracker {
         }
     }
 
-    /// A new member counts as active, so that the next check of the quorum does not depose the leader before
-    /// it could respond.
+    /// A new member counts as active, so that the next check of the quorum does not depose the leader before the new
+    /// member has had a chance to respond.
     fn newcomer(&self, last_index: u64, is_learner: bool) -> Progress {
         Progress::new(last_index, is_learner, true, self.window())
     }

@@ -65,8 +65,8 @@ impl Progress {
         }
     }
 
-    /// Resets the progress for a new term: `matched` is the known part, and `next` follows the end of the
-    /// log.
+    /// Resets the progress for a new term: `matched` is the last index known to match, and `next` is the index after
+    /// the end of the log.
     pub(crate) fn reset(&mut self, matched: u64, next: u64) {
         self.switch(Flow::Probe);
         self.matched = matched;
@@ -171,7 +171,7 @@ impl Progress {
         true
     }
 
-    /// Allows one more append after a sign of life from the follower.
+    /// Allows one more append after a response from the follower.
     pub(crate) fn resume(&mut self) {
         self.flow_paused = false;
     }

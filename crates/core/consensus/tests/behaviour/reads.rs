@@ -31,7 +31,8 @@ fn a_leader_without_a_quorum_answers_no_reads() {
     assert_eq!(group.node(1).known_read_index(), None, "each read needs the others");
 }
 
-/// Member 2 reads, while only it reaches the leader. Returns the number of messages if it gets an answer.
+/// Member 2 issues a read while it is the only follower connected to the leader. Returns the number of messages
+/// delivered, if the read is answered.
 fn messages_of_a_read(group: &mut Group) -> Option<usize> {
     group.cut.extend(3..=group.nodes.len() as u64);
     group.delivered.clear();

@@ -24,9 +24,8 @@ fn append(from: u64, term: u64, entries: &[(u64, u64)], commit: u64) -> Message 
     }
 }
 
-/// The ABA problem: leaders of the terms 2, 3 and 4 have written entry 2, and all three writes are
-/// unfinished. The first and the third write the same entry. An acknowledgement of the first must not count
-/// for the third.
+/// The ABA problem: leaders of the terms 2, 3 and 4 have written entry 2, and all three writes are unfinished. The
+/// first and third writes contain the same entry. An acknowledgement of the first write must not count for the third.
 #[test]
 fn an_acknowledgement_from_an_earlier_term_is_ignored() {
     let mut node = RawNode::new(config(1), founded(&[1, 2, 3])).unwrap();
@@ -66,8 +65,8 @@ fn acknowledgements_wait_for_the_disk_and_appends_do_not() {
     assert!(again.messages.is_empty(), "it would acknowledge entry 2, which is not durable");
 }
 
-/// The snapshot includes everything that was handed out before it, and its configuration applies from then
-/// on.
+/// The snapshot includes everything that was handed out before it, and the snapshot's configuration replaces earlier
+/// conf changes.
 #[test]
 fn a_snapshot_replaces_earlier_conf_changes() {
     let mut node = RawNode::new(config(1), founded(&[1, 2, 3])).unwrap();

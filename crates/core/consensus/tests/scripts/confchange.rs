@@ -6,7 +6,7 @@ use crate::scripts::datadriven::Case;
 
 pub(crate) struct Group {
     tracker: Tracker,
-    /// The end of the log. It increases with each command, so that members show when they were added.
+    /// The end of the log. It increases with each command, so that the output shows when each member was added.
     last_index: u64,
 }
 

@@ -29,7 +29,7 @@ impl Case {
         arg.values.first().map(String::as_str)
     }
 
-    /// The numbers among the words without a value.
+    /// The bare words (those without `=value`) that are numbers.
     pub(crate) fn numbers(&self) -> Vec<u64> {
         let bare = self.args.iter().filter(|arg| arg.values.is_empty());
         bare.map(|arg| arg.key.parse().expect("a number")).collect()

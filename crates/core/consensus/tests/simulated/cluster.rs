@@ -256,7 +256,8 @@ impl Cluster {
         }
         self.check_logs();
         if self.conf_changes && !self.guarded {
-            // A removed member increases the terms of others, and the leader never learns about that.
+            // Without pre-votes and check-quorum, a removed member keeps raising the other members' terms, so no leader
+            // is stable.
             return;
         }
         let Some(leader) = self.leader() else {
@@ -270,10 +271,10 @@ impl Cluster {
         }
     }
 
-    /// Whether a voter with an older configuration needs the votes of removed members. These refuse because
-    /// their logs are longer, and they do not campaign because they are not voters. After a crash this is
-    /// possible, because upstream's algorithm changes the configuration when an entry is applied, not when it
-    /// is appended.
+    /// Whether a voter with an older configuration needs the votes of removed members. The removed members refuse to
+    /// vote for it because their logs are longer, and they do not campaign because they are not voters. This can happen
+    /// after a crash, because upstream's algorithm changes the configuration when an entry is applied, not when it is
+    /// appended.
     fn waits_for_removed_members(&self) -> bool {
         self.members.iter().zip(1..).any(|(member, id)| {
             let state = &member.conf_state;

@@ -147,8 +147,8 @@ impl Member {
         messages
     }
 
-    /// The applied state as a snapshot. Like in etcd, it replaces an older one, in whose configuration the
-    /// receiver may not be a member yet.
+    /// The applied state as a snapshot. As in etcd, it is sent instead of an older snapshot, whose configuration may
+    /// not include the receiver yet.
     fn snapshot(&self) -> Option<Snapshot> {
         let (index, conf_state) = (self.applied, self.conf_state.clone());
         let term = self.node.as_ref()?.term(index).ok()?;
@@ -230,7 +230,8 @@ impl Member {
     /// Creates a snapshot of the applied state and compacts the log, except the last `keep` entries.
     pub(crate) fn compact(&mut self, keep: u64) {
         let Some(node) = &mut self.node else { return };
-        // Entries are applied before their commit index is durable, but a restart needs both.
+        // Entries are applied before their commit index is durable, but a snapshot must not be ahead of the durable
+        // commit index.
         let index = self.applied;
         if index > self.disk.hard_state().commit || index <= self.disk.last_snapshot().meta.index {
             return;

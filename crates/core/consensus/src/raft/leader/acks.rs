@@ -30,8 +30,8 @@ impl Leader {
         Ok(())
     }
 
-    /// The follower's log does not contain the entry before the append. Its hint is the last entry that could
-    /// match according to its own terms. Together with the leader's terms, that skips all indexes that cannot
+    /// The follower's log does not contain the entry before the append. Its hint is the last entry that could match,
+    /// judging by the terms in its own log. Combining the hint with the leader's terms skips all indexes that cannot
     /// match, so that probing needs at most one round per term, not one per entry.
     fn on_rejection<S: LogStore>(core: &mut Core<S>, message: &Message) {
         let (id, from) = (core.id(), message.from);
@@ -119,7 +119,7 @@ impl Leader {
         progress.recent_active = true;
         progress.resume();
         // An append is also sent to a follower with a full window, and to an up-to-date follower that is being probed.
-        // The response to an empty append ends both states.
+        // In both cases, the response to an empty append unblocks replication.
         if progress.matched < core.log.last().index || progress.flow == Flow::Probe {
             core.append_to(from, Appending::EvenIfEmpty);
         }

@@ -1,13 +1,13 @@
 //! Linearizable reads. The leader determines the index that a read must wait for, after it has confirmed that
 //! it still leads.
 //!
-//! Reads are numbered in their order of arrival. Each heartbeat contains the number of the last read, and its
-//! response confirms all reads up to it. Any number of reads therefore share one round, and a lost heartbeat
-//! delays them only until the next one.
+//! Reads are numbered in their order of arrival. Each heartbeat contains the number of the last read, and its response
+//! confirms all reads up to that number. Any number of reads therefore share one round, and a lost heartbeat delays
+//! them only until the next one.
 //!
-//! The request of a follower can serve as its response ([`crate::Config::reader_confirms`]). A member sends it only
-//! to the leader of its own term, and terms only grow. So when the read had begun, that follower had not voted
-//! in a term after this leader's, which is all that a response would prove.
+//! A follower's read request can stand in for its heartbeat response ([`crate::Config::reader_confirms`]). A member
+//! sends the request only to the leader of its own term, and terms never decrease. So when the read began, that
+//! follower had not voted in a term later than this leader's, which is all that a heartbeat response would prove.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -31,7 +31,7 @@ const READS_WAITING_MAX: usize = 1 << 16;
 /// A requested read.
 #[derive(Clone, Debug)]
 pub(super) struct ReadRequest {
-    /// The member with the waiting reader; 0 or the id of this node if it waits here.
+    /// The member with the waiting reader; 0 or the id of this node if the reader is local.
     from: u64,
     /// A single entry whose data identifies the read.
     entries: Vec<Entry>,
@@ -79,7 +79,7 @@ impl Reads {
 }
 
 impl Leader {
-    /// Handles the request for a read's index.
+    /// Handles a read index request.
     pub(super) fn read_index<S: LogStore>(&mut self, core: &mut Core<S>, message: Message) {
         let request = ReadRequest { from: message.from, entries: message.entries };
         if core.may_answer_reads() {
