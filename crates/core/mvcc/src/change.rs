@@ -1,4 +1,4 @@
-//! What reads and transactions report: references to rows, and changes.
+//! The results of reads and transactions: row references and changes.
 
 use bytes::Bytes;
 use types::Revision;
@@ -55,7 +55,7 @@ pub struct Change {
     /// Whether a put created the key.
     pub create: bool,
     /// The pair that this change replaced or deleted, possibly written by the same transaction. Its key is omitted,
-    /// because it is the same.
+    /// because it equals this change's key.
     pub prev: Option<RowRef>,
 }
 

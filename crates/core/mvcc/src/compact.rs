@@ -1,4 +1,4 @@
-//! Compaction: takes effect for readers at once, but removes data in bounded steps.
+//! Compaction: takes effect for readers immediately, but removes data in bounded steps.
 //!
 //! 1. *Sweep*: removes superseded revisions from the index, a bounded number of changes at a time. Parts of
 //!    the index without superseded revisions are skipped. The removed rows are queued by revision.
@@ -25,7 +25,7 @@ pub enum CompactStep {
     Idle,
     /// Some work was done, and more remains.
     Working,
-    /// Run this job elsewhere, and pass the result to [`Store::compaction_hashed`]. Further steps may run
+    /// Run this job on another thread, and pass the result to [`Store::compaction_hashed`]. Further steps may run
     /// meanwhile.
     Hash(Box<HashJob>),
     /// Compaction continues once the first `ops` operations are committed ([`Store::committed`]).
@@ -117,8 +117,8 @@ impl Store {
         let Some(mut target) = self.compaction.queued else { return CompactStep::Idle };
         match self.pins.get_mut().oldest().filter(|oldest| *oldest < target.revision) {
             None => self.compaction.queued = None,
-            // The owner of the pin may be waiting for the compaction to that revision, which a later compaction has
-            // replaced in the queue. So this compacts as far as the pin allows. No hash is needed for that part. If the
+            // The pin's owner may be waiting for a compaction to the pinned revision, which a later request has
+            // replaced in the queue. So compact as far as the pin allows; this partial compaction needs no hash. If the
             // target needs a hash, nothing may be deleted before that hash is computed.
             Some(oldest) if !target.hash && self.compaction.finished < oldest => {
                 target = Target { revision: oldest, previous: self.compaction.finished, hash: false };
@@ -159,7 +159,7 @@ impl Store {
         };
     }
 
-    /// Hashes all rows up to the target before they are deleted: the result that `HashKV` returned for the
+    /// Hashes all rows up to the target before they are deleted. The result equals what `HashKV` returned for the
     /// target before the compaction (contract/semantics.md 9.7).
     fn compaction_job(&mut self, running: &Running, survivors: bool) -> HashJob {
         let Target { revision, previous, .. } = running.target;

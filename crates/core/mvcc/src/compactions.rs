@@ -11,9 +11,10 @@ pub(crate) struct Compaction {
     pub(crate) queued: Option<Target>,
     /// The last finished compaction; -1 before the first.
     pub(crate) finished: i64,
-    /// The number of operations after which the backend contains none of the rows deleted by `finished`.
+    /// Once this many operations are committed, the backend contains none of the rows that the compaction `finished`
+    /// deleted.
     pub(crate) finished_ops: u64,
-    /// Whether a hash job is running elsewhere.
+    /// Whether a hash job is running on another thread.
     pub(crate) hashing: bool,
     /// Rows deleted since this store was opened.
     pub(crate) deleted: u64,
@@ -39,9 +40,9 @@ pub(crate) struct Running {
 }
 
 pub(crate) enum Phase {
-    /// Continues with this key.
+    /// The sweep resumes at this key.
     Sweep(Vec<u8>),
-    /// Continues with this key.
+    /// The search for a surviving row resumes at this key.
     Survivor(Vec<u8>),
     /// `survivors`: whether any row at or below the target remains.
     Hash {
@@ -63,7 +64,8 @@ impl Compaction {
         self.finished
     }
 
-    /// The number of operations after which the backend contains no row that the finished compaction deleted.
+    /// Once this many operations are committed, the backend contains none of the rows that the finished compaction
+    /// deleted.
     pub(crate) fn finished_ops(&self) -> u64 {
         self.finished_ops
     }

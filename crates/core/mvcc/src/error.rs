@@ -48,7 +48,7 @@ pub enum Corruption {
     /// The index contains a row that does not exist.
     #[error("the row at revision {0} is missing")]
     Missing(Revision),
-    /// The length of a row differs from that in the index.
+    /// The length of a row differs from the length recorded in the index.
     #[error("the row at revision {revision} has {found} bytes instead of {expected}")]
     Length {
         /// Its revision.

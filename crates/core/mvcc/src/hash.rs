@@ -1,10 +1,10 @@
 //! Hashes with which members compare their contents (contract/semantics.md 9.7).
 //!
-//! `HashKV` must return the same value as etcd, so its peculiarities are kept. Rows up to the compacted
-//! revision count only if they are the newest row of an existing key. If no key exists, all of them count.
-//! Tombstones at the compacted revision never count. To find the rows that count, etcd walks over its whole
-//! index under a lock. Here a bounded walk finds the few rows that do *not* count ([`HashPlan`]), and the
-//! rows are then read elsewhere ([`HashJob`]).
+//! `HashKV` must return the same value as etcd, so etcd's quirks are reproduced. Rows up to the compacted revision
+//! count only if they are the newest row of an existing key. If no key exists, all of them count. Tombstones at the
+//! compacted revision never count. To find the rows that count, etcd walks over its whole index under a lock. Here a
+//! bounded walk finds the few rows that do *not* count ([`HashPlan`]), and the rows are then read on another thread
+//! ([`HashJob`]).
 
 use bolt::{Cursor, Snapshot};
 use types::{
@@ -240,8 +240,8 @@ impl HashJob {
     }
 }
 
-/// `Maintenance.Hash`: hashes all buckets of a snapshot, except facts about the file itself. Runs in slices,
-/// on any thread. Changes that should be included must be committed before.
+/// `Maintenance.Hash`: hashes all buckets of a snapshot, except metadata that may differ between members. Runs in
+/// slices, on any thread. Changes that should be included must be committed first.
 pub struct HashAll {
     snapshot: Snapshot,
     /// The remaining buckets; they are taken from the end.

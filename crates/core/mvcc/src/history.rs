@@ -20,8 +20,8 @@ pub struct HistoryRow {
     pub row: Bytes,
 }
 
-/// A cursor over the changes of a range of revisions, in order. It holds a snapshot of the backend and
-/// nothing of the store. So it can be kept, and read on any thread, and later compactions do not affect it.
+/// A cursor over the changes of a range of revisions, in order. It holds a backend snapshot and no reference to the
+/// `Store`, so it can be kept and read on any thread, and later compactions do not affect it.
 pub struct History {
     snapshot: Snapshot,
     /// The position in `snapshot`, just before `next`; `None` before the first slice and after an error.
@@ -52,9 +52,9 @@ impl Store {
         self.history_from(Revision::new(from, 0), to, usize::MAX)
     }
 
-    /// Like [`Store::history`], but it may begin within a revision, and if a single revision exceeds the limit, only its
-    /// first `rows_max` changes are guaranteed to be included. The running time is thus independent of the size of
-    /// revisions.
+    /// Like [`Store::history`], but may begin within a revision. If a single revision exceeds the limit on pending
+    /// rows, only its first `rows_max` changes are guaranteed to be included. The running time is thus independent of
+    /// the size of revisions.
     ///
     /// # Errors
     /// As [`Store::history`].
@@ -106,7 +106,7 @@ fn whole_revisions<'a>(pending: &mut VecDeque<PendingRow>, all: impl Iterator<It
 }
 
 impl History {
-    /// The last main revision that it returns, inclusive.
+    /// The last main revision that this cursor returns, inclusive.
     pub fn to(&self) -> i64 {
         self.to
     }
@@ -155,7 +155,8 @@ impl History {
         Ok(())
     }
 
-    /// Skips rows that the snapshot already had, because it may be newer than the list.
+    /// Reads pending rows. Skips any that were already read from the snapshot, which may be newer than the pending
+    /// list.
     fn read_pending(&mut self, slice: &mut Slice) {
         while !slice.is_full()
             && let Some(PendingRow { revision, tombstone, row, .. }) = self.pending.pop_front()

@@ -33,7 +33,7 @@ pub(crate) struct KeyIndex {
     older: OlderSlots,
 }
 
-/// A state of the store: after a revision, or in the middle of the next one.
+/// A point in the store's history: after a revision, or in the middle of the next one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct At {
     /// The last main revision of which all changes are visible.
@@ -95,7 +95,7 @@ impl Add for Totals {
     }
 }
 
-/// What [`KeyIndex::sweep`] removes from one key.
+/// The changes that [`KeyIndex::sweep`] removes from one key.
 struct Trim {
     key: Vec<u8>,
     /// One flag for each covered older change, oldest first; see `Older::retain`.
@@ -138,7 +138,7 @@ impl KeyIndex {
             .is_some_and(|head| self.changes(&head).of_revision(rev.main).any(|record| record.rev == rev))
     }
 
-    /// Adds a change that `make` derives from the newest one. Returns both.
+    /// Adds a change that `make` derives from the key's newest change. Returns both changes.
     ///
     /// The new revision must be greater than all others of this key.
     pub(crate) fn push(
@@ -163,10 +163,11 @@ impl KeyIndex {
         slots.into_iter().for_each(|slot| self.older.prefetch_end(slot));
     }
 
-    /// Calls `each` for the keys of `range` that exist at `at`, in key order, until it breaks or `max`
+    /// Calls `each` for the keys of `range` that exist at `at`, in key order, until `each` returns `Break` or `max`
     /// entries were visited. In the latter case, returns the key to continue with.
     ///
-    /// At an older revision, a visited key may not exist. That is why `max` counts visits.
+    /// At an older revision, a visited key may not exist. That is why `max` counts visited entries rather than returned
+    /// keys.
     pub(crate) fn visit(
         &self,
         range: &KeyRange,
@@ -234,9 +235,9 @@ impl KeyIndex {
     /// One slice of a compaction to `target`: removes superseded changes. Starts at the key `from`, and visits up to
     /// `max` changes, only of keys that have superseded changes.
     ///
-    /// Of the changes with main revision `<= target`, the newest remains, and so do tombstones exactly at
-    /// `target`. If the newest is a tombstone below `target`, it is removed too, and also the key if it has
-    /// no other changes (contract/semantics.md 4.3).
+    /// Of the changes with main revision `<= target`, the newest remains, and so do tombstones exactly at `target`. If
+    /// the newest is a tombstone below `target`, it is removed too, and so is the key if it has no other changes
+    /// (contract/semantics.md 4.3).
     pub(crate) fn sweep(&mut self, target: i64, from: &[u8], max: usize) -> Swept {
         let mut swept = Swept { victims: Vec::new(), tombstone_at_target: false, next: None };
         let mut trims = Vec::new();
@@ -339,8 +340,8 @@ impl KeyIndex {
     ) -> (Option<Trim>, bool) {
         let changes = self.changes(&entry.head);
         let covered = changes.count_up_to(target);
-        // In a long history, one slice only removes changes below `target`, all of which are superseded. So
-        // each slice makes more progress.
+        // In a long history, one slice only removes changes below `target`, all of which are superseded. This
+        // guarantees that each slice makes progress.
         let cut = covered > *budget && changes.count_up_to(target - 1) >= *budget;
         let looks = if cut { *budget } else { covered };
         *budget = budget.saturating_sub(looks.max(1));
@@ -349,7 +350,7 @@ impl KeyIndex {
                 let record = changes.record(position);
                 let at_target = record.tombstone && record.rev.main == target;
                 swept.tombstone_at_target |= at_target;
-                // Tests can switch on wrong behaviour here, to check that it is noticed.
+                // Tests can inject a bug here, to check that it is detected.
                 let gone = mutant::is_on(Mutant::TombstoneGone) || mutant::is_on(Mutant::RevisionFromRows);
                 let stays = at_target && !gone;
                 let kept = stays || (position + 1 == covered && !record.tombstone);
@@ -392,7 +393,7 @@ fn follow(head: Option<Head>, record: Record, older: &mut OlderSlots) -> Head {
     Head { record, older: slot }
 }
 
-/// A key visited by [`KeyIndex::visit`], not yet assembled.
+/// A key visited by [`KeyIndex::visit`], whose bytes have not been copied out of the leaf yet.
 pub(crate) struct Key<'a> {
     index: &'a KeyIndex,
     entry: &'a Entry<'a>,

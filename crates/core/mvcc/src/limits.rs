@@ -10,8 +10,8 @@ pub(crate) const INNER_CHILDREN_MAX: usize = if cfg!(test) { 32 } else { 256 };
 /// A node with fewer entries or children is merged with a neighbour if both fit into one.
 pub(crate) const NODE_ENTRIES_MIN: usize = 16;
 
-/// Maximum number of keys in one call of [`Store::expect`](crate::Store::expect). A CPU can have about this many loads
-/// in flight.
+/// Maximum number of keys in one call of [`Store::expect`](crate::Store::expect). A CPU can have about this many memory
+/// loads in flight.
 pub const EXPECTED_KEYS_MAX: usize = 16;
 /// An index with fewer keys stays in the CPU cache anyway.
 pub(crate) const CACHED_KEYS_MAX: u64 = 4096;

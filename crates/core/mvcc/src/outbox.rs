@@ -1,5 +1,4 @@
-//! Operations that the backend has not written yet, and their rows, which can only be read from here until
-//! then.
+//! Operations that the backend has not written yet, and their rows, which until then can only be read from this queue.
 
 use std::collections::VecDeque;
 
@@ -32,7 +31,7 @@ const ROOM_MAX: usize = 16 << 10;
 pub(crate) struct Outbox {
     /// Operations that the caller has not taken yet.
     ops: Vec<Op>,
-    /// An empty list for the operations after these.
+    /// A recycled empty list that replaces `ops` when the caller takes it.
     spare: Vec<Op>,
     /// Number of all operations so far.
     emitted: u64,
@@ -47,7 +46,7 @@ pub(crate) struct Outbox {
 impl Outbox {
     /// Makes room for `count` more rows. Otherwise, lists of millions of rows would be copied while they grow.
     pub(crate) fn reserve(&mut self, count: usize) {
-        // The batch that takes the list appends operations of its own.
+        // Leave extra room, because the backend batch that takes this list appends its own operations.
         self.ops.reserve(if count > ROOM_MAX { count + ROOM_MAX } else { count });
         self.rows.reserve(count);
     }
@@ -113,7 +112,7 @@ impl Outbox {
     }
 
     /// Drops the rows of the first `count` operations, because the snapshot now contains them. If there are very many
-    /// rows, they are returned instead.
+    /// rows, they are returned instead, to be freed on another thread.
     pub(crate) fn commit(&mut self, count: u64) -> Option<Released> {
         assert!(
             self.committed <= count && count <= self.emitted,

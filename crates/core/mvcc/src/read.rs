@@ -291,8 +291,9 @@ impl Store {
     /// it is kept for long.
     ///
     /// # Errors
-    /// `Compacted` when the row may have been deleted since it was listed. `Corrupt` when a row that must
-    /// exist is missing, or has the wrong length. `Backend`. A row that was listed without its key must exist.
+    /// `Compacted` when the row may have been deleted since it was listed. `Corrupt` when a row that must exist is
+    /// missing, or has the wrong length. `Backend`. A missing row that was listed without its key is always reported as
+    /// `Corrupt`.
     pub fn fetch(&self, row: &RowRef) -> Result<Bytes, MvccError> {
         if let Some(bytes) = self.outbox.row(row.rev) {
             return Ok(bytes.clone());
@@ -305,8 +306,8 @@ impl Store {
         }
     }
 
-    /// Like [`Store::fetch`], but `None` instead of waiting for the disk. In that case, a row that a compaction is
-    /// about to delete is reported as compacted.
+    /// Like [`Store::fetch`], but `None` instead of waiting for the disk. An uncached row that a compaction is about to
+    /// delete is reported as compacted.
     ///
     /// # Errors
     /// As [`Store::fetch`].
@@ -335,8 +336,7 @@ impl Store {
         }
     }
 
-    /// Looks for a key that exists at `at` and that `accept` accepts, among `max_looks` entries from `from`
-    /// on.
+    /// Scans up to `max_looks` entries, starting at `from`, for a key that exists at `at` and satisfies `accept`.
     pub(crate) fn first_key_at(
         &self,
         at: i64,

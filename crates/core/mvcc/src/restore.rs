@@ -22,7 +22,7 @@ use crate::{
     row::KeyValue,
 };
 
-/// What was derived from the rows read so far.
+/// The state derived from the rows read so far.
 #[derive(Default)]
 struct Restored {
     index: KeyIndex,

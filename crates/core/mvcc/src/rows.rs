@@ -17,7 +17,7 @@ use crate::{
 /// A list of rows that can be read without the store, on any thread.
 pub struct Rows {
     snapshot: Arc<Snapshot>,
-    /// Most reads are of one key, which needs no allocation.
+    /// Stored inline for a single row, because most reads are of one key.
     sources: SmallVec<[Source; 1]>,
     /// See [`Rows::framed_bytes`].
     framed_bytes: u64,
@@ -113,7 +113,8 @@ impl Rows {
     }
 }
 
-/// Maximum number of rows that a reader steps over. A search from the root costs about as much as this many steps.
+/// Maximum number of rows that a cursor skips by stepping forward. A search from the root costs about as much as this
+/// many steps.
 const SKIPPED_ROWS_MAX: usize = 8;
 
 impl Rows {
@@ -265,8 +266,8 @@ impl Store {
         Arc::clone(self.lent.get_or_init(|| Arc::new(self.snapshot.clone())))
     }
 
-    /// Separates the rows detached so far from later ones: they do not share a reference count, which several
-    /// threads would otherwise change at the same time. To be called before each group of reads.
+    /// Gives rows detached from now on a new snapshot handle, so that threads do not contend on one reference count.
+    /// Call this before each group of reads.
     pub fn begin_reads(&mut self) {
         self.lent.take();
     }

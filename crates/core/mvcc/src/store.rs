@@ -1,4 +1,4 @@
-//! The store itself: the data that it owns, and the exchange with the backend.
+//! The store itself: the data that it owns, and its interface to the backend.
 
 use std::{
     cell::{OnceCell, RefCell},
@@ -118,9 +118,9 @@ impl Store {
         self.outbox.emitted()
     }
 
-    /// Reports that `snapshot` contains the effects of the first `up_to_ops` operations of this store,
-    /// counted from [`Store::open`]. Their rows are then dropped from memory. The snapshot may contain more,
-    /// and the report may be late; neither does harm.
+    /// Reports that `snapshot` contains the effects of the first `up_to_ops` operations of this store, counted from
+    /// [`Store::open`]. Their rows are then dropped from memory. It is safe for the snapshot to contain later
+    /// operations too, and for the report to arrive late.
     ///
     /// # Panics
     /// When `up_to_ops` is lower than before, or higher than the number of emitted operations.
@@ -140,8 +140,8 @@ impl Store {
         self.pins.get_mut().pin(at)
     }
 
-    /// Protects the rows of `revision` and of all later ones. It must be readable or pinned. There is no limit for
-    /// these pins, so the caller must limit the number of its reads.
+    /// Protects the rows of `revision` and of all later ones. `revision` must be readable or pinned. There is no limit
+    /// for these pins, so the caller must limit the number of its reads.
     pub fn hold(&self, revision: i64) -> Pin {
         self.pins.borrow_mut().hold(revision)
     }

@@ -14,7 +14,7 @@ pub(crate) fn check_len<T: AsRef<[u8]>>(revision: Revision, expected: u32, row: 
     Ok(row)
 }
 
-/// Reads a row from the backend, and checks that its length is the one in the index.
+/// Reads a row from the backend, and checks that its length matches the index.
 pub(crate) fn fetch_stored(snapshot: &Snapshot, rev: Revision, row_len: u32) -> Result<Bytes, MvccError> {
     let row = snapshot.get(bucket::KEY, &rev.encode())?.ok_or(Corruption::Missing(rev))?;
     check_len(rev, row_len, row)

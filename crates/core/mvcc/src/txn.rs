@@ -15,9 +15,9 @@ use crate::{
 /// A write transaction. All its changes have the same main revision, which is the store's plus one. A
 /// transaction without changes does not use up a revision (contract/semantics.md 1.2-1.4).
 ///
-/// Changes take effect at once and cannot be undone, so all checks must come before the first write (3.8).
-/// The transaction dereferences to the store, whose reads include its changes. If it is dropped without
-/// [`finish`](WriteTxn::finish), only the report is lost.
+/// Changes take effect immediately and cannot be undone, so all checks must come before the first write (3.8). The
+/// transaction dereferences to the store, whose reads include its changes. If it is dropped without
+/// [`finish`](WriteTxn::finish), the changes still take effect, and only the list of changes is lost.
 pub struct WriteTxn<'a> {
     store: &'a mut Store,
     /// Main revision of its changes.
@@ -153,7 +153,7 @@ impl<'a> WriteTxn<'a> {
         Revision { main: self.main, sub: self.changes.len() as i64 }
     }
 
-    /// Passes the row to the backend, and adds the change to the report.
+    /// Passes the row to the backend, and adds the change to the transaction's list of changes.
     fn record(&mut self, record: &Record, storage_key: &[u8], fields: &KeyValue<'_>, prev: Option<Record>) {
         let prev = prev.filter(|prev| !prev.tombstone);
         let Store { outbox, revision, .. } = &mut *self.store;

@@ -20,9 +20,9 @@ pub(crate) struct Batch {
 
 /// Where a change is in the bytes of its batch.
 struct Location {
-    /// A part of the key as a number, by which locations are sorted.
+    /// Eight bytes of the key as an integer, used as the sort key.
     part: u64,
-    /// Greater for later changes.
+    /// The offset in the batch's bytes, which is greater for later changes.
     start: u32,
     key_len: u32,
 }
@@ -69,9 +69,9 @@ impl Batch {
     }
 }
 
-/// Maximum number of sorting rounds, each on a further part of the keys.
+/// Maximum number of sorting rounds, each of which compares a later part of the keys.
 const ROUNDS: u32 = 4;
-/// Up to this many changes with equal parts are close enough together, and are not sorted further.
+/// A run of at most this many changes with the same `part` is not sorted further.
 const NEIGHBOURS_MAX: usize = 8;
 
 /// Sorts changes roughly by key: each round compares eight bytes after the common prefix. The changes of one key

@@ -45,7 +45,7 @@ pub(super) struct Older {
 }
 
 impl Older {
-    /// The history of a key that gets its second change.
+    /// Creates the history of a key when the key gets its second change.
     fn new(first: &Record) -> Older {
         Older { past: vec![Past::new(first)].into(), first_create: first.create_revision }
     }
@@ -58,7 +58,7 @@ impl Older {
     /// The change at `position`; 0 is the oldest.
     ///
     /// Within one generation of a key, versions are consecutive, so the generation's first put is `version - 1`
-    /// positions earlier. If that put was compacted, this is the oldest generation in the list.
+    /// positions earlier. If that put was compacted, the change belongs to the oldest generation in the list.
     pub(super) fn record(&self, position: usize) -> Record {
         let past = &self.past[position];
         let create_revision = if past.tombstone() {
@@ -148,7 +148,7 @@ impl<'a> Changes<'a> {
 
     /// The changes of one revision, oldest first.
     pub(crate) fn of_revision(&self, main: i64) -> impl Iterator<Item = Record> {
-        // Clients may send any number, including the lowest.
+        // Clients may send any revision, including `i64::MIN`.
         (self.count_up_to(main.saturating_sub(1))..self.count_up_to(main))
             .map(|position| self.record(position))
     }

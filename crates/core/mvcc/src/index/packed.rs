@@ -21,10 +21,10 @@ pub(super) struct Packed {
     data: Vec<u8>,
 }
 
-/// The [`beginning`] of an entry's suffix, and in the lower half the end of the entry in `data`, exclusive. An entry
-/// begins where the previous one ends.
+/// The upper half holds the [`beginning`] of an entry's suffix. The lower half holds the entry's end offset in `data`,
+/// exclusive. An entry begins where the previous one ends.
 ///
-/// It is one number, so that an insert moves the ends of all later entries by simple additions.
+/// Both are packed into one integer, so that an insert shifts the ends of all later entries with simple additions.
 #[derive(Clone, Copy)]
 struct Slot(u64);
 
@@ -68,8 +68,8 @@ const LINE: usize = 64 / size_of::<Slot>();
 
 /// The number of slots whose beginning is less than `begins`.
 ///
-/// The slots of a leaf are rarely in the CPU cache. A binary search would wait for three or four lines one
-/// after the other. Here, no load depends on the one before, so that the lines arrive together.
+/// The slots of a leaf are rarely in the CPU cache. A binary search would wait for three or four cache misses in
+/// sequence. Here, no load depends on the previous one, so the cache lines are fetched in parallel.
 fn count_below(slots: &[Slot], begins: u32) -> usize {
     let (pages, slots) = skip_below::<{ LINE * LINE }>(slots, begins);
     let (lines, slots) = skip_below::<LINE>(slots, begins);
@@ -216,8 +216,8 @@ impl Packed {
         key
     }
 
-    /// The payload at `position`, followed by later entries. So it must contain its own length, and can be
-    /// read in whole words.
+    /// The payload at `position`, followed by the bytes of later entries. A payload must therefore encode its own
+    /// length. The trailing bytes allow reading it in whole words.
     #[inline]
     pub(super) fn payload(&self, position: usize) -> &[u8] {
         let mut bytes = &self.data[self.start(position)..];
@@ -314,7 +314,7 @@ impl Packed {
         Entry { suffix_len, rest, payload }
     }
 
-    /// Copies some entries. Their prefix becomes longer if that is worth the effort.
+    /// Copies some entries. The copy gets a longer shared prefix if that is worthwhile.
     fn part(&self, range: Range<usize>) -> Packed {
         // The entries are sorted, so a common prefix of the first and the last is common to all.
         let prefix_len = prefix_len(&self.key(range.start), &self.key(range.end - 1));

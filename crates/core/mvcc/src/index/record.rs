@@ -7,7 +7,7 @@ use types::Revision;
 /// One change of a key, without the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
-    /// The revision of its row. The sub revision is less than 2^32, which is checked where records come in.
+    /// The revision of its row. The sub revision is less than 2^32, which is validated when rows are read at startup.
     pub(crate) rev: Revision,
     /// Revision of the put that created the key; 0 for a tombstone.
     pub(crate) create_revision: i64,
@@ -33,7 +33,7 @@ pub(super) struct Payload {
     len: usize,
 }
 
-/// The last number of the longest payload begins after 34 bytes, and is written as a whole word.
+/// The last field of the longest payload begins after 34 bytes, and is written as a whole word.
 const PAYLOAD_MAX: usize = 42;
 
 impl Payload {
@@ -95,7 +95,8 @@ const FIELD_MASK: u64 = 15;
 impl Head {
     /// The packed form, which has 7 to 13 bytes for a store with up to a billion changes.
     ///
-    /// Numbers from the disk may be arbitrary, so the difference wraps around, and `decode` reverses that.
+    /// Values read from disk may be arbitrary, so the age is computed with wrapping arithmetic, which `decode`
+    /// reverses.
     pub(super) fn encode(&self) -> Payload {
         let record = &self.record;
         let (main, sub) = (record.rev.main as u64, record.rev.sub as u64);

@@ -38,7 +38,7 @@ impl Naive {
         .collect()
     }
 
-    /// Removes what compaction must remove.
+    /// Removes the changes that compaction must remove.
     fn sweep(&mut self, target: i64) -> Vec<(Revision, bool)> {
         let mut victims = Vec::new();
         self.changes.retain(|_, changes| {

@@ -53,7 +53,7 @@ impl Stats {
         }
     }
 
-    /// Adds entries, or a [`change`](Stats::change). `newest` remains an upper limit.
+    /// Adds entries, or a [`change`](Stats::change). `newest` remains an upper bound.
     #[inline]
     fn add(&mut self, more: &Stats) {
         self.live = self.live.wrapping_add(more.live);

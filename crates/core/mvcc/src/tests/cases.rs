@@ -313,8 +313,8 @@ fn pins_delay_deletion_and_nothing_else() {
     assert!(detached.fetch(0).is_ok(), "rows detached earlier remain readable");
 }
 
-/// A hash pins the revision that is compacted when it is requested, and waits until that compaction is
-/// finished. A later compaction waits for the pin.
+/// A hash request pins the current compacted revision, and waits until that compaction is finished. A later compaction
+/// waits for the pin.
 #[test]
 fn a_hash_and_a_later_compaction_do_not_block_each_other() {
     let mut harness = Harness::new();

@@ -28,7 +28,7 @@ pub(super) struct Harness {
     durable: Model,
     /// The job that a compaction has returned.
     job: Option<Box<HashJob>>,
-    /// Hashes that must be stored, by revision: those of compactions that began while no other was running.
+    /// Hashes that must be stored, by revision: the hashes of compactions that began while no other was running.
     hashes: BTreeMap<i64, u32>,
 }
 
@@ -286,7 +286,7 @@ impl Harness {
         let mut found = found.into_iter().peekable();
         for (rev, row) in self.model.rows.range(Revision::new(from, 0)..) {
             let is_next = found.peek().is_some_and(|found| found.revision == *rev);
-            // Until the rows are deleted, replaced changes of the compacted revision itself may be returned.
+            // Until the rows are deleted, superseded changes of the compacted revision itself may be returned.
             assert!(is_next || (rev.main == compacted && !must.contains_key(rev)), "{rev} from {from}");
             if is_next {
                 let found = found.next().unwrap();

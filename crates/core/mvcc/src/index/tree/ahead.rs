@@ -1,7 +1,7 @@
 //! Prefetches the parts of the tree that the next changes need into the CPU cache.
 //!
-//! A change waits for memory four times in a row: for the node of its leaf, the leaf's slots, its entry, and its older
-//! changes. Here, each of these steps is taken for a group of keys together, so that their loads overlap.
+//! Applying a change incurs four cache misses in sequence: the leaf node, the leaf's slots, the key's entry, and the
+//! key's older changes. This module takes each step for a whole group of keys, so that their loads overlap.
 
 use std::ops::Range;
 
@@ -14,7 +14,7 @@ impl Tree {
     pub(in crate::index) fn prefetch(&self, keys: &[&[u8]], mut found: impl FnMut(Head)) {
         let mut nodes = [&self.root; EXPECTED_KEYS_MAX];
         let nodes = &mut nodes[..keys.len().min(EXPECTED_KEYS_MAX)];
-        // All leaves are equally deep.
+        // All leaves are at the same depth.
         while let Some(Node::Inner(_)) = nodes.first() {
             for (node, key) in nodes.iter_mut().zip(keys) {
                 let Node::Inner(inner) = node else { continue };

@@ -1,4 +1,4 @@
-//! Changes many entries. Keys that ascend within a leaf share one walk down the tree.
+//! Bulk updates. Consecutive ascending keys in the same leaf share one descent of the tree.
 
 use std::iter::Peekable;
 
