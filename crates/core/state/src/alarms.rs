@@ -1,5 +1,5 @@
-//! Active alarms. They are replicated, and stored with the alarm as the key (contract/semantics.md 9.2–9.4,
-//! 14.5).
+//! Active alarms. They are replicated, and each is stored as a row whose key is the encoded alarm
+//! (contract/semantics.md 9.2–9.4, 14.5).
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use types::{Write, bucket};
 /// The active alarms by type and member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Alarms {
-    /// Sorted by type and then member, as in lists.
+    /// Sorted by type and then member, the order in which they are listed.
     active: BTreeSet<(i32, u64)>,
 }
 

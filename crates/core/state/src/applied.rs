@@ -1,4 +1,4 @@
-//! What applying an entry returns: a reply, changes for watchers, and further work.
+//! The result of applying an entry: a reply, changes for watchers, and further work.
 
 use auth::Tokens;
 use bytes::Bytes;
@@ -24,7 +24,7 @@ pub struct Applied {
     pub effect: Option<Effect>,
     /// The name of the request for metrics; empty for entries without a request.
     pub operation: &'static str,
-    /// Rows that the reply lacks.
+    /// Rows that still have to be read into the reply.
     pub unread: Unread,
 }
 
@@ -69,13 +69,13 @@ pub enum Reply {
         user: String,
         simple_token: String,
     },
-    /// The membership has changed. The state contains the members.
+    /// The membership has changed. The caller reads the new member list from `State`.
     Membership,
-    /// Versions and attributes have no reply.
+    /// Entries that set versions or member attributes have no reply.
     Nothing,
 }
 
-/// The reply to a put, as small as possible: it is the most frequent one.
+/// The reply to a put. Kept as small as possible, because it is the most frequent reply.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PutReply {
     /// The revision of the put.
@@ -147,8 +147,8 @@ pub enum Effect {
         /// Whether the version was lowered. A raft snapshot must then be created immediately.
         lowered: bool,
     },
-    /// The lowest and the highest changed key of an entry that was applied in parts. With them, watchers can be found
-    /// without examining each change.
+    /// The lowest and the highest changed key of an entry that was applied in parts. With these bounds, the affected
+    /// watchers can be found without examining each change.
     ChangedBetween(Box<(Bytes, Bytes)>),
     /// An alarm was raised or cleared.
     Alarms,

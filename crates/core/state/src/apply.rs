@@ -92,7 +92,7 @@ impl State {
     /// `None` until it is called for the last part. In between, reads return the state before the entry.
     ///
     /// `is_awaited` returns whether a caller waits for the reply to a request id. If not, rows that only the reply
-    /// contains are not read. It is only used for the first part.
+    /// contains are not read. `is_awaited` is only called for the first part.
     ///
     /// # Errors
     /// Returns an error message if this member cannot continue, because the entry is invalid or the backend has failed.
@@ -259,7 +259,8 @@ impl State {
         }
     }
 
-    /// A read in the log, which earlier versions of etcd wrote. No client of this member waits for its rows.
+    /// Applies a range request from the log; earlier versions of etcd logged reads. No client of this member waits for
+    /// its rows.
     fn range_entry(&self) -> Done {
         done(Reply::Range(pb::RangeResponse { header: header(self.store.revision()), ..Default::default() }))
     }
@@ -381,7 +382,7 @@ impl State {
                 (Ok(Reply::Membership), wire, Some(changed.change))
             }
             Err(ClusterError::Rejected(rejection)) => {
-                // Raft must receive each conf change. A refused one has no member id.
+                // Raft must receive each conf change. A refused change is passed on with member id 0.
                 let refused = raftpb::ConfChange { node_id: Some(0), ..wire };
                 (Err(Rejection::Cluster(rejection)), refused, None)
             }
@@ -392,7 +393,7 @@ impl State {
         Ok(Applied { request_id, outcome, changes, effect, operation: "", unread })
     }
 
-    /// Whether there is a member with this id, for the caller's own data.
+    /// Whether the cluster has a member with this id.
     pub fn is_member(&self, id: MemberId) -> bool {
         self.cluster.member(id).is_some()
     }

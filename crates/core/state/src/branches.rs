@@ -60,7 +60,7 @@ impl From<TxnRequest> for Undecided {
 }
 
 impl Branches {
-    /// For the current state, which `pin` protects.
+    /// Starts branch selection at the current state, which `pin` protects.
     pub(crate) fn new(txn: TxnRequest, store: &Store, pin: Pin) -> Branches {
         let at = store.revision().into();
         Branches { at, pin, undecided: Some(txn.into()), rest: Vec::new(), selected: Vec::new() }
@@ -141,7 +141,7 @@ impl Branches {
 /// reads, and its result reflects the state when it began.
 pub struct Comparing {
     branches: Branches,
-    /// The compacted revision at the beginning.
+    /// The compacted revision when the transaction began.
     compacted: i64,
 }
 
@@ -172,7 +172,7 @@ impl Comparing {
                 }
                 Selected::End => continue,
             };
-            // The rules of `Store::check_txn_read`.
+            // The same rules as in `Store::check_txn_read`.
             let at = match request.revision {
                 0 => *at,
                 wanted if wanted > revision => return Err(Rejection::FutureRevision),

@@ -36,7 +36,8 @@ pub(crate) fn holds_without_keys(compare: &Compare) -> bool {
     compare.target != CompareTarget::Value as i32 && holds_for(compare, &KeyValue::default())
 }
 
-/// Whether a comparison holds for all `rows`. `None` if that needs many or large rows, or some from the disk.
+/// Whether a comparison holds for all `rows`. `None` if that needs many or large rows, or rows that must be read from
+/// disk.
 pub(crate) fn holds_in_memory(
     store: &Store,
     limits: &Limits,

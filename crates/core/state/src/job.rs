@@ -1,5 +1,5 @@
-//! Long-running work proceeds in steps. The parts that may wait for the disk, or need no state, are jobs for another
-//! thread.
+//! Long-running work proceeds in steps. The parts that may wait for the disk, or do not need `State`, are jobs for
+//! another thread.
 
 use bytes::Bytes;
 use mvcc::Rows;
@@ -34,13 +34,13 @@ pub(crate) fn run_steps<T>(
     }
 }
 
-/// Work that needs no state. `Send`.
+/// Work that does not need `State`, so it can be sent to another thread.
 pub struct Job(pub(crate) Box<Task>);
 
 pub(crate) enum Task {
     Sort(Sorter),
     Compare(ValueCheck),
-    /// Reads the row whose value or lease a put keeps.
+    /// Reads the existing row for a put with `ignore_value` or `ignore_lease`.
     Fetch(Rows, Option<Bytes>),
 }
 

@@ -23,7 +23,7 @@ use crate::{
     unread::{Unread, View},
 };
 
-/// A put that keeps a value costs one extra operation per this many bytes of the value.
+/// A put that reuses the existing value costs one extra operation per this many bytes of the value.
 const KEPT_BYTES_PER_OPERATION: usize = 4 << 10;
 
 /// A write transaction for keys and their leases. All changes have the same main revision.
@@ -52,8 +52,8 @@ pub(crate) fn check_put(store: &Store, leases: &Leases, put: Put<'_>) -> Result<
     Ok(())
 }
 
-/// The cost of a put on top of the base cost of an operation, in units of [`Limits::part_keys`]. `usize::MAX` if it
-/// keeps a part of a row that is not in memory.
+/// The cost of a put on top of the base cost of an operation, in units of [`Limits::part_keys`]. `usize::MAX` if the
+/// put reuses the value or lease of a row that is not in memory.
 #[inline]
 pub(crate) fn put_cost(store: &Store, limits: &Limits, put: Put<'_>) -> Result<usize, Failure> {
     let Some(row) = kept_row(store, put) else { return Ok(0) };
@@ -72,11 +72,11 @@ pub(crate) fn range_of(request: &DeleteRangeRequest) -> KeyRange {
     KeyRange::new(request.key.clone(), request.range_end.clone())
 }
 
-/// The row whose value or lease a put keeps.
+/// The existing row whose value or lease a put reuses (`ignore_value`, `ignore_lease`).
 #[inline]
 fn kept_row(store: &Store, put: Put<'_>) -> Option<RowRef> {
-    // `check_put` has found the key, but an earlier operation of this transaction may have deleted it
-    // (the gap in semantics 3.6). Then there is no value or lease to keep.
+    // `check_put` has found the key, but an earlier operation of this transaction may have deleted it (the
+    // duplicate-key check misses this case, see semantics 3.6). Then there is no value or lease to keep.
     if put.ignore_value || put.ignore_lease { store.current(put.key) } else { None }
 }
 
@@ -99,7 +99,7 @@ impl<'a> KvTxn<'a> {
         self.keys.revision()
     }
 
-    /// The row whose value or lease a put keeps.
+    /// The existing row whose value or lease a put reuses (`ignore_value`, `ignore_lease`).
     pub(crate) fn kept_row(&self, put: Put<'_>) -> Option<RowRef> {
         kept_row(&self.keys, put)
     }
@@ -109,7 +109,7 @@ impl<'a> KvTxn<'a> {
         at_hand(&self.keys, self.limits, row)
     }
 
-    /// Writes a pair that [`check_put`] has accepted. Returns the previous one if the request asks for it.
+    /// Writes a pair that [`check_put`] has accepted. Returns the previous pair if the request asks for it.
     #[inline]
     pub(crate) fn put(&mut self, put: Put<'_>) -> Result<Option<KeyValue>, Failure> {
         let kept = match self.kept_row(put) {
@@ -119,7 +119,7 @@ impl<'a> KvTxn<'a> {
         self.put_keeping(put, kept)
     }
 
-    /// Like [`KvTxn::put`], with the pair in [`KvTxn::kept_row`].
+    /// Like [`KvTxn::put`], but the caller passes the pair that it has read from [`KvTxn::kept_row`].
     #[inline]
     pub(crate) fn put_keeping(
         &mut self,
@@ -161,7 +161,7 @@ impl<'a> KvTxn<'a> {
             return Ok(());
         }
         match self.leases.attach(key, lease) {
-            // The lease may have been revoked without this key, if the key was not reattached on restore
+            // The lease may have been revoked without deleting this key, if the key was not reattached on restore
             // (contract/semantics.md 14.3). Like in etcd, the pair keeps the lease id.
             Ok(()) | Err(LeaseError::NotFound(_)) => Ok(()),
             Err(other) => Err(other.into()),
@@ -177,7 +177,8 @@ impl<'a> KvTxn<'a> {
         Ok(DeleteRangeResponse { header: header(self.revision()), deleted, prev_kvs })
     }
 
-    /// Must precede the parts of a deletion. Returns the pairs for its reply, unless they are left for later.
+    /// Must be called before the first part of a deletion. Returns the previous pairs for the reply, unless reading
+    /// them is deferred.
     pub(crate) fn begin_deletion(&mut self, request: &DeleteRangeRequest) -> Result<Vec<KeyValue>, Failure> {
         self.counts.deletes += 1;
         match &mut self.unread {
@@ -212,7 +213,7 @@ impl<'a> KvTxn<'a> {
         keys.len()
     }
 
-    /// Reads keys with the changes of this transaction so far. The revision was checked before.
+    /// Reads keys with the changes of this transaction so far. The revision has already been validated.
     pub(crate) fn range(&mut self, request: &RangeRequest) -> Result<RangeResponse, Failure> {
         let Some(unread) = &mut self.unread else {
             return Ok(RangeResponse { header: header(self.revision()), ..RangeResponse::default() });

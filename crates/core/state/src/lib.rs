@@ -6,9 +6,10 @@
 //! `cluster`, alarms) and collected as writes. [`State::seal`] returns these writes as one batch with the
 //! consistent index. The caller can commit the batch at any later time, because the log provides durability.
 //!
-//! No call takes long. Small requests are executed at once. Others proceed in [`Step`]s, within [`Limits`]: entries
-//! in parts (`partial`), comparisons (`branches`) and lists (`listing`) in slices, and the rows of a reply after its
-//! entry (`unread`). Reading from the disk and sorting are [`Job`]s for another thread.
+//! No call takes long. Small requests are executed in one call. Larger ones proceed in [`Step`]s, bounded by
+//! [`Limits`]. Entries are applied in parts (`partial`), comparisons (`branches`) and lists (`listing`) are evaluated
+//! in slices, and the rows of a reply are read after its entry is applied (`unread`). Disk reads and sorting are
+//! [`Job`]s for another thread.
 //!
 //! Proposals, waiting for other members and tokens are outside of this crate. Quotas are too: they are
 //! checked before an entry is proposed, because the disk of one member must not affect the result of an
@@ -72,16 +73,16 @@ pub struct State {
     applied: u64,
     /// Term of that entry.
     term: u64,
-    /// The storage version in the file, or after the next batch.
+    /// The storage version in the file, or the version that the next batch will write.
     storage_version: Option<Version>,
-    /// Writes that are not in a batch yet, except those of `store`.
+    /// Writes that are not in a batch yet, except the writes that `store` queues itself.
     writes: Vec<Write>,
     /// Whether an entry was applied since the last batch, which has changed the consistent index.
     touched: bool,
     /// The part of the next entry that is already applied, if the whole entry would take too long.
     partial: Option<Box<partial::Partial>>,
     limits: Limits,
-    /// The memory of sorted lists.
+    /// The memory budget for sorted lists.
     budget: limits::Budget,
     /// Batches that were not reported as committed, oldest first.
     sealed: VecDeque<seal::InFlight>,
@@ -91,7 +92,8 @@ pub struct State {
     store_ops_committed: u64,
     /// Number of the last batch.
     batch: u64,
-    /// The last requested v2 membership and its cluster. Cached, because it rarely changes.
+    /// The last generated v2 membership, and the `Cluster` that it was generated from. Cached, because it rarely
+    /// changes.
     membership: Option<(Cluster, Bytes)>,
     counts: Counts,
 }
@@ -133,8 +135,8 @@ impl State {
         }
     }
 
-    /// Like [`State::range`], for a later chunk of a stream, which has a limit and is in key order.
-    /// [`RangeAnswer::count`] only counts its own rows.
+    /// Like [`State::range`], for a subsequent chunk of a range stream. The request has a limit and is in key order.
+    /// [`RangeAnswer::count`] only counts the rows of this chunk.
     ///
     /// # Errors
     /// Like [`State::range`].

@@ -41,8 +41,8 @@ impl Limits {
 /// The cost of finding both ends of a range, in the unit of [`Limits::part_keys`].
 pub(crate) const RANGE_COST: usize = 16;
 
-/// Lists up to this size may use a further twelfth of the budget, so that locks still work when large lists have used
-/// it up.
+/// Lists up to this size may exceed the budget by a twelfth, so that the small sorted lists used by locks still work
+/// when large lists have exhausted the budget.
 const SMALL_LIST_BYTES: usize = 256 << 10;
 
 /// The memory that sorted lists use.
@@ -58,7 +58,7 @@ impl Budget {
     }
 }
 
-/// The memory of one list. It is released when it is dropped, on any thread.
+/// The memory reserved for one list. Dropping this releases the reservation, on any thread.
 #[derive(Debug)]
 pub(crate) struct Charge {
     budget: Budget,
@@ -80,7 +80,7 @@ impl Charge {
         Ok(())
     }
 
-    /// Releases what is reserved beyond `bytes`.
+    /// Shrinks the reservation to `bytes`.
     pub(crate) fn shrink_to(&mut self, bytes: usize) {
         let less = self.bytes.saturating_sub(bytes);
         self.budget.used.fetch_sub(less, Relaxed);

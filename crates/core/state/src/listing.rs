@@ -14,7 +14,7 @@ use crate::{
     wish::Wish,
 };
 
-/// Approximate size of a slice, so that a slow client also requests the next slice from time to time.
+/// Approximate size of a slice in bytes. Small enough that even a slow client requests the next slice regularly.
 const SLICE_BYTES: u64 = 4 << 20;
 
 /// The result of starting a range request.
@@ -34,19 +34,19 @@ pub struct Listing {
     /// The keys that were not visited yet.
     walk: Walk,
     plan: Plan,
-    /// The visited keys, and the size of the reply's rows among them.
+    /// The number of visited keys, and the total size of the rows that the reply will contain for them.
     totals: Totals,
     /// Number of listed rows that have passed the filters.
     passed: usize,
     /// The revision for the header.
     revision: i64,
-    /// Whether the answer contains its first rows. Not in a transaction, which can have thousands of lists.
+    /// Whether the answer includes its first rows. False in a transaction, which can have thousands of lists.
     is_alone: bool,
 }
 
-/// What is done with the keys.
+/// How the keys of the range are processed.
 enum Plan {
-    /// The index knows their number and their size.
+    /// The key index provides their count and total size.
     Count,
     /// They are visited to add up their size.
     Measure,
@@ -62,7 +62,7 @@ enum Plan {
 pub struct RangeRest {
     wish: Wish,
     walk: Walk,
-    /// The remaining rows, unless they are those of `walk`.
+    /// The remaining rows of a sorted list; `None` if the rows come from `walk`.
     sorted: Option<Sorted>,
     /// Maximum number of remaining rows.
     rows_left: usize,
@@ -159,8 +159,8 @@ impl Listing {
 }
 
 impl State {
-    /// Starts to answer a range request from the current state. Uses at most as many keys as a slice, so that
-    /// other calls do not wait long.
+    /// Starts to answer a range request from the current state. Visits at most one slice of keys, so that other calls
+    /// do not wait long.
     ///
     /// # Errors
     /// Like [`State::range`].
@@ -189,7 +189,7 @@ impl State {
         let State { store, limits, .. } = self;
         let range = KeyRange::new(request.key.clone(), request.range_end.clone());
         let at = store.check_read(request.revision)?;
-        // The index knows at once whether such a list is too long.
+        // For a plain list, the key index can tell cheaply whether it exceeds one slice.
         let is_long = wish.is_plain()
             && store.totals_in_part(&range, at, limits.slice_looks())?.0.count > limits.slice_rows as u64;
         if !is_long && let Some(answer) = short_answer(store, &range, at, wish, limits.slice_rows)? {
@@ -257,8 +257,8 @@ impl State {
     }
 }
 
-/// The reply for a range at a readable revision, if that takes at most `max_looks` entries of the index, and no
-/// values.
+/// The reply for a range at a readable revision. `None` if that requires visiting more than `max_looks` index entries,
+/// or sorting by value.
 pub(crate) fn short_answer(
     store: &Store,
     range: &KeyRange,

@@ -1,8 +1,9 @@
 //! Entries that are applied in parts, so that the caller can serve other requests in between. Such entries delete many
 //! keys, have many operations, or depend on rows that are not in memory. The result is the same as in one step.
 //!
-//! Until the last part, readers see the store as it was before. Only the keys attached to leases change earlier. A
-//! lease without keys still exists, and its keys are only listed after all committed entries are applied.
+//! Until the last part, readers see the store as it was before. Only the sets of keys attached to leases change
+//! earlier. Clients cannot observe this: the lease itself still exists, and its keys are listed only after all
+//! committed entries are applied.
 
 use std::vec::IntoIter;
 
@@ -28,7 +29,7 @@ use crate::{
 /// Writing this many bytes of a row takes as long as deleting a key.
 const BYTES_PER_KEY: usize = 1 << 10;
 
-/// A request that cannot be executed at once.
+/// A request that cannot be executed in one step.
 pub(crate) enum Large {
     Txn(pb::TxnRequest),
     /// A put or a deletion.
@@ -44,7 +45,7 @@ pub(crate) struct Partial {
     pub(crate) operation: &'static str,
     shape: Shape,
     phase: Phase,
-    /// Rows that the reply lacks; `None` if no caller waits.
+    /// Rows that still have to be read into the reply; `None` if no caller waits.
     unread: Option<Unread>,
     job: JobState,
 }
@@ -90,7 +91,7 @@ struct Writing {
 }
 
 enum Begun {
-    /// A put that waits for the row whose value or lease it keeps.
+    /// A put that waits for the row whose value or lease it reuses.
     Put(pb::PutRequest),
     /// The remaining part of the range, and the reply so far.
     Delete(KeyRange, pb::DeleteRangeResponse),
@@ -148,7 +149,7 @@ impl Partial {
                     Selected::Operation(_) | Selected::Begin { .. } | Selected::End => {}
                 }
             }
-            // Deletions may overlap.
+            // Deleted ranges may overlap, so the estimate is capped at the number of keys.
             let changes = (*changes).min(store.key_count() as usize) + selected.len();
             self.phase = Phase::Write(Writing::new(store, std::mem::take(selected), changes));
         }

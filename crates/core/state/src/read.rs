@@ -73,7 +73,7 @@ impl RangeRows {
         RangeRows::encoded(Vec::new())
     }
 
-    /// Uses the rows that are in memory. Returns whether that covers all rows.
+    /// Loads the rows that are available in memory. Returns whether that covers all rows.
     pub(crate) fn take_at_hand(&mut self) -> Result<bool, MvccError> {
         match &mut self.0 {
             Source::Stored(rows) => rows.take_at_hand(),

@@ -1,5 +1,5 @@
-//! Sorts a large list, a slice at a time. With a limit, only the best rows are kept. Each row is charged to the
-//! budget before it is read.
+//! Sorts a large list, a slice at a time. With a limit, only the rows that sort first are kept. Each row is charged to
+//! the budget before it is read.
 
 use std::{cmp::Ordering, collections::BinaryHeap, vec::IntoIter};
 
@@ -15,7 +15,7 @@ const ROW_BYTES: usize = size_of::<Candidate>() + size_of::<Chosen>();
 #[derive(Debug)]
 pub(crate) struct Chosen {
     pub(crate) row: RowRef,
-    /// 0 unless the row was read.
+    /// The key's lease; 0 unless the row was read.
     pub(crate) lease: i64,
 }
 
@@ -32,9 +32,9 @@ pub(crate) struct Sorted {
 /// An incremental sort; see the module documentation.
 pub(crate) struct Sorter {
     wish: Wish,
-    /// The best rows so far, with the worst of them on top.
+    /// The rows that sort first so far, as a max-heap.
     best: BinaryHeap<Candidate>,
-    /// Their memory.
+    /// The memory that these rows use, in bytes.
     bytes: usize,
     /// Number of rows so far.
     seen: u64,
@@ -52,7 +52,7 @@ struct Candidate {
     number: i64,
     value: Bytes,
     order: Order,
-    /// Equal rows stay sorted by key.
+    /// The position in key order, which breaks ties.
     position: u64,
     row: RowRef,
 }

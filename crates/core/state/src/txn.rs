@@ -22,7 +22,7 @@ use crate::{
 
 /// The result of starting a read-only transaction.
 pub enum ReadOnly {
-    /// The reply, and the rows that it lacks.
+    /// The reply, and the rows that still have to be read into it.
     Reply(TxnResponse, Unread),
     /// Unfinished: continue it with [`State::compare_on`]. Other calls may run in between.
     Comparing(Box<Comparing>),
@@ -52,7 +52,7 @@ struct Path {
     nested: Vec<Path>,
 }
 
-/// What a transaction may still do without interruption, in the unit of [`crate::Limits::part_keys`].
+/// The work that a transaction may still do without interruption, in the unit of [`crate::Limits::part_keys`].
 struct Allowance(usize);
 
 impl Allowance {
@@ -122,7 +122,8 @@ impl State {
 }
 
 /// Executes a transaction that may write. Returns `None` if it would take too long. In that case, or if it is refused,
-/// nothing changes. A reply is created only if `unread` is present, which then receives the rows that it lacks.
+/// nothing changes. A reply is created only if `unread` is present, which then records the rows that still have to be
+/// read into the reply.
 ///
 /// # Errors
 /// Returns `Compacted`, `FutureRevision` or `KeyNotFound`, or an error about a lease.

@@ -1,4 +1,5 @@
-//! The rows that the reply to a write or a transaction lacks, because there are many of them or they are not in memory.
+//! Rows that are initially left out of the reply to a write or a transaction, because there are many of them or they
+//! are not in memory.
 //!
 //! Rows never change, so they can be listed and read after the entry, from the state that their operation saw. The
 //! entry and all later ones need not wait for that.
@@ -129,12 +130,12 @@ impl Unread {
         Ok(())
     }
 
-    /// The pairs that an operation is about to replace or delete. Empty if they are left for later.
+    /// The pairs that an operation is about to replace or delete. Empty if reading them is deferred.
     pub(crate) fn previous(&mut self, view: View<'_>, range: KeyRange) -> Result<Vec<KeyValue>, Failure> {
         Ok(self.read(view, range, 0, Wish::PLAIN)?.kvs)
     }
 
-    /// Executes a range. The reply has only its header if the rows are left for later.
+    /// Executes a range. The reply has only its header if reading the rows is deferred.
     pub(crate) fn range(&mut self, view: View<'_>, request: &RangeRequest) -> Result<RangeResponse, Failure> {
         let range = KeyRange::new(request.key.clone(), request.range_end.clone());
         self.read(view, range, request.revision, Wish::of(request))
@@ -171,7 +172,7 @@ impl Unread {
         Ok(self.lack(Gap::Rows(Box::new(answer)), store.revision()))
     }
 
-    /// Leaves a whole range for later. Returns its reply without rows.
+    /// Defers reading a whole range. Returns its reply without rows.
     pub(crate) fn list_later(&mut self, wish: Wish, walk: Walk, revision: i64) -> RangeResponse {
         self.lack(Gap::Listing(Listing::new(wish, walk, revision)), revision)
     }

@@ -17,7 +17,7 @@ pub(crate) struct Wish {
     limit: usize,
     order: SortOrder,
     target: SortTarget,
-    /// Minimum and maximum revision of the last change, then of the creation; 0 for no limit.
+    /// The minimum and maximum `mod_revision`, then the minimum and maximum `create_revision`; 0 means no bound.
     bounds: [i64; 4],
 }
 
@@ -67,8 +67,8 @@ impl Wish {
         self.limit
     }
 
-    /// Maximum number of rows to list. One more than the limit shows whether there are more. Without a sort
-    /// order, the limit applies before rows are sorted by a target, like in etcd.
+    /// Maximum number of rows to list. One extra row beyond the limit determines the `more` flag. Without a sort order,
+    /// the limit applies before rows are sorted by a target, like in etcd.
     pub(crate) fn rows_max(self) -> usize {
         let in_order = self.order == SortOrder::None || self.leaves_order();
         if in_order && !self.has_filters() { self.limit.saturating_add(1) } else { usize::MAX }
@@ -129,7 +129,8 @@ impl Wish {
         });
     }
 
-    /// Rows with a lower rank come first, unless they are sorted by value. `position` counts in key order.
+    /// Rows with a lower rank come first, unless they are sorted by value. `position` is the row's position in key
+    /// order.
     pub(crate) fn rank(self, row: &RowRef, position: u64) -> i64 {
         let rank = match self.target {
             SortTarget::Key | SortTarget::Value => position.cast_signed(),

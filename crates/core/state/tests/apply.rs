@@ -66,8 +66,8 @@ fn levels(reply: &pb::TxnResponse) -> usize {
 #[test]
 fn transactions_of_a_log_are_applied_at_any_depth_that_etcd_knows() {
     let apply = || {
-        // Each transaction needs two messages, and so does the put. The outermost transaction is not in an
-        // operation, but in the entry, which is a message too.
+        // Each transaction adds two levels of protobuf nesting, and so does the put. The outermost transaction is not
+        // in an operation, but in the entry, which is a message too.
         let deepest = (proto::DEPTH_MAX - 2) / 2;
         for depth in [100, 129, deepest] {
             let (mut machine, entry) = (Machine::new(), nested(depth));
@@ -134,8 +134,7 @@ fn a_refused_transaction_changes_nothing() {
     assert_eq!(machine.rows(), before);
 }
 
-/// The gap in contract/semantics.md 3.6: the rule about duplicate keys ignores a delete up to the end of all
-/// keys.
+/// The gap in contract/semantics.md 3.6: the duplicate-key check ignores a delete with an open-ended range.
 #[test]
 fn a_put_keeps_nothing_of_a_key_deleted_in_its_transaction() {
     let mut machine = Machine::new();
@@ -146,8 +145,8 @@ fn a_put_keeps_nothing_of_a_key_deleted_in_its_transaction() {
     assert_eq!(machine.rows(), [("k".to_string(), String::new(), 1)], "created again without a value");
 }
 
-/// Every member applies a transaction, but only one sends a reply. The others must not read its ranges, and neither may
-/// a replay after a restart.
+/// Every member applies a transaction, but only one sends a reply. The other members must not read its ranges, and
+/// neither may a replay after a restart.
 #[test]
 fn nothing_is_read_for_replies_without_a_caller() {
     use pb::response_op::Response;

@@ -1,4 +1,4 @@
-//! Requests of the v2 API that members of etcd 3.5 and older write for themselves.
+//! Requests of the v2 API that members of etcd 3.5 and older propose internally.
 
 use bytes::Bytes;
 use cluster::{V2Metadata, V2Request};
@@ -8,9 +8,9 @@ use super::{Applied, Done, Reply, done};
 use crate::{State, Unread};
 
 impl State {
-    /// Applies an entry that is not a request of the current API; `error` contains the reason. Like in etcd
-    /// 3.6, member names and the cluster version take effect, so that the database stays equal to that of 3.5
-    /// members.
+    /// Applies an entry that is not a request of the current API; `error` says why it could not be decoded as one. Like
+    /// in etcd 3.6, member names and the cluster version take effect, so that the database stays identical to a 3.5
+    /// member's database.
     pub(super) fn apply_v2(&mut self, data: &Bytes, error: &impl ToString) -> Result<Applied, String> {
         let error = error.to_string();
         let Some(request) = V2Request::parse(data) else {

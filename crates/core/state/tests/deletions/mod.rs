@@ -9,7 +9,7 @@ use crate::{
     support::{Machine, delete, grant, put, put_with, revoke, single, txn},
 };
 
-/// More keys than two parts delete.
+/// Enough keys that deleting them takes more than two parts.
 const KEYS: usize = 2_500;
 
 /// A machine with many keys of lease 7, and another key.
@@ -24,7 +24,7 @@ fn filled(limits: Limits) -> Machine {
     machine
 }
 
-/// Applies `request` in parts, and checks that readers do not see them.
+/// Applies `request` in parts, and checks that readers do not see the partial changes.
 fn apply_unseen(machine: &mut Machine, request: InternalRaftRequest) -> state::Applied {
     let before = (machine.revision(), machine.rows());
     let mut parts = 1;

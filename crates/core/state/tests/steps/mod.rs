@@ -221,7 +221,7 @@ fn a_sort_keeps_only_the_best_rows_and_is_refused_without_memory() {
     let best = machine.state.range(&by_value(1)).unwrap();
     assert_eq!((best.rows.last_key().unwrap().unwrap(), best.more, best.count), ("k27".into(), true, 100));
 
-    // The entry has its effect, whatever happens to its reply.
+    // The entry takes effect even if its reply cannot be built.
     let sort = pb::RequestOp { request: Some(Request::RequestRange(by_value(0))) };
     let applied = machine.apply(txn(vec![], vec![sort, delete("k", "l")], vec![]));
     assert_eq!(applied.changes.len(), 100);
