@@ -25,7 +25,7 @@ pub enum Effect {
         /// The reply.
         frame: Frame,
     },
-    /// Like [`Effect::Send`], for each of its frames.
+    /// Like [`Effect::Send`], for each frame of the `FanOut`.
     FanOut(FanOut),
     /// Call [`HistoryQuery::view`] immediately, pass the result to [`HistoryQuery::read`] on another
     /// thread, and call [`crate::Hub::history_read`]. At most one read of either kind is running.
@@ -60,14 +60,14 @@ pub struct HistoryQuery {
 /// Whether a read of history returns complete revisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Extent {
-    /// It ends after the first complete revision that reaches one of the limits, or before a large one.
+    /// The read ends after the first complete revision that reaches one of the limits, or before a large revision.
     Revisions {
         /// A revision with more rows is large.
         large_rows: usize,
-        /// The same for the size of its rows.
+        /// A revision whose rows exceed this size is also large.
         large_bytes: usize,
     },
-    /// It returns a part of a single revision, and ends at one of the limits.
+    /// The read returns a part of a single revision, and ends at one of the limits.
     Part {
         /// The first sub revision.
         from_sub: i64,

@@ -113,7 +113,8 @@ impl Event {
         if self.prev != Prev::Unknown {
             return None;
         }
-        // This is the result of a read at the previous revision.
+        // The previous pair is what a read at the previous revision returns, so there is none if that revision is
+        // compacted.
         let found = if main - 1 < compacted { None } else { rows.prev(self.key(), main) };
         if found.is_none() {
             self.prev = Prev::Absent;
@@ -199,7 +200,7 @@ pub(crate) type Mark = (usize, u32);
 /// Splits encoded events into parts that stay below `limit` when `head_len` bytes are added. Each part
 /// contains at least one event. Returns the parts with their numbers of events.
 ///
-/// `marks`, in ascending order, only save time: a walk over a million events takes 50 ms.
+/// `marks` must be in ascending order. They are only an optimization: scanning a million events takes 50 ms.
 pub(crate) fn split(body: &Bytes, marks: &[Mark], head_len: usize, limit: usize) -> Vec<(Bytes, u32)> {
     let (mut parts, mut marks) = (Vec::new(), marks.iter().peekable());
     let (mut start, mut count, mut at, mut earlier) = (0, 0, 0, 0);
@@ -224,7 +225,8 @@ pub(crate) fn split(body: &Bytes, marks: &[Mark], head_len: usize, limit: usize)
     parts
 }
 
-/// Length of the first event in `entries`, including its tag. This crate has encoded them.
+/// Length of the first event in `entries`, including its tag. The entries were encoded by this crate, so they are
+/// valid.
 fn entry_len_at(entries: &[u8]) -> usize {
     let mut rest = &entries[1..];
     let len = prost::encoding::decode_varint(&mut rest).expect("an entry that was encoded here");

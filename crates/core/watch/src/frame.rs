@@ -1,4 +1,4 @@
-//! Encoded replies: a short head for each watcher, and a body that many watchers share.
+//! Encoded replies: a short per-watcher prefix (the head), and a body that many watchers share.
 
 use bytes::Bytes;
 use prost::encoding::encoded_len_varint;
@@ -203,7 +203,7 @@ impl FanOut {
         FanOut { shared: Frame::with_events(header, body, events), watchers: SmallVec::new() }
     }
 
-    /// Whether it has this header, and these events in the same place in memory.
+    /// Whether this `FanOut` has the same header, and its body is the same buffer as `body`.
     pub(crate) fn has(&self, header: &Head, body: &Bytes) -> bool {
         std::ptr::eq(&self.shared.body[..], &body[..]) && self.shared.head() == &header.bytes[..header.len()]
     }

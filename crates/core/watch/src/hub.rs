@@ -199,8 +199,8 @@ impl Hub {
         }
     }
 
-    /// Records that a leader's snapshot has replaced the store. Everything that watchers lack is read from
-    /// the new store (contract/semantics.md 5.19), and no watcher receives older revisions again.
+    /// Records that a leader's snapshot has replaced the store. Every event that watchers have not received is read
+    /// from the new store (contract/semantics.md 5.19), and no watcher receives older revisions again.
     pub fn reset(&mut self, head: i64, compacted: i64) {
         self.assert_notified();
         let next_rev = self.head + 1;
@@ -216,8 +216,8 @@ impl Hub {
         self.compacted(compacted);
     }
 
-    /// Moves a watcher to the right state after the head has jumped. A synced watcher has received everything
-    /// below `next_rev`.
+    /// Updates a watcher's state after a reset has changed the head revision. If the watcher was synced, it has
+    /// received everything below `next_rev`.
     fn reset_watcher(&mut self, slot: Slot, next_rev: i64) {
         let watcher = &mut self.registry.watchers[slot];
         match watcher.state {

@@ -29,7 +29,7 @@ impl Lagging {
         self.by_revision.len() - self.gathers
     }
 
-    /// Adds a watcher, which thereby falls behind.
+    /// Adds a watcher and marks it as lagging.
     pub(crate) fn insert(&mut self, slot: Slot, watcher: &mut Watcher, wait: Wait) {
         let lag = match wait {
             Wait::ThisTurn => Lag::Turn(self.turn),
@@ -73,7 +73,7 @@ impl Lagging {
     /// The watcher that is furthest behind among those that can be served, regardless of their turns.
     pub(crate) fn furthest_ready(&self) -> Option<Slot> {
         let (turn, next_rev, slot) = *self.turns.first()?;
-        // There are at most two turns.
+        // `turns` holds at most two distinct turn numbers.
         let later = self.turns.range((turn + 1, i64::MIN, 0)..).next();
         Some(later.filter(|(_, later_rev, _)| *later_rev < next_rev).map_or(slot, |(_, _, slot)| *slot))
     }
@@ -108,7 +108,7 @@ impl Lagging {
     }
 }
 
-/// What an added watcher waits for.
+/// The condition that a newly added watcher waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wait {
     /// Its turn, which is the current one.

@@ -7,8 +7,8 @@
 //! Each watcher has a number `next_rev`: all events below it were sent, or were not requested. It never
 //! decreases, which is checked before each reply. A watcher is in one of two states:
 //! - *synced*: it has received everything up to the hub's head, which is the newest recorded revision.
-//!   [`Hub::record`] and [`Hub::notify`] send it one reply for all changes that were applied together.
-//!   Watchers of a range share the encoded events; only the short head of a reply is their own.
+//!   [`Hub::record`] and [`Hub::notify`] send it one reply for all changes that were applied together. Watchers of a
+//!   range share the encoded events; only the short prefix of a reply is encoded per watcher.
 //! - *lagging*: it starts in the past, or its stream is too slow. It has no queued events. [`Hub::catch_up`]
 //!   serves it with the revisions in memory, or requests a slice of history, which serves all watchers whose
 //!   `next_rev` is in it. A watcher that reaches the head becomes synced in the same call.
@@ -18,7 +18,7 @@
 //! restrict, and never delays applying. If the history that a watcher needs is compacted, the watcher is
 //! cancelled. Events are never skipped.
 //!
-//! A revision with very many changes is never handled at once: its replies are built incrementally.
+//! A revision with very many changes is never handled in one step: its replies are built incrementally.
 //!
 //! A stream can *gather* events: its watchers fall behind on purpose, and catch up at intervals.
 //!

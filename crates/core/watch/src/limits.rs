@@ -15,8 +15,8 @@ pub struct Limits {
     /// Queue size that a stream is allowed even when `queued_bytes_max` is reached. An idle stream always accepts one
     /// reply, so that fast readers never wait for slow readers.
     pub stream_bytes_floor: usize,
-    /// Maximum for all streams together. It can be exceeded by the minimum size and one reply for each
-    /// stream. Bytes that streams share count for each stream.
+    /// Maximum for all streams together. Each stream can exceed it by `stream_bytes_floor` plus one reply. Bytes that
+    /// streams share count for each stream.
     pub queued_bytes_max: usize,
     /// Size of the newest revisions that stay in memory for watchers that are slightly behind.
     pub recent_bytes_max: usize,
@@ -29,8 +29,8 @@ pub struct Limits {
     /// Number of previous rows that are read immediately for one revision, or for the revisions in memory. If
     /// more are needed, another thread reads them while the watchers wait.
     pub prev_rows_inline_max: usize,
-    /// Size of the previous rows that are read for a slice, for one revision, or for the revisions in memory. On
-    /// another thread, a single revision may exceed it.
+    /// Size of the previous rows that are read for a slice, for one revision, or for the revisions in memory. When
+    /// another thread reads them, a single revision may exceed this limit.
     pub prev_bytes_max: usize,
     /// Size of one reply to a watcher that is behind. A single revision may be larger.
     pub reply_bytes_max: usize,
@@ -49,13 +49,14 @@ pub(crate) const LOOK_BACK_REVISIONS: i64 = 1000;
 /// Up to this number of ranges, each change of a slice is compared with all of them. With more, the index of
 /// all ranges is used.
 pub(crate) const COMPARED_RANGES_MAX: usize = 16;
-/// Number of ranges for which the replies of a large revision are made together. Each change may be in all of them.
+/// Maximum number of watched ranges whose replies for a large revision are built together. Each change may fall into
+/// all of these ranges.
 pub(crate) const LARGE_RANGES_MAX: usize = 64;
 /// Longest time for which a stream can gather events.
 pub(crate) const GATHERED_MAX: Duration = Duration::from_secs(10);
-/// Capacity for matches that is kept between revisions.
+/// Capacity of the list of matched events that is retained between revisions.
 pub(crate) const HITS_KEPT: usize = 4096;
-/// Number and size of the rows per read for the rest of a revision.
+/// Row and byte limits for each extra read that completes a revision after the query's limits are reached.
 pub(crate) const REST_ROWS: usize = 256;
 pub(crate) const REST_BYTES: usize = 1 << 20;
 

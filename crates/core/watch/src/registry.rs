@@ -64,7 +64,7 @@ impl Registry {
         self.join(slot, List::Synced);
     }
 
-    /// Marks a lagging watcher whose history is compacted. Only its id remains in use.
+    /// Marks a lagging watcher as cancelled because its history is compacted. Only its id remains in use.
     pub(crate) fn compact(&mut self, slot: Slot) {
         self.unlist(slot);
         self.watchers[slot].state = State::Compacted;

@@ -45,7 +45,7 @@ pub struct Create {
     pub fragment: bool,
 }
 
-/// The meaning of an empty key.
+/// The key that an empty key stands for.
 const SMALLEST_KEY: &[u8] = &[0];
 
 impl Request {
@@ -91,7 +91,7 @@ impl Create {
         }
     }
 
-    /// Like `range_wanted`, but copied, because watchers exist longer than the network buffer.
+    /// Like `range_wanted`, but copied, because watchers outlive the network buffer.
     pub(crate) fn range_owned(&self) -> KeyRange {
         let range = self.range_wanted();
         KeyRange::new(Bytes::copy_from_slice(&range.key), Bytes::copy_from_slice(&range.end))

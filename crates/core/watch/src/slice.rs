@@ -158,8 +158,8 @@ pub enum HistoryError {
 /// The newest revisions up to the head, limited in size. Most watchers that are behind need only these.
 #[derive(Debug)]
 pub(crate) struct Recent {
-    /// `to` is the hub's head. Contains no previous rows between calls, because these can be much larger than
-    /// the rows.
+    /// `to` is the hub's head. Contains no previous rows between calls, because previous rows can be much larger than
+    /// the changes themselves.
     pub(crate) slice: Slice,
     /// Total size of the batches.
     bytes: usize,

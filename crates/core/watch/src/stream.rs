@@ -36,7 +36,7 @@ pub(crate) struct Stream {
     pub(crate) progress_interval: Duration,
     /// The time of the next progress tick. Invariant: the hub's `ticks` contains it.
     pub(crate) next_tick: Moment,
-    /// How long events are gathered; zero if they are sent at once.
+    /// How long events are gathered; zero if they are sent immediately.
     pub(crate) gather: Duration,
     /// When gathered events may be sent.
     pub(crate) next_release: Moment,
@@ -57,7 +57,7 @@ pub(crate) struct Outbox {
     pub(crate) streams: Slab<Stream>,
     pub(crate) effects: Vec<Effect>,
     pub(crate) facts: HeaderFacts,
-    /// The part that all headers with these facts share.
+    /// The encoded prefix shared by all headers with the current `HeaderFacts`.
     pub(crate) begun: Head,
     pub(crate) limits: Limits,
     /// The sum of `queued` of all streams.
@@ -127,7 +127,8 @@ impl Outbox {
         self.events_total += events as u64;
     }
 
-    /// Queues events in one frame. If the previous watcher got the same events, this watcher is only added to a list.
+    /// Queues events in one frame. If the previous watcher got the same events, this watcher is just added to the same
+    /// `FanOut`.
     fn fan_out(&mut self, watcher: &Watcher, header: Head, body: &Bytes, count: u32) {
         if !matches!(self.effects.last(), Some(Effect::FanOut(last)) if last.has(&header, body)) {
             self.effects.push(Effect::FanOut(FanOut::new(header, body.clone(), count)));
@@ -142,7 +143,8 @@ impl Outbox {
         self.send_split(watcher, header, body, count, |head_len, limit| split(body, &[], head_len, limit));
     }
 
-    /// Like [`Outbox::send_events`]. `fragments` returns what [`split`] does for its arguments.
+    /// Like [`Outbox::send_events`]. `fragments` must return the same result as [`split`] for the given head length and
+    /// limit.
     #[inline]
     pub(crate) fn send_split(
         &mut self,

@@ -41,7 +41,7 @@ pub(crate) enum State {
     Compacted,
 }
 
-/// What a lagging watcher waits for.
+/// The condition that a lagging watcher waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lag {
     /// Its turn. Lower numbers are served first.

@@ -30,8 +30,8 @@ pub(super) enum Job {
 }
 
 impl Hub {
-    /// Serves watchers that are behind, as far as possible without the disk, and requests at most one read
-    /// for the others. Must be called once per round of inputs. It costs nothing if no watcher is behind, and
+    /// Serves watchers that are behind, as far as possible without the disk, and requests at most one read for the
+    /// remaining watchers. Must be called once per round of inputs. It costs nothing if no watcher is behind, and
     /// otherwise reads the revisions in memory at most once.
     ///
     /// # Errors
@@ -115,9 +115,9 @@ impl Hub {
         self.last_job
     }
 
-    /// Serves watchers that only need the revisions in memory. If few previous rows are needed, and none from the
-    /// disk, they are read immediately, so that these watchers reach the moving head. Otherwise the missing rows are
-    /// returned.
+    /// Serves watchers that only need the revisions in memory. If only a few previous rows are needed and all are in
+    /// memory, they are read immediately, so that these watchers can catch up while writes continue. Otherwise the
+    /// missing rows are returned.
     pub(super) fn serve_recent(&mut self, rows: &impl PrevRows) -> Result<Vec<Missing>, MvccError> {
         if !self.registry.lagging.has_ready() {
             return Ok(Vec::new());
@@ -183,8 +183,9 @@ impl Hub {
 
     /// Requests the changes for the next watcher, starting up to [`LOOK_BACK_REVISIONS`] earlier.
     fn read_history(&mut self) {
-        // Every second read is for the watcher that is furthest behind. It serves all others on its way, so
-        // that many watchers at different revisions need one more pass, not one each.
+        // Every second read is for the watcher that is furthest behind. As that watcher advances, the same reads serve
+        // all watchers that it reaches. Many watchers at different revisions thus need one extra pass over the history,
+        // not one pass each.
         self.sweeps = !self.sweeps;
         let furthest = self.registry.lagging.furthest_ready().filter(|_| self.sweeps);
         let Some(leader) = furthest.or_else(|| self.registry.lagging.first()) else { return };
@@ -206,7 +207,7 @@ impl Hub {
         self.outbox.effects.push(Effect::ReadHistory(query));
     }
 
-    /// Requests the missing rows of `slice`, and truncates the slice where they become too many.
+    /// Requests the missing rows of `slice`, and truncates the slice at the point where these rows exceed the limit.
     fn read_rows(&mut self, mut slice: Slice, mut missing: Vec<Missing>) {
         let first = missing[0].main;
         let of_first = missing.iter().take_while(|missing| missing.main == first);

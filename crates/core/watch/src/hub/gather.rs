@@ -1,4 +1,4 @@
-//! Streams that receive their events together, at intervals.
+//! Streams that gather events: they receive their events in batches, at intervals.
 //!
 //! The first event makes the watchers of such a stream fall behind. Until the stream is released, further
 //! changes cost as little as unwatched changes, and nothing is queued. Then the watchers catch up,
@@ -54,8 +54,8 @@ impl Gathering {
 }
 
 impl Hub {
-    /// From now on, a stream receives its events together, with at least this interval between them, unless
-    /// many are waiting. Unknown streams are ignored.
+    /// From now on, a stream receives its events in batches, at least `interval` apart unless many events are waiting.
+    /// Unknown streams are ignored.
     pub fn gather(&mut self, stream: StreamId, interval: Duration) {
         if let Some(slot) = self.by_id.get(&stream) {
             self.outbox.streams[*slot].gather = interval.min(GATHERED_MAX);
@@ -79,8 +79,8 @@ impl Hub {
         }
     }
 
-    /// Sends all gathered events. Must be called before [`Hub::compacted`], so that gathering does not cost a
-    /// watcher its history. `rows` is the store after the compaction.
+    /// Sends all gathered events. Must be called before [`Hub::compacted`], so that no watcher is cancelled merely
+    /// because its events were held back. `rows` is the store after the compaction.
     ///
     /// # Errors
     /// As [`Hub::catch_up`].
@@ -96,7 +96,7 @@ impl Hub {
         Ok(())
     }
 
-    /// Ends gathering early where memory requires it.
+    /// Releases gathered events early if they are about to be evicted from memory.
     pub(super) fn release_if_full(&mut self) {
         if self.gathering.is_full(&self.outbox.limits) {
             self.resume_gathered();

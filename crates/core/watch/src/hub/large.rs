@@ -1,5 +1,5 @@
-//! Large revisions, such as the deletion of a million keys. A watcher receives all its events of a revision in one
-//! reply, or in fragments without anything between them, so that reply is built incrementally.
+//! Large revisions, such as the deletion of a million keys. A watcher must receive all its events of a revision in one
+//! reply, or in consecutive fragments. For a large revision, that reply is built incrementally.
 //!
 //! The watchers of such a revision fall behind, and its changes are then read twice from the history. The first pass
 //! adds up the size of each reply, which needs no previous rows. The second pass encodes the replies for which there is
@@ -30,10 +30,10 @@ use crate::{
 const TOO_LARGE: &str = "mainstay: the events of a revision need more memory than is free for watchers; list the keys \
                          again, or watch without prev_kv";
 
-/// The minimum distance between two marks of a reply, in bytes.
+/// The minimum distance between two `Mark`s (recorded event offsets) in a reply, in bytes.
 const MARK_BYTES: usize = 16 << 10;
 
-/// The replies for one large revision, for the watchers that needed it at the beginning.
+/// The replies for one large revision, for the watchers that were waiting for this revision when building began.
 #[derive(Debug)]
 pub(super) struct Large {
     main: i64,
@@ -66,12 +66,12 @@ struct Encoded {
     body: Bytes,
     events: u32,
     marks: Vec<Mark>,
-    /// Its fragments, by the length of their heads.
+    /// The body split into fragments, cached by the length of the frame's `Head`, which affects the split points.
     fragments: BTreeMap<usize, Vec<(Bytes, u32)>>,
 }
 
 impl Large {
-    /// Calls `each` for the replies that contain an event.
+    /// Calls `each` for the replies that include `event`.
     fn for_replies(&mut self, event: &Event, mut each: impl FnMut(&mut Reply)) {
         self.index.matches(event.key(), |group, _| {
             let replies = self.replies.get_mut(&group).into_iter().flatten();
@@ -118,7 +118,7 @@ impl Large {
     }
 
     /// Encodes the waiting events up to the first one whose previous row is not read. Returns the rows to read next,
-    /// of about `bytes_max`.
+    /// about `bytes_max` in total.
     fn encode(&mut self, bytes_max: usize) -> Vec<RowRef> {
         let main = self.main;
         while let Some((event, _)) = self.waiting.pop_front_if(|(_, unread)| unread.is_none()) {
@@ -215,7 +215,7 @@ impl Hub {
         }
     }
 
-    /// Handles the next part of the revision, which is empty at its end.
+    /// Handles the next part of the revision, or the end of the revision if the part is empty.
     pub(super) fn part_read(&mut self, mut large: Box<Large>, chunk: HistoryChunk, rows: &impl PrevRows) {
         let Some(last_sub) = chunk.last_sub else {
             let limits = self.outbox.limits;
@@ -245,7 +245,7 @@ impl Hub {
             (event.prev, *unread) = (Prev::Row(value), None);
         }
         if large.main - 1 < self.compacted {
-            // The other rows may have been deleted since they were looked up.
+            // The rows that are still unread may have been deleted since they were looked up.
             for (event, unread) in large.waiting.iter_mut().filter(|(_, unread)| unread.is_some()) {
                 (event.prev, *unread) = (Prev::Absent, None);
             }
@@ -310,7 +310,8 @@ impl Hub {
     ) {
         self.registry.take_turn(slot);
         let watcher = &mut self.registry.watchers[slot];
-        // A large body occupies its memory anyway, and rebuilding it would be slow.
+        // A large body is queued even if the stream is full: its memory is already allocated, and rebuilding it would
+        // be slow.
         let is_large = body.len() > self.outbox.limits.stream_bytes_max;
         if *events > 0 {
             if !is_large && !self.outbox.takes_events(watcher.stream) {

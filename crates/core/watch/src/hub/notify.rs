@@ -39,7 +39,7 @@ pub(super) struct Fresh {
 /// The indexes of a batch and of an event.
 type Place = (u32, u32);
 
-/// Most groups have few events at a time, which need no allocation.
+/// Stored inline, because most groups have only a few events at a time.
 type Places = SmallVec<[Place; 4]>;
 
 /// An event for the synced watchers of a group.
@@ -158,7 +158,8 @@ impl Hub {
         fresh: &mut Fresh,
         rows: &impl PrevRows,
     ) -> Result<(), MvccError> {
-        // By options and first event. Watchers with a start in the future begin later than others.
+        // Encoded events, keyed by options and first event. The first event differs for watchers with a future start
+        // revision.
         let mut made: SmallVec<[(Options, usize, GroupEvents); 1]> = SmallVec::new();
         let mut fallen: Vec<(Slot, i64, Wait)> = Vec::new();
         for &slot in &self.registry.index.group(hits[0].group).synced {
@@ -280,7 +281,7 @@ impl Fresh {
         if self.batches.len() == 1 && !limits.are_few(found.iter().map(|(_, row)| row)) {
             return Ok(false);
         }
-        // All are tried, so that the disk reads the missing ones at the same time.
+        // Try every row even after a miss, so that the disk reads the uncached rows in parallel.
         let mut has_all = true;
         for (place, row) in found {
             let prev = Prev::fetch(&row, rows)?;

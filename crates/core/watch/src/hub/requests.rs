@@ -125,7 +125,7 @@ impl Hub {
         slot
     }
 
-    /// What a watcher of this stream must wait for if it falls behind now.
+    /// The condition that a watcher of this stream must wait for if it falls behind now.
     pub(super) fn wait_on(&mut self, stream: Slot) -> Wait {
         if self.outbox.takes_events(stream) { Wait::ThisTurn } else { Wait::Stream }
     }

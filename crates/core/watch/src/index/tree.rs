@@ -29,7 +29,7 @@ struct Node {
     reach: Slot,
 }
 
-/// Ranges of more than one key, each mapped to a number.
+/// Ranges of more than one key, each mapped to a `u32` value.
 #[derive(Debug)]
 pub(crate) struct IntervalTree {
     nodes: Slab<Node>,
@@ -57,7 +57,7 @@ fn end_of(range: &KeyRange) -> Option<Bytes> {
 }
 
 impl IntervalTree {
-    /// The number of exactly this range.
+    /// The value stored for exactly this range.
     pub(crate) fn find(&self, range: &KeyRange) -> Option<u32> {
         let end = end_of(range);
         let mut at = self.root;
@@ -86,7 +86,7 @@ impl IntervalTree {
         self.root = self.remove_below(self.root, &range.key, &end_of(range));
     }
 
-    /// Calls `found` with the number of each range that contains `key`, sorted by (start, end).
+    /// Calls `found` with the value of each range that contains `key`, sorted by (start, end).
     pub(crate) fn stab(&self, key: &[u8], found: &mut impl FnMut(u32)) {
         self.stab_below(self.root, key, found);
     }

@@ -29,8 +29,7 @@ const WATCH_IDS: i64 = 6;
 /// This stream gathers events.
 const GATHERS: u64 = 1;
 const GATHERED: Duration = Duration::from_millis(100);
-/// More than the largest reply in these tests, which contains one revision or 800 bytes of rows, with
-/// previous pairs.
+/// Larger than the largest reply in these tests, which contains one revision or 800 bytes of rows, with previous pairs.
 const REPLY_BYTES: usize = 3000;
 
 /// The next action.
