@@ -28,13 +28,13 @@ use crate::{
 pub(crate) struct Remote {
     /// The `APIService`.
     pub(crate) object: Value,
-    /// An error if the authorities in the object are invalid.
+    /// The TLS configuration, or an error if the object's CA bundle is invalid.
     tls: Result<Arc<ClientConfig>, String>,
     /// The server's most recent discovery response. It is kept when the object changes.
     documents: Arc<Mutex<Option<Arc<Documents>>>>,
 }
 
-/// How a remote server describes itself.
+/// The discovery and OpenAPI documents of a remote server.
 #[derive(Debug)]
 pub(crate) struct Documents {
     /// Its `APIResourceList`.

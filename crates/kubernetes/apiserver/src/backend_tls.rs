@@ -24,7 +24,7 @@ impl BackendTls {
         let unchecked_kubelets =
             Trust::Everybody.config(identity).map_err(flagged("kubelet-client-certificate"))?;
         let kubelets = settings.kubelets.ca.as_ref().map_or(Ok(Arc::clone(&unchecked_kubelets)), |path| {
-            // An empty file would mean the system's CAs.
+            // The appended newline keeps an empty file from being interpreted as "use the system's CAs".
             Trust::Pem((files::text(path).map_err(|error| error.to_string())? + "\n").as_bytes())
                 .config(identity)
         });

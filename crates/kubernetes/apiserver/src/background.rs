@@ -43,7 +43,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The shortest time between two updates of the node authorizer.
 const INDEX_PAUSE: Duration = Duration::from_millis(10);
 
-/// Runs all background tasks on other threads, until the store is lost.
+/// Runs all background tasks on other threads, until the connection to the store is lost.
 pub(crate) async fn run(engine: &Arc<Engine>) {
     let own = Arc::clone(engine);
     let job = async move || {
@@ -54,20 +54,21 @@ pub(crate) async fn run(engine: &Arc<Engine>) {
     let _ = engine.workers.run_beside(job).await;
 }
 
-/// Creates the system objects. Then follows the store until it is lost.
+/// Creates the system objects. Then watches the store until the connection is lost.
 async fn maintain(engine: Arc<Engine>) {
     let (state, changes) = engine.store.cache.follow(&BUSY);
     let mut position = state.revision();
     drop(state);
     refresh(&engine, [true; 3]);
     let is_ready = begin(&engine, &mut position).await;
-    // The controllers have another thread, so that their work does not delay roles and definitions.
+    // The controllers run on a separate thread, so that their work does not delay updates to RBAC roles and CRDs.
     let own = Arc::clone(&engine);
     let controllers = async move || {
         controllers::run(&own).await;
         Ok(())
     };
-    // The cause may be a policy or a webhook. Roles must take effect meanwhile, so that an administrator can remove it.
+    // Creating the system objects may fail because of an admission policy or webhook. RBAC changes must take effect
+    // during the retries, so that an administrator can remove that policy or webhook.
     let retry = async {
         let (mut is_ready, mut position) = (is_ready, position);
         while !is_ready {
@@ -92,7 +93,8 @@ async fn maintain(engine: Arc<Engine>) {
     }
 }
 
-/// Returns when a store of `--etcd-servers-overrides` is lost. Its stale cache would otherwise still be served.
+/// Returns when the connection to a store in `--etcd-servers-overrides` is lost. Its stale cache would otherwise still
+/// be served.
 async fn loss_of_other_store(engine: &Engine) {
     while engine.store.all().count() > 1 {
         match engine.store.follow_changes(&BUSY).next().await {
@@ -105,7 +107,8 @@ async fn loss_of_other_store(engine: &Engine) {
     std::future::pending::<()>().await;
 }
 
-/// Follows pods and volumes for the node authorizer, on a thread of its own. Returns when the store is lost.
+/// Indexes pods and volumes for the node authorizer, on a dedicated thread. Returns when the connection to the store is
+/// lost.
 async fn index_nodes(engine: &Arc<Engine>) {
     if engine.access.authorizers.nodes.is_none() {
         return std::future::pending().await;
@@ -116,7 +119,7 @@ async fn index_nodes(engine: &Arc<Engine>) {
         own.index_nodes();
         let indexed = Instant::now();
         match changes.next().await {
-            // A timer would also wake the thread of the store.
+            // Blocks this thread instead of using an async timer, which would also wake the store's thread.
             Ok(_) | Err(Error::Compacted { .. }) => {
                 thread::sleep(INDEX_PAUSE.saturating_sub(indexed.elapsed()));
             }
@@ -127,7 +130,8 @@ async fn index_nodes(engine: &Arc<Engine>) {
     let _ = engine.workers.run_beside(job).await;
 }
 
-/// Tries to create the system objects, and returns whether they exist. Definitions and roles up to `position` are in effect.
+/// Tries to create the system objects, and returns whether they exist. `position` is the revision up to which CRDs and
+/// RBAC roles are in effect.
 async fn begin(engine: &Arc<Engine>, position: &mut Revision) -> bool {
     if let Err(status) = system::make(engine).await {
         if engine.readiness.start_failure().as_ref() != Some(&status.message) {
@@ -147,9 +151,9 @@ async fn begin(engine: &Arc<Engine>, position: &mut Revision) -> bool {
     true
 }
 
-/// Applies changes of definitions, roles and flow schemas until the connection to the store is lost.
+/// Applies changes to CRDs, RBAC roles and flow schemas until the connection to the store is lost.
 async fn follow(engine: &Engine, mut changes: Follower, position: Revision) {
-    // Changes of each part of `Concerned` up to these revisions are applied.
+    // For each element of `Concerned`, the revision up to which changes have been applied.
     let mut applied = [position; 3];
     loop {
         match changes.next().await {
@@ -191,7 +195,7 @@ fn tidy_quotas(engine: &Engine) {
     }
 }
 
-/// Whether a change affects definitions or API services, rights, and flow control.
+/// Three flags: whether a change affects CRDs or API services, RBAC, and flow control.
 type Concerned = [bool; 3];
 
 fn concerns(engine: &Engine, events: &[Arc<Event>]) -> Concerned {
@@ -217,7 +221,7 @@ pub(crate) fn all(engine: &Engine, resource: &Resource, namespace: &str) -> Vec<
     summaries(engine, resource, namespace, |object| object).0
 }
 
-/// Like [`all`], but keeps only a summary of each object, since their trees are large. Also counts the objects that
+/// Like [`all`], but keeps only a summary of each object, since decoded objects are large. Also counts the objects that
 /// cannot be decoded.
 fn summaries<T>(
     engine: &Engine,
@@ -240,7 +244,7 @@ fn summaries<T>(
     (objects, unreadable)
 }
 
-/// The custom resources of all definitions. `resource` is the CRD resource itself.
+/// The custom resources of all CRDs. `resource` is the CRD resource itself.
 fn custom(engine: &Engine, catalog: &Catalog, resource: &Resource) -> Vec<Resource> {
     let mut known = by_definition(catalog);
     let prefix = engine.store.prefix_of(&resource.storage, "");
@@ -260,8 +264,8 @@ fn custom(engine: &Engine, catalog: &Catalog, resource: &Resource) -> Vec<Resour
     custom
 }
 
-/// The custom resources that are served now, by the name and the revision of their definition. They are reused while
-/// their definition is unchanged, since compiling schemas is slow.
+/// The custom resources that are served now, keyed by the name and revision of their CRD. They are reused while the CRD
+/// is unchanged, since compiling schemas is slow.
 fn by_definition(catalog: &Catalog) -> BTreeMap<&(String, i64), Vec<Resource>> {
     let mut known: BTreeMap<_, Vec<Resource>> = BTreeMap::new();
     let versions = catalog.groups.iter().flat_map(|group| &group.versions);

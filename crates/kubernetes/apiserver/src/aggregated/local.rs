@@ -1,4 +1,4 @@
-//! The `APIService` objects for what this server serves itself. Installers wait for them.
+//! The `APIService` objects for the group versions that this server serves itself. Installers wait for them.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,8 @@ use crate::{catalog::Catalog, tables::rows};
 
 pub(crate) const GROUP: &str = "apiregistration.k8s.io";
 pub(crate) const PLURAL: &str = "apiservices";
-/// `onstart` for built-in versions, which are created at startup, and `true` for versions that follow their CRDs.
+/// The label's value is `onstart` for built-in versions, which are created at startup, and `true` for versions that are
+/// kept in sync with their CRDs.
 pub(crate) const MANAGED: &str = "kube-aggregator.kubernetes.io/automanaged";
 const PRIORITIES: &str = include_str!("../../data/priorities.tsv");
 const CUSTOM_PRIORITIES: [u32; 2] = [1000, 100];

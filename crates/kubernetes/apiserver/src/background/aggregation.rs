@@ -1,4 +1,4 @@
-//! Writes the rules of the cluster roles that an aggregated role selects into that role.
+//! Cluster role aggregation: copies the rules of the selected cluster roles into the aggregated role.
 
 use kube_access::{
     Cluster,
@@ -53,7 +53,8 @@ async fn update(engine: &Engine, name: &str, members: &[String]) -> Result<()> {
     cleaning::patch(&call, &json!({"metadata": cleaning::exactly(&stored), "rules": rules})).await.map(drop)
 }
 
-/// Whether a client wrote the rules. As in Kubernetes, they stay until the role selects other rules.
+/// Whether a client wrote the role's rules. As in Kubernetes, such rules stay until aggregation yields at least one
+/// rule.
 fn has_own_rules(role: ClusterRole<'_>) -> bool {
     let mut owners = role.metadata().managed_fields().iter();
     owners.any(|owner| {

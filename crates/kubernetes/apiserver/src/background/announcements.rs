@@ -17,7 +17,8 @@ use crate::{
 const NAMESPACE: &str = "kube-system";
 const AUTHENTICATION: &str = "extension-apiserver-authentication";
 const TRACKING: &str = "kube-apiserver-legacy-service-account-token-tracking";
-/// The interval between checks of the files and the objects, and the delay after a failure.
+/// `PAUSE` is the interval between checks of the files and the objects. `SHORT_PAUSE` is the retry delay after a
+/// failure.
 const PAUSE: Duration = Duration::from_secs(30);
 const SHORT_PAUSE: Duration = Duration::from_secs(1);
 
@@ -60,7 +61,7 @@ async fn announce(engine: &Engine) -> Result<()> {
     cleaning::change(engine, resource, &target, &patch).await
 }
 
-/// Adds this server's trust settings to the stored data, since servers differ during a CA rotation.
+/// Adds this server's trust settings to the stored data, since servers trust different CAs during a CA rotation.
 fn trust(engine: &Engine, old: &Value) -> Result<Value> {
     let (proxy, mut data) = (&engine.settings.front_proxy, Map::new());
     let stored = |key: &str| old[key].as_str().unwrap_or_default();

@@ -15,7 +15,7 @@ use crate::{
     engine::{self, Engine},
 };
 
-/// The pause between rounds when all servers respond, and when some do not.
+/// The interval between checks: `PAUSE` when all servers respond, and `SHORT_PAUSE` when some do not.
 const PAUSE: Duration = Duration::from_secs(10);
 const SHORT_PAUSE: Duration = Duration::from_secs(2);
 const ANSWER_TIME: Duration = Duration::from_secs(5);
@@ -29,7 +29,7 @@ pub(super) async fn run(engine: &Arc<Engine>) {
             .iter()
             .map(|((group, version), remote)| check(engine, remote, format!("apis/{group}/{version}")));
         let pause = if concurrently(checks).await.contains(&false) { SHORT_PAUSE } else { PAUSE };
-        // Two servers that disagree would otherwise overwrite each other's condition without a pause.
+        // Rate limit: two API servers that disagree would otherwise overwrite each other's condition in a tight loop.
         sleep(pause / 20).await;
         tokio::select! {
             () = engine.aggregated.changed.notified() => {}

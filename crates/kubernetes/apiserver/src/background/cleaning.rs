@@ -1,5 +1,4 @@
-//! Deletes the objects of deleted definitions and namespaces. Creates the service account of other
-//! namespaces.
+//! Deletes the objects of deleted CRDs and namespaces. Creates the default service account in active namespaces.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -27,8 +26,8 @@ use crate::{
 /// Minimum time between the deletion of a namespace and its removal, in seconds. Until then, a server that
 /// has not seen the deletion can still create objects in it.
 const SETTLED: i64 = 2;
-/// How long to wait before remaining objects are counted again. Their deletions are noticed at once; this
-/// finds objects that were created in the meantime.
+/// How long to wait before remaining objects are counted again. Deletions are noticed immediately; the recount finds
+/// objects that were created in the meantime.
 const AGAIN: Duration = Duration::from_secs(2);
 
 /// An object from the cache.
@@ -43,7 +42,7 @@ pub(super) fn exactly(object: &Value) -> Value {
     json!({"uid": meta(object).uid().get(), "resourceVersion": meta(object).resource_version().get()})
 }
 
-/// Establishes a definition. If it is being deleted, deletes its objects and then removes its finalizer.
+/// Marks a CRD as established. If the CRD is being deleted, deletes its objects and then removes its finalizer.
 pub(super) async fn definition(engine: &Engine, wanted: &str) -> Result<Next> {
     let catalog = engine.registry.catalog();
     let resource = catalog
@@ -121,7 +120,7 @@ pub(super) async fn namespace(engine: &Engine, wanted: &str) -> Result<Next> {
     Ok(Next::Done)
 }
 
-/// The stored resources. Resources that share their objects are returned only once.
+/// The stored resources. Resources that share the same storage are returned only once.
 fn stored(catalog: &Catalog) -> impl Iterator<Item = &Arc<Resource>> {
     let mut seen = BTreeSet::new();
     catalog.preferred().filter(move |resource| {
@@ -129,8 +128,8 @@ fn stored(catalog: &Catalog) -> impl Iterator<Item = &Arc<Resource>> {
     })
 }
 
-/// Deletes all objects of a resource. Returns how many objects there were. Objects that cannot be decoded are
-/// included: they would outlive their namespace or definition.
+/// Deletes all objects of a resource. Returns how many objects there were. Objects that cannot be decoded are included:
+/// they would outlive their namespace or CRD.
 async fn empty(engine: &Engine, resource: &Resource, namespace: &str) -> Result<usize> {
     let prefix = engine.store.prefix_of(&resource.storage, namespace);
     if engine.store.is_elsewhere(&prefix) {
@@ -143,8 +142,8 @@ async fn empty(engine: &Engine, resource: &Resource, namespace: &str) -> Result<
             .then(|| [own.namespace().get(), own.name().get(), own.uid().get()].map(str::to_owned))
     });
     for [namespace, name, uid] in objects.iter().flatten() {
-        // The UID protects new objects: another server may have removed the namespace, and it may exist
-        // again.
+        // The UID precondition protects new objects: another server may have removed the namespace, and it may have
+        // been recreated since.
         let deletion = Deletion::exact(uid, "Background");
         delete(engine, resource, namespace, name, &deletion).await?;
     }

@@ -35,14 +35,13 @@ use crate::{
 const WORKERS: usize = 8;
 const BACKOFF: Backoff = Backoff { first: Duration::from_millis(20), longest: Duration::from_secs(30) };
 
-/// Delay before the quotas of a namespace are counted, and before aggregated roles are written. Several changes
-/// are then handled together.
+/// Debounce delay before a namespace's quota usage is recalculated, and before aggregated roles are written.
 const GATHERING: Duration = Duration::from_millis(200);
 
 /// A work item of the queue.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Work {
-    /// A definition, which is removed after its objects.
+    /// A CRD, which is removed only after its objects are gone.
     Definition(String),
     /// A namespace. It needs a service account, and is removed after its objects.
     Namespace(String),
@@ -94,7 +93,7 @@ struct Controllers {
     queue: Queue<Work>,
     owners: Owners,
     places: KeyResolver,
-    /// Namespaces, definitions and volumes that are being deleted, and wait for other objects.
+    /// Namespaces, CRDs and volumes that are being deleted, and wait for other objects.
     ending: BTreeSet<Work>,
     /// Namespaces with quotas.
     limited: BTreeSet<String>,
@@ -106,7 +105,7 @@ struct Controllers {
     unreadable: BTreeMap<String, String>,
 }
 
-/// Follows the store until it is lost. That error is reported elsewhere.
+/// Watches the store until the connection is lost. That error is reported elsewhere.
 pub(super) async fn run(engine: &Arc<Engine>) {
     let mut controllers = Controllers {
         all: engine.settings.controllers,
@@ -131,7 +130,7 @@ impl Controllers {
     async fn follow(&mut self) -> bool {
         (self.owners, self.ending, self.limited, self.waiting, self.gone, self.unreadable) =
             Default::default();
-        // Work that was running is never reported as done. The old queue would keep its keys forever.
+        // Work items that were running are never reported as done, so the old queue would block their keys forever.
         self.queue = Queue::new(BACKOFF);
         self.places.refresh(&self.engine);
         let store = self.engine.store.clone();
@@ -192,7 +191,7 @@ impl Controllers {
         }
     }
 
-    /// What the garbage collector needs to know about an object in addition to its stored state.
+    /// The information that the garbage collector needs about an object, in addition to its stored state.
     fn known(&self, place: &ObjectRef) -> Known {
         let store = &self.engine.store;
         let key = store.key(&place.resource.storage, &place.namespace, &place.name);
@@ -236,7 +235,8 @@ impl Controllers {
 
     fn changed(&mut self, events: &[Arc<Event>]) {
         for prefix in self.places.refresh(&self.engine) {
-            // Another server may have served this resource earlier. In that case, its first objects were skipped here.
+            // Another server may have started serving this resource before this one did. Its earliest objects were then
+            // skipped here, so scan them now.
             let state = self.engine.store.cached(&prefix);
             for entry in state.prefix(&prefix) {
                 self.written(&entry.key.to_string(), entry, Priority::Normal);
@@ -332,7 +332,7 @@ impl Controllers {
         ending.into_iter().for_each(|work| self.add(work));
     }
 
-    /// Schedules a new count of the quotas of a namespace.
+    /// Schedules a recalculation of a namespace's quota usage.
     fn count(&mut self, namespace: &str) {
         if self.limited.contains(namespace) {
             let due = self.now() + GATHERING;
@@ -340,8 +340,7 @@ impl Controllers {
         }
     }
 
-    /// Examines owners that wait for their dependents. One of the dependents is gone, or may have another
-    /// owner now.
+    /// Requeues owners that are waiting for their dependents, after a dependent was deleted or may have changed owners.
     fn wake(&mut self, owners: Vec<String>) {
         for owner in owners {
             let waiting = self.waiting.range((owner.clone(), String::new())..);
@@ -369,7 +368,7 @@ impl Controllers {
         if matches!(resource.plural.as_str(), "pods" | "persistentvolumeclaims" | "persistentvolumes") {
             self.volumes();
         }
-        // A definition or a namespace that waits for its last object is examined again.
+        // A CRD or a namespace that waits for its last object is examined again.
         let definition = Work::Definition(format!("{}.{}", resource.plural, resource.group));
         let namespace = Work::Namespace(place.namespace.clone());
         let is_account = resource.plural == "serviceaccounts" && place.name == "default" && self.all;
@@ -393,7 +392,7 @@ impl Controllers {
     }
 }
 
-/// Decodes what the controllers look at.
+/// Decodes only the fields that the controllers need.
 fn load(resource: &Resource, entry: &Entry) -> Option<Value> {
     let names: &[&str] = match (resource.group.as_str(), resource.plural.as_str()) {
         ("apiextensions.k8s.io", _) => &[],

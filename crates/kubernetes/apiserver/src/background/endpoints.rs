@@ -1,5 +1,6 @@
-//! Maintains the endpoints of the service `kubernetes`, through which programs in a cluster find its API servers. Each server
-//! writes a key with a lease, so the others know which servers are running. kube-apiserver uses the same keys.
+//! Maintains the endpoints of the service `kubernetes`, through which programs in a cluster find its API servers. Each
+//! server writes a key with a lease, so the other servers know which servers are running. kube-apiserver uses the same
+//! keys.
 
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 
@@ -33,7 +34,7 @@ pub(super) async fn run(engine: &Arc<Engine>) {
         while !*stopping.borrow_and_update() {
             report(announce(engine, own).await);
             report(show_all(engine).await);
-            // Shutdown only cuts the pause short.
+            // A shutdown interrupts only this wait, never a write.
             let _ = timeout(PAUSE, stopping.changed()).await;
         }
         report(withdraw(engine, own).await);

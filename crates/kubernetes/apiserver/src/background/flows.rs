@@ -29,7 +29,7 @@ fn stored(engine: &Engine, plural: &str) -> Vec<Value> {
     catalog.resource(GROUP, "v1", plural).map(|resource| all(engine, resource, "")).unwrap_or_default()
 }
 
-/// Puts the objects of the cache into effect.
+/// Applies the cached flow schemas and priority levels to flow control.
 pub(super) fn refresh(engine: &Engine) {
     if let Some(control) = &engine.flow_control {
         control.configure(stored(engine, LEVELS), stored(engine, SCHEMAS));
@@ -51,7 +51,7 @@ pub(super) async fn run(engine: &Arc<Engine>) {
     }
 }
 
-/// After a conflict, the conflicting write triggers the next attempt.
+/// Logs errors other than conflicts. After a conflict, the conflicting write triggers a retry.
 fn tell(result: Result<()>) {
     if let Some(status) = result.err().filter(|status| status.code != 409) {
         log!(Warn, "cannot maintain the flow schemas and priority levels", "error" => status.message.as_str());

@@ -31,16 +31,17 @@ enum Owner {
     Waiting,
 }
 
-/// What the controllers know about an object from the changes of the store.
+/// Information about an object that the controllers have collected from watch events.
 #[derive(Debug, Default)]
 pub(super) struct Known {
     /// The dependents, and whether the deletion of this object has to wait for them.
     pub(super) dependents: Vec<(ObjectRef, bool)>,
     /// The UIDs of owners whose deletion was seen.
     pub(super) gone: Vec<String>,
-    /// Whether the object waits for its dependents. All dependents from before its deletion are then known.
+    /// Whether the object is being deleted and waits for its dependents. If so, all dependents created before the
+    /// deletion are known.
     pub(super) ends: bool,
-    /// The key of an object that may belong to it, but cannot be read.
+    /// The key of an unreadable object that may be a dependent of this object.
     pub(super) unreadable: Option<String>,
 }
 
@@ -54,8 +55,8 @@ pub(super) async fn examine(engine: &Engine, place: &ObjectRef, known: &Known) -
     let Some(object) = read(engine, place).await? else { return Ok(Next::Done) };
     if is_deleting(&object) {
         if !known.ends {
-            // The deletion has not been processed here, so dependents may be missing. Processing it examines
-            // the object again.
+            // The controllers have not seen the deletion event yet, so the list of dependents may be incomplete. The
+            // object is examined again when that event arrives.
             return Ok(Next::Done);
         }
         if has_finalizer(&object, ORPHAN) {
@@ -84,7 +85,7 @@ pub(super) async fn examine(engine: &Engine, place: &ObjectRef, known: &Known) -
         return Ok(Next::Done);
     }
     if states.contains(&Owner::There) {
-        // One existing owner is enough to keep the object. References to the others are removed.
+        // One existing owner is enough to keep the object. References to the other owners are removed.
         let kept = owners.iter().zip(&states).filter(|(_, state)| **state == Owner::There);
         let kept: Vec<&Value> = kept.map(|(owner, _)| owner.json()).collect();
         change(engine, place, &object, json!({ "ownerReferences": kept })).await?;
@@ -117,7 +118,7 @@ async fn state_of(
     owner: OwnerReference<'_>,
     gone: &[String],
 ) -> Result<Owner> {
-    // The definition of a custom resource may also have been deleted, so the owner could not be looked up.
+    // Check observed deletions first: if the owner's CRD was deleted too, the owner can no longer be looked up.
     if gone.iter().any(|uid| uid == owner.uid().get()) {
         return Ok(Owner::Gone);
     }

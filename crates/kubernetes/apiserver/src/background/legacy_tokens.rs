@@ -14,7 +14,7 @@ use crate::{
     request::{Target, Verb},
 };
 
-/// If a secret cannot be written, every use of its token triggers a retry.
+/// Limits the retry rate: if a secret cannot be written, every use of its token triggers a retry.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Never returns.

@@ -46,7 +46,7 @@ impl KeyResolver {
 
     /// Returns `None` for keys that do not belong to a served resource.
     pub(super) fn find(&self, key: &str) -> Option<ObjectRef> {
-        // This is enough because no prefix contains another.
+        // Only the closest preceding prefix can match, because no resource prefix is a prefix of another.
         let (prefix, resource) =
             self.resources.range::<str, _>((Bound::Unbounded, Bound::Included(key))).next_back()?;
         let rest = key.strip_prefix(prefix.as_str())?;

@@ -27,7 +27,7 @@ pub(super) async fn examine(engine: &Engine, place: &ObjectRef) -> Result<Next> 
 
 fn is_used(engine: &Engine, place: &ObjectRef) -> bool {
     let catalog = engine.registry.catalog();
-    // An object that cannot be decoded may also use it.
+    // An object that cannot be decoded counts as a possible user.
     let any = |plural: &str, namespace: &str, uses: &dyn Fn(&Value) -> bool| {
         catalog.resource("", "v1", plural).is_some_and(|resource| {
             let (used, unreadable) = summaries(engine, resource, namespace, |object| uses(&object));
