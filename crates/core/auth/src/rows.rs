@@ -14,7 +14,8 @@ const NAME_BYTES_MAX: usize = 32_768;
 const ON: &[u8] = &[1];
 const OFF: &[u8] = &[0];
 
-/// Checks whether a row can have this name. etcd members crash when they apply a name that is too long.
+/// Checks that a name is short enough to be the key of a row. etcd members crash when they apply a name that is too
+/// long.
 ///
 /// # Errors
 /// Returns `NameTooLong`.
@@ -71,7 +72,7 @@ fn parse<M: Message + Default>(
         let message = M::decode(Bytes::copy_from_slice(value));
         let message = message.map_err(|error| corrupt(bucket, key, error.to_string()))?;
         if name(&message) != key {
-            return Err(corrupt(bucket, key, "holds a record of another name".to_owned()));
+            return Err(corrupt(bucket, key, "holds a record with a different name".to_owned()));
         }
         let text = std::str::from_utf8(key).map_err(|error| corrupt(bucket, key, error.to_string()))?;
         Ok((text.to_owned(), message))

@@ -29,7 +29,7 @@ pub(super) fn call<'v>(name: &str, args: &[Val<'v>]) -> Option<Outcome<'v>> {
     if let ("lists.range", [Val::Int(number)]) = (name, args) {
         let number = usize::try_from(*number).ok().filter(|number| *number <= RANGE_MAX);
         let list = number.map(|number| Val::list((0..number).map(|at| Val::Int(at as i64)).collect()));
-        return Some(list.ok_or_else(|| format!("a range has up to {RANGE_MAX} numbers").into()));
+        return Some(list.ok_or_else(|| format!("a range may have at most {RANGE_MAX} numbers").into()));
     }
     let [Val::List(list), rest @ ..] = args else { return None };
     let items = || list.iter().collect::<Vec<_>>();
@@ -117,12 +117,11 @@ pub(super) fn sorted<'v>(mut pairs: Vec<(Val<'v>, Val<'v>)>) -> Outcome<'v> {
     if !pairs.windows(2).all(|pair| has_order(&pair[0].0, &pair[1].0)) {
         return Err(no_order());
     }
-    // `rank` does not depend on the budget. If the order changed when the budget runs out, `sort_by` could
-    // panic.
+    // `rank` does not depend on the budget. If the ordering changed when the budget ran out, `sort_by` could panic.
     pairs.sort_by(|a, b| a.0.rank(&b.0).unwrap_or(Ordering::Equal));
     Ok(Val::list(pairs.into_iter().map(|(_, value)| value).collect()))
 }
 
 fn no_order() -> Trouble {
-    Trouble::NoOverload("elements that have no order".into())
+    Trouble::NoOverload("the elements cannot be ordered".into())
 }

@@ -34,7 +34,7 @@ pub struct Undo {
     pub target: Target,
     /// The state to go back to.
     pub until: Until,
-    /// The lineage that has it; `None` for the newest one.
+    /// The lineage that contains that state; `None` for the newest lineage.
     pub lineage: Option<String>,
     /// Only keys with this prefix are compared.
     pub prefix: Vec<u8>,
@@ -66,9 +66,9 @@ pub enum Outcome {
     Pending,
     /// The key has its earlier state.
     Written,
-    /// Left out from the start: its lease has expired, and without a lease the key would stay forever.
+    /// Excluded from the start: the key's lease has expired, and without a lease the key would stay forever.
     LeaseExpired,
-    /// Left out from the start: the key now has another lease, whose holder relies on it.
+    /// Excluded from the start: the key now has another lease, whose holder relies on the key.
     Leased,
     /// Skipped: the key was changed after the comparison.
     Conflict,
@@ -89,7 +89,7 @@ pub struct Change {
     pub outcome: Outcome,
 }
 
-/// Numbers of differences.
+/// The number of differences for each action and outcome.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Totals([[u64; journal::OUTCOMES.len()]; journal::ACTIONS.len()]);
 
@@ -118,7 +118,7 @@ pub enum Progress {
 pub struct Changes {
     /// The revision of the state.
     pub revision: i64,
-    /// The last time at which it was the newest, if it is known.
+    /// The last time at which that revision was the newest, if known.
     pub time: Option<Time>,
     earlier: Earlier,
     journal: Journal,
@@ -163,7 +163,7 @@ impl Undo {
 
     fn foreign(&self, why: &str) -> Error {
         Error::Misused(format!(
-            "the backup at {} seems to be that of another cluster: {why}. Check --from and --endpoints; \
+            "the backup at {} seems to belong to another cluster: {why}. Check --from and --endpoints; \
              --other-cluster compares them anyway",
             self.target.url()
         ))
@@ -196,15 +196,15 @@ impl Undo {
     pub async fn resume(&self, client: &Client, report: &dyn Fn(Progress)) -> Result<Changes> {
         let mut journal = self.unfinished(client).await?.ok_or_else(|| {
             let what = "there is no unfinished undo of this prefix in this cluster, for this user and TMPDIR; \
-                        without --resume the keys are compared anew";
+                        without --resume the keys are compared again";
             Error::Misused(what.to_owned())
         })?;
         journal.unlock(self.key.as_ref())?;
         let Header { lineage, revision, live_revision, .. } = journal.header.clone();
         if self.header(client).await?.revision < live_revision {
             return Err(Error::Misused(format!(
-                "the cluster is no longer at revision {live_revision} or later, so its keys are not those that were \
-                 shown; --restart compares them anew"
+                "the cluster is no longer at revision {live_revision} or later, so its keys differ from those \
+                 shown; --restart compares them again"
             )));
         }
         report(Progress::Reading);
@@ -213,7 +213,7 @@ impl Undo {
         Ok(Changes { revision, time: None, earlier, journal })
     }
 
-    /// Reads within the prefix, which may be all that the user may read.
+    /// Gets a response header with a read inside the prefix, because the user may have no other read permission.
     async fn header(&self, client: &Client) -> Result<pb::ResponseHeader> {
         let request = pb::RangeRequest {
             key: compare::first_key(&self.prefix),

@@ -36,7 +36,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Maximum time for all attempts to send a batch.
 const RETRY_TIME: Duration = Duration::from_secs(60);
-/// Maximum time for the remaining spans when the member stops, even if the collector does not respond.
+/// Maximum time for flushing the remaining spans when the member stops, even if the collector does not respond.
 const FAREWELL: Duration = Duration::from_secs(2);
 /// Interval at which the thread checks whether it must exit.
 const TICK: Duration = Duration::from_millis(200);
@@ -114,7 +114,7 @@ struct Sender {
     identity: Identity,
     tracer: Arc<Tracer>,
     closing: Arc<AtomicBool>,
-    /// Whether the last request has failed, which was logged.
+    /// Whether the last request failed. If so, the failure has already been logged.
     is_failing: bool,
 }
 
@@ -127,7 +127,7 @@ impl Sender {
             }
             let dropped = self.tracer.take_dropped();
             if dropped > 0 {
-                log!(Warn, "dropped spans of traces", "count" => dropped);
+                log!(Warn, "dropped trace spans", "count" => dropped);
             }
             if self.is_closing() && batch.is_empty() {
                 return;
@@ -172,11 +172,11 @@ impl Sender {
                 Ok(reply) => {
                     if let Some(refused) = reply.partial_success.filter(|refused| refused.rejected_spans > 0)
                     {
-                        log!(Warn, "the collector refused spans of traces",
+                        log!(Warn, "the collector rejected trace spans",
                             "count" => refused.rejected_spans, "error" => refused.error_message);
                     }
                     if std::mem::take(&mut self.is_failing) {
-                        log!(Info, "the collector takes traces again");
+                        log!(Info, "the collector accepts traces again");
                     }
                     return;
                 }

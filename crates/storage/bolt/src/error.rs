@@ -50,13 +50,13 @@ pub enum BoltError {
         /// How the damage was found.
         what: &'static str,
     },
-    /// The file's encryption keys differ from the disk's, or only one of the two has keys. This is not
-    /// damage.
+    /// The file was encrypted with other keys than those attached to the `Disk`, or only one of file and
+    /// `Disk` uses encryption. This is not damage.
     #[error(transparent)]
     Keys(#[from] KeyError),
     /// An earlier write or sync of this process has failed. Nothing more is written, and a sync is never
     /// retried.
-    #[error("an earlier write to the database failed; it takes no more changes")]
+    #[error("an earlier write to the database failed; it accepts no more changes")]
     Poisoned,
     /// The database is open for reading only.
     #[error("the database is open for reading only")]

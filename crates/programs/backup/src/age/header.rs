@@ -20,8 +20,8 @@ const COLUMNS: usize = 64;
 /// Maximum size of a header, which is enough for thousands of recipients.
 const HEADER_MAX: u64 = 1 << 20;
 
-/// Derives the key that encrypts the file's key. `None` if the public key is a low-order point, for which the shared secret is
-/// zero.
+/// Derives the key that wraps the file key. `None` if the public key is a low-order point, for which the shared secret
+/// is zero.
 fn wrapping(
     shared: &[u8; 32],
     share: &[u8; 32],
@@ -61,7 +61,7 @@ pub(super) fn write(out: &mut impl Write, key: &FileKey, recipients: &[Recipient
     out.write_all(text.as_bytes())
 }
 
-/// Reads the header by line, and keeps the text that was read: the signature covers it.
+/// Reads the header by line, and keeps the text that was read: the header's MAC covers it.
 struct Lines<R> {
     input: io::Take<R>,
     text: Vec<u8>,
@@ -88,7 +88,7 @@ fn decode(text: &str) -> io::Result<Vec<u8>> {
 pub(super) fn read(input: &mut impl BufRead, identities: &[Identity]) -> io::Result<FileKey> {
     let mut lines = Lines { input: input.take(HEADER_MAX), text: Vec::new() };
     if lines.next()? != VERSION {
-        return Err(damaged("it does not begin as version 1 of the age format does"));
+        return Err(damaged("it is not in version 1 of the age format"));
     }
     let mut key = None;
     let sum = loop {
@@ -109,7 +109,7 @@ pub(super) fn read(input: &mut impl BufRead, identities: &[Identity]) -> io::Res
     let key = key.ok_or_else(|| {
         let what = match identities {
             [] => "it is encrypted, and no private key was given",
-            _ => "it is encrypted to other keys than those that were given",
+            _ => "it is not encrypted to any of the given keys",
         };
         io::Error::new(io::ErrorKind::PermissionDenied, what)
     })?;

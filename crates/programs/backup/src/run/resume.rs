@@ -23,14 +23,14 @@ use super::{
 
 /// A cluster that has written to a target within this many milliseconds still uses it.
 const IN_USE: u64 = 60_000;
-/// Maximum time until a member has sent the newest revisions of the backup again, for comparison.
+/// Timeout for a member to resend the backup's newest revisions, so that they can be compared.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// After this many failed reads the newest changes count as lost.
 const READS: u32 = 5;
 /// The pause between two of these reads.
 const READ_PAUSE: Duration = Duration::from_secs(5);
 
-/// The state with which a writer starts.
+/// The initial state of a writer.
 pub(crate) struct Start {
     /// The target, with the cluster's secret as its mask.
     pub(crate) target: Target,
@@ -42,7 +42,7 @@ pub(crate) struct Start {
     pub(crate) anew: Option<String>,
     /// The newest full backup of the lineage.
     pub(crate) full: Option<Full>,
-    /// What the previous writer recorded last.
+    /// The last state that the previous writer recorded.
     pub(crate) state: Option<State>,
 }
 
@@ -80,8 +80,8 @@ pub(crate) async fn start(source: &Source, target: &Target) -> Result<Start> {
     })
 }
 
-/// Fails if another cluster uses the target, such as the cluster that this one was restored from: they would remove
-/// each other's backups.
+/// Fails if another cluster still uses the target, such as the cluster that this one was restored from. The two
+/// clusters would remove each other's backups.
 fn check_unused(archive: &Archive, at: &Now) -> Result<()> {
     let other = archive.catalogue.lineages.iter().find(|history| {
         history.lineage.cluster != at.cluster
@@ -93,7 +93,7 @@ fn check_unused(archive: &Archive, at: &Now) -> Result<()> {
             url: archive.target.url().to_owned(),
             action: "it is in use".to_owned(),
             reason: format!(
-                "cluster {cluster:x} has written there within the last minute; if this cluster was restored from it, wait a minute; otherwise each needs its own place"
+                "cluster {cluster:x} has written there within the last minute; if this cluster was restored from it, wait a minute; otherwise each cluster needs its own location"
             ),
         })
     })
@@ -108,7 +108,7 @@ fn check_form(archive: &Archive) -> Result<()> {
     Err(Error::Target {
         url: archive.target.url().to_owned(),
         action: "it is encrypted".to_owned(),
-        reason: "--encrypt-to, or --backup-encrypt-to of a member, is missing; an unencrypted backup needs its own place"
+        reason: "--encrypt-to, or --backup-encrypt-to of a member, is missing; an unencrypted backup needs its own location"
             .to_owned(),
     })
 }
@@ -120,12 +120,14 @@ async fn go_on(
     history: History,
     at: &Now,
 ) -> Result<std::result::Result<Start, String>> {
-    let Some(newest) = history.newest() else { return Ok(Err("the last one has no full backup".to_owned())) };
+    let Some(newest) = history.newest() else {
+        return Ok(Err("the last lineage has no full backup".to_owned()));
+    };
     if history.lineage.cluster != at.cluster {
-        return Ok(Err("the last one is of another cluster, or of the time before a restore".to_owned()));
+        return Ok(Err("the last lineage belongs to another cluster, or predates a restore".to_owned()));
     }
     if history.origin.zip(archive.target.origin).is_some_and(|(stored, own)| stored != own) {
-        return Ok(Err("the last one was written under another owner".to_owned()));
+        return Ok(Err("the last lineage has a different owner".to_owned()));
     }
     if at.revision < newest {
         return Ok(Err(format!(
@@ -159,8 +161,8 @@ async fn go_on(
     })
 }
 
-/// The last revisions of a lineage. The inner error says why they can never be read. The caller then begins a new lineage,
-/// which needs none of the old files.
+/// The last revisions of a lineage. The inner error means that they are permanently unreadable, and says why. The
+/// caller then begins a new lineage, which needs none of the old files.
 async fn last_told(
     archive: &Archive,
     history: &History,

@@ -22,7 +22,7 @@ fn of_source((WrapError::WrongKey(why) | WrapError::Unavailable(why)): WrapError
     failed(why)
 }
 
-/// Each position of a journal is written once.
+/// The nonce is the entry's position. It is never reused, because each position of a journal is written only once.
 fn nonce(at: u64) -> Nonce {
     let mut nonce = [0; NONCE_LEN];
     nonce[..8].copy_from_slice(&at.to_be_bytes());
@@ -44,8 +44,9 @@ impl Sealing {
     }
 
     pub(super) fn load(stored: &[u8], source: Option<&KeySource>) -> Result<Sealing> {
-        let source = source
-            .ok_or_else(|| failed("it is missing; give the --encryption-... flag that began this undo"))?;
+        let source = source.ok_or_else(|| {
+            failed("it is missing; give the --encryption-... flag that this undo was started with")
+        })?;
         let (key_id, ciphertext, annotations): Stored = serde_json::from_slice(stored).map_err(failed)?;
         Sealing::of(
             &source.wrapper.unwrap(&WrappedKey { key_id, ciphertext, annotations }).map_err(of_source)?,

@@ -113,7 +113,7 @@ async fn hashes(context: &Context, seen: &[Seen], found: &mut Vec<Finding>) -> D
             weight: Weight::Fail,
             what: format!("members hold different data at revision {revision}: {}", all.join(", ")),
             at: Vec::new(),
-            why: "a read depends on the member that answers it",
+            why: "the result of a read depends on which member answers",
             next: "remove the member whose hash differs from the others', and add it with an empty data directory"
                 .into(),
         });

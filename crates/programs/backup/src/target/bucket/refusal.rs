@@ -91,7 +91,7 @@ impl Refusal {
         }
     }
 
-    /// What the server said.
+    /// The server's error message.
     fn reason(&self) -> String {
         let Refusal { status, code, message, .. } = self;
         let first = if code.is_empty() { format!("the server answers {status}") } else { code.clone() };
@@ -124,7 +124,7 @@ impl Refusal {
                 return format!("there is no such {}; create it first", provider.noun());
             }
             "InvalidAccessKeyId" => {
-                "the server does not know the key in AWS_ACCESS_KEY_ID or the file".to_owned()
+                "the server does not know the key in AWS_ACCESS_KEY_ID or the credentials file".to_owned()
             }
             "SignatureDoesNotMatch" => "the secret does not belong to the key".to_owned(),
             _ if self.is_expired() => {
@@ -206,7 +206,7 @@ impl Failure {
         }
     }
 
-    /// The failure of a request for credentials, as a failure of the request that needed them.
+    /// Converts the failure to fetch credentials into a failure of the request that needed them.
     pub(super) fn of_credentials(source: &str, error: object_store::Error) -> Failure {
         let failure = Failure::from(error);
         let text = format!("no credentials from {source}: {failure}");
