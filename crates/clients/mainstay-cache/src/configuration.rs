@@ -11,8 +11,8 @@ use tokio::{sync::watch, task::AbortHandle};
 
 use crate::{Cache, Follower, Snapshot};
 
-/// A configuration that is read from the keys of a [`Cache`] again after each change. If the new keys are
-/// invalid, the last valid value is kept. Clones share the task that reads the keys.
+/// A configuration that is reloaded from the keys of a [`Cache`] after each change. If the new keys are invalid, the
+/// last valid value is kept. Clones share the task that reads the keys.
 ///
 /// ```no_run
 /// # async fn example(client: mainstay_client::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -47,7 +47,7 @@ impl<T> Clone for Configuration<T> {
 
 /// The error for keys that do not form a valid value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the configuration of revision {revision} is refused: {reason}")]
+#[error("the configuration at revision {revision} was rejected: {reason}")]
 pub struct Refused {
     /// The revision of the keys.
     pub revision: Revision,
@@ -78,7 +78,7 @@ type Read<T> = Box<dyn Fn(&Snapshot) -> Result<T, Refused> + Send>;
 /// Wraps `read`, so that its errors contain the revision.
 fn reader<T, E: fmt::Display>(read: impl Fn(&Snapshot) -> Result<T, E> + Send + 'static) -> Read<T> {
     Box::new(move |keys| {
-        // A panic must not end this task, or `next` would return at once on every call.
+        // A panic must not end this task, or `next` would return immediately on every call.
         let value = catch_unwind(AssertUnwindSafe(|| read(keys).map_err(|error| error.to_string())));
         let value = value.unwrap_or_else(|_| Err("its reader panicked".to_owned()));
         value.map_err(|reason| Refused { revision: keys.revision(), reason })
@@ -119,7 +119,7 @@ impl<T: Send + Sync + 'static> Configuration<T> {
         let (cache, follower) = (cache.clone(), cache.follow(keys.revision()));
         let task = tokio::spawn(async move {
             let error = follow(&cache, follower, read, &tell).await;
-            let reason = format!("it is not followed any more: {error}");
+            let reason = format!("it is no longer being watched: {error}");
             let refused = Refused { revision: cache.any().revision(), reason };
             tell.send_modify(|state| state.refused = Some(refused));
             // Keeps the sender alive. Otherwise `next` would return the same error again and again.

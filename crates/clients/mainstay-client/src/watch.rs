@@ -65,8 +65,8 @@ impl IntoFuture for WatchOptions {
                 key,
                 range_end,
                 start_revision: 0,
-                // Progress replies are always requested, so that the position of a quiet watch is not
-                // compacted.
+                // Progress replies are always requested, so that an idle watch advances its resume revision ahead of
+                // compaction.
                 progress_notify: true,
                 prev_kv: self.previous,
                 fragment: true,
@@ -98,7 +98,7 @@ impl IntoFuture for WatchOptions {
                 // with the next change must exist before this function returns. Otherwise it would miss later
                 // writes of the caller.
                 if begun.elapsed() >= watch.client.timeout {
-                    let reason = "the server ends the watch at once".to_owned();
+                    let reason = "the server keeps canceling the watch".to_owned();
                     return Err(Error::Unavailable { reason });
                 }
                 watch.open(true).await?;
@@ -141,7 +141,7 @@ pub struct Watch {
     /// A task that opens a new stream. It continues even if the caller does not poll [`Watch::next`].
     opening: JoinSet<Result<Opened, Error>>,
     pause: Pause,
-    /// The number of an expired token.
+    /// The sequence number of an expired token.
     old_token: Option<u64>,
     /// Whether there is a new token that no server has accepted yet.
     logged_in: bool,
@@ -194,8 +194,8 @@ impl Watch {
     /// watch was created [`with_progress`](WatchOptions::with_progress).
     ///
     /// The server does not reply while the watch is catching up, and a reply can be lost with the connection,
-    /// so repeat the request after a while. A reply that adds nothing to [`Watch::position`] is not returned,
-    /// so check the position first. Members with [unreliable progress](Watch::tells_progress) are not asked.
+    /// so repeat the request after a while. A reply that does not advance [`Watch::position`] is not returned, so check
+    /// the position first. Members with [unreliable progress](Watch::tells_progress) are not asked.
     pub fn ask_progress(&mut self) {
         if let (true, Some(talk)) = (self.tells_progress, &mut self.talk) {
             talk.send(&wire::WatchRequest { order: Some(WatchOrder::Progress(wire::Nothing {})) });
@@ -253,7 +253,7 @@ impl Watch {
         let Some(Ok(opened)) = self.opening.join_next().await else {
             // A runtime that is shutting down drops this future while it waits here.
             tokio::task::yield_now().await;
-            return Err(Error::Unavailable { reason: "the runtime shuts down".to_owned() });
+            return Err(Error::Unavailable { reason: "the runtime is shutting down".to_owned() });
         };
         let Opened { answered, tells_progress } = opened?;
         self.tells_progress = tells_progress;

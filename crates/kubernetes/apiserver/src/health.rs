@@ -10,7 +10,7 @@ use crate::{engine::Engine, query::Query};
 /// How long log output may block.
 const LOG_PATIENCE: Duration = Duration::from_secs(120);
 
-/// Excluding this check excludes its other names, too.
+/// Excluding this check also excludes its aliases in `START_HOOKS`.
 const START: &str = "poststarthook/start-system-objects";
 
 /// The checks of every server, in the order of the output.
@@ -51,7 +51,7 @@ const START_HOOKS: [&str; 17] = [
 enum Check {
     Ping,
     Log,
-    /// With its index among all stores.
+    /// The number is the store's index among all stores.
     Store(usize),
     StoreReady(usize),
     Plugins,
@@ -154,6 +154,7 @@ async fn run(engine: &Engine, page: &str, check: Check) -> Result<(), String> {
 
 async fn ask_store(engine: &Engine, number: usize, patience: Duration) -> Result<(), String> {
     let asked = engine.store.all().nth(number).ok_or("there is no such store")?.answers();
-    let answered = tokio::time::timeout(patience, asked).await.map_err(|_| "the store takes too long")?;
+    let answered =
+        tokio::time::timeout(patience, asked).await.map_err(|_| "the store did not answer in time")?;
     answered.map_err(|error| error.to_string())
 }

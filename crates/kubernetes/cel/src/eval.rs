@@ -137,7 +137,7 @@ impl<'v> Run<'v> {
         match (optional, value) {
             (false, value) => Ok(Some(value)),
             (true, Val::Optional(value)) => Ok(value.map(|value| (*value).clone())),
-            (true, _) => Err("cannot initialize an optional element from a value that is none".into()),
+            (true, _) => Err("cannot initialize an optional element from a non-optional value".into()),
         }
     }
 
@@ -203,7 +203,7 @@ pub(super) fn select<'v>(of: &Val<'v>, key: &Val<'v>, way: Access) -> Outcome<'v
         Val::Null => None,
         Val::Authority(authority) => (key.as_text() == Some("requestResource"))
             .then(|| Val::Authority(Rc::new(authority.of_request()))),
-        other => return Err(format!("no such overload: {} has no field {}", other.kind(), shown()).into()),
+        other => return Err(Trouble::NoOverload(format!("{} has no field {}", other.kind(), shown()))),
     };
     match (way, found) {
         (Access::Test, found) => Ok(Val::Bool(found.is_some())),

@@ -1,5 +1,4 @@
-//! Validates custom resources against their schema. What a schema itself must look like is in
-//! `kinds/apiextensions/`.
+//! Validates custom resources against their schema. The rules for the schema itself are in `kinds/apiextensions/`.
 
 mod formats;
 mod rules;
@@ -91,7 +90,7 @@ fn collect(schema: Schema<'_>, patterns: &mut BTreeMap<String, Pattern>) -> Resu
             .map_err(|error| format!("{pattern:?} is not a supported regular expression: {error}"))?;
         patterns.insert(pattern.to_owned(), regex);
         if patterns.len() > PATTERNS_MAX {
-            return Err(format!("a schema has no more than {PATTERNS_MAX} regular expressions"));
+            return Err(format!("a schema may have at most {PATTERNS_MAX} regular expressions"));
         }
     }
     children(schema).into_iter().try_for_each(|child| collect(child, patterns))

@@ -37,7 +37,7 @@ pub(crate) struct Remark {
     pub(crate) text: String,
 }
 
-/// A group of facts. They consist of names and values, and are in order.
+/// An ordered group of facts, each with a name and a value.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Group {
     pub(crate) name: &'static str,
@@ -74,7 +74,7 @@ impl Default for Start<'_> {
     }
 }
 
-/// Reads a data directory or a file. Locks the database for shared access, and writes nothing.
+/// Reads a data directory or a file. Takes a shared lock on the database, and writes nothing.
 ///
 /// # Errors
 /// When the database cannot be read at all. Other problems are part of the report.
@@ -125,12 +125,12 @@ fn origin(
     facts.push(("kind", if file.has_digest { "snapshot" } else { "database file" }.into()));
     let digest = if !file.has_digest {
         remarks.note(
-            "the file carries no SHA-256: restore it with --skip-hash-check, and only if you trust the copy",
+            "the file has no SHA-256: restore it with --skip-hash-check, and only if you trust the copy",
         );
         "none"
     } else if let Err(error) = file.verify(&database.path, &mut Progress::new("reading", file.db_len)) {
         remarks
-            .blocks(format!("the SHA-256 at the end of the snapshot is not that of its contents: {error}"));
+            .blocks(format!("the SHA-256 at the end of the snapshot does not match its contents: {error}"));
         "wrong"
     } else {
         "right"

@@ -65,7 +65,7 @@ fn from_lines(lines: &[(usize, &str)]) -> Result<Vec<Secret>, String> {
     }
     let each = lines.iter().map(|(number, line)| {
         decode(line).ok_or_else(|| {
-            format!("has no key in line {number}, which has {} characters; {EXPECTED}", line.chars().count())
+            format!("has no key on line {number}, which has {} characters; {EXPECTED}", line.chars().count())
         })
     });
     each.collect::<Result<_, _>>().or_else(|error| {
@@ -81,7 +81,7 @@ fn decode(line: &str) -> Option<Secret> {
     let bare = line.strip_prefix("0x").unwrap_or(line);
     let digits = bare.chars().filter(|letter| !letter.is_whitespace() && *letter != ':');
     let bytes = match digits.map(|digit| digit.to_digit(16)).collect::<Option<Vec<_>>>().map(Zeroizing::new) {
-        // Never base64: 43 digits are the beginning of a key that is still being written.
+        // Hex digits are never parsed as base64: 43 of them are more likely the beginning of a partly written key.
         Some(digits) if digits.len() != 2 * KEY_BYTES => return None,
         Some(digits) => digits.chunks(2).map(|pair| (pair[0] << 4 | pair[1]) as u8).collect(),
         None => [alphabet::STANDARD, alphabet::URL_SAFE].iter().find_map(|letters| {
@@ -141,7 +141,7 @@ mod tests {
         let read = read(format!("{}\n# old\n{BASE64}\n", "ab".repeat(32)).as_bytes());
         assert_eq!(read, Ok(vec![vec![0xab; 32], key()]));
         let error = keys(format!("{HEX}\r\n\r\n{}", &HEX[..20]).as_bytes()).unwrap_err();
-        assert!(error.starts_with("has no key in line 3, which has 20 characters"), "{error}");
+        assert!(error.starts_with("has no key on line 3, which has 20 characters"), "{error}");
     }
 
     #[test]

@@ -44,7 +44,7 @@ pub enum KeyError {
     },
     /// The key ring is missing or unreadable, or does not match the data.
     #[error(
-        "{}: {what}. Nothing was changed; restore the file member/keyring of this data, or move the directory away and replace the member",
+        "{}: {what}. Nothing was changed; restore this directory's member/keyring file, or move the directory away and replace the member",
         path.display()
     )]
     Ring {
@@ -92,7 +92,7 @@ pub enum Unauthentic {
     /// Neither copy of the header is valid.
     #[error("the file is not encrypted, or its header is damaged")]
     Header,
-    /// The block with this number is not what was written there.
+    /// The block with this number fails authentication.
     #[error("block {0} of the encrypted file was damaged or changed")]
     Block(u64),
 }

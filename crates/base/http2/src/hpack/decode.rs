@@ -1,4 +1,4 @@
-//! Decodes blocks of fields.
+//! Decodes header blocks.
 
 use std::collections::VecDeque;
 
@@ -19,7 +19,7 @@ pub struct Field {
 }
 
 impl Field {
-    /// Its size as defined for tables and limits.
+    /// The field's size as RFC 7541 counts it, for the table and for header limits.
     pub fn size(&self) -> usize {
         self.name.len() + self.value.len() + ENTRY_OVERHEAD
     }
@@ -27,7 +27,7 @@ impl Field {
 
 /// The block cannot be decoded. The tables of both ends now differ, so the connection must end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a block of header fields cannot be read")]
+#[error("a header block cannot be decoded")]
 pub struct Malformed;
 
 /// The decoder's table of earlier fields.

@@ -59,7 +59,7 @@ impl Links {
         let mut unpacked = Vec::new();
         if is_gzip {
             let read = GzDecoder::new(body).take(PAGE_BYTES_MAX as u64 + 1).read_to_end(&mut unpacked);
-            read.map_err(|error| format!("the page cannot be unpacked: {error}"))?;
+            read.map_err(|error| format!("the page cannot be decompressed: {error}"))?;
         }
         let page = if is_gzip { &unpacked } else { body };
         let prefix = attribute_text(&self.prefix);
@@ -106,7 +106,7 @@ fn links_in(page: &[u8]) -> impl Iterator<Item = Span> {
         }
         None
     });
-    // Scripts and styles have no tags.
+    // Text inside `script` and `style` elements must not be parsed as tags.
     emitter.naively_switch_states(true);
     Tokenizer::new_with_emitter(page, emitter).map(|Ok(span): Result<Span, Infallible>| span)
 }
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn only_absolute_links_to_the_backend_change() {
-        // The prefix belongs at each `@`, and replaces each `#`.
+        // In these samples, the prefix is expected at each `@`, and in place of each `#`.
         for marked in [
             r#"<a href="@/a?b&amp;c">/é</a><IMG alt="/a" SRC='@/'><form action=@/a>"#,
             "\u{feff}<p>\r\n<a\r\nhref = \"#/a\">",
@@ -147,7 +147,7 @@ mod tests {
         packer.write_all(&b"<a href=/a>".repeat(20)).unwrap();
         let packed = packer.finish().unwrap();
         assert_eq!(links("/p").page(&packed, true).unwrap(), b"<a href=/p/a>".repeat(20));
-        assert!(links("/p").page(&packed[1..], true).unwrap_err().contains("unpacked"));
+        assert!(links("/p").page(&packed[1..], true).unwrap_err().contains("decompressed"));
         assert!(links(&"p".repeat(1 << 20)).page(&packed, true).unwrap_err().contains("larger"));
     }
 }

@@ -33,7 +33,7 @@ pub(super) fn each<'v>(
         run.pay(0)?;
         let depth = run.names.len();
         match names {
-            // For a map, a single variable contains the key.
+            // For a map, the single-variable form binds the key.
             [one] => run.names.push((one, if is_map { key.clone() } else { value.clone() })),
             [first, second, ..] => run.names.extend([(first.as_str(), key.clone()), (second, value.clone())]),
             [] => {}
@@ -49,8 +49,8 @@ pub(super) fn each<'v>(
         run.names.truncate(depth);
         let mut results = match (kind, results) {
             // An error does not end the loop, since a later element can still decide the result.
-            (Each::All | Each::Exists, Err(Trouble::Other(why))) => {
-                failed.get_or_insert(Trouble::Other(why));
+            (Each::All | Each::Exists, Err(trouble)) if trouble != Trouble::Cost => {
+                failed.get_or_insert(trouble);
                 continue;
             }
             (_, results) => results?,

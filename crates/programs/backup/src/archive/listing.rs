@@ -33,7 +33,8 @@ impl Listing {
                     Err(Error::Gone { .. }) => continue,
                     Err(error) => Some(found.unread.insert(error.reason()).clone()),
                 };
-                // No restore needs the other documents, and they will be rewritten.
+                // Damage to plans, the damage list and the pruning record is ignored: no restore needs them, and they
+                // will be rewritten.
                 let matters = !matches!(name, Name::Plan(_) | Name::Damage | Name::Pruned);
                 found
                     .documents
@@ -85,8 +86,8 @@ fn open(name: &Name, bytes: &[u8]) -> std::result::Result<(serde_json::Value, Op
         serde_json::from_slice(bytes).map_err(|error| format!("it is not valid JSON: {error}"))?;
     match value.get("format").and_then(serde_json::Value::as_u64) {
         Some(format) if format == u64::from(FORMAT) => {}
-        Some(format) => return Err(format!("it has format {format}, and this program knows {FORMAT}")),
-        None => return Err("it does not name its format".to_owned()),
+        Some(format) => return Err(format!("it has format {format}, but this program reads {FORMAT}")),
+        None => return Err("it does not specify its format".to_owned()),
     }
     let stamp: Option<Stamp> = value.get("stamp").cloned().map(typed).transpose()?;
     stamp.map_or(Ok(()), |stamp| stamp.check_name(name))?;

@@ -8,8 +8,8 @@ use super::time::{HOUR, Time, parse_span};
 /// time after it can be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
-    /// Number of recent full backups to keep. The first full backup in each of this many recent hours that have one is
-    /// also kept, with all changes after it.
+    /// Number of recent full backups to keep. In addition, for this many of the most recent hours that have a full
+    /// backup, the hour's first full backup is kept, with all changes after it.
     pub last: usize,
     /// Number of days for which the day's newest full backup is kept.
     pub daily: usize,
@@ -40,7 +40,7 @@ impl Retention {
     pub fn parse(text: &str) -> Result<Retention, String> {
         let usage = || {
             format!(
-                "{text:?} is not a retention: write \"last=5,daily=7,weekly=4\", and perhaps \"points=2d\""
+                "{text:?} is not a retention policy: write \"last=5,daily=7,weekly=4\", and optionally \"points=2d\""
             )
         };
         let mut retention = Retention { last: 1, daily: 0, weekly: 0, points: None };
@@ -53,7 +53,7 @@ impl Retention {
             let number: usize = number.trim().parse().map_err(|_| usage())?;
             match name.trim() {
                 "last" if number == 0 => {
-                    return Err("the last full is never removed: last=1 or more".to_owned());
+                    return Err("the last full backup is always kept: use last=1 or more".to_owned());
                 }
                 "last" => retention.last = number,
                 "daily" => retention.daily = number,
@@ -83,8 +83,9 @@ impl Retention {
         kept
     }
 
-    /// The first full backup in each of the newest hours that have one. Backups are also taken outside the schedule,
-    /// such as after changes to users. Counting hours keeps a few such backups from displacing several days of history.
+    /// The first full backup of each hour, for the most recent hours that have a full backup. Backups are also taken
+    /// outside the schedule, such as after changes to users. Counting hours keeps a few such backups from displacing
+    /// several days of history.
     pub(crate) fn hourly(&self, times: &[Time]) -> BTreeSet<usize> {
         let mut hours = BTreeMap::new();
         for (at, time) in times.iter().enumerate().rev() {
@@ -150,6 +151,6 @@ mod tests {
         for wrong in ["", "5", "last=x", "points=2", "yearly=1"] {
             assert!(Retention::parse(wrong).unwrap_err().contains("daily=7"), "{wrong}");
         }
-        assert!(Retention::parse("last=0").unwrap_err().contains("never removed"));
+        assert!(Retention::parse("last=0").unwrap_err().contains("always kept"));
     }
 }

@@ -9,7 +9,7 @@ use std::{
 };
 
 use cipher::KeySource;
-use client::{Endpoint, Settings};
+use client::{Endpoint, Reason, Settings};
 use cmdline::words;
 use etcdutl::Conversion;
 use keysource::{KeyReport, Problem, Report};
@@ -59,11 +59,13 @@ pub(crate) async fn new_key(context: Context) -> Done {
     })?;
     let row = Row::new([("key_id", json!(id)), ("file", json!(name))], vec![id.clone()]);
     let next = match adds {
-        true => "The older keys can be removed from it once `mainstay encryption status` shows this one.\n",
+        true => {
+            "The older keys can be removed from it once `mainstay encryption status` shows the new key.\n"
+        }
         false => "",
     };
     let plain = format!(
-        "{id}\nKeep a copy of {name} in a safe place, away from the data, which is lost without it.\n{next}"
+        "{id}\nKeep a copy of {name} in a safe place, away from the data. Without it the data is lost.\n{next}"
     );
     output::one(context.format, row, plain)
 }
@@ -100,9 +102,9 @@ fn convert(context: &Context, encrypt: bool) -> Done {
             shown(id.as_bytes()),
             key_flags(context)
         ),
-        None => format!(
-            "{name} {is} in clear. Start its member without the flags for a key, or start etcd on it.\n"
-        ),
+        None => {
+            format!("{name} {is} unencrypted. Start its member without the key flags, or start etcd on it.\n")
+        }
     };
     let fields = [("directory", json!(name)), ("key_id", json!(key_id)), ("changed", json!(changed))];
     output::one(context.format, Row::new(fields, vec![name.to_owned()]), plain)
@@ -145,7 +147,8 @@ pub(crate) async fn status(context: Context) -> Done {
 
 fn of_directory(name: &str, path: &Path) -> Done<Member> {
     let key = etcdutl::stored_status(path)?.map(KeyReport::from);
-    Ok(Member { name: name.to_owned(), report: Ok(Report { key, ..Report::default() }), ..Member::default() })
+    let report = Ok(Report { key, ..Report::default() });
+    Ok(Member { name: name.to_owned(), id: String::new(), endpoint: String::new(), report })
 }
 
 /// The settings with the user's token, and the members with their reports.
@@ -157,8 +160,9 @@ async fn ask(context: &Context) -> Done<(Settings, Vec<Member>)> {
         list => {
             let at = |place: &str| Member {
                 name: place.to_owned(),
+                id: String::new(),
                 endpoint: place.to_owned(),
-                ..Member::default()
+                report: Ok(Report::default()),
             };
             list.split(',').map(str::trim).map(at).collect()
         }
@@ -195,7 +199,7 @@ pub(crate) async fn rotate(context: Context) -> Done {
     match failed.is_empty() {
         true => Ok(()),
         false => Err(Failed::new(format!("the rotation is not confirmed for {}", failed.join(", ")))
-            .next("the same command for these members, when the reasons above are gone")),
+            .next("the same command for these members, once the problems above are fixed")),
     }
 }
 
@@ -210,7 +214,7 @@ async fn begin(settings: &Settings, place: &str) -> Result<Report, String> {
         let message = what.find('{').and_then(|at| serde_json::from_str::<Value>(&what[at..]).ok());
         match message.as_ref().and_then(|refusal| refusal["message"].as_str()) {
             Some(message)
-                if ["permission denied", "user name is empty"].iter().any(|part| message.contains(part)) =>
+                if matches!(Reason::of(message), Some(Reason::PermissionDenied | Reason::NoUser)) =>
             {
                 format!("{message}: --user must name a user with the role root")
             }
@@ -218,7 +222,7 @@ async fn begin(settings: &Settings, place: &str) -> Result<Report, String> {
             None => what,
         }
     })?;
-    serde_json::from_str(&text).map_err(|error| format!("its answer is not a report: {error}"))
+    serde_json::from_str(&text).map_err(|error| format!("its response is not valid: {error}"))
 }
 
 fn print(context: &Context, members: &[Member]) -> Done {
@@ -227,7 +231,7 @@ fn print(context: &Context, members: &[Member]) -> Done {
         return Ok(());
     }
     let reasons = members.iter().filter_map(|member| {
-        let problem = member.key().and_then(|key| key.problem).map(members::explain);
+        let problem = member.key().and_then(|key| key.problem).map(doctor::explain);
         let reason = member.report.as_ref().err().map(|reason| shown(reason.as_bytes()));
         Some(format!(
             "\n{}: {}",

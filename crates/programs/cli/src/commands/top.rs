@@ -14,12 +14,13 @@ use std::{
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use client::{Client, Endpoint, Interrupt, Settings, prefix_end};
+use doctor::Seen;
 use proto::etcdserverpb as pb;
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::Instant};
 
 use self::keyboard::Keyboard;
-use super::status::{self, Seen};
+use super::status;
 use crate::{
     context::Context,
     fail::{Done, Failed},
@@ -312,7 +313,7 @@ fn read_slow(one: &Value) -> Option<Slow> {
     let (key, end) = (bytes("key")?, bytes("range_end")?);
     let keys = match end.as_slice() {
         [] => shown(&key),
-        [0] => format!("{} and all behind", shown(&key)),
+        [0] => format!("{} and all after it", shown(&key)),
         end if end == prefix_end(&key) => format!("{}*", shown(&key)),
         end => format!("{} to {}", shown(&key), shown(end)),
     };

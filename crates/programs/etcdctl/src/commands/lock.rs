@@ -60,7 +60,7 @@ pub(crate) async fn release(patience: Duration, work: impl Future<Output = Resul
         },
         () = interrupt.wait() => "interrupted",
     };
-    Err(Failed::error(format!("not released ({why}): it ends with its lease")))
+    Err(Failed::error(format!("not released ({why}): it expires with its lease")))
 }
 
 async fn hold(
@@ -85,7 +85,8 @@ async fn hold(
     }
 }
 
-/// Runs a command while the lock is held. The command receives signals as well, and decides how to react.
+/// Runs a command while the lock is held. Signals are ignored here: the command receives them too, and decides how to
+/// react.
 async fn execute(command: &[String], mutex: &Mutex, interrupt: &mut Interrupt) -> Done {
     let variables = [
         ("ETCD_LOCK_KEY", to_os(&from_bytes(mutex.key()))),
@@ -147,6 +148,6 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let done = runtime.block_on(release(Duration::from_millis(1), std::future::pending()));
         let text = done.unwrap_err().text.unwrap();
-        assert!(text.contains("it ends with its lease"), "{text}");
+        assert!(text.contains("it expires with its lease"), "{text}");
     }
 }

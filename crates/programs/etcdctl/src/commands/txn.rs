@@ -2,7 +2,7 @@
 
 use std::{collections::VecDeque, io::BufRead};
 
-use cmdline::{Command, Outcome, Program, words::from_bytes};
+use cmdline::{Advice, Command, Outcome, Program, words::from_bytes};
 use config::encoding;
 use golang::{quote, quote_bytes};
 use proto::etcdserverpb::{self as pb, compare, request_op::Request};
@@ -49,7 +49,7 @@ struct Lines {
     input: Box<dyn BufRead>,
     /// Lines that were already read to find the end of a quoted value.
     ahead: VecDeque<Result<String, Failed>>,
-    /// Whether a user types the lines. Each line is then answered before the next one is read.
+    /// Whether a user is typing the lines. Each line is then processed before the next one is read.
     interactive: bool,
 }
 
@@ -68,7 +68,7 @@ impl Lines {
         Ok(if line.is_empty() { None } else { Some(line.to_owned()) })
     }
 
-    /// The number of lines up to the one that closes a quote. `None` if there is none.
+    /// The number of lines up to and including the line that closes `quote`. `None` if no line closes it.
     fn lines_to(&mut self, quote: char) -> Option<usize> {
         for at in 0.. {
             if at == self.ahead.len() {
@@ -110,8 +110,8 @@ async fn parse_operation(line: &str) -> Result<pb::RequestOp, Failed> {
     let call = match OPERATIONS.parse(&words) {
         Outcome::Run(call) => call,
         Outcome::Failed(failure) => {
-            if failure.has_usage {
-                tell(&failure.advice);
+            if let Advice::Usage(usage) = &failure.advice {
+                tell(usage);
             }
             return Err(invalid(format!("invalid txn request: {line}")));
         }

@@ -108,7 +108,7 @@ fn a_new_cluster_has_all_that_the_survivor_had() {
     // The member has run in the meantime.
     write(&m1, 3, 5, &[("c", "1")]);
     let refused = Renewal::of(&m1, None, &planned.state, None).map(drop).unwrap_err();
-    assert!(refused.text.contains("something else than when the plan was made"), "{refused}");
+    assert!(refused.text.contains("has changed since the plan was made"), "{refused}");
     assert_eq!(fs::read_dir(&m1).unwrap().count(), 1, "nothing is left of it");
 
     let old = Survivor::read(&m1, None, None).unwrap();
@@ -261,7 +261,7 @@ fn an_interrupted_exchange_is_explained() {
     Renewal::of(&m1, Some(&log.join("x/..")), &old.state, None).unwrap().run("new", 0).unwrap();
     assert!(old_log.join("x").exists());
 
-    // The directories after a power loss between the two exchanges.
+    // Recreates the directories as they would be after a power loss between the two swaps.
     fs::rename(m1.join("member"), m1.join("new")).unwrap();
     fs::rename(m1.join("member.lost-1"), m1.join("member")).unwrap();
     let refused = Survivor::read(&m1, Some(&log), None).unwrap_err().text;

@@ -1,4 +1,4 @@
-//! Builds the catalogue from the listing and the small documents of a target, and sets aside what cannot be used.
+//! Builds the catalogue from the listing and the small documents of a target, and sets aside unusable objects.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +39,7 @@ impl Catalogue {
         }
         let newest = found.lineages.last().and_then(|history| history.origin);
         if newest.zip(documents.owner).is_some_and(|(newest, owner)| newest != owner) {
-            let reason = "it names another cluster than the one that wrote the newest lineage";
+            let reason = "it names a cluster that did not write the newest lineage";
             found.damaged.insert(Name::Owner, reason.to_owned());
         }
         found
@@ -114,19 +114,21 @@ impl Catalogue {
                 self.damaged.insert(object.clone(), "it is missing".to_owned());
             }
             (Some((bytes, _)), Some(seal)) if bytes != seal.bytes => {
-                self.damaged.insert(object.clone(), format!("it has {bytes} bytes, and had {}", seal.bytes));
+                self.damaged
+                    .insert(object.clone(), format!("it has {bytes} bytes instead of {}", seal.bytes));
             }
             (Some(_), Some(seal)) if !self.damaged.contains_key(&object) => {
                 return history.fulls.push(Full { name, form, seal: seal.clone() });
             }
-            // It is damaged, or its seal is.
+            // The snapshot or its seal is damaged.
             (Some(_), _) => {}
         }
         self.broken.push(object.to_string());
     }
 }
 
-/// The origin of a lineage: the owner's origin if any of its documents has it, otherwise the most frequent origin.
+/// The origin of a lineage: the owner's origin if any of its documents has that origin, otherwise the most frequent
+/// origin.
 fn origin(lineage: Lineage, documents: &Documents) -> Option<Origin> {
     let mut counts: BTreeMap<Origin, usize> = BTreeMap::new();
     let stamps = documents.stamps.iter().filter(|(name, _)| name.lineage() == Some(lineage));

@@ -18,9 +18,9 @@ pub struct Summary {
     pub verdict: Verdict,
     /// The answer in one sentence.
     pub headline: String,
-    /// What can be restored, the gaps, and the last drill.
+    /// The restorable ranges, the gaps, and the last drill.
     pub details: Vec<String>,
-    /// What to do; empty if all is well.
+    /// The recommended action; empty if all is well.
     pub next: String,
     /// The oldest time that can be restored.
     pub from: Option<Time>,
@@ -46,16 +46,17 @@ impl Summary {
 pub struct MemberAnswer {
     /// Whether it is the writer.
     pub writes: bool,
-    /// What it has found in the target.
+    /// The member's findings about the target.
     #[serde(flatten)]
     pub summary: Summary,
 }
 
 impl MemberAnswer {
-    /// The path at which a member serves it as JSON, or `null` if it keeps no backup.
+    /// The path at which a member serves this answer as JSON, or `null` if the member keeps no backup.
     pub const PATH: &str = "/mainstay/backup";
 
-    /// The answer for a cluster: the writer's answer, since the writer reads the most, or else the worst answer.
+    /// The answer for a cluster: the writer's answer, since the writer checks the target most thoroughly. Without a
+    /// writer, the worst answer.
     pub fn of_cluster(answers: impl IntoIterator<Item = MemberAnswer>) -> Option<Summary> {
         let counts = answers.into_iter().max_by_key(|answer| (answer.writes, answer.summary.verdict));
         counts.map(|answer| answer.summary)
@@ -103,9 +104,9 @@ impl Verdict {
                 "repeat the drill; if it fails again, take a full backup and repeat it once more"
             }
             Verdict::Damaged => {
-                "verify the backup to see what is missing or damaged; bring that back, or prune with --accept-loss"
+                "verify the backup to see what is missing or damaged; put those files back, or prune with --accept-loss"
             }
-            Verdict::Late => "start the writer of the backup, or read in its log why it stores nothing",
+            Verdict::Late => "start the backup writer, or check its log to see why it stores nothing",
             Verdict::Incomplete | Verdict::Empty => {
                 "a running writer takes a new full backup by itself: read its log if this lasts, or start one"
             }
@@ -124,7 +125,7 @@ impl Coverage {
         self.summary_of(GAPS_MAX)
     }
 
-    /// The same with this many gaps of each kind.
+    /// Like `summary`, with at most `gaps_max` gaps of each kind.
     #[must_use]
     pub fn summary_of(&self, gaps_max: usize) -> Summary {
         let revision = self.ranges.last().map(|range| range.last);
@@ -187,7 +188,7 @@ fn headline(
         Verdict::Late => match users {
             _ if until > Some(now) => format!("the backup ends in the future, at {end}: a clock is wrong"),
             Some(users) if Some(users) < until => {
-                format!("the backup lacks the changes of users since {users}")
+                format!("the backup lacks changes to user accounts since {users}")
             }
             _ => format!("the backup is not up to date: it ends at {end}"),
         },
@@ -196,7 +197,7 @@ fn headline(
         }
         Verdict::Empty => "nothing can be restored: there is no usable full backup".to_owned(),
         Verdict::Foreign => {
-            "this cluster has no backup: its location holds that of another cluster".to_owned()
+            "this cluster has no backup: its location holds another cluster's backup".to_owned()
         }
         Verdict::Unknown => "the backup cannot be read".to_owned(),
     }
@@ -227,7 +228,7 @@ impl Gap {
         let what = match self.revisions {
             Some((first, last)) if first == last => format!("revision {first}"),
             Some((first, last)) => format!("revisions {first} to {last}"),
-            None if self.is_lost => "changes that follow no full backup".to_owned(),
+            None if self.is_lost => "changes without an earlier full backup".to_owned(),
             None => "the time between two lineages".to_owned(),
         };
         format!("{}{}: {what}", self.word(), period(self.from, self.until.map(Time::rounded_up)))

@@ -8,11 +8,11 @@ use crate::decide::{
     users::UsersVersion,
 };
 
-/// What a delta says about the backup, apart from its changes. No private key is needed to read it.
+/// The metadata in a delta, which is everything except its changes. No private key is needed to read it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Contents {
     pub(crate) stamp: Option<Stamp>,
-    /// The last times in it.
+    /// The last times recorded in the delta.
     pub(crate) last: Option<Moments>,
     /// When users were last seen unchanged before their first change in the delta, and their version after the last
     /// change.
@@ -32,7 +32,7 @@ pub(crate) fn contents(name: DeltaName, records: &[Record<'_>]) -> Result<Conten
                 found.stamp = Some(stamp);
             }
             Record::Moments(moments) if moments.revision > name.last => {
-                return Err(format!("it has a time of revision {}, after its last one", moments.revision));
+                return Err(format!("it has a timestamp for revision {}, past its end", moments.revision));
             }
             Record::Moments(moments) => {
                 let is_later =
@@ -53,7 +53,7 @@ pub(crate) fn contents(name: DeltaName, records: &[Record<'_>]) -> Result<Conten
 /// # Errors
 /// Describes the damage.
 pub(crate) fn revisions(name: DeltaName, records: &[Record<'_>]) -> Result<(), String> {
-    // One more than the last revision may be out of range.
+    // Tracks the last revision reached rather than the next one expected, which could overflow.
     let mut reached = name.first.saturating_sub(1);
     for record in records {
         match *record {
@@ -70,12 +70,12 @@ pub(crate) fn revisions(name: DeltaName, records: &[Record<'_>]) -> Result<(), S
     }
     match name.is_thinned || reached == name.last {
         true => Ok(()),
-        false => Err(format!("it ends with revision {reached}, and its name says {}", name.last)),
+        false => Err(format!("it ends with revision {reached}, but its name says {}", name.last)),
     }
 }
 
 fn misplaced(revision: i64) -> String {
-    format!("it has revision {revision}, which does not fit its name")
+    format!("it has revision {revision}, which does not match its name")
 }
 
 #[cfg(test)]

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use backup::{MemberAnswer, Summary, Time, Verdict};
 use client::{Endpoint, Settings, fetch};
+use doctor::{Metrics, Seen};
 use tokio::task::JoinSet;
-
-use crate::commands::{doctor::Metrics, status::Seen};
 
 /// Timeout for the pages of a member. It is short because `status` must also work while members are down.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -57,7 +56,7 @@ pub(in crate::commands) fn from_metrics(page: &Metrics, now: Time) -> Option<Mem
     let mut summary = Summary::brief(verdict, safe, None, now);
     summary
         .details
-        .push("the member is of an earlier release, which does not check what it has stored".to_owned());
+        .push("the member runs an earlier release, which does not check what it has stored".to_owned());
     Some(MemberAnswer { writes: false, summary })
 }
 

@@ -1,19 +1,16 @@
 //! Finds member certificates that expire soon.
 
-use super::finding::{Finding, Weight};
+use doctor::{Finding, Seen, Weight};
+
 use crate::{
     commands::{
         cert::{DAY, now},
-        fleet::certificate,
-        status::Seen,
+        fleet::certificate::{self, SOON_DAYS},
     },
     context::Context,
     fail::Done,
     output::count,
 };
-
-/// Certificates that expire within this many days are reported.
-const SOON_DAYS: i64 = 30;
 
 /// Checks the certificate that each member presents.
 pub(super) async fn look(context: &Context, seen: &[Seen], found: &mut Vec<Finding>) -> Done {

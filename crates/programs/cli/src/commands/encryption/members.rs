@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use backup::Time;
 use client::{Endpoint, Reason, Settings, fetch};
-use keysource::{KeyReport, Problem, Report};
+use doctor::{Seen, explain};
+use keysource::{KeyReport, Report};
 use tokio::task::JoinSet;
 
-use crate::{commands::status::Seen, fail::Failed, output::shown};
+use crate::{fail::Failed, output::shown};
 
 /// Timeout for `status` and `doctor`. It is short because they must also work while members are down.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -20,17 +21,6 @@ pub(in crate::commands) struct Member {
     pub(in crate::commands) id: String,
     pub(in crate::commands) endpoint: String,
     pub(in crate::commands) report: Result<Report, String>,
-}
-
-impl Default for Member {
-    fn default() -> Member {
-        Member {
-            name: String::new(),
-            id: String::new(),
-            endpoint: String::new(),
-            report: Ok(Report::default()),
-        }
-    }
 }
 
 impl Member {
@@ -72,7 +62,7 @@ async fn report(settings: &Settings, place: &str) -> Result<Report, String> {
     let endpoint = Endpoint::parse(place, settings.secure).map_err(|error| error.to_string())?;
     match fetch(&endpoint, settings, Report::PATH).await.map_err(Failed::from) {
         Ok(text) => {
-            serde_json::from_str(&text).map_err(|error| format!("its answer is not a report: {error}"))
+            serde_json::from_str(&text).map_err(|error| format!("its response is not valid: {error}"))
         }
         // etcd and earlier releases have neither the page nor encryption.
         Err(failed) if failed.reason == Some(Reason::PageNotFound) => Ok(Report::default()),
@@ -84,23 +74,6 @@ async fn report(settings: &Settings, place: &str) -> Result<Report, String> {
 
 pub(super) fn since(key: &KeyReport) -> String {
     Time(key.since.saturating_mul(1000)).to_string()
-}
-
-/// The problem, and its remedy.
-pub(in crate::commands) fn explain(problem: Problem) -> (&'static str, &'static str) {
-    match problem {
-        Problem::Unavailable => (
-            "the source of the encryption key does not answer",
-            "the member's log has the reason; do not restart it before that is fixed",
-        ),
-        Problem::WrongKey => (
-            "the source of the encryption key no longer has the key in use",
-            "do not restart the member: put the key back, or adopt the source's key with `mainstay encryption rotate`",
-        ),
-        Problem::RotationFailed => {
-            ("a rotation of the encryption keys has failed", "the member's log has the reason")
-        }
-    }
 }
 
 /// A line for each member; empty if none is known to be encrypted.
