@@ -105,7 +105,7 @@ func compareWith(t *testing.T, target harness.Binary, steps int, prepare func(*g
 		t.Fatal(err)
 	}
 	d := newDriver(a, b, seed, requestLimit, allowed)
-	d.gen.leftOut = leftOut(t, target)
+	d.gen.leftOut = strings.Split(*lessFlag, ",")
 	if *leastFlag > 0 {
 		d.gen.balance = &balance{least: *leastFlag}
 	}
@@ -137,25 +137,6 @@ func compareWith(t *testing.T, target harness.Binary, steps int, prepare func(*g
 	if t.Failed() && *minFlag {
 		reportShortest(t, target, d.done, allowed, args...)
 	}
-}
-
-// leftOut returns the kinds of steps that are not sent: those in -without, and those that need a
-// part which the target does not have yet.
-func leftOut(t *testing.T, target harness.Binary) []string {
-	kinds := strings.Split(*lessFlag, ",")
-	for part, brings := range harness.Pending(target) {
-		if isKind(string(part)) {
-			t.Logf("not yet: no steps of kind %q are sent to %s, they need %s", part, target.Label, brings)
-			kinds = append(kinds, string(part))
-		}
-	}
-	return kinds
-}
-
-// isKind reports whether this is a kind of step.
-func isKind(kind string) bool {
-	menu := newGenerator(1, newHistory(), requestLimit).menu()
-	return slices.ContainsFunc(menu, func(c choice) bool { return c.kind == kind })
 }
 
 // reportShortest prints the shortest sequence found that still shows a difference.
