@@ -21,51 +21,42 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// rounds returns how often to repeat a measurement. Without BACKUP_ROUNDS it skips the test.
-func rounds(t *testing.T) int {
-	rounds := number("BACKUP_ROUNDS", 0)
-	if rounds == 0 {
-		t.Skip("measures only when BACKUP_ROUNDS says how often")
-	}
-	return rounds
-}
-
-// TestCost measures a member's CPU time for each put at a fixed rate, with and without a backup.
+// BenchmarkCost measures a member's CPU time for each put at a fixed rate, with and without a backup.
 // BACKUP_ARGS has more flags for the one with a backup, such as --backup-compress. The results are
-// shown in docs/backup.md.
-func TestCost(t *testing.T) {
-	rounds := rounds(t)
+// shown in docs/backup-reference.md.
+func BenchmarkCost(b *testing.B) {
+	rounds := number("BACKUP_ROUNDS", 1)
 	seconds := number("BACKUP_SECONDS", 30)
 	var with, without []float64
 	for round := range rounds {
-		args := append(strings.Fields(os.Getenv("BACKUP_ARGS")), "--backup-to", t.TempDir())
+		args := append(strings.Fields(os.Getenv("BACKUP_ARGS")), "--backup-to", b.TempDir())
 		var kept, bare float64
 		// In turn, so that a trend of the machine does not count for one of them.
 		if round%2 == 0 {
-			kept, _ = steady(t, seconds, args, nil)
-			bare, _ = steady(t, seconds, nil, nil)
+			kept, _ = steady(b, seconds, args, nil)
+			bare, _ = steady(b, seconds, nil, nil)
 		} else {
-			bare, _ = steady(t, seconds, nil, nil)
-			kept, _ = steady(t, seconds, args, nil)
+			bare, _ = steady(b, seconds, nil, nil)
+			kept, _ = steady(b, seconds, args, nil)
 		}
 		with, without = append(with, kept), append(without, bare)
-		t.Logf("round %d: %.2f µs of CPU for a put with a backup, %.2f without: %+.1f %%", round, kept, bare, 100*(kept/bare-1))
+		b.Logf("round %d: %.2f µs of CPU for a put with a backup, %.2f without: %+.1f %%", round, kept, bare, 100*(kept/bare-1))
 	}
-	t.Logf("median: %.2f and %.2f µs", median(with), median(without))
+	b.Logf("median: %.2f and %.2f µs", median(with), median(without))
 }
 
-// TestWorst measures the longest put while a full backup is made, and while etcdctl saves a
+// BenchmarkWorst measures the longest put while a full backup is made, and while etcdctl saves a
 // snapshot.
-func TestWorst(t *testing.T) {
-	for range rounds(t) {
-		_, full := steady(t, 10, nil, func(server *harness.Server) *exec.Cmd {
-			return exec.Command(harness.MustTarget(t).Path, "backup", "now", "--to", t.TempDir(), "--endpoints", server.Addr)
+func BenchmarkWorst(b *testing.B) {
+	for range number("BACKUP_ROUNDS", 1) {
+		_, full := steady(b, 10, nil, func(server *harness.Server) *exec.Cmd {
+			return exec.Command(harness.MustTarget(b).Path, "backup", "now", "--to", b.TempDir(), "--endpoints", server.Addr)
 		})
-		_, save := steady(t, 10, nil, func(server *harness.Server) *exec.Cmd {
-			file := filepath.Join(t.TempDir(), "snapshot")
-			return exec.Command(harness.MustCtl(t, "etcdctl", "3.7"), "snapshot", "save", file, "--endpoints", server.Addr)
+		_, save := steady(b, 10, nil, func(server *harness.Server) *exec.Cmd {
+			file := filepath.Join(b.TempDir(), "snapshot")
+			return exec.Command(harness.MustCtl(b, "etcdctl", "3.7"), "snapshot", "save", file, "--endpoints", server.Addr)
 		})
-		t.Logf("worst put: %v beside a full backup, %v beside etcdctl snapshot save", full, save)
+		b.Logf("worst put: %v beside a full backup, %v beside etcdctl snapshot save", full, save)
 	}
 }
 
@@ -77,7 +68,7 @@ func median(all []float64) float64 {
 // steady writes 5,000 pairs of 256 bytes a second, at fixed times. It returns the member's CPU time
 // for each put in microseconds, and the duration of the longest put. If beside is set, the store
 // first gets 300 MB of other keys, and the command runs in the middle of the measurement.
-func steady(t *testing.T, seconds int, args []string, beside func(*harness.Server) *exec.Cmd) (float64, time.Duration) {
+func steady(t testing.TB, seconds int, args []string, beside func(*harness.Server) *exec.Cmd) (float64, time.Duration) {
 	t.Helper()
 	const rate, workers = 5000, 50
 	server := harness.Start(t, harness.MustTarget(t), harness.Options{Args: args})
@@ -126,7 +117,7 @@ func steady(t *testing.T, seconds int, args []string, beside func(*harness.Serve
 }
 
 // pin lets all threads of a process run on these processors only.
-func pin(t *testing.T, pid int, processors string) {
+func pin(t testing.TB, pid int, processors string) {
 	t.Helper()
 	if out, err := exec.Command("taskset", "-a", "-c", "-p", processors, strconv.Itoa(pid)).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -134,7 +125,7 @@ func pin(t *testing.T, pid int, processors string) {
 }
 
 // fill writes keys with values of 1 KiB.
-func fill(t *testing.T, c *harness.Client, keys int) {
+func fill(t testing.TB, c *harness.Client, keys int) {
 	t.Helper()
 	value := make([]byte, 1024)
 	var work sync.WaitGroup
@@ -157,7 +148,7 @@ func fill(t *testing.T, c *harness.Client, keys int) {
 }
 
 // cpu returns the CPU time of a server, including that of the kernel on its behalf.
-func cpu(t *testing.T, server *harness.Server) time.Duration {
+func cpu(t testing.TB, server *harness.Server) time.Duration {
 	t.Helper()
 	used, err := harness.CPUTime(server.Pid())
 	if err != nil {
@@ -166,12 +157,12 @@ func cpu(t *testing.T, server *harness.Server) time.Duration {
 	return used
 }
 
-// TestLarge measures the backup and the restoration of many keys, for docs/backup.md. It runs only
+// TestLarge measures the backup and the restoration of many keys, for docs/backup-reference.md. It runs only
 // if BACKUP_KEYS is set, for example to 1000000.
 func TestLarge(t *testing.T) {
 	keys := number("BACKUP_KEYS", 0)
 	if keys == 0 {
-		t.Skip("measures only when BACKUP_KEYS says how many keys")
+		t.Skip("BACKUP_KEYS is not set; .ci/long backups runs this")
 	}
 	server := harness.Start(t, harness.MustTarget(t), harness.Options{Args: []string{"--quota-backend-bytes", "8589934592"}})
 	fill(t, server.Client(t), keys)

@@ -31,14 +31,6 @@ func number(name string, usual int) int {
 	return usual
 }
 
-func rounds(t *testing.T) int {
-	rounds := number("ENCRYPTION_ROUNDS", 0)
-	if rounds == 0 {
-		t.Skip("measures only when ENCRYPTION_ROUNDS says how often")
-	}
-	return rounds
-}
-
 func keyOf(n int) []byte { return fmt.Appendf(nil, "/registry/things/%08d", n) }
 
 func putOf(n int) *pb.PutRequest {
@@ -48,7 +40,7 @@ func putOf(n int) *pb.PutRequest {
 }
 
 // parallel makes a number of calls, of which several are in flight.
-func parallel(t *testing.T, calls, inFlight int, call func(n int) error) {
+func parallel(t testing.TB, calls, inFlight int, call func(n int) error) {
 	var next atomic.Int64
 	var workers sync.WaitGroup
 	for range inFlight {
@@ -64,7 +56,7 @@ func parallel(t *testing.T, calls, inFlight int, call func(n int) error) {
 	workers.Wait()
 }
 
-func fill(t *testing.T, c *harness.Client, keys int) {
+func fill(t testing.TB, c *harness.Client, keys int) {
 	parallel(t, keys/listed, 8, func(batch int) error {
 		txn := &pb.TxnRequest{}
 		for n := range listed {
@@ -76,16 +68,16 @@ func fill(t *testing.T, c *harness.Client, keys int) {
 	})
 }
 
-// TestCost compares members with and without a key, in pairs of runs. ENCRYPTION_KEYS is the size
+// BenchmarkCost compares members with and without a key, in pairs of runs. ENCRYPTION_KEYS is the size
 // of the store.
-func TestCost(t *testing.T) {
-	rounds, keys := rounds(t), number("ENCRYPTION_KEYS", 300_000)
-	flags := [2][]string{nil, {newKey(t).flag()}}
+func BenchmarkCost(b *testing.B) {
+	rounds, keys := number("ENCRYPTION_ROUNDS", 1), number("ENCRYPTION_KEYS", 300_000)
+	flags := [2][]string{nil, {newKey(b).flag()}}
 	var figures [2][]map[string]float64
 	for round := range rounds {
 		// In turn, so that a trend of the machine does not count for one of them.
 		for _, side := range []int{round % 2, 1 - round%2} {
-			figures[side] = append(figures[side], measure(t, keys, flags[side]))
+			figures[side] = append(figures[side], measure(b, keys, flags[side]))
 		}
 	}
 	var names []string
@@ -93,19 +85,19 @@ func TestCost(t *testing.T) {
 		names = append(names, name)
 	}
 	slices.Sort(names)
-	t.Logf("%-32s %10s %10s  %s", "median", "in clear", "encrypted", "difference of the pairs: median (least, most)")
+	b.Logf("%-32s %10s %10s  %s", "median", "in clear", "encrypted", "difference of the pairs: median (least, most)")
 	for _, name := range names {
 		var plain, encrypted, more []float64
 		for round := range rounds {
 			one, other := figures[0][round][name], figures[1][round][name]
 			plain, encrypted, more = append(plain, one), append(encrypted, other), append(more, 100*(other/one-1))
 		}
-		t.Logf("%-32s %10.2f %10.2f  %+.1f %% (%+.1f, %+.1f)", name,
+		b.Logf("%-32s %10.2f %10.2f  %+.1f %% (%+.1f, %+.1f)", name,
 			quantile(plain, 0.5), quantile(encrypted, 0.5), quantile(more, 0.5), slices.Min(more), slices.Max(more))
 	}
 }
 
-func measure(t *testing.T, keys int, flags []string) map[string]float64 {
+func measure(t testing.TB, keys int, flags []string) map[string]float64 {
 	work := t.TempDir()
 	defer os.RemoveAll(work)
 	s := harness.Start(t, ours(t, flags...), harness.Options{WorkDir: work})
@@ -148,31 +140,31 @@ func measure(t *testing.T, keys int, flags []string) map[string]float64 {
 	return figures
 }
 
-// TestRotationCost compares the p99 of 2,000 puts a second before and during rotations.
-func TestRotationCost(t *testing.T) {
-	rounds := rounds(t)
-	s := harness.Start(t, ours(t, newKey(t).flag()), harness.Options{})
-	c := s.Client(t)
-	fill(t, c, number("ENCRYPTION_ROTATED_KEYS", 1_000_000))
+// BenchmarkRotationCost compares the p99 of 2,000 puts a second before and during rotations.
+func BenchmarkRotationCost(b *testing.B) {
+	rounds := number("ENCRYPTION_ROUNDS", 1)
+	s := harness.Start(b, ours(b, newKey(b).flag()), harness.Options{})
+	c := s.Client(b)
+	fill(b, c, number("ENCRYPTION_ROTATED_KEYS", 1_000_000))
 	// The first seconds still write what the filling has left.
-	steady(t, c, func() { time.Sleep(3 * time.Second) })
+	steady(b, c, func() { time.Sleep(3 * time.Second) })
 	for range rounds {
-		usual := steady(t, c, func() { time.Sleep(5 * time.Second) })
+		usual := steady(b, c, func() { time.Sleep(5 * time.Second) })
 		begun := time.Now()
-		during := steady(t, c, func() {
+		during := steady(b, c, func() {
 			// It takes longer than other commands may.
-			rotate := exec.CommandContext(t.Context(), harness.MustTarget(t).Path, "encryption", "rotate", "--wait", "--endpoints", s.Addr)
-			must(t, rotate.Run())
+			rotate := exec.CommandContext(b.Context(), harness.MustTarget(b).Path, "encryption", "rotate", "--wait", "--endpoints", s.Addr)
+			must(b, rotate.Run())
 		})
 		one, other := quantile(usual, 0.99), quantile(during, 0.99)
-		t.Logf("p99 of puts: usually %.2f ms, %.2f ms during a rotation of %.1f s: %.2f times; longest %.1f and %.1f ms",
+		b.Logf("p99 of puts: usually %.2f ms, %.2f ms during a rotation of %.1f s: %.2f times; longest %.1f and %.1f ms",
 			one, other, time.Since(begun).Seconds(), other/one, slices.Max(usual), slices.Max(during))
 	}
 }
 
 // steady puts at fixed times while a function runs. It returns the milliseconds from when each put
 // was due until its reply.
-func steady(t *testing.T, c *harness.Client, during func()) (took []float64) {
+func steady(t testing.TB, c *harness.Client, during func()) (took []float64) {
 	const rate, workers = 2000, 50
 	ctx, stop := context.WithCancel(t.Context())
 	var mu sync.Mutex
