@@ -25,12 +25,21 @@ import (
 // it.
 const advertised = "192.0.2.1"
 
+// unavailable skips the test, or fails it if CI is set.
+func unavailable(t *testing.T, what string) {
+	t.Helper()
+	if os.Getenv("CI") != "" {
+		t.Fatalf("CI is set, so this is required: %s", what)
+	}
+	t.Skipf("skipped: %s", what)
+}
+
 // mainstay is the binary under test.
 func mainstay(t *testing.T) string {
 	t.Helper()
 	binary := os.Getenv("MAINSTAY_BIN")
 	if binary == "" {
-		t.Skip("skipped: MAINSTAY_BIN does not name the binary")
+		unavailable(t, "MAINSTAY_BIN does not name the binary")
 	}
 	binary, err := filepath.Abs(binary)
 	if err != nil {

@@ -35,7 +35,7 @@ resources:
 func TestTakeover(t *testing.T) {
 	real := kubernetes(t)
 	if real == "" {
-		t.Skip("skipped: KUBE_APISERVER does not name the real kube-apiserver")
+		unavailable(t, "KUBE_APISERVER does not name the real kube-apiserver")
 	}
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "encryption.yaml"), []byte(encryption), 0o600); err != nil {

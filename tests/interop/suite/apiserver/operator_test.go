@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"mainstay.dev/tests/interop/suite/harness"
 )
 
 // TestOperator runs the operator of tests/interop/kube-rs, and kills servers when it
@@ -14,7 +16,7 @@ import (
 func TestOperator(t *testing.T) {
 	path := os.Getenv("KUBE_RS")
 	if path == "" {
-		t.Skip("skipped: KUBE_RS does not name the program of tests/interop/kube-rs")
+		harness.Missing(t, "KUBE_RS does not name the program of tests/interop/kube-rs")
 	}
 	a := start(t)
 	operator := exec.CommandContext(t.Context(), path)

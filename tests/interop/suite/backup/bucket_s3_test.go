@@ -18,6 +18,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"mainstay.dev/tests/interop/suite/harness"
 )
 
 // documented are the rights that docs/object-stores.md asks for.
@@ -327,7 +329,7 @@ func (s stores) oddServers(t *testing.T) {
 // slowCompletion waits for a server that is silent while it joins the parts. BACKUP_STALLS enables it.
 func (s stores) slowCompletion(t *testing.T) {
 	if number("BACKUP_STALLS", 0) == 0 {
-		t.Skip("takes 20 seconds: set BACKUP_STALLS")
+		t.Skip("BACKUP_STALLS is not set; .ci/long backups runs this")
 	}
 	s.minio.use(t, mock(t, func(r *http.Request, body []byte) *answer {
 		if isCompletion(r) {
@@ -362,7 +364,7 @@ func (s stores) rclone(t *testing.T) {
 func (s stores) release(t *testing.T) {
 	program := os.Getenv("BACKUP_RELEASE")
 	if program == "" {
-		t.Skip("needs an earlier release: set BACKUP_RELEASE")
+		harness.Missing(t, "BACKUP_RELEASE does not name an earlier release")
 	}
 	const target = "s3://backups/re lease+ä"
 	s.minio.use(t, s.minio.url())

@@ -26,7 +26,7 @@ type acknowledged struct {
 func TestLosses(t *testing.T) {
 	losses := number("BACKUP_LOSSES", 0)
 	if losses == 0 {
-		t.Skip("kills only as often as BACKUP_LOSSES says")
+		t.Skip("BACKUP_LOSSES is not set; .ci/long backups runs this")
 	}
 	ours, target := harness.MustTarget(t), t.TempDir()
 	cluster := harness.StartCluster(t, []string{"--backup-to", target, "--backup-schedule", "every 5m"}, ours, ours, ours)

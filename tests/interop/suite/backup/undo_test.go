@@ -467,7 +467,7 @@ func TestUndoRefusals(t *testing.T) {
 func TestUndoMany(t *testing.T) {
 	keys := number("UNDO_KEYS", 0)
 	if keys == 0 {
-		t.Skip("UNDO_KEYS is not set")
+		t.Skip("UNDO_KEYS is not set; .ci/long backups runs this")
 	}
 	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
 	u.fill(keys, 100, strings.Repeat("x", 1024))

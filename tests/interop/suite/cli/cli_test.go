@@ -28,15 +28,6 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// etcdctl returns the path of etcdctl for a minor version.
-func etcdctl(t *testing.T, minor string) string {
-	t.Helper()
-	if minor == "3.4" {
-		return harness.OldCtl(t)
-	}
-	return harness.MustCtl(t, "etcdctl", minor)
-}
-
 // TestEtcdctl compares the output of every command, in order, on two servers.
 func TestEtcdctl(t *testing.T) {
 	t.Parallel()
@@ -77,7 +68,7 @@ func TestSelf(t *testing.T) {
 }
 
 func compare(t *testing.T, minor string, bin harness.Binary, commands []command) {
-	path := etcdctl(t, minor)
+	path := harness.MustCtl(t, "etcdctl", minor)
 	a := start(t, path, harness.MustEtcd(t, "3.7"))
 	b := start(t, path, bin)
 	for _, c := range commands {

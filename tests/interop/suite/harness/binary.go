@@ -3,7 +3,6 @@ package harness
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -119,26 +118,6 @@ func OurCtl(t testing.TB, name string) string {
 	return path
 }
 
-// OldCtl returns the path of etcdctl 3.4, which Go cannot build together with the others. It uses
-// the executable in MAINSTAY_ETCDCTL34, or an etcdctl 3.4 on the PATH, for example from Debian's
-// package etcd-client. Without one it skips the test, even if CI is set.
-func OldCtl(t testing.TB) string {
-	t.Helper()
-	path := os.Getenv("MAINSTAY_ETCDCTL34")
-	if path == "" {
-		path, _ = exec.LookPath("etcdctl")
-	}
-	if path == "" {
-		t.Skip("skipped: no etcdctl 3.4 here (set MAINSTAY_ETCDCTL34, or install Debian's etcd-client)")
-	}
-	cmd := exec.Command(path, "version")
-	cmd.Env = append(cleanEnv(), "ETCDCTL_API=3")
-	if out, err := cmd.CombinedOutput(); err != nil || !strings.HasPrefix(string(out), "etcdctl version: 3.4.") {
-		t.Skipf("skipped: %s is no etcdctl 3.4 (%q, %v)", path, out, err)
-	}
-	return path
-}
-
 // Missing skips the test. If CI is set, it fails the test, because a skipped test there would look
 // like a successful one.
 func Missing(t testing.TB, what string) {
@@ -161,7 +140,7 @@ func tool(name string) (string, error) {
 	}
 	path := filepath.Join(dir, name)
 	if _, err := os.Stat(path); err != nil {
-		return "", fmt.Errorf("%s is not built (go run ./cmd/build)", name)
+		return "", fmt.Errorf("%s is not built (go run ./cmd/build, or ../etcdctl34 for etcdctl-3.4)", name)
 	}
 	return filepath.Abs(path)
 }

@@ -61,7 +61,7 @@ type debian struct {
 func TestDebian(t *testing.T) {
 	base := os.Getenv(debianEnv)
 	if base == "" {
-		t.Skip("skipped: " + debianEnv + " is not set (docs/testing-interop.md)")
+		harness.Missing(t, debianEnv+" is not set (docs/testing-interop.md)")
 	}
 	needsRoot(t)
 	package1, names := release(t, "mainstay_*_amd64.deb"), release(t, "mainstay-etcd_*.deb")
@@ -104,7 +104,7 @@ func TestDebian(t *testing.T) {
 func TestDebianOverEtcd(t *testing.T) {
 	base := os.Getenv(debianEnv)
 	if base == "" {
-		t.Skip("skipped: " + debianEnv + " is not set (docs/testing-interop.md)")
+		harness.Missing(t, debianEnv+" is not set (docs/testing-interop.md)")
 	}
 	needsRoot(t)
 	package1, names := release(t, "mainstay_*_amd64.deb"), release(t, "mainstay-etcd_*.deb")

@@ -101,6 +101,6 @@ func dial(t *testing.T, host string) *harness.Client {
 func needsRoot(t *testing.T) {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		t.Skip("skipped: this needs root")
+		harness.Missing(t, "this test needs root")
 	}
 }
