@@ -105,6 +105,9 @@ func run(wanted []string) (unexpected int, err error) {
 		passed, all = passed+good, all+len(results)
 	}
 	fmt.Printf("%-32s %4d of %4d\n", "together", passed, all)
+	if all == 0 && !*compile {
+		return unexpected, fmt.Errorf("no test matches %q", *focus)
+	}
 	return unexpected, nil
 }
 

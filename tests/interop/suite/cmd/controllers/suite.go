@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -85,7 +86,15 @@ func (s suite) run(assets string) ([]result, time.Duration, error) {
 	if err != nil {
 		return nil, took, fmt.Errorf("%w: %w: see %s.log", err, ended, s.binary)
 	}
-	return append(results, tests(log.String())...), took, nil
+	results = append(results, tests(log.String())...)
+	// After a panic or a timeout, the remaining tests have no result.
+	if ended != nil && !slices.ContainsFunc(results, func(r result) bool { return !r.passed }) {
+		return nil, took, fmt.Errorf("%w, although no test has failed: see %s.log", ended, s.binary)
+	}
+	if len(results) == 0 && *focus == "" {
+		return nil, took, fmt.Errorf("no test has run: see %s.log", s.binary)
+	}
+	return results, took, nil
 }
 
 // specs reads Ginkgo's report.

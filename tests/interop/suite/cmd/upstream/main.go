@@ -15,9 +15,11 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -37,6 +39,7 @@ var (
 	limit    = flag.Duration("limit", 5*time.Minute, "longest time for a test")
 	jobs     = flag.Int("jobs", 1, "tests at once")
 	rounds   = flag.Int("robustness", 0, "run this many rounds of tests/robustness instead")
+	resume   = flag.String("resume", "", "file of tests that had the expected result: they are left out, and new ones are added")
 )
 
 // exceptionsFile lists the tests that are expected to fail, with reasons.
@@ -73,6 +76,19 @@ func run(wanted []string) (unexpected int, err error) {
 		return 0, err
 	}
 	all := slices.Contains(wanted, "all")
+	if err := checkNames(suites, wanted, exceptions); err != nil {
+		return 0, err
+	}
+	record, err := os.OpenFile(cmp.Or(*resume, os.DevNull), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		return 0, err
+	}
+	defer record.Close()
+	text, err := io.ReadAll(record)
+	if err != nil {
+		return 0, err
+	}
+	done := strings.Split(string(text), "\n")
 	var running sync.WaitGroup
 	var surprises atomic.Int64
 	free := make(chan struct{}, *jobs)
@@ -85,6 +101,10 @@ func run(wanted []string) (unexpected int, err error) {
 			if !all && !slices.Contains(wanted, name) && (len(wanted) > 0 || !listed) {
 				continue
 			}
+			id := prefix() + s.name + "/" + name
+			if slices.Contains(done, id) {
+				continue
+			}
 			free <- struct{}{}
 			running.Go(func() {
 				defer func() { <-free }()
@@ -93,6 +113,8 @@ func run(wanted []string) (unexpected int, err error) {
 				if !expected {
 					surprises.Add(1)
 					note += ": " + s.log(name)
+				} else if _, err := fmt.Fprintln(record, id); err != nil {
+					note += ", not recorded: " + err.Error()
 				}
 				fmt.Printf("%-5s %-7s %-60s %6.1fs  %s\n", result, s.name, name, took.Seconds(), note)
 			})
@@ -100,6 +122,29 @@ func run(wanted []string) (unexpected int, err error) {
 	}
 	running.Wait()
 	return int(surprises.Load()), nil
+}
+
+// checkNames fails if a wanted test or a row of exceptionsFile names no test of the suites.
+func checkNames(suites []suite, wanted []string, exceptions map[string]string) error {
+	known := []string{"all"}
+	for _, s := range suites {
+		if len(s.tests) == 0 {
+			return fmt.Errorf("%s has no tests", s.name)
+		}
+		known = append(known, s.tests...)
+	}
+	for _, name := range wanted {
+		if !slices.Contains(known, name) {
+			return fmt.Errorf("there is no test %s", name)
+		}
+	}
+	for row := range exceptions {
+		name, withProxies := strings.CutPrefix(row, "proxies/")
+		if withProxies == *proxies && !slices.Contains(known, name) {
+			return fmt.Errorf("%s: there is no test %s", exceptionsFile, name)
+		}
+	}
+	return nil
 }
 
 // judge decides whether a result is expected, and returns a note about it. reason is the entry for
@@ -244,4 +289,4 @@ func (s suite) run(name, bin string) (string, time.Duration) {
 	return "fail", took
 }
 
-func (s suite) log(name string) string { return filepath.Join(*dir, name+".log") }
+func (s suite) log(name string) string { return filepath.Join(*dir, s.name+"-"+name+".log") }
