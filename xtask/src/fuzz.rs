@@ -77,10 +77,18 @@ pub(crate) fn run(options: Options) -> Result<bool> {
 
 /// Builds the fuzzing program.
 fn build(root: &Path) -> Result<PathBuf> {
-    let cargo = env::var("CARGO").unwrap_or_else(|_| "cargo".into());
-    let status = Command::new(cargo)
+    let status = crate::cargo()
         .current_dir(root)
-        .args(["build", "--package", "fuzz", "--features", "libfuzzer", "--bin", "fuzz-libfuzzer"])
+        .args([
+            "build",
+            "--locked",
+            "--package",
+            "fuzz",
+            "--features",
+            "libfuzzer",
+            "--bin",
+            "fuzz-libfuzzer",
+        ])
         .env("RUSTC_WORKSPACE_WRAPPER", env::current_exe()?)
         .env(instrument::MARK, "1")
         .status()?;
