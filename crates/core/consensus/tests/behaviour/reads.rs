@@ -1,4 +1,4 @@
-use consensus::{MemLog, Message, MessageKind, RawNode, ReadMode};
+use consensus::{Change, ChangeKind, ConfChangeV2, MemLog, Message, MessageKind, RawNode, ReadMode};
 use types::raft::{Entry, HardState};
 
 use crate::behaviour::group::{Group, config, founded};
@@ -62,6 +62,19 @@ fn the_reader_confirms_the_leader_only_if_the_two_are_a_quorum() {
         "{:?}",
         ready.messages
     );
+}
+
+#[test]
+fn a_learner_that_reads_does_not_confirm_the_leader() {
+    let mut group = Group::led(4, |config| config.reader_confirms = true);
+    let changes = vec![Change { kind: ChangeKind::AddLearner, id: 2 }];
+    group.node(1).propose_conf_change(ConfChangeV2 { changes, ..ConfChangeV2::default() }).unwrap();
+    group.settle();
+    assert_eq!(messages_of_a_read(&mut group), None);
+    group.cut.remove(&3);
+    group.tick(1, 1);
+    group.settle();
+    assert_eq!(group.answered(2), [("r", group.commit(1))]);
 }
 
 #[test]
