@@ -195,3 +195,19 @@ pub fn try_lock_description(file: &File) -> io::Result<bool> {
     }
     try_flock(file, false)
 }
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    /// Both devices refuse `O_DIRECT`. One accepts every ordinary write, and the other fails it.
+    #[test]
+    fn blocks_are_written_normally_where_direct_writes_are_refused() {
+        let open = |path| File::options().write(true).open(path).unwrap();
+        let blocks = [1; 2 * BLOCK_BYTES];
+        assert_eq!(write_blocks_direct(&open("/dev/full"), &blocks, 0).unwrap(), 0);
+        let error = write_uncached_at(&open("/dev/full"), &blocks, 0).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+        write_uncached_at(&open("/dev/null"), &blocks, 0).unwrap();
+    }
+}
