@@ -55,7 +55,7 @@ impl Peer {
         }
     }
 
-    /// The server of another cluster that has answered the last dial.
+    /// The server that answered the last dial, if it belongs to another cluster.
     pub(crate) fn stranger(&self) -> Option<Stranger> {
         self.stranger.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -87,7 +87,7 @@ impl Peer {
         probes.extend(tasks);
     }
 
-    /// Closes all connections to this member and ends its tasks.
+    /// Closes all connections to this member and aborts its tasks.
     pub(crate) fn stop(&self) {
         for tasks in [&self.tasks, &self.probes] {
             tasks.lock().unwrap_or_else(PoisonError::into_inner).drain(..).for_each(|task| task.abort());

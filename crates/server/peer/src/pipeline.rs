@@ -26,7 +26,7 @@ pub(crate) const CONNECTIONS: usize = 4;
 /// Slowest acceptable transfer rate, for the timeout of large messages.
 const BYTES_PER_SECOND_MIN: usize = 1 << 20;
 
-/// Why a request has failed.
+/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PostError {
     #[error(transparent)]

@@ -22,7 +22,7 @@ use crate::{
 /// The two probers of each member, as etcd names them in its log.
 pub(crate) const NAMES: [&str; 2] = ["ROUND_TRIPPER_SNAPSHOT", "ROUND_TRIPPER_RAFT_MESSAGE"];
 
-/// Interval between probes. It is shorter than the timeout of silent connections.
+/// Interval between probes. It is shorter than the timeout for idle connections.
 const PROBE_INTERVAL: Duration = Duration::from_secs(4);
 /// Interval between status checks of a healthy member, for logging.
 const HEALTHY_INTERVAL: Duration = Duration::from_secs(30);

@@ -1,7 +1,7 @@
 //! Non-raft requests between members: leases and promotions at the leader, hashes at all members.
 //!
 //! They run on the transport's thread, over connections that are kept for reuse. Each [`Lane`] limits how
-//! many run at once; further ones wait. Dropping the future cancels a request.
+//! many run concurrently; the rest wait. Dropping the future cancels a request.
 
 mod hash;
 mod leases;
@@ -28,9 +28,9 @@ use crate::{Body, dial::Link, shared::Shared, stranger::Stranger, urls::Url};
 /// Maximum number of concurrent requests of the rare and expensive kinds: hashes, promotions, and the keys of
 /// a lease.
 const RARE_MAX: usize = 16;
-/// Maximum number of concurrent requests of all other kinds, which concern leases. Each keepalive that a
-/// client sends to a follower causes one, which takes a round trip. A lease expires if its renewal waits here
-/// too long. (Upstream has no limit and keeps as many connections.)
+/// Maximum number of concurrent requests of the remaining kinds, all about leases. A follower forwards each client
+/// keepalive as one such request, which takes a round trip. A lease expires if its renewal waits here too long.
+/// (Upstream has no limit and keeps the same number of idle connections.)
 const LEASES_MAX: usize = 1024;
 
 /// Sends requests to other members. Clones share their connections.
@@ -104,7 +104,7 @@ impl Questions {
     }
 
     /// Runs a task on the transport's runtime. Connections must belong to it, because the caller's runtime
-    /// may end sooner.
+    /// may shut down sooner.
     async fn on_thread<T: Send + 'static>(
         &self,
         work: impl Future<Output = io::Result<T>> + Send + 'static,

@@ -59,7 +59,7 @@ impl Queue {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues a message, until [`Queue::flush`] is called. An empty queue accepts a message of any size.
+    /// Queues a message; it is held until [`Queue::flush`] is called. An empty queue accepts a message of any size.
     pub(crate) fn push(&self, message: Message) -> Pushed {
         let mut state = self.state();
         if !state.open {
@@ -76,8 +76,8 @@ impl Queue {
         Pushed::Taken
     }
 
-    /// Wakes the reader. A follower acknowledges each entry a second time when it learns of the commit; that
-    /// acknowledgement is sent with the next message, at the latest with the answer to a heartbeat.
+    /// Wakes the reader. A follower acknowledges each entry a second time when it learns of the commit. That repeat
+    /// does not wake the reader: it goes out with the next message, at the latest with a heartbeat response.
     pub(crate) fn flush(&self) {
         let mut state = self.state();
         if std::mem::take(&mut state.urgent) {
@@ -114,7 +114,7 @@ impl Queue {
         self.state().bytes
     }
 
-    /// Closes the queue for any reader.
+    /// Closes the queue, regardless of which reader is attached.
     pub(crate) fn close(&self) {
         let mut state = self.state();
         state.clear(false);
@@ -138,9 +138,9 @@ impl Queue {
     }
 }
 
-/// Unlocks the queue first, because a waker may read from it at once.
+/// Unlocks the queue first, because a waker may read from it immediately.
 fn wake(mut state: MutexGuard<'_, State>) {
-    // A stream has a single waker, so its list keeps its memory.
+    // A stream has a single waker, so this neither allocates nor frees the buffer of `wakers`.
     let last = state.wakers.pop();
     let others = state.wakers.drain(..).collect::<Vec<_>>();
     drop(state);

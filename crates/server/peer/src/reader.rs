@@ -28,11 +28,11 @@ use crate::{
 
 /// Pause between two dials.
 const DIAL_INTERVAL: Duration = Duration::from_millis(100);
-/// The first pause after a stream that had lasted has ended; it doubles from there. A process that ends may close
-/// its listener only after its connections, so the first dial is not always refused.
+/// Initial backoff after a long-lived stream ends; it doubles with each retry. An exiting process may close its
+/// connections before its listener, so the first dial is not always refused.
 const REDIAL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// A batch for the core has the messages that have arrived, up to about this size.
+/// Approximate maximum size of a batch of received messages for the core.
 const BATCH_BYTES: usize = 256 << 10;
 
 /// Why a stream could not be opened.
@@ -55,7 +55,7 @@ enum DialError {
 }
 
 impl DialError {
-    /// Whether the other machine has answered that nothing listens there.
+    /// Whether the connection was refused, meaning that nothing listens at the address.
     fn is_refusal(&self) -> bool {
         matches!(self, DialError::Io(error) if error.kind() == io::ErrorKind::ConnectionRefused)
     }
@@ -80,9 +80,9 @@ enum Ended {
 pub(crate) async fn run(shared: Arc<Shared>, peer: Arc<Peer>, stream: Stream) {
     log!(Info, "started stream reader with remote peer", "stream-reader-type" => stream.name(),
         "local-member-id" => shared.config.id.to_string(), "remote-peer-id" => peer.id.to_string());
-    // Members that start together do not all listen at the same moment.
+    // Members that start together begin to listen at slightly different times, so the first retries are quick.
     let mut pause = REDIAL_INTERVAL;
-    // The URLs that have refused connections since the last other outcome.
+    // The URLs that have refused connections since the last dial that was not refused.
     let mut refusing = Vec::new();
     loop {
         let begun = Instant::now();
@@ -214,7 +214,7 @@ async fn read(shared: &Shared, peer: &Peer, stream: Stream, mut body: Download) 
     };
     let turns = Turns::new();
     let mut received = Received::default();
-    // It is moved only when it has expired, which costs less than a timer for each message.
+    // The timer is only reset when it expires, which is cheaper than a timer for each message.
     let mut silence = pin!(sleep(shared.config.read_timeout));
     loop {
         let mut has_content = false;
@@ -245,7 +245,8 @@ async fn read(shared: &Shared, peer: &Peer, stream: Stream, mut body: Download) 
             Poll::Ready(None)
         })
         .await;
-        // A request to an old address can fail long after the streams were opened, and these never open again.
+        // A request to an old address can fail long after the streams were opened, and mark the peer inactive. The
+        // streams stay open, so no new dial would reactivate it.
         if has_content
             && stream == Stream::Message
             && !peer.status.is_active()

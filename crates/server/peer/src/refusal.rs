@@ -23,7 +23,7 @@ pub(crate) fn refuse(status: StatusCode, text: impl Into<String>) -> Refusal {
 }
 
 impl Refusal {
-    /// The response, in the form of Go's server.
+    /// The response, formatted as Go's HTTP server would.
     pub(crate) fn page(self) -> Response<Body> {
         match self {
             Refusal::Method(allowed) => {

@@ -1,9 +1,9 @@
 //! Requests of a member that restores lost data from the others (`node::donors`). The pages under [`PREFIX`]
 //! exist only in Mainstay. etcd's members respond with 404, which means that they cannot help.
 //!
-//! `POST /mainstay/repair/entries` with `{"entries":[{"index":7,"term":2},...]}` returns those of the entries
-//! that this member has, each as a four-byte big-endian length and a `raftpb.Entry`. `GET
-//! /mainstay/repair/database` returns the database file, with its CRC-32C in a trailer.
+//! `POST /mainstay/repair/entries` with `{"entries":[{"index":7,"term":2},...]}` returns whichever of these entries
+//! this member has, each as a four-byte big-endian length and a `raftpb.Entry`. `GET /mainstay/repair/database`
+//! returns the database file, with its CRC-32C in a trailer.
 
 mod asking;
 mod giving;
@@ -68,7 +68,7 @@ fn answer(entries: &[Entry]) -> Bytes {
 /// Parses a response with entries. Their number is limited too, because empty entries also take memory.
 ///
 /// # Errors
-/// Describes the fault in the response.
+/// Describes what is wrong with the response.
 pub(crate) fn answered(mut body: Bytes) -> Result<Vec<Entry>, String> {
     let mut entries = Vec::new();
     while !body.is_empty() {

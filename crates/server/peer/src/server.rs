@@ -69,7 +69,7 @@ impl Server {
     /// removed or the connection closes. The owner of the connection must close it if nothing can be written
     /// for five seconds.
     ///
-    /// The future is boxed, so that this crate compiles it once, and not each crate that uses it.
+    /// The future is boxed, so that this crate compiles it once, rather than every crate that uses it.
     pub fn answer<'a>(
         &'a self,
         remote: &'a str,
@@ -201,8 +201,7 @@ impl Server {
         Ok(())
     }
 
-    /// Reads a posted message completely. The permit accounts for its share of the total size of posted
-    /// messages.
+    /// Reads a posted message completely. The permit counts its bytes against the memory limit for all posted messages.
     async fn collect(&self, mut body: Posted) -> Result<(Bytes, Option<OwnedSemaphorePermit>), Unread> {
         let mut whole = BytesMut::new();
         let mut held: Option<OwnedSemaphorePermit> = None;

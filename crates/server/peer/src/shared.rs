@@ -29,7 +29,7 @@ const POSTED_BYTES_MAX: usize = 1 << 30;
 /// Maximum number of snapshot files that are received at the same time.
 const SNAPSHOTS_MAX: usize = 4;
 /// Maximum number of members that restore their data from this one at the same time. It is low, because each
-/// transfer reads much of the disk.
+/// transfer causes heavy disk reads.
 const DONATIONS_MAX: usize = 1;
 
 /// State shared by a transport and its servers.
@@ -60,7 +60,7 @@ pub(crate) enum Tasks {
     Pipeline,
     /// Read the streams that the other member writes.
     Streams,
-    /// Measure the latency of its addresses and ask for its version. These tasks replace earlier probes.
+    /// Measure the latency to the other member's addresses and ask for its version. These tasks replace earlier probes.
     Probes,
 }
 
@@ -89,7 +89,7 @@ impl Unwanted {
     }
 }
 
-/// Counts the bytes of one stream. It keeps the counter of the last sender, because that rarely changes.
+/// Counts the bytes of one stream. It caches the last sender's counter, because the sender rarely changes.
 #[derive(Default)]
 pub(crate) struct Received(Option<(u64, Arc<telemetry::Counter>)>);
 

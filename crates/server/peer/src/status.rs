@@ -21,7 +21,7 @@ pub(crate) struct Status {
     since: Mutex<Option<Instant>>,
     /// Whether `since` is set, for callers that check on every frame.
     is_active: AtomicBool,
-    /// The last version that its server reported.
+    /// The last version that the member reported.
     version: Mutex<Option<String>>,
     fails_over: AtomicBool,
     /// One bit per stream from the member: set when the stream opens, cleared when a reconnection is refused.
@@ -53,7 +53,7 @@ impl Status {
         self.is_active.load(Ordering::Relaxed)
     }
 
-    /// The version of its server; `None` while it does not respond.
+    /// The member's server version; `None` while it does not respond.
     pub(crate) fn version(&self) -> Option<String> {
         self.version.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

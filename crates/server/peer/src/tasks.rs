@@ -10,7 +10,7 @@ use crate::{
     versions,
 };
 
-/// Starts `tasks`. They end with the peer.
+/// Starts `tasks`. They are aborted when the peer is stopped.
 pub(crate) fn start(shared: &Arc<Shared>, peer: &Arc<Peer>, tasks: Tasks) {
     match tasks {
         Tasks::Pipeline => {

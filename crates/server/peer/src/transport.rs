@@ -23,7 +23,7 @@ use crate::{
     tasks,
 };
 
-/// Maximum number of threads for snapshot files and DNS lookups. One host takes at most one of them.
+/// Maximum number of threads for snapshot files and DNS lookups. Lookups for a host use at most one thread.
 const BLOCKING_THREADS_MAX: usize = 32;
 /// Time that tasks have to finish when the transport stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -33,7 +33,7 @@ pub struct Transport {
     pub(crate) shared: Arc<Shared>,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
-    /// Empty between calls of `send`, which reuses its memory.
+    /// Scratch buffer that `send` reuses; empty between calls.
     receivers: Vec<Arc<Peer>>,
 }
 
@@ -68,7 +68,7 @@ impl Transport {
         Server::new(Arc::clone(&self.shared))
     }
 
-    /// Sends other requests to members. They all fail after the transport has stopped.
+    /// Sends non-raft requests to members. They all fail after the transport has stopped.
     pub fn questions(&self) -> Questions {
         Questions::new(Arc::clone(&self.shared))
     }

@@ -40,7 +40,7 @@ impl Url {
         } else {
             let port = url.port()?;
             let host = url.host.strip_suffix(port)?.strip_suffix(':')?.trim_matches(['[', ']']);
-            // All of it is copied into a header.
+            // Everything after the scheme is copied into the `Host` header.
             let is_plain = !host.is_empty() && host.is_ascii() && rest.trim_end_matches('/') == url.host;
             is_plain.then_some(Address::Tcp { host: host.to_owned(), port: port.parse().ok()? })?
         };

@@ -74,7 +74,7 @@ impl Writing {
         log!(Info, "established TCP streaming connection with remote peer",
             "stream-writer-type" => stream.name(), "local-member-id" => local, "remote-peer-id" => remote.clone());
         let period = READ_TIMEOUT / 3;
-        // All streams have their heartbeats at the same moments, so that one wake-up serves them all.
+        // All streams send their heartbeats at the same time, so that one wake-up serves them all.
         let periods = shared.started.elapsed().div_duration_f64(period) as u32;
         let mut beats = interval_at(shared.started + period * (periods + 1), period);
         beats.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -126,7 +126,7 @@ impl Body for Writing {
         Poll::Ready(Some(Ok(Frame::data(piece.freeze()))))
     }
 
-    /// About the size of the queued messages.
+    /// The approximate size of the queued messages.
     fn size_hint(&self) -> SizeHint {
         let mut hint = SizeHint::new();
         hint.set_lower(self.peer.queue(self.stream).bytes() as u64);

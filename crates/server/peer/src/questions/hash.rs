@@ -13,27 +13,27 @@ const ANSWER_BYTES_MAX: usize = 64 << 10;
 /// The hash that another member has computed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HashAnswer {
-    /// CRC32C of its key-value data.
+    /// CRC32C of the member's key-value data.
     pub hash: u32,
-    /// Its current revision.
+    /// The member's current revision.
     pub revision: i64,
-    /// The revision up to which it had compacted; -1 if it never has.
+    /// The revision up to which the member has compacted; -1 if it never has.
     pub compacted: i64,
 }
 
 /// Why another member returned no hash.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HashRefusal {
-    /// It has not reached that revision.
+    /// The member has not reached the requested revision.
     #[error("etcdserver: mvcc: required revision is a future revision")]
     FutureRevision,
-    /// It has compacted that revision.
+    /// The member has compacted the requested revision.
     #[error("etcdserver: mvcc: required revision has been compacted")]
     Compacted,
-    /// It belongs to another cluster.
+    /// The member belongs to another cluster.
     #[error("etcdserver: cluster ID mismatch")]
     ClusterMismatch,
-    /// It did not respond, or not with a valid hash.
+    /// The member did not respond, or its response was not a valid hash.
     #[error("{0}")]
     Other(String),
 }

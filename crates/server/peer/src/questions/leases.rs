@@ -86,7 +86,7 @@ impl Questions {
         let (status, body) = self.ask(lane, url, request.ok()?, ANSWER_BYTES_MAX).await.ok()?;
         match status {
             StatusCode::OK => Some(Answer::Found(body)),
-            // Any other 404 comes from a member that is not the leader or does not have this page. It says
+            // Any other 404 comes from a member that is not the leader or does not serve this path. It says
             // nothing about the lease.
             StatusCode::NOT_FOUND if text(&body) == NOT_FOUND => Some(Answer::NotFound),
             _ => None,

@@ -18,7 +18,7 @@ impl Questions {
         self.shared.peer_ids()
     }
 
-    /// Fetches `path` from another member; `None` if it does not have this page, like members of real etcd.
+    /// Fetches `path` from another member; `None` if the member does not serve it, as is the case with etcd.
     ///
     /// # Errors
     /// Fails if the member does not respond within `patience`, or responds with an error.

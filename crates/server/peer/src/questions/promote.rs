@@ -1,4 +1,4 @@
-//! Promotion of learners, which only the leader can judge (upstream: `promoteMemberHTTP`).
+//! Promotion of learners, which only the leader can approve (upstream: `promoteMemberHTTP`).
 
 use http::{Request, StatusCode, header::AUTHORIZATION};
 use proto::etcdserverpb::Member;
@@ -15,9 +15,9 @@ const ANSWER_BYTES_MAX: usize = 1 << 20;
 pub enum PromoteRefusal {
     /// No such member exists.
     NotFound,
-    /// It is a voter already.
+    /// The member is already a voter.
     NotLearner,
-    /// Its log is too far behind.
+    /// The learner's log is too far behind.
     NotReady,
 }
 

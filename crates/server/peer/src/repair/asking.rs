@@ -41,11 +41,11 @@ const SILENCE: Duration = Duration::from_secs(30);
 /// Connects to members that may have the data that this one has lost.
 #[derive(Clone)]
 pub struct RepairSource {
-    /// How to connect to them.
+    /// How to connect to the other members.
     pub way: DialOptions,
     /// Timeout for connecting.
     pub dial_timeout: Duration,
-    /// How long to retry members that cannot be reached, or do not have enough yet.
+    /// How long to retry members that cannot be reached, or do not have the data yet.
     pub patience: Duration,
     /// The version that this member reports to the others.
     pub release: Release,
@@ -64,7 +64,7 @@ enum Asked<T> {
     Got(T),
     /// A later attempt may succeed.
     NotNow(String),
-    /// This member cannot help.
+    /// The member that was asked cannot help.
     Never(String),
 }
 
@@ -134,7 +134,7 @@ impl Donors for RepairSource {
 
 impl RepairSource {
     /// Asks the URLs one after the other, in rounds, until one succeeds, all have permanently refused, or the
-    /// time limit is reached.
+    /// timeout expires.
     fn ask_all<T>(
         &self,
         request: &RepairRequest,

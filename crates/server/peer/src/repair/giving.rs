@@ -60,7 +60,7 @@ async fn entries(shared: &Shared, donor: Arc<dyn Donor>, body: Posted) -> Result
     let whole = timeout(READ_TIMEOUT, Limited::new(body, QUESTION_BYTES_MAX).collect()).await;
     let whole = whole.map_err(|_| unread())?.map_err(|_| unread())?.to_bytes();
     let named = asked(&whole).ok_or_else(unread)?;
-    // Only one transfer runs at a time, like for databases, because each reads much of the disk.
+    // Only one transfer runs at a time, as with databases, because each one causes heavy disk reads.
     let place = Arc::clone(&shared.donations).acquire_owned().await;
     let found = shared.runtime.spawn_blocking(move || {
         let _place = place;

@@ -94,7 +94,7 @@ impl Server {
     }
 }
 
-/// Reads the message before a snapshot file. Returns it with its length and the first bytes of the file.
+/// Reads the message before a snapshot file. Returns the message, its length, and the first bytes of the file.
 async fn envelope(body: &mut Posted) -> Result<(Decoded, usize, Bytes), String> {
     let mut decoder = Framed::new(ENVELOPE_BYTES_MAX);
     loop {
@@ -120,7 +120,7 @@ fn type_of(decoded: &Decoded) -> String {
     }
 }
 
-/// Counts the result of receiving a snapshot.
+/// Records the outcome of receiving a snapshot in the metrics.
 struct Receipt {
     from: String,
     start: Instant,

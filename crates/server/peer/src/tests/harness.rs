@@ -30,7 +30,7 @@ pub(super) struct TestMember {
     pub(super) address: SocketAddr,
     pub(super) id: MemberId,
     pub(super) url: String,
-    /// Whether turns are passed on in `inputs`; otherwise they are returned at once.
+    /// Whether turns are passed on in `inputs`; otherwise they are returned immediately.
     pub(super) turns: Arc<AtomicBool>,
     removed: Arc<AtomicBool>,
     dir: TempDir,

@@ -51,7 +51,7 @@ fn appends(from: &TestMember, to: &TestMember) -> Vec<Message> {
 }
 
 fn by_kind(mut messages: Vec<Message>) -> Vec<Message> {
-    // Appends have a connection of their own, and only messages of one connection keep their order.
+    // Appends use a dedicated connection, and order is only preserved within a connection.
     messages.sort_by_key(|message| message.kind);
     messages
 }
@@ -152,7 +152,7 @@ fn a_member_that_cannot_be_sent_to_stays_inactive_although_it_sends() {
         b.transport.send(vec![append(&b, a, 10, &[1])]);
         assert_eq!(a.messages(2).len(), 2);
     };
-    // Both streams are open then, and opening one activates the member.
+    // Opening a stream activates the member, so this first makes sure that both streams are open.
     beat(&a, 1);
     a.transport.shared.peer(0xb).unwrap().status.deactivate("write", "pipeline", &"timed out");
     beat(&a, 2);

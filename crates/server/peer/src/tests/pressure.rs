@@ -13,7 +13,7 @@ use node::{PeerAddress, PeerInput, Peers};
 use super::harness::{TestMember, append, plain};
 use crate::Stream;
 
-/// Dials a stream by hand and reads only the head of the response.
+/// Dials a stream by hand and reads only the response headers.
 fn dial(to: &TestMember, from: &TestMember, kind: &str) -> TcpStream {
     let mut stream = TcpStream::connect(to.address).unwrap();
     let head = format!(
@@ -102,7 +102,7 @@ fn a_slow_core_gets_one_batch_per_connection() {
     b.knows(&[&a]);
     a.wait_streams(&b);
     b.turns.store(true, Ordering::SeqCst);
-    // Larger than what one read of a connection returns, so each message is a batch.
+    // Each message is larger than a single socket read, so it forms its own batch.
     let sent: Vec<_> = (0..20).map(|n| append(&a, &b, n, &[1 << 20])).collect();
     a.transport.send(sent.clone());
     let next = || b.inputs.recv_timeout(Duration::from_secs(20)).unwrap();

@@ -147,7 +147,7 @@ fn the_checksum_follows_the_file() {
     }
 }
 
-/// A changed bit in a value leaves a valid database, so only the checksum shows it.
+/// A bit flip in a value leaves the database valid, so only the checksum detects it.
 #[test]
 fn a_file_that_was_damaged_in_transit_is_refused() {
     let a = TestMember::start(0xa);

@@ -42,7 +42,7 @@ impl Framed {
     pub(crate) fn next(&mut self) -> Result<Option<(Decoded, usize)>, CodecError> {
         let Some(frame) = self.input.frame(self.bytes_max)? else { return Ok(None) };
         let len = frame.len();
-        // A decoded message may take more memory than its length, but this is limited too.
+        // A decoded message may take more memory than its length, but that memory is limited too.
         let memory = self.bytes_max.max(super::MESSAGE_BYTES_MAX);
         Ok(Some((decode_message(frame, memory)?, len)))
     }

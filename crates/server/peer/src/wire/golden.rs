@@ -75,7 +75,7 @@ fn appends_of_etcd_round_trip_unchanged() {
                 Decoded::Ignored { kind, .. } => panic!("kind {kind}"),
             }
             assert_eq!(ours[0], theirs[0]);
-            // The fields of a complete message may come in any order; all other frames have one form.
+            // The fields of a complete message may come in any order; all other frames have only one encoding.
             if writes_alike && ours[0] != 2 {
                 assert_eq!(ours, theirs);
             }

@@ -115,7 +115,7 @@ fn delimited(wire_type: WireType, buf: &mut Bytes) -> Result<Bytes, DecodeError>
     Ok(value)
 }
 
-/// Decodes a `raftpb.Message` that may take `bytes_max` of memory. Its data shares `buf`.
+/// Decodes a `raftpb.Message` that may take `bytes_max` of memory. The message's data shares memory with `buf`.
 pub(crate) fn decode_message(mut buf: Bytes, bytes_max: u64) -> Result<Decoded, CodecError> {
     let mut left = bytes_max;
     charge(&mut left, buf.len() as u64)?;
@@ -139,7 +139,7 @@ pub(crate) fn decode_message(mut buf: Bytes, bytes_max: u64) -> Result<Decoded, 
             }
             SNAPSHOT => message.snapshot = Some(Box::new(decode_snapshot(delimited(wire_type, &mut buf)?)?)),
             CONTEXT => message.context = delimited(wire_type, &mut buf)?,
-            // etcd members never send votes or stored responses to each other.
+            // etcd members never send the `vote` or `responses` fields to each other.
             _ => skip_field(wire_type, tag, &mut buf, DecodeContext::default())?,
         }
     }

@@ -15,7 +15,7 @@ const LINK_HEARTBEAT: u8 = 0;
 const APP_ENTRIES: u8 = 1;
 const APP: u8 = 2;
 
-/// The position in the stream. Sender and receiver count it in the same way.
+/// The position in the stream. Sender and receiver track it in the same way.
 #[derive(Debug, Default)]
 struct Position {
     term: u64,
@@ -41,7 +41,7 @@ impl MsgAppEncoder {
         out.put_u8(LINK_HEARTBEAT);
     }
 
-    /// Appends an append message.
+    /// Encodes an append message into `out`.
     pub(crate) fn encode(&mut self, message: &Message, out: &mut BytesMut) {
         let continues = message.index == self.place.index
             && message.log_term == self.place.term

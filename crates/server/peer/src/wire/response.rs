@@ -1,5 +1,6 @@
-//! The HTTP/1.1 response that carries a stream: its head, and the framing of its body (RFC 9112, 6.3 and 7.1).
-//! Hyper has no decoder without its connection, which `download` avoids for speed. The tests compare the two.
+//! The HTTP/1.1 response that carries a stream: its headers, and the framing of its body (RFC 9112, 6.3 and 7.1).
+//! Hyper's decoder only works within a hyper connection, which `download` avoids for speed. The tests compare this
+//! decoder with hyper's.
 
 use std::io;
 
@@ -9,7 +10,7 @@ use http::{
 };
 use httparse::Status;
 
-/// Maximum size of a head, and of the line before a chunk, in bytes.
+/// Maximum size of the response headers, and of a chunk size line, in bytes.
 pub(crate) const HEAD_BYTES_MAX: usize = 16 << 10;
 const HEADERS_MAX: usize = 100;
 
@@ -17,7 +18,7 @@ fn invalid(what: impl ToString) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("invalid HTTP response: {}", what.to_string()))
 }
 
-/// Parses the bytes up to the end of a head; `None` if it is not complete yet.
+/// Parses the bytes up to the end of the headers; `None` if they are not complete yet.
 pub(crate) fn parse_head(bytes: &[u8]) -> io::Result<Option<Response<Framing>>> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut parsed = httparse::Response::new(&mut headers);
@@ -53,14 +54,14 @@ pub(crate) fn parse_head(bytes: &[u8]) -> io::Result<Option<Response<Framing>>> 
     Ok(Some(head.map(|()| framing)))
 }
 
-/// What comes next in a body.
+/// The part of a body that the decoder expects next.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Framing {
-    /// The line with the size of a chunk, of which this much has arrived.
+    /// A chunk size line. Holds the bytes received so far.
     Size(Vec<u8>),
     /// This many bytes of a chunk, at least one.
     Chunk(u64),
-    /// These bytes of the line end after a chunk.
+    /// The remaining bytes of the CRLF after a chunk.
     ChunkEnd(&'static [u8]),
     /// This many bytes, and then the end. Trailers are not read.
     Rest(u64),
@@ -73,7 +74,7 @@ impl Framing {
         *self == Framing::Rest(0)
     }
 
-    /// Passes the content among the next received `bytes` to `take`. Bytes after the end are ignored.
+    /// Strips the framing from `bytes` and passes the content to `take`. Bytes after the end are ignored.
     pub(crate) fn decode(&mut self, mut bytes: &[u8], mut take: impl FnMut(&[u8])) -> io::Result<()> {
         while !bytes.is_empty() && !self.has_ended() {
             let used = match self {
@@ -83,7 +84,7 @@ impl Framing {
                     if line.len() + used > HEAD_BYTES_MAX {
                         return Err(invalid("a chunk size line is too long"));
                     }
-                    // It nearly always arrives in one piece, which needs no copy.
+                    // The line nearly always arrives in one piece, which needs no copy.
                     if end.is_none() || !line.is_empty() {
                         line.extend_from_slice(&bytes[..used]);
                     }
@@ -122,7 +123,7 @@ impl Framing {
 
 fn after_size(line: &[u8]) -> io::Result<Framing> {
     match httparse::parse_chunk_size(line) {
-        // The parser takes an empty size for 0.
+        // The parser treats an empty size as 0.
         Ok(Status::Complete((_, 0))) if line.starts_with(b"0") => Ok(Framing::Rest(0)),
         Ok(Status::Complete((_, size @ 1..))) => Ok(Framing::Chunk(size)),
         _ => Err(invalid("the size of a chunk is not a number")),
@@ -171,8 +172,8 @@ mod tests {
         assert_eq!(ours, runtime.block_on(read_by_hyper(head, body)), "{head}{}", body.escape_ascii());
     }
 
-    /// Valid and invalid. Left out is what only hyper accepts, and no member sends: a status below 200, an
-    /// encoding other than chunks, and the same length twice.
+    /// Valid and invalid status lines. The tests omit input that only hyper accepts and no member sends: a status
+    /// below 200, a transfer encoding other than chunked, and a duplicate `Content-Length`.
     const STATUS_LINE: &str = "HTTP/1\\.[01112] (200|204|304|412|999|20|2000)( OK| |)\r?\n";
     const HEADERS: [&str; 9] = [
         "Content-Length: 3\r\n",

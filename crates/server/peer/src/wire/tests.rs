@@ -167,7 +167,7 @@ fn announced_lengths_allocate_nothing() {
     decoder.push(&[&[1][..], &huge].concat());
     assert!(decoder.next().unwrap().is_none());
     assert!(decoder.input.bytes.capacity() < 1024);
-    // An allowed length does not allocate memory before its bytes arrive either.
+    // Even for a length within the limit, no memory is allocated before the bytes arrive.
     let mut decoder = Framed::new(MESSAGE_BYTES_MAX);
     decoder.push(&MESSAGE_BYTES_MAX.to_be_bytes());
     assert!(decoder.next().unwrap().is_none());
@@ -197,7 +197,7 @@ fn local_inputs_are_refused_from_peers() {
         let decoded = decode_message(bytes, 1000).unwrap();
         assert_eq!(decoded, Decoded::Ignored { kind: kind.into(), from: 3 });
     }
-    // Deeply nested stored responses are skipped, not decoded.
+    // Deeply nested `responses` fields are skipped, not decoded.
     let mut nested = Vec::new();
     for _ in 0..100 {
         let mut outer = vec![0x72, nested.len() as u8];

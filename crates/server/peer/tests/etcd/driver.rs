@@ -42,7 +42,7 @@ enum Event {
     Stop,
 }
 
-/// The observations of the tests.
+/// The state that the tests observe.
 #[derive(Default)]
 struct Seen {
     keys: BTreeSet<String>,

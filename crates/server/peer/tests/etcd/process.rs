@@ -27,7 +27,7 @@ pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// The addresses and folders of the members.
+/// The addresses and directories of the members.
 pub(crate) struct Plan {
     folder: PathBuf,
     pub(crate) version: &'static str,
@@ -136,7 +136,7 @@ impl Etcd {
         until(&format!("{key} is put"), || self.ctl(&["put", key], value).is_some());
     }
 
-    /// A linearizable read, for which the member asks the leader for an index.
+    /// A linearizable read, for which the member asks the leader for a read index.
     pub(crate) fn get(&self, key: &str) -> Option<String> {
         let text = self.ctl(&["get", key, "--print-value-only"], "")?;
         let value = text.trim_end_matches('\n');

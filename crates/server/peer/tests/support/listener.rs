@@ -24,7 +24,7 @@ pub(crate) struct Listener {
     thread: Option<JoinHandle<()>>,
 }
 
-/// Reserves a free port of the loopback interface, without serving it.
+/// Reserves a free port of the loopback interface, without serving on it.
 pub(crate) fn bind() -> (std::net::TcpListener, SocketAddr) {
     let socket = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = socket.local_addr().unwrap();
