@@ -28,7 +28,7 @@ export class ApiError extends Error {
     return this.code === DENIED;
   }
 
-  /** Whether the member has no leader, or has waited in vain for the others. */
+  /** Whether the member has no leader, or timed out waiting for the other members. */
   get isUnavailable() {
     return this.code === UNAVAILABLE;
   }
@@ -121,11 +121,11 @@ export async function call(route, body = {}, signal) {
   return (await post(route, body, signal)).json();
 }
 
-/** Maximum number of calls at once. Browsers fail some if there are thousands. */
+/** Maximum number of concurrent calls. Browsers fail some requests if thousands are pending. */
 const AT_ONCE = 20;
 
 /**
- * Calls `ask` for each element, for a few at once.
+ * Calls `ask` for each element, with limited concurrency.
  * @template T, R
  * @param {T[]} all
  * @param {(one: T) => Promise<R>} ask
@@ -181,7 +181,7 @@ async function figures(path, signal) {
 }
 
 /**
- * Figures that this member records for the page. Those of the backups need a login.
+ * Figures that this member records for the page. The backup figures require a login.
  * @param {string} name
  * @param {AbortSignal} [signal]
  */
@@ -199,7 +199,7 @@ export const data = (name, signal) => figures(`data/${name}`, signal);
 export const busy = (signal) => figures('/mainstay/top', signal);
 
 /**
- * The number of keys in a range, and their size with their values in bytes.
+ * The number of keys in a range, and the total size of keys and values in bytes.
  * @param {{ key: string, range_end: string }} range in URL-safe base64
  * @param {AbortSignal} [signal]
  * @returns {Promise<{ keys: number, bytes: number }>}

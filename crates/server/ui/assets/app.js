@@ -28,7 +28,7 @@ const PAGES = [
   ['access', 'Access', access],
   ['backups', 'Backups', backups],
 ];
-/** The pages whose calls a member cannot answer alone. */
+/** The pages whose API calls need a quorum. */
 const NEED_QUORUM = ['Leases', 'Access'];
 /** The badge is also updated when the state of the cluster changes. */
 const BADGE_PERIOD = 30_000;
@@ -45,7 +45,7 @@ let where = null;
 const links = PAGES.map(([name, title]) => h('a', { href: `#/${name}` }, title, name === 'checks' && badge()));
 show(find('nav'), h('ul', {}, ...links.map((link) => h('li', {}, link))));
 
-/** Marks the link of the open page, and hides that of Backups if there are none. */
+/** Marks the link of the open page, and hides the Backups link if there are no backups. */
 function markLinks() {
   const now = view();
   const hidden = now && 'backups' in now && now.backups ? '' : 'Backups';
@@ -71,7 +71,7 @@ async function open() {
   }
   current = title;
   drawFrame();
-  // A lost quorum ends the loading at once, but leaves a page alone that is already shown.
+  // Losing the quorum aborts loading immediately, but does not affect a page that is already shown.
   const loading = new AbortController();
   const quorum = whileQuorum();
   const giveUp = () => { if (NEED_QUORUM.includes(title)) loading.abort(); };
@@ -92,7 +92,7 @@ async function open() {
   }
 }
 
-/** Opens the current page again, without anything that it has shown. */
+/** Opens the current page again, discarding everything that it has shown. */
 function reload() {
   current = '';
   open();
@@ -163,7 +163,7 @@ function drawFrame() {
   if (where) drawWhere(where);
   drawAccount({ user: session()?.user ?? null, authEnabled: cluster?.authEnabled ?? false });
   markLinks();
-  // A narrow tab shows only the beginning.
+  // A narrow tab shows only the beginning of the title.
   const parts = [state && state.tone !== 'good' && state.word, where && `${where.member} in cluster ${where.cluster}`, current, 'Mainstay'];
   document.title = parts.filter(Boolean).join(' · ');
 }

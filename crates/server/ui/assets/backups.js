@@ -34,7 +34,7 @@ const PERIOD = 5000;
 const UNREAD = { verdict: 'unknown', headline: 'the backup has not been read yet', details: [], next: '' };
 /** @type {Answer} */
 const UNKNOWN = { verdict: 'unknown', headline: 'the state of the backup cannot be read from this member', details: [], next: 'run `mainstay backup show --from LOCATION`' };
-/** Errors that last occurred longer ago, in milliseconds, are shown only until the backup has caught up. */
+/** Errors older than this many milliseconds are shown only until the backup has caught up. */
 const RECENT = 300_000;
 
 /**
@@ -66,7 +66,7 @@ export async function backups(main, _path, signal) {
       drawHeadline({ answer: UNKNOWN, troubles: [], error: failure });
       return;
     }
-    // The writer's answer counts, as on the other pages.
+    // The verdict of the member that writes the backups takes precedence, as on the other pages.
     const { verdict, headline: title, details, next } = (cluster && 'backup' in cluster ? cluster.backup : null) ?? told.answer ?? UNREAD;
     drawHeadline({ answer: { verdict, headline: title, details, next }, troubles: troubles.filter(({ last }) => now - last < RECENT || safe < last), error: stock.error ?? '' });
     drawRest({ ...told, now: 0, safe: 0, answer: null });
@@ -86,7 +86,7 @@ export async function backups(main, _path, signal) {
 }
 
 /**
- * What can be restored, the gaps, the last drill, and what to do.
+ * Shows what can be restored, the gaps, the last restore drill, and the next steps.
  * @param {Answer} answer
  */
 export const answerLines = ({ details, next }) => [
@@ -107,7 +107,8 @@ function drawState({ answer, error, troubles }) {
 /** @param {Backups} told */
 function drawStock({ target, schedule, keep, writes, stock }) {
   const place = target.replace(/^file:\/\//, '');
-  // The name of a bucket ends with its server, which commands take from the environment.
+  // A bucket target ends with " on ENDPOINT". That is stripped, because commands read the endpoint from the
+  // environment.
   const location = shellWord(place.includes('://') ? place.replace(/ on \S+$/, '') : place);
   const facts = h('dl', { class: 'facts' }, fact('Location', h('code', { class: 'key' }, plain(place))), fact('Full backups', schedule), fact('Retention', keep.replaceAll('=', ' ').replaceAll(',', ', ')), fact('Written by', writes ? 'this member' : 'another member'));
   if (stock.error) return [facts];

@@ -8,7 +8,7 @@ const HEIGHT = 64;
 
 /** @typedef {{ step: number, values: (number | null)[] }} Series values are `step` seconds apart, and the last one is current; null before the member started */
 
-/** Minimum number of values in a chart, also if the member has just started. */
+/** Minimum number of values in a chart, even if the member has just started. */
 const VALUES_MIN = 12;
 
 /**

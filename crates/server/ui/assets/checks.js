@@ -16,7 +16,7 @@ const TITLES = { fail: 'Failure', warn: 'Warning', note: 'Note' };
 const runs = new EventTarget();
 /** @type {Result} */
 let latest = { error: 'The checks have not run yet.' };
-/** The number of runs that have begun, and the number of the one that `latest` is from. */
+/** The number of runs that have begun, and the number of the run that produced `latest`. */
 let [begun, ended] = [0, 0];
 
 /** Runs the checks, for the badge and for the page. */

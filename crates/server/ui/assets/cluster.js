@@ -31,7 +31,7 @@ import { judge } from './state.js';
 /** @typedef {{ unix_ms: number, kind: string, text: string }} Happening an event, with the names of members in its text */
 /** @typedef {Happening & { member: string, seen_by: string[] }} Report an event as members report it, with ids */
 /**
- * What the member that serves the page knows.
+ * The cluster as seen by the member that serves the page.
  * @typedef {object} Cluster
  * @property {string} id
  * @property {string} self
@@ -46,7 +46,7 @@ import { judge } from './state.js';
 /** @typedef {Cluster | { lost: string, others: Member[] }} View `others` are the other members as they were last seen */
 
 const PERIOD = 1000;
-/** While the page is hidden. */
+/** The polling interval while the page is hidden. */
 const PERIOD_HIDDEN = 15000;
 /** Names and addresses change rarely. */
 const NAMES_PERIOD = 10000;
@@ -66,7 +66,10 @@ let quorum = new AbortController();
 
 export const view = () => latest;
 
-/** A signal that aborts when this member is seen without a quorum. Until it has one again, the signal is aborted from the start. */
+/**
+ * A signal that aborts when this member is seen without a quorum. Until the quorum is back, the returned signal is
+ * already aborted.
+ */
 export const whileQuorum = () => quorum.signal;
 
 /** Updates the view now, and then periodically. */
@@ -97,7 +100,7 @@ export function forgetNames() {
 
 async function look() {
   try {
-    // Both run at once, so that the first view appears sooner.
+    // Both requests run concurrently, so that the first view appears sooner.
     const [said] = await Promise.all([data('cluster', AbortSignal.timeout(5000)), learnNames()]);
     strangers = said.members.some((/** @type {Asked} */ one) => !known.has(one.id));
     const members = /** @type {Asked[]} */ (said.members).map((one) => described(one, downSince(one.id, said.self, said.events)));
@@ -141,7 +144,8 @@ function described({ id, facts, error }, since) {
 }
 
 /**
- * When the member `self` lost its connections to another one; null if it has not recorded that, for example because it started later.
+ * When the member `self` lost its connections to the member `id`; null if it has not recorded that, for example
+ * because it started later.
  * @param {string} id
  * @param {string} self
  * @param {Report[]} events the oldest first

@@ -133,7 +133,7 @@ export const cards = (caption, head, rows) => h('table', { class: 'cards' }, h('
 export const fact = (name, value) => h('div', {}, h('dt', {}, name), h('dd', {}, value));
 
 /**
- * Does something periodically while the page is visible, until another one is opened.
+ * Runs `work` periodically while the page is visible, until another page is opened.
  * @param {number} period in milliseconds
  * @param {AbortSignal} signal
  * @param {() => unknown} work

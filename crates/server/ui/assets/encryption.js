@@ -17,7 +17,7 @@ const PROBLEMS = { unavailable: 'Key source unavailable', wrong_key: 'Key missin
 export const keysOf = (members) => members.map(({ id, name, error, facts }) => ({ name: name || id, known: error === null, key: facts?.encryption?.key ?? null }));
 
 /**
- * Nothing, unless a member is encrypted.
+ * Draws nothing unless a member uses encryption.
  * @param {Row[]} rows
  */
 export function drawKeys(rows) {

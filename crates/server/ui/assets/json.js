@@ -1,5 +1,5 @@
 // Formats JSON with one line per member. It works on the text instead of parsed values, so that numbers keep all digits and
-// members their order.
+// members keep their order.
 
 const TOKEN = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
 const STEP = '  ';

@@ -16,7 +16,7 @@ import { about, comparable, isSecret, valueView } from './value.js';
 
 /** Number of older versions that are read at once. */
 const VERSIONS_STEP = 10;
-/** Maximum number of lines of a comparison. Each one is an element. */
+/** Maximum number of lines of a comparison. Each line is a DOM element. */
 const LINES_MAX = 5000;
 
 /** The tree is kept when another key is opened. @type {{ root: HTMLElement, detail: HTMLElement } | null} */
@@ -111,7 +111,7 @@ async function lookFor(tree, text, signal) {
   else show(tree, h('p', { class: 'note' }, 'Keys that begin with ', keyText(text)), list, h('div', { class: 'row' }, h('button', { type: 'button', click: inside }, 'Search inside all keys')));
 }
 
-/** For a user who comes from a client certificate, whose name and permissions this page does not know. */
+/** Shown to users authenticated by a client certificate, because the page does not know their name or permissions. */
 const partlyDenied = () => empty('You may not read all of these keys', 'Type a key or a prefix that you may read.');
 
 /**
@@ -142,7 +142,7 @@ function root(span) {
 }
 
 /**
- * One level, with a button for more; null when it is empty.
+ * One level of the tree, with a button for more; null when it is empty.
  * @param {Bytes} prefix
  * @param {Span} span
  * @param {AbortSignal} [signal]
@@ -294,7 +294,7 @@ async function history(place, newest, signal) {
  * @param {Pair} now
  * @param {Pair | null} before
  * @param {boolean} current
- * @param {string} why there is nothing before
+ * @param {string} why the note that is shown if there is no earlier version
  * @param {AbortSignal} signal
  */
 function versionRow(now, before, current, why, signal) {

@@ -7,7 +7,7 @@ import { toArray, toText } from './bytes.js';
 /** @typedef {{ kinds: Map<string, string>, types: Map<string, Map<number, Field>> }} Tables */
 
 const MAGIC = 'k8s\0';
-/** Maximum nesting. Real objects have less. */
+/** Maximum nesting depth. Real objects are shallower. */
 const DEPTH_MAX = 60;
 
 /** @type {Promise<Tables> | null} */

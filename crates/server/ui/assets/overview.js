@@ -22,9 +22,9 @@ import { counted, number, plain, prose, size, time, when } from './text.js';
 
 const HEAD = ['Member', 'State', 'Behind', 'Database', 'Disk sync', 'Uptime', 'Version'];
 const HISTORY_PERIOD = 5000;
-/** A member that is behind by at most this many entries counts as up to date: they are still being sent. */
+/** A member that is behind by at most this many entries counts as up to date: those entries are still in flight. */
 const BEHIND_SOME = 100;
-/** So many events are shown. */
+/** Maximum number of events that are shown. */
 const EVENTS_MAX = 12;
 /** The kinds of events that mean trouble. */
 const TROUBLES = ['down', 'cannot-serve', 'stepped-down', 'slow-disk'];

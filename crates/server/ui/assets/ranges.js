@@ -44,7 +44,8 @@ export const asked = ({ from, end }) => ({ key: toBase64(from === '' ? '\0' : fr
 export const reads = new EventTarget();
 
 /**
- * A linearizable read. Without a quorum it is a serializable one, which the member answers from its own copy.
+ * A linearizable read. Without a quorum it falls back to a serializable read, which the member answers from its own
+ * copy.
  * @param {object} request
  * @param {AbortSignal} [signal]
  * @returns {Promise<any>}
@@ -103,8 +104,8 @@ export async function count(span, signal) {
 export const weigh = ({ from, end }, signal) => weight({ key: toLink(from === '' ? '\0' : from), range_end: toLink(end) }, signal);
 
 /**
- * One level of the tree: keys, and folders for keys with a further slash. Each folder is skipped after its first keys, so that it
- * does not matter how many it has.
+ * One level of the tree: keys, and folders for keys with a further slash. The scan skips the rest of a folder after
+ * its first keys, so the size of a folder does not matter.
  * @param {Bytes} prefix the common prefix of all keys in the span
  * @param {Span} span
  * @param {AbortSignal} [signal]

@@ -34,7 +34,7 @@ export async function rolesOf(user, signal) {
 }
 
 /**
- * The ranges that a user may read by any role.
+ * The ranges that a user may read through any role.
  * @param {string} user
  * @param {AbortSignal} [signal]
  * @returns {Promise<Span[]>}
@@ -47,7 +47,7 @@ export async function readable(user, signal) {
 
 /** Whether a span has no end. */
 const isEndless = (/** @type {Span} */ span) => span.end === '\0';
-/** The exclusive end of a span, also for a single key. */
+/** The exclusive end of a span, even if the span is a single key. */
 const endOfSpan = (/** @type {Span} */ span) => (span.end === '' ? `${span.from}\0` : span.end);
 
 /**

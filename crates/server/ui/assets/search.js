@@ -17,11 +17,12 @@ const READ_MAX = 5000;
 const STEP_NAMES = 50_000;
 const STEP_MATCHES = 100;
 
-/** Bytes of other characters must stay as they are. @param {Bytes} bytes */
+/** Lowercases only ASCII letters; all other bytes must stay unchanged. @param {Bytes} bytes */
 const lowerAscii = (bytes) => bytes.replace(/[A-Z]+/g, (capitals) => capitals.toLowerCase());
 
 /**
- * A search that advances in steps. Each call of the result returns further matches, how many names were read so far, and whether that were all.
+ * A search that advances in steps. The returned function yields more matches, the number of names read so far, and
+ * whether the search is done.
  * @param {Bytes} text matched regardless of the case of ASCII letters
  * @param {Span[]} spans which may overlap
  * @param {Reader} read

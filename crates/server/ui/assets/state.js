@@ -1,4 +1,4 @@
-// Derives the state of the cluster from the figures of its members: what is the case, and what to do about it.
+// Derives the state of the cluster from the figures of its members: the current situation, and what to do about it.
 
 import { counted, sentence } from './text.js';
 
@@ -9,11 +9,11 @@ import { counted, sentence } from './text.js';
  * @typedef {object} Summary
  * @property {Tone} tone
  * @property {string} word
- * @property {string} title a fact of the present, never a prediction
+ * @property {string} title a current fact, never a prediction
  * @property {string} detail
  * @property {string[]} next what to do, with commands in backticks; not empty unless the tone is good
  */
-/** @typedef {Summary & { leader: string, hasQuorum: boolean }} State `hasQuorum` is whether this member can serve writes and current reads */
+/** @typedef {Summary & { leader: string, hasQuorum: boolean }} State `hasQuorum` is whether this member can serve linearizable requests */
 /** @typedef {{ voters: Member[], down: Member[], needed: number, spare: number }} Quorum `spare` is negative if too few voters answer */
 
 const RESTART = 'Read the log of each member that is down, and start it again.';
@@ -42,7 +42,7 @@ const VERDICTS = {
 };
 
 /**
- * How the answer about the backup is shown. A verdict that is not known here is bad.
+ * How the backup verdict is shown. An unrecognized verdict counts as bad.
  * @param {Answer} answer
  * @returns {{ tone: Tone, word: string, title: string }}
  */
@@ -127,7 +127,7 @@ function alarmed(members) {
 }
 
 /**
- * The state of the backup, if it is worse than that of the members.
+ * The state of the backup, if it is worse than the state of the members.
  * @param {Answer} backup
  * @param {Summary | null} degraded
  * @returns {Summary | null}
@@ -140,7 +140,7 @@ function unsafe(backup, degraded) {
 }
 
 /**
- * The worst trouble of the members in a cluster that has a quorum.
+ * The most serious problem of any member in a cluster that has a quorum.
  * @param {Quorum} quorum
  * @param {Member[]} members
  * @param {string} leader
@@ -171,7 +171,7 @@ function impaired(quorum, members, leader) {
 }
 
 /**
- * The state of a cluster whose voters all work.
+ * The state of a cluster whose voters are all healthy.
  * @param {Quorum} quorum
  * @param {Member[]} members
  * @returns {Summary}

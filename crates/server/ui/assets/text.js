@@ -5,10 +5,10 @@ import { endOf, toText } from './bytes.js';
 
 /** @typedef {import('./bytes.js').Bytes} Bytes */
 
-/** Control characters, direction marks, characters without width, and unassigned code points. */
+/** Control characters, direction marks, zero-width characters, and unassigned code points. */
 const HIDDEN = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Co}\p{Cn}\p{Cs}\u115f\u1160\u3164\uffa0]/u;
 const HIDDEN_ALL = new RegExp(HIDDEN, 'gu');
-/** Maximum number of highlighted escape sequences in a text, as each one is an element. Further ones are plain text. */
+/** Maximum number of highlighted escape sequences in a text, as each one is a DOM element. The rest are plain text. */
 const MARKS_MAX = 500;
 
 /** @param {string} hidden */
@@ -40,7 +40,7 @@ export function plain(text, lines = false) {
 }
 
 /**
- * A message in which commands and flags stand in backticks.
+ * A message in which commands and flags are enclosed in backticks.
  * @param {string} text
  */
 export function prose(text) {
@@ -114,7 +114,7 @@ export function time(seconds) {
 const MOMENT = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short', year: 'numeric', hour: '2-digit', minute: '2-digit', second: '2-digit', timeZone: 'UTC', timeZoneName: 'short' });
 
 /**
- * A time in UTC, which is how commands read times.
+ * A time in UTC, the format that commands accept.
  * @param {number} millis since 1970
  */
 export const when = (millis) => h('time', { datetime: new Date(millis).toISOString() }, MOMENT.format(millis));

@@ -17,7 +17,7 @@ const HEX_ROW = 16;
 /** Keys whose values are loaded only on request. */
 const SECRET = /(^|[^a-z])(secrets?|passw(or)?ds?|credentials?|private|tokens?|api[-_]?keys?)([^a-z]|$)/i;
 
-/** Whether the name of a key suggests a secret. A capital after a small letter begins a word. @param {Bytes} key */
+/** Whether the name of a key suggests a secret. Names in camelCase are split into words. @param {Bytes} key */
 export const isSecret = (key) => SECRET.test(key.replace(/([a-z])([A-Z])/g, '$1-$2'));
 
 /**

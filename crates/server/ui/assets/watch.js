@@ -32,7 +32,7 @@ export function watch(main, [link], signal) {
   table.classList.add('events');
   table.hidden = true;
   const place = h('div', {}, empty('Nothing is watched', 'Changes appear here as they happen.'));
-  /** The watched range, and the next revision to read; 0 for the next one of the cluster. @type {{ range: object, next: number, seen: number } | null} */
+  /** The watched range, and the next revision to read; 0 to start from now. @type {{ range: object, next: number, seen: number } | null} */
   let watched = null;
   let connection = new AbortController();
   signal.addEventListener('abort', () => connection.abort());
@@ -44,7 +44,7 @@ export function watch(main, [link], signal) {
     said.textContent = why;
   };
   const start = () => {
-    // The label of a key with special characters cannot be converted back.
+    // The label of a key with special characters cannot be converted back to the key's bytes.
     const wanted = typed.value === keyLabel(linked) ? linked : fromTyped(typed.value);
     watched = { range: exact.checked ? { key: toBase64(wanted) } : asked(below(wanted)), next: 0, seen: 0 };
     button.textContent = 'Stop';

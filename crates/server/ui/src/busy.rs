@@ -29,11 +29,11 @@ const PARTS: usize = 2;
 /// The counts of a method since the process started.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct MethodTotals {
-    /// Its name in gRPC.
+    /// The gRPC method name.
     pub name: &'static str,
     /// Total duration of all calls.
     pub seconds: f64,
-    /// For each bound in seconds, the number of calls that took no longer; and the number of all calls.
+    /// The latency histogram: the cumulative count for each upper bound in seconds, and the total count.
     pub calls: (Vec<(f64, u64)>, u64),
 }
 
@@ -42,13 +42,13 @@ pub struct MethodTotals {
 pub struct Sample<'a> {
     /// The name of its method.
     pub method: &'a str,
-    /// Its request, encoded.
+    /// The encoded request.
     pub request: &'a Bytes,
     /// `host:port`.
     pub remote: &'a str,
     /// The user, if known.
     pub user: Option<&'a str>,
-    /// The number of calls that it represents.
+    /// The number of calls that this sample represents.
     pub weight: u64,
 }
 
@@ -152,7 +152,7 @@ fn client_name(user: Option<&str>, remote: &str) -> String {
 }
 
 fn slow_json(slow: &SlowWatcher) -> Value {
-    // A watched key may have as many bytes as a request.
+    // A watched key may be as long as a whole request, so it is truncated.
     let start = |bytes: &[u8]| STANDARD.encode(&bytes[..bytes.len().min(NAME_BYTES_MAX)]);
     json!({
         "key": start(&slow.range.key[..]),

@@ -18,13 +18,13 @@ use crate::facts::Facts;
 /// How long answers are reused, so that many open pages cost no more than one.
 const FRESH: Duration = Duration::from_millis(400);
 
-/// The answer of another member to a request for its figures; `None` if it does not have that page, like
-/// etcd.
+/// The answer of another member to a request for its figures; `None` if the member does not serve them, as is the
+/// case with etcd.
 pub type Asked = Pin<Box<dyn Future<Output = io::Result<Option<Bytes>>> + Send>>;
 
 /// Asks the other members.
 pub trait Others: Send + Sync {
-    /// Their ids.
+    /// The ids of the other members.
     fn ids(&self) -> Vec<MemberId>;
     /// Requests the page [`crate::FACTS`] from a member, with a short timeout.
     fn ask(&self, id: MemberId) -> Asked;
@@ -41,7 +41,7 @@ pub struct Seen {
     pub error: Option<String>,
 }
 
-/// Asks all other members at once, and caches their answers for [`FRESH`].
+/// Asks all other members concurrently, and caches their answers for [`FRESH`].
 #[derive(Default)]
 pub(crate) struct Gatherer {
     last: Mutex<Option<(Instant, Arc<[Seen]>)>>,

@@ -8,10 +8,10 @@ use crate::cluster::Seen;
 
 /// Maximum number of events in the merged list.
 const EVENTS_MAX: usize = 50;
-/// Members notice the same thing at most this many milliseconds apart.
+/// Reports of the same event by different members are at most this many milliseconds apart.
 const SAME_WITHIN_MS: u64 = 10_000;
 
-/// An event, in the form in which members exchange it. Kinds and causes are texts, so that members can pass
+/// An event, in the form in which members exchange it. Kinds and causes are strings, so that members can pass
 /// on values that only newer releases know.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -26,7 +26,7 @@ pub struct Event {
     pub cause: Option<String>,
     /// The term that a new leader has begun.
     pub term: Option<u64>,
-    /// A sentence for people, with ids in hex for the members.
+    /// A human-readable sentence that names members by their hex ids.
     pub text: String,
     /// The ids of the members that have seen it.
     pub seen_by: Vec<String>,
@@ -122,7 +122,7 @@ fn name(cause: Cause) -> &'static str {
     }
 }
 
-/// What the previous leader did.
+/// Describes why the previous leader was replaced.
 fn succession(cause: Cause) -> &'static str {
     match cause {
         Cause::ProcessEnded => "ended (it refused connections)",

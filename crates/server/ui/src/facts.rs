@@ -50,7 +50,7 @@ pub struct Facts {
     pub backup: Option<serde_json::Value>,
     /// The recent events that it has seen, the oldest first.
     pub events: Vec<Event>,
-    /// Its report on encryption at rest; `None` from earlier releases.
+    /// Its report on encryption at rest; `None` if it runs an earlier release.
     pub encryption: Option<serde_json::Value>,
 }
 

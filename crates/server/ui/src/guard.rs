@@ -1,8 +1,8 @@
 //! Refuses requests that other sites make through a user's browser, and calls that change anything.
 //!
 //! A browser adds credentials such as a client certificate to every request to a member, even if another site
-//! caused it. Two checks prevent other sites from using them. The `Host` must be a name of this member, which
-//! defeats DNS rebinding. And a call must have a header that other origins can only add after a CORS
+//! caused it. Two checks prevent other sites from using these credentials. The `Host` must be a name of this
+//! member, which defeats DNS rebinding. And a call must have a header that other origins can only add after a CORS
 //! preflight, which never succeeds.
 
 use std::net::IpAddr;
@@ -48,7 +48,7 @@ impl Names {
         Names(hosts.filter(|host| !host.is_empty()).map(str::to_ascii_lowercase).collect())
     }
 
-    /// IP addresses are always accepted, because DNS rebinding needs a name. So is every name over TLS, where
+    /// IP addresses are always accepted, because DNS rebinding needs a name. Over TLS, any name is accepted, because
     /// the browser has checked it against the certificate.
     fn has(&self, host: &str, secure: bool) -> bool {
         let host = host_name(host).to_ascii_lowercase();
@@ -66,7 +66,7 @@ fn host_name(host: &str) -> &str {
 
 /// The host that a request names.
 fn host_of(request: &Parts) -> &str {
-    // In HTTP/2 it is part of the URI.
+    // In HTTP/2 the host is part of the URI.
     let authority = request.uri.authority().map(http::uri::Authority::as_str);
     authority.or_else(|| text(&request.headers, HOST)).unwrap_or_default()
 }

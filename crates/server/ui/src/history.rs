@@ -25,7 +25,7 @@ const SAMPLES_MAX: usize = 360;
 struct Totals {
     writes: u64,
     reads: u64,
-    /// For each bound in seconds, the number of log syncs that took no longer; and the number of all syncs.
+    /// The histogram of log syncs: the cumulative count for each upper bound in seconds, and the total count.
     syncs: (Vec<(f64, u64)>, u64),
     db_bytes: i64,
 }

@@ -3,7 +3,7 @@
 //! The scripts in `assets/` are plain modules without a build step, embedded in the binary. They request:
 //!
 //! - `/ui/api/…`: calls of the JSON gateway, with the permissions of the user who looks at the page.
-//!   [`Site::refuse`] restricts them to those that the page makes. The binary passes it to the gateway
+//!   [`Site::refuse`] allows only the calls that the page makes. The binary passes this check to the gateway
 //!   (`rpc::PageCalls`).
 //! - `/ui/data/…`: figures that this crate records or collects ([`Site`]). Like `/metrics`, they contain no
 //!   keys. The state of the backups ([`BACKUPS`]) is only for users who may read every key.

@@ -41,11 +41,11 @@ pub type Doctor = Box<dyn Fn(&[Seen]) -> Value + Send + Sync>;
 /// Returns the counts of all methods.
 pub type Methods = Box<dyn Fn() -> Vec<MethodTotals> + Send + Sync>;
 
-/// The sources of what is known about backups, as JSON.
+/// The sources of the backup status, as JSON.
 pub struct Backups {
     /// Whether the backup that this member keeps can be restored. Like the metrics, it contains nothing confidential.
     pub own_answer: Box<dyn Fn() -> Option<Value> + Send + Sync>,
-    /// The same for the cluster, from the figures of its members.
+    /// Whether the cluster's backup can be restored, derived from the figures of its members.
     pub answer: fn(&[Seen]) -> Option<Value>,
     /// The data of `assets/backups.js`; `None` if the member has no backup target.
     pub page: Option<Box<dyn Fn() -> Value + Send + Sync>>,
@@ -142,7 +142,7 @@ impl Site {
         })
     }
 
-    /// Adds the page at which commands read [`Backups::own_answer`].
+    /// Adds the endpoint from which commands read [`Backups::own_answer`].
     #[must_use]
     pub fn mount_backup_answer(&self, routes: Routes, path: &str) -> Routes {
         let site = Arc::clone(&self.0);
@@ -153,7 +153,7 @@ impl Site {
         })
     }
 
-    /// Adds the page at which commands read the events of the cluster, and how many members have reported theirs.
+    /// Adds the endpoint from which commands read the cluster's events, and the number of members that reported.
     #[must_use]
     pub fn mount_events(&self, routes: Routes) -> Routes {
         let site = Arc::clone(&self.0);
@@ -184,7 +184,7 @@ impl Site {
         refusal.unwrap_or_else(|| data(&self.0.busy.json(STEP, &slow, with_keys)))
     }
 
-    /// The number and size of some keys. The caller must have checked that they may be read.
+    /// The number and size of some keys. The caller must have checked that the user may read these keys.
     pub fn space(&self, peer: &Peer, request: &Parts, keys: u64, bytes: u64) -> Response<Bytes> {
         let refusal = refuse_site(&self.0.names, peer.secure, request);
         refusal.unwrap_or_else(|| data(&json!({ "keys": keys, "bytes": bytes })))
@@ -241,7 +241,7 @@ impl Inner {
         Some(match name {
             "cluster" => {
                 let seen = self.seen().await;
-                // The page needs only the merged events, and requests this each second.
+                // The page needs only the merged events, and polls this endpoint every second.
                 let mut members = seen.to_vec();
                 members.iter_mut().flat_map(|one| &mut one.facts).for_each(|facts| facts.events.clear());
                 // The browser's clock may differ from the clock that timestamps the events.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 /// Maximum number of names that are counted.
 const NAMES_MAX: usize = 200;
-/// Maximum length of a name in bytes. Longer ones are cut.
+/// Maximum length of a name in bytes. Longer names are truncated.
 pub(crate) const NAME_BYTES_MAX: usize = 256;
 
 /// The counts of a name.

@@ -1,5 +1,5 @@
-//! Compares the page's tables of Kubernetes types with those of the API server. They contain the part that a
-//! browser needs: names, numbers and types of stored fields. `UPDATE_TABLES=1` writes them again.
+//! Compares the page's tables of Kubernetes types with those of the API server. The page's tables contain the part
+//! that a browser needs: names, numbers and types of stored fields. `UPDATE_TABLES=1` regenerates them.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
 use std::{
