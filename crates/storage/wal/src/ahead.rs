@@ -72,7 +72,7 @@ mod tests {
         while end < 8 << 20 {
             let calls = disk.io_count();
             ahead.prepare(&*file, end, batch);
-            // Some of them may be allocations.
+            // Some of these I/O calls may be allocations.
             zeros += disk.io_count() - calls;
             file.write_all_at(&vec![1; batch as usize], end).unwrap();
             end += batch;

@@ -23,11 +23,11 @@ pub struct Recovered {
     pub hard_state: HardState,
     /// All entries after `start`, without a gap.
     pub entries: Vec<Entry>,
-    /// Further observations.
+    /// Findings and repairs from reading the log.
     pub report: Report,
 }
 
-/// Observations and repairs while a log was opened. Counts cover all segments.
+/// Findings and repairs from opening a log. Counts cover all segments.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     /// Records read.
@@ -84,7 +84,8 @@ impl Collector {
         match record {
             Record::Metadata(metadata, _) => self.metadata = Some(metadata),
             Record::Entry(entry) => {
-                // The entries continue from this snapshot; otherwise there would be a gap.
+                // An entry after the waiting snapshot already continues from it (otherwise there would be a gap),
+                // so a later hard state must not restart the log at that snapshot.
                 self.waiting.take_if(|snapshot| entry.index > snapshot.index);
                 self.log.push(entry);
             }

@@ -32,8 +32,8 @@ impl Wal {
         options: WalOptions,
     ) -> Result<Wal, WalError> {
         let name = SegmentName { sequence: 0, index: 0 };
-        // The last rename makes everything appear atomically: either the segment, in an existing directory,
-        // which may be a mount point, or the whole directory.
+        // The last rename makes everything appear atomically: if the directory exists (it may be a mount point),
+        // the segment is renamed; otherwise the whole directory is.
         let is_there = make_vacant(&*disk, dir)?;
         let whole = dir.with_file_name(with_suffix(dir, ".tmp"));
         if disk.exists(&whole).doing("look for", &whole)? {

@@ -1,9 +1,9 @@
 //! The records of an encrypted log (docs/format/encryption.md).
 //!
 //! Frames, checksums and side files are the same as in an unencrypted log, and cover the encrypted bytes. Entries, hard
-//! states and snapshot records end with a tag, and the payload of entries is encrypted. Their key is named by
-//! the last key record of the segment. Indexes and terms stay readable, so that the end of a log can be judged
-//! when the key record is lost, and so that a start need not decrypt entries that it does not need.
+//! states and snapshot records end with a tag, and the payload of entries is encrypted. The preceding key record in
+//! the segment identifies their key. Indexes and terms stay readable, so that the end of a log can be classified as
+//! torn or damaged when the key record is lost, and so that startup can skip decrypting entries that it does not need.
 
 use std::sync::Arc;
 
@@ -36,7 +36,8 @@ impl RecordKind {
 
 impl Wal {
     /// Begins a batch with a key record if it is the first since the log was opened, or the data key is new.
-    /// Earlier processes may have used the following positions with their key.
+    /// Nonces are derived from file offsets, and an earlier process may have written at the following offsets, so
+    /// keeping its key could reuse a nonce.
     pub(crate) fn encode_key_if_due(&mut self) -> Result<(), WalError> {
         let Some(keys) = &self.keys else { return Ok(()) };
         if self.encoder.key.as_ref().is_some_and(|key| key.name().data_key == keys.current()) {
@@ -48,7 +49,7 @@ impl Wal {
         Ok(())
     }
 
-    /// In an encrypted log, draws a key for the segment `sequence`, and appends its record to the buffer.
+    /// In an encrypted log, generates a key for the segment `sequence`, and appends its record to the buffer.
     /// Returns the record's position in the buffer.
     pub(crate) fn encode_new_key(
         &mut self,
@@ -91,7 +92,7 @@ pub(crate) fn decode_key(data: &[u8]) -> Option<RecordKeyName> {
     Some(RecordKeyName { ring: *ring, data_key: u32::from_le_bytes(*data_key), salt: salt.try_into().ok()? })
 }
 
-/// What the row of a key record has in place of index and term: enough to restore the record.
+/// Packs `name` into the index and term fields of a side file row, so that the key record can be restored.
 pub(crate) fn key_place(name: RecordKeyName) -> (u64, u64) {
     let mut bytes = [0; 16];
     bytes[..4].copy_from_slice(&name.data_key.to_le_bytes());
@@ -101,7 +102,7 @@ pub(crate) fn key_place(name: RecordKeyName) -> (u64, u64) {
 }
 
 /// Verifies and decodes the record with `data` at `offset`; `None` when it is not authentic. Normal entries up
-/// to index `known` come without their payload, which is never used and therefore not verified.
+/// to index `known` are returned without their payload, which is never used and therefore not verified.
 pub(crate) fn decrypt(
     key: &RecordKey,
     offset: u64,
@@ -129,7 +130,8 @@ pub(crate) fn decode_unverified(head: &Head, data: &[u8], is_encrypted: bool) ->
     Record::decode(head.kind, head.crc, &data[..data.len().checked_sub(tag)?])
 }
 
-/// Whether `segment` begins with a key that has left the key ring. Such a segment was removed before its key was.
+/// Whether `segment` begins with a key that was retired from the key ring. Keys are only retired after their
+/// segments were removed, so such a segment is a leftover.
 pub(crate) fn has_retired_key(disk: &dyn Disk, segment: &Segment) -> bool {
     let Some(keys) = cipher::keys_of(disk) else { return false };
     let Ok(mut window) = Window::new(segment.file.clone()) else { return false };

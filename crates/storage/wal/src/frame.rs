@@ -11,7 +11,7 @@ use crate::limits::RECORD_BYTES_MAX;
 
 /// Bytes of the length word.
 pub(crate) const WORD_BYTES: usize = 8;
-/// Longest head of a frame: length word, type, crc, and tag and length of the data.
+/// Maximum size of a frame header: length word, type, crc, and tag and length of the data.
 pub(crate) const HEAD_BYTES_MAX: usize = WORD_BYTES + 2 + 6 + 1 + 10;
 
 /// The types of records (contract/semantics.md 14.9).
@@ -116,7 +116,7 @@ impl Head {
     }
 }
 
-/// Head and data of a complete frame; `None` when the bytes are not exactly one frame.
+/// Header and data of a complete frame; `None` when the bytes are not exactly one frame.
 pub(crate) fn frame_parts(frame: &[u8]) -> Option<(Head, &[u8])> {
     let word = Word::parse(u64::from_le_bytes(frame.get(..WORD_BYTES)?.try_into().ok()?))?;
     let (record, pad) = frame[WORD_BYTES..].split_at_checked(word.record as usize)?;

@@ -12,7 +12,7 @@ use crate::error::{Context, WalError};
 
 /// The name of that directory.
 pub(crate) const GUARD: &str = "ffffffffffffffff-ffffffffffffffff.wal";
-/// The content of a file in it. Some tools do not copy empty directories.
+/// The content of a file in the guard directory. The file exists because some tools do not copy empty directories.
 const README: &str = "This data directory is encrypted (format 2). This directory keeps programs that cannot read it from \
 starting.\n`mainstay encryption disable` converts it to etcd's format.\n";
 

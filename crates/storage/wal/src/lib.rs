@@ -21,7 +21,7 @@
 //!
 //! Reading is one pass over all segments, beginning with the oldest (`walk`). It verifies everything and
 //! passes the records to `collect`, which determines the state from which raft starts. After a failed write
-//! or sync the log is poisoned, and the process must stop.
+//! or sync the log is poisoned, and the process must exit.
 //!
 //! If the side file still lists the lost records of a damaged log, it can be repaired byte by byte with the
 //! same entries from other members ([`mend`]).
@@ -29,7 +29,7 @@
 //! If the disk carries keys, the payload of entries is encrypted, and all content is authenticated
 //! (`encryption`, `rotate`, `guard`; docs/format/encryption.md).
 //!
-//! Outside of this crate: threads (the [`SegmentPreparer`] runs on a thread of the caller), clocks, retries of
+//! This crate does not handle threads (the [`SegmentPreparer`] runs on a thread of the caller), clocks, retries of
 //! failed syncs, and fetching entries from other members.
 
 mod ahead;
@@ -72,7 +72,7 @@ pub use rotate::OldSegments;
 pub use wal::Wal;
 pub use walk::Located;
 
-/// The log runs on its own thread, and its segments are created and removed on another one.
+/// The log runs on its own thread, and its segments are created and removed on a different thread.
 const _: fn() = || {
     fn can_move<T: Send>() {}
     can_move::<Wal>();

@@ -8,7 +8,7 @@ pub const SEGMENT_BYTES: u64 = 64_000_000;
 /// the file. Requests are limited to far less.
 pub const RECORD_BYTES_MAX: u64 = 1 << 30;
 
-/// Size of the reads of a segment, in bytes. They stay in the cache of most processors until they are verified.
+/// Size of each read from a segment, in bytes. On most CPUs, this much data stays in cache until it is verified.
 pub(crate) const READ_BYTES: usize = 256 << 10;
 
 /// Size of the pieces in which a segment is copied or rewritten, in bytes.
@@ -19,28 +19,28 @@ pub(crate) const PIECE_BYTES: usize = 1 << 20;
 pub(crate) const ZEROS_AHEAD_BYTES: u64 = 256 << 10;
 
 /// Size of the writes of zeros, in bytes. Linux tracks and writes back the pages of
-/// one write together. With writes of 1 MiB, each small append was as expensive as one of that size.
+/// one write together. With writes of 1 MiB, each small append was as expensive as a 1 MiB write.
 pub(crate) const ZEROS_WRITE_BYTES: u64 = 16 << 10;
 
-/// Mean size of batches up to which zeros are written ahead, in bytes. They cost as much as the batches
+/// Mean size of batches up to which zeros are written ahead, in bytes. The zeros cost as much as the batches
 /// themselves, and save one or two blocks of metadata with each sync.
 pub(crate) const ZEROS_FOR_BATCHES_MAX: u64 = 8 << 10;
 
-/// Batches of at least this many bytes are written past the system's cache. That takes one more trip to the disk,
+/// Batches of at least this many bytes bypass the page cache. That takes one more trip to the disk,
 /// but a twentieth of the CPU time, and leaves the cache to the database.
 pub(crate) const UNCACHED_BYTES_MIN: u64 = 256 << 10;
 
 /// Space that is allocated ahead of large batches at once, in bytes.
 pub(crate) const ALLOCATED_AHEAD_BYTES: u64 = 1 << 20;
 
-/// The next segment is created when this part of the last one is used. The rest lasts for seconds even at the
-/// highest rate.
+/// The next segment is created once `1 / PREPARED_AT_PART` of the current one is used. The rest takes seconds to
+/// fill, even at the highest write rate.
 pub(crate) const PREPARED_AT_PART: u64 = 16;
 
-/// Maximum size of the encode buffer that is kept for long, in bytes.
+/// Maximum size of the encode buffer that is retained long-term, in bytes.
 pub(crate) const BUFFER_KEPT_BYTES: usize = 2 << 20;
-/// The same from one batch to the next. Under a load of large values, a new buffer for each batch would cost a fifth
-/// of the writer's time in page faults.
+/// Maximum size of the encode buffer that is retained between consecutive batches. Under a load of large values, a
+/// new buffer for each batch would cost a fifth of the writer's time in page faults.
 pub(crate) const BUSY_BUFFER_KEPT_BYTES: usize = 16 << 20;
 
 /// Maximum number of rows in a block of the side file.

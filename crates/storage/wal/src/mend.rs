@@ -2,7 +2,7 @@
 //!
 //! The side file lists each record with its index, its term, and a checksum of its frame. The same entry from
 //! another member, encoded at the same point of the running checksum, must produce exactly that frame. If it
-//! does, the log is as before. The same applies to snapshot records, which are also in `.snap` files, and to
+//! does, the original bytes are restored. The same applies to snapshot records, which are also in `.snap` files, and to
 //! the first records of segments. Nothing else is written: the log never becomes shorter, and nothing is
 //! guessed.
 
@@ -44,8 +44,8 @@ pub struct Spare<'a> {
 /// their number. Must be called before the log is opened again.
 ///
 /// Hard states can be restored too, if their vote is 0 or equals that of another hard state in the segment;
-/// the checksum decides. The first records of the oldest segment can only be restored if it is the first of
-/// the log.
+/// the checksum decides. The first records of the oldest segment can only be restored if it is the log's very first
+/// segment.
 ///
 /// # Errors
 /// `Locked`, `Io`, `Keys`; `Damaged` when a record cannot be restored from `spare`. The records before it have been
@@ -234,7 +234,8 @@ impl<'a> Mending<'a> {
                 encoder.buffer.len() == row.length as usize && crc32c::crc32c(&encoder.buffer) == row.crc;
             same.then_some((encoder.buffer, encoder.crc))
         };
-        // The nonce is that of the lost record. Only the candidate that gives the same bytes is stored.
+        // This reuses the nonce of the lost record. That is safe, because only a candidate that reproduces the
+        // original bytes is stored.
         let content = |data: [&[u8]; 2]| {
             let mut encoder = Encoder::new(chain);
             encoder.key = self.keys.current().map(RecordKey::for_trials);

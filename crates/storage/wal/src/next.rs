@@ -29,8 +29,8 @@ pub(crate) struct Frame {
     frame_crc: u32,
 }
 
-/// Reads and verifies the frame at `offset`. `chain` is the running checksum before it, and `key` that of the
-/// last key record.
+/// Reads and verifies the frame at `offset`. `chain` is the running checksum before it, and `key` is the key from
+/// the last key record.
 pub(crate) fn next(
     window: &mut Window,
     offset: u64,
@@ -42,7 +42,7 @@ pub(crate) fn next(
 
 /// Like [`next`], for a frame that `row` may describe. If it does, the checksum of the frame proves that it
 /// is the one that was written, and the data is not checked separately. So pass `row` only if the previous frame was
-/// also confirmed by a row. Normal entries up to index `known` come without their payload.
+/// also confirmed by a row. Normal entries up to index `known` are returned without their payload.
 pub(crate) fn next_after(
     window: &mut Window,
     offset: u64,

@@ -127,8 +127,8 @@ impl Wal {
         };
     }
 
-    /// Removes side files of segments that were removed. If they belonged to segments after the last one,
-    /// they were written for another log, because otherwise the log would have been reported as damaged.
+    /// Removes side files of segments that were removed. Side files for segments after the last one must belong to
+    /// another log, because otherwise this log would have been reported as damaged.
     fn remove_stale_sides(&self, dir: &Path) -> io::Result<()> {
         for (name, path) in side::list(&*self.disk, dir)? {
             if !self.segments.iter().any(|segment| segment.name == name) {
@@ -195,7 +195,7 @@ fn is_gone(error: &WalError) -> bool {
     matches!(error, WalError::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
 }
 
-/// Separates the segments before the last gap from those after it, if a member can start from the latter
+/// Separates the segments before the last gap from those after it, if a member can start from the later segments
 /// alone. etcd begins with the segment of its snapshot, and ignores older ones. After a power loss, a removed
 /// segment may reappear without those that were removed after it, and its key may be gone.
 fn part_leftovers(
@@ -301,7 +301,7 @@ fn repair(disk: &dyn Disk, last: &Segment, walked: &Walked) -> Result<Option<Tor
     }
     let len = last.file.len().doing("measure", &last.path)?;
     if len % 8 != 0 {
-        // etcd accepts the remains of a length word as an incomplete write (upstream:
+        // Removes a partial length word, which etcd also treats as an incomplete write (upstream:
         // server/storage/wal/decoder.go).
         last.file.set_len(len - len % 8).doing("cut", &last.path)?;
     }
@@ -330,7 +330,8 @@ fn rewrite(file: &dyn File, records: &[Row]) -> io::Result<()> {
     if piece.is_empty() { Ok(()) } else { file.write_all_at(&piece, at) }
 }
 
-/// Writes zeros in steps from the end, so that the same frame is found to be incomplete until the last step.
+/// Zeroes the range backwards from its end, so that after a crash at any earlier step, recovery finds the same
+/// incomplete frame.
 fn zero(file: &dyn File, from: u64, to: u64) -> io::Result<()> {
     let mut end = to;
     while end > from {
@@ -342,7 +343,7 @@ fn zero(file: &dyn File, from: u64, to: u64) -> io::Result<()> {
 }
 
 /// Saves the first `used` bytes of a segment as `SEGMENT.broken`, unless that file exists. Returns whether it
-/// did. A full disk does not prevent the start, because the removed part was never acknowledged.
+/// did. A full disk does not prevent startup, because the removed part was never acknowledged.
 fn keep_copy(disk: &dyn Disk, segment: &Segment, used: u64) -> Result<bool, WalError> {
     let mut name = segment.name.file_name() + BROKEN;
     let kept = segment.path.with_file_name(&name);

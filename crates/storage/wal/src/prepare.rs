@@ -55,8 +55,8 @@ impl SegmentPreparer {
         self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether it is time to create the next segment. A log that has only begun does not need one yet: the
-    /// writes would delay a start, and many members in tests never fill a segment.
+    /// Whether it is time to create the next segment. A nearly empty segment needs no successor yet: the writes
+    /// would delay startup, and many members in tests never fill a segment.
     pub fn needed(&self) -> bool {
         let shared = self.shared();
         shared.ready.is_none() && !shared.busy && shared.used >= self.bytes / PREPARED_AT_PART

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Number of bytes of a removed segment that are freed at a time. Freeing 64 MB at once delays every sync on
-/// the file system: on ext4 that discards freed blocks, concurrent writes of 512 bytes took up to 66 ms, and
+/// the file system: on ext4 mounted with `discard`, concurrent writes of 512 bytes took up to 66 ms, and
 /// 8 ms with steps of this size.
 const FREED_AT_ONCE: u64 = 4 << 20;
 
@@ -28,7 +28,7 @@ pub struct Retired {
 }
 
 impl Retired {
-    /// Removes the file and syncs that, because a missing segment between others would break the chain of
+    /// Removes the file and syncs the directory, because a missing segment between others would break the chain of
     /// checksums. Returns its path.
     ///
     /// # Errors

@@ -78,7 +78,7 @@ pub enum Record {
     /// The member that wrote the log, and the encoded record, which is repeated at the beginning of each
     /// segment.
     Metadata(Metadata, Bytes),
-    /// An entry. It replaces an earlier one with the same index, and all after that.
+    /// An entry. It replaces an earlier one with the same index, and all later entries.
     Entry(Entry),
     /// A hard state. The last one written applies.
     HardState(HardState),
@@ -131,7 +131,7 @@ impl Record {
 /// be mistaken for an entry because of one changed bit. An old-style conf change without a payload would be
 /// ambiguous, but no member proposes one.
 ///
-/// Normal entries up to index `known` may come without their payload.
+/// Normal entries up to index `known` may be returned without their payload.
 pub(crate) fn decode_entry(data: &[u8], known: u64) -> Option<Entry> {
     if let Some(entry) = decode_plain_entry(data, known) {
         return Some(entry);

@@ -3,7 +3,7 @@
 
 use crate::{cut::cut, error::WalError, purge::Retired, wal::Wal};
 
-/// The segments that have records of old data keys.
+/// The segments that have records encrypted with old data keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OldSegments {
     /// How many there are; never 0.
@@ -13,7 +13,7 @@ pub struct OldSegments {
 }
 
 impl Wal {
-    /// Begins a new segment if the last one has a key before `data_key`. Returns the segments with such keys;
+    /// Begins a new segment if the last one uses a key older than `data_key`. Returns the segments with such keys;
     /// `None` when there are none.
     ///
     /// # Errors
@@ -32,7 +32,7 @@ impl Wal {
         Ok((count > 0).then_some(OldSegments { count, snapshot_index }))
     }
 
-    /// Like [`Wal::retire`], for the segments with a key before `data_key`, however few remain.
+    /// Like [`Wal::retire`], for the segments with a key older than `data_key`, regardless of how few segments remain.
     ///
     /// # Errors
     /// Like [`Wal::retire`].
@@ -40,7 +40,7 @@ impl Wal {
         self.retire((self.segments.len() - self.old_count(data_key)).max(1), below)
     }
 
-    /// The number of segments up to the last one with a key before `data_key`.
+    /// The number of segments up to the last one with a key older than `data_key`.
     fn old_count(&self, data_key: u32) -> usize {
         let last = self.data_keys.range(..data_key).map(|(_, sequence)| *sequence).max();
         last.map_or(0, |last| self.segments.partition_point(|segment| segment.name.sequence <= last))

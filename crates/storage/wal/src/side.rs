@@ -137,7 +137,7 @@ fn parse(bytes: &[u8], name: SegmentName, wanted: u32) -> Rows {
             }
         }
     }
-    // A record may be listed again if it was read before its row was durable. The later row is valid.
+    // A record may be listed again if it was read before its row was durable. The later row wins.
     found.rows.reverse();
     found.rows.sort_by_key(|row| row.offset);
     found.rows.dedup_by_key(|row| row.offset);

@@ -83,7 +83,7 @@ pub fn write(disk: &dyn Disk, dir: &Path, snapshot: &Snapshot) -> Result<SnapNam
 /// Like [`write()`], for the result of [`encode`].
 ///
 /// # Errors
-/// Those of [`write()`].
+/// Same as [`write()`].
 pub fn write_encoded(
     disk: &dyn Disk,
     dir: &Path,

@@ -85,7 +85,8 @@ struct Candidate {
     end: u64,
 }
 
-/// All records from `offset` on whose checksum continues that of the frame before them, with that frame.
+/// All records from `offset` on whose checksum continues from the preceding frame, plus the frame that starts each
+/// such chain.
 /// `None` when the search would take too long.
 fn later_records(window: &mut Window, offset: u64, is_encrypted: bool) -> io::Result<Option<Vec<Later>>> {
     let mut found = Vec::new();
@@ -142,7 +143,7 @@ fn candidate(window: &mut Window, at: u64) -> io::Result<Option<Candidate>> {
     Ok(head.filter(fits).map(|head| Candidate { word, head, end }))
 }
 
-/// The record in `next`, if its checksum continues that of `previous`.
+/// The record in `next`, if its checksum continues from the checksum of `previous`.
 fn chained_record(
     window: &mut Window,
     previous: &Candidate,

@@ -48,7 +48,7 @@ pub struct Wal {
     pub(crate) end: u64,
     pub(crate) ahead: Ahead,
     pub(crate) encoder: Encoder,
-    /// Those of the disk.
+    /// The encryption keys of the disk.
     pub(crate) keys: Option<Arc<Keys>>,
     /// For each data key, the sequence number of the last segment that uses it.
     pub(crate) data_keys: BTreeMap<u32, u64>,
@@ -133,7 +133,8 @@ impl Wal {
         self.guarded(Wal::sync_now)
     }
 
-    /// Begins a new segment if the last one is full, like the next `append` would. For a caller that is idle.
+    /// Begins a new segment if the last one is full, like the next `append` would. Meant to be called when the
+    /// caller is idle.
     ///
     /// # Errors
     /// Every error poisons the log.
@@ -234,8 +235,8 @@ impl Wal {
                 return Err(WalError::OutOfOrder { last, got: entry.index });
             }
             last = entry.index;
-            // A little less than the longest accepted record, to leave room for the heads of record and
-            // entry, and for a tag.
+            // A little less than the longest accepted record, to leave room for the record and entry headers, and
+            // for a tag.
             if entry.data.len() as u64 > RECORD_BYTES_MAX - 64 {
                 return Err(WalError::TooLong { bytes: entry_len(entry) as u64 });
             }
@@ -386,8 +387,8 @@ impl Wal {
     }
 }
 
-/// The position of the segment from which reading must start for `index`: the last one whose name is not
-/// above it.
+/// The position of the segment from which reading must start for `index`: the last one whose name has an index of
+/// at most `index`.
 pub(crate) fn segment_of(segments: &[LiveSegment], index: u64) -> usize {
     segments.iter().rposition(|segment| segment.name.index <= index).unwrap_or(0)
 }

@@ -60,7 +60,7 @@ pub(crate) struct Walked {
     /// Records of the last segment, up to `end`, that may never have been durable. All earlier ones were
     /// synced, as later records prove.
     pub(crate) unproven: Vec<Row>,
-    /// The fault of the frame at `end`, if it is an interrupted write.
+    /// Why the frame at `end` is invalid, if it is an interrupted write.
     pub(crate) torn: Option<String>,
     /// The running checksum.
     pub(crate) crc: u32,

@@ -42,7 +42,7 @@ impl Window {
 
     fn fill(&mut self, offset: u64, count: u64) -> io::Result<()> {
         let wanted = count.max(READ_BYTES as u64).min(self.len - offset);
-        // The buffer is only valid after a successful read. That overwrites it, so it need not be cleared.
+        // The buffer is only valid after a successful read. The read overwrites it, so it need not be cleared.
         let mut buffer = std::mem::take(&mut self.buffer);
         self.start = offset;
         buffer.resize(wanted as usize, 0);
@@ -131,7 +131,7 @@ fn read(file: &dyn File, buffer: &mut [u8], offset: u64) -> io::Result<()> {
 }
 
 /// Overwrites a range that may contain unreadable sectors. A disk can only replace such a sector as a whole.
-/// The rest of it then contains [`UNREADABLE`], which is readable but still counts as damage.
+/// The rest of the sector then contains [`UNREADABLE`], which is readable but still counts as damage.
 pub(crate) fn write_over(file: &dyn File, bytes: &[u8], offset: u64) -> io::Result<()> {
     match file.write_all_at(bytes, offset) {
         Err(error) if is_unreadable(&error) => {}

@@ -21,7 +21,7 @@ thread_local! {
     static KEYS: RefCell<Option<Arc<Keys>>> = const { RefCell::new(None) };
 }
 
-/// Makes the calling test use new keys from now on. Their ring is on a disk of its own.
+/// Makes the calling test use new keys from now on. The key ring is on a separate disk.
 pub(crate) fn encrypt() -> Arc<Keys> {
     let source = KeySource::new(Arc::new(LocalKeys::new([1; 32], Vec::new(), cipher::system_randomness())));
     let keys = Keys::generate(Arc::new(SimDisk::new()), Path::new("/member"), source, 0).unwrap();

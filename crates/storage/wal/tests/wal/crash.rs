@@ -49,8 +49,8 @@ impl Expected {
         model
     }
 
-    /// Checks that `found` is the log after all acknowledged batches or some more, possibly with the first
-    /// entries of the next one.
+    /// Checks that `found` is the log after all acknowledged batches and possibly later ones, the last of which may
+    /// be partial.
     fn check(&self, found: &Recovered, context: &str) {
         let start = found.start.index;
         assert!(start == self.snapshots.0 || start == self.snapshots.1, "{context}: start {start}");
@@ -158,7 +158,7 @@ fn check_image(image: SimDisk, options: &WalOptions, expected: &Expected, contex
     torn
 }
 
-/// The image has no incomplete write any more, so the check can continue from here.
+/// Checks that the repaired image still opens, with its snapshot record, after the process is killed.
 fn crash_in_repair(expected: &Expected, options: &WalOptions, context: &str, image: &SimDisk) {
     let killed = image.kill();
     let (_, found) = open(&killed, options).unwrap_or_else(|e| panic!("{context}, killed: {e}"));
@@ -189,7 +189,7 @@ fn torn_ends_and_failed_calls_of_an_encrypted_log_without_a_side_file() {
     every_read_fault_while_opening_is_an_error_or_harmless();
 }
 
-/// Fails each call of the run in turn. The member stops, starts again with what the operating system still shows,
+/// Fails each call of the run in turn. The member stops, restarts with the page cache intact,
 /// and continues. Everything that it then acknowledges must survive a power loss.
 fn fail_everywhere(side: bool) {
     let options = options(3000, side);
@@ -234,7 +234,7 @@ fn a_failed_call_leaves_no_false_success_without_a_side_file() {
     fail_everywhere(false);
 }
 
-/// A log whose last batch has several sectors and was interrupted, and its expected content.
+/// A log whose last batch spans several sectors and was interrupted.
 fn torn_log(options: &WalOptions, seed: u64) -> Option<SimDisk> {
     let disk = disk();
     let mut wal = create(&disk, options);

@@ -201,8 +201,8 @@ fn a_zeroed_sector_of_synced_data_is_detected() {
         without.count(&image, &reading, &all, &format!("sector {sector}"));
     }
     println!("zeroed sectors without a side file: {without}");
-    // A zeroed sector can only look like an interrupted write if no entry, hard state and later record remain
-    // after it, which is impossible in the middle of the log.
+    // A zeroed sector can only look like an interrupted write if it is not followed by an entry, a hard state and
+    // one more record. In the middle of the log, it always is.
     assert_eq!((without.wrong, without.harmless), (0, 0), "{without}");
     assert!(without.torn <= 3, "{without}");
     assert!(without.detected >= sectors - 3, "{without}");
@@ -361,7 +361,7 @@ fn a_stale_batch_without_rows_is_detected() {
     let now = places(&disk);
     // A checksum with leading zeros is shorter, so not every payload leads to the same positions.
     let older = (4..=u8::MAX).map(written).find(|older| places(older) == now).unwrap();
-    // After the head of three records, each batch is an entry and a hard state.
+    // After the three initial records, each batch is an entry and a hard state.
     let (from, to) = (now[5], now[7]);
 
     let side = side_files(&disk).pop().unwrap();

@@ -59,7 +59,7 @@ fn create_refuses_an_existing_log() {
     assert_eq!(disk.files().len(), 1);
 }
 
-/// A file system mounted for the log contains another directory, and its mount point cannot be renamed.
+/// A dedicated file system for the log contains `lost+found`, and its mount point cannot be renamed.
 #[test]
 fn a_log_is_created_beside_unrelated_files() {
     let (disk, options) = (disk(), options(1 << 20, false));
@@ -167,7 +167,7 @@ fn prepared_segments_contain_zeros_and_are_used() {
     assert!(disk.exists(&wal_dir().join("1.tmp")).unwrap(), "names alternate");
     let last = wal.last_index();
     drop(wal);
-    // A leftover of a process that died is removed, and nothing else.
+    // Only the file left by a crashed process is removed.
     let (mut wal, recovered) = open(&disk, &options(2000, false)).unwrap();
     assert_eq!(recovered.entries.len() as u64, last);
     assert!(!disk.exists(&wal_dir().join("1.tmp")).unwrap());
@@ -335,7 +335,7 @@ fn purge_removes_the_oldest_segments_and_keeps_a_start() {
     wal.purge(1, u64::MAX).unwrap();
     assert_eq!(wal.segments().next().unwrap(), oldest, "the start point's segment stays");
     drop(wal);
-    // A start is impossible without that segment. This is reported, instead of beginning an empty log.
+    // The member cannot start without that segment. This is reported, instead of beginning an empty log.
     disk.remove_file(&segments(&disk)[0]).unwrap();
     assert!(matches!(open(&disk, &options(1000, false)), Err(WalError::Unusable { .. })));
 }

@@ -11,7 +11,7 @@ use vfs::{CrashPlan, Fault, SimDisk};
 use wal::WalError;
 
 const MIB: u64 = 1 << 20;
-/// Distance of the changed bytes in the normal run. It is a prime, so that all offsets within frames and
+/// Distance between the changed bytes in the normal run. It is a prime, so that all offsets within frames and
 /// sectors occur.
 const STRIDE: u64 = 5003;
 
