@@ -15,7 +15,7 @@ pub struct Command<R: 'static> {
     pub long: &'static str,
     /// Examples for the help page.
     pub example: &'static str,
-    /// The [`Group::id`] under which it is listed.
+    /// The [`Group::id`] under which the command is listed.
     pub group: &'static str,
     /// Flags of this command only.
     pub flags: &'static [Flag],
@@ -29,23 +29,23 @@ pub struct Command<R: 'static> {
     pub positional: Positional,
     /// Whether the usage line ends with `[flags]`.
     pub flags_in_usage: bool,
-    /// Whether it rejects the persistent flags of its parent commands.
+    /// Whether the command rejects the persistent flags of its parent commands.
     pub alone: bool,
-    /// Words that users may try as subcommands, with the command to use instead. Only for plain tools.
+    /// Words that users may try as subcommands, with the command to use instead. Only used if `plain` is set.
     pub instead: &'static [(&'static str, &'static str)],
-    /// For the root command: whether errors use plain words with one line of advice, and unknown commands are
-    /// errors. Otherwise the tool behaves like cobra, which shows the help text and succeeds.
+    /// For the root command: whether errors are in plain English with a one-line hint, and an unknown command is an
+    /// error. Otherwise the tool behaves like cobra, which shows the help text and succeeds.
     pub plain: bool,
 }
 
 /// The effect of a command.
 #[derive(Clone, Copy, Debug)]
 pub enum Action<R> {
-    /// Shows the help text, because it is a group.
+    /// Shows the help text, because the command only groups subcommands.
     Folder,
     /// Calls this function.
     Run(R),
-    /// Shows the help text of the command in its arguments.
+    /// Shows the help text of the command that the arguments name.
     Help,
 }
 
@@ -80,7 +80,7 @@ pub struct Group {
 pub struct Program<R: 'static> {
     /// The root command.
     pub root: &'static Command<R>,
-    /// Headings for the commands of the root; without any, they are in one list.
+    /// Headings for the root's subcommands. If empty, the subcommands are shown in a single list.
     pub groups: &'static [Group],
     /// Whether a unique prefix of a command's name is sufficient.
     pub prefixes: bool,

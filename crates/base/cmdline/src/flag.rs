@@ -97,7 +97,7 @@ impl Flag {
         self
     }
 
-    /// Whether the next word is its value.
+    /// Whether the flag takes the next argument as its value.
     pub(crate) fn takes_word(&self) -> bool {
         self.kind != Kind::Bool
     }
@@ -143,7 +143,7 @@ impl Flag {
         })
     }
 
-    /// The default value. Empty if it is invalid, which the tests of a tool detect.
+    /// The default value. Empty if the declared default is invalid; each tool's tests catch that mistake.
     pub(crate) fn default_value(&self) -> Value {
         self.read(self.default).unwrap_or_else(|_| Value::Text(self.default.to_owned()))
     }

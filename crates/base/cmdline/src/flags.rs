@@ -1,4 +1,4 @@
-//! The flags of a call.
+//! The flags of a command invocation.
 
 use std::fmt;
 
@@ -23,7 +23,7 @@ pub struct Flags {
     entries: Vec<Entry>,
 }
 
-/// A call of a command.
+/// An invocation of a command.
 pub struct Call<R: 'static> {
     /// The function to call.
     pub run: R,
@@ -77,7 +77,7 @@ impl Flags {
         self.entries.iter().find(|entry| entry.flag.short == Some(short))
     }
 
-    /// Sets a flag. A repeated list is extended.
+    /// Sets a flag. Repeating a list flag appends to the list.
     ///
     /// # Errors
     /// Returns the reason if that is not possible.
@@ -115,7 +115,7 @@ impl Flags {
     /// The value of a flag.
     ///
     /// # Panics
-    /// If the command does not have it, which is a mistake in the tool.
+    /// If the command does not declare the flag, which is a bug in the tool.
     pub fn get<F: Typed>(&self, flag: F) -> F::Value<'_> {
         self.optional(flag).unwrap_or_else(|| panic!("the flag --{} is not declared", flag.as_ref()))
     }

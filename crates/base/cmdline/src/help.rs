@@ -109,7 +109,7 @@ fn describe<R>(program: &Program<R>, path: &Path<R>, with_help: bool) -> String 
 }
 
 impl<R> Program<R> {
-    /// The usage text that follows an error of the command itself.
+    /// The usage text that is printed after an error that the command itself returns.
     pub fn usage_of(&self, call: &Call<R>) -> String {
         let mut path = vec![self.root];
         for name in &call.path {

@@ -2,7 +2,7 @@
 //!
 //! A tool declares its [`Command`]s and [`Flag`]s as static data. [`Program::parse`] returns a [`Call`] of
 //! one of its functions, a text to print, or an error. The texts, the layout of help pages and the exit codes
-//! equal those of cobra and pflag, because scripts rely on them in etcdctl and etcdutl. Mainstay's own tools
+//! match cobra and pflag, because scripts that call etcdctl and etcdutl rely on them. Mainstay's own tools
 //! use [`Command::plain`] texts.
 //!
 //! This crate does not print, read the environment or exit the process.

@@ -33,7 +33,7 @@ pub struct Failure {
     pub advice: Advice,
 }
 
-/// What follows the error.
+/// The advice that is printed after the error message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Advice {
     /// The usage of the command.
@@ -250,7 +250,7 @@ fn check_required(flags: &Flags) -> Result<(), Problem> {
     if missing.is_empty() { Ok(()) } else { Err(Problem::Required(missing)) }
 }
 
-/// The kind of a word, as far as it is known before the command is.
+/// How a word is classified before the command has been identified.
 enum Seen<'a> {
     /// `--`: all words after it are arguments.
     End,

@@ -1,5 +1,5 @@
-//! Errors in flags and arguments. Each has two messages: the cobra and pflag message, which scripts know from
-//! etcd's tools, and a plain one for Mainstay's own tools.
+//! Errors in flags and arguments. Each has two messages: the cobra and pflag message, which scripts written for
+//! etcd's tools expect, and a plain one for Mainstay's own tools.
 
 use std::fmt;
 
@@ -10,11 +10,11 @@ use crate::{Flag, Flags, Kind, Positional, suggest, words::quote};
 pub(crate) enum Problem {
     /// The flag does not exist. Contains similar names.
     UnknownFlag(String, Vec<&'static str>),
-    /// The letter belongs to no flag. Contains the rest of the word.
+    /// No flag has this shorthand letter. Contains the rest of the word.
     UnknownLetter(char, String),
     /// Dashes without a name.
     BadFlag(String),
-    /// The value is missing. Contains the flag's name in pflag.
+    /// The value is missing. Contains the flag's name as pflag prints it.
     NoValue(Flag, String),
     /// The value is invalid. Contains the reason from pflag.
     BadValue(Flag, String, String),

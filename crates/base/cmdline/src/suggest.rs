@@ -19,7 +19,7 @@ pub(crate) fn near(
     names.filter(|name| (!short && is_near(&typed, name)) || name.starts_with(&typed)).collect()
 }
 
-/// Similar commands as the end of an error text; empty if there are none.
+/// The suffix of an error message that suggests similar commands; empty if there are none.
 pub(crate) fn for_word<R>(command: &Command<R>, word: &str) -> String {
     let shown = command.commands.iter().filter(|command| !matches!(command.action, Action::Help));
     let names = near(word, false, shown.map(|command| command.name));

@@ -7,7 +7,7 @@ use crate::flag::{Flag, Kind, Value};
 
 /// The name of a flag with a known type.
 pub trait Typed: Copy + AsRef<str> {
-    /// What a command reads.
+    /// The type of the flag's value.
     type Value<'a>;
 
     /// `None` for a value of another type.

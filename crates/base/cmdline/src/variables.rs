@@ -22,9 +22,9 @@ pub fn variable_name(prefix: &str, flag: &str) -> String {
 
 impl Flags {
     /// Sets inherited flags that were not given on the command line, from environment variables whose names
-    /// start with `prefix` and an underscore. As in etcd, invalid values are ignored. `others` are names
-    /// without the prefix that do not belong to flags. Returns messages in the order of the variables, up to
-    /// the first conflict.
+    /// start with `prefix` and an underscore. As in etcd, invalid values are ignored. `others` lists the known
+    /// variables that are not flags, without the prefix. Returns messages in the order of the variables, up to the
+    /// first conflict.
     pub fn set_from_variables(
         &mut self,
         prefix: &str,

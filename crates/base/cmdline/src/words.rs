@@ -34,7 +34,7 @@ pub fn from_bytes(bytes: &[u8]) -> String {
     word
 }
 
-/// Converts an argument of the program to a word.
+/// Converts a command-line argument to a word.
 pub fn from_os(argument: &OsStr) -> String {
     from_bytes(argument.as_bytes())
 }

@@ -51,7 +51,7 @@ impl ByName {
 
 impl ResolvesServerCert for ByName {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        // The library has changed the name to lower case.
+        // rustls has already lowercased the name.
         let find = |name: &str| {
             self.named.get(name).or_else(|| self.named.get(&format!("*.{}", name.split_once('.')?.1)))
         };

@@ -1,10 +1,10 @@
-//! Checks whether a certificate leads to a trusted authority, with the same results as Go (upstream: Go's
+//! Checks whether a certificate chains to a trusted CA, with the same results as Go (upstream: Go's
 //! crypto/x509/verify.go).
 //!
 //! `webpki` builds the chains and checks signatures, revocations and name constraints. It is too strict for some
-//! common certificates: it accepts only the exact purpose, no authority as a leaf, and no directly trusted
-//! certificates. It is also too lenient: it ignores key usages and policies, and uses only the name, the key and
-//! the name constraints of a trusted certificate. Both are corrected here.
+//! common certificates: it requires the exact extended key usage, and rejects CA certificates as leaves and
+//! directly trusted certificates. It is also too lenient: it ignores key usages and policies, and uses only the
+//! name, the key and the name constraints of a trusted certificate. Both are corrected here.
 //!
 //! Some chains that Go accepts are still refused, because `webpki` or `ring` cannot check them. They are listed in
 //! `contract/deviations.tsv`:
@@ -47,7 +47,7 @@ const SERVER_AUTH: &[u8] = &[0x2b, 0x06, 0x01, 0x05, 0x05, 0x07, 0x03, 0x01];
 /// 1.3.6.1.5.5.7.3.2
 const CLIENT_AUTH: &[u8] = &[0x2b, 0x06, 0x01, 0x05, 0x05, 0x07, 0x03, 0x02];
 
-/// The purpose of a certificate.
+/// The purpose (extended key usage) of a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Server,
@@ -150,7 +150,7 @@ impl Trust {
         let algorithms: Vec<_> =
             algorithms.iter().map(|one| one as &dyn SignatureVerificationAlgorithm).collect();
         let lists: Vec<&CertRevocationList<'_>> = self.revocations.iter().collect();
-        // Certificates of authorities without a revocation list count as valid.
+        // If a CA has no revocation list, the certificates that it issued count as not revoked.
         let revocation = RevocationOptionsBuilder::new(&lists)
             .ok()
             .map(|options| options.with_status_policy(UnknownStatusPolicy::Allow).build());
@@ -236,7 +236,7 @@ impl Trust {
     }
 }
 
-/// The byte that marks a certificate as an authority, if it is one.
+/// The byte that holds the CA flag, if the certificate is a CA.
 fn ca_flag<'a>(certificate: &Certificate<'a>) -> Option<&'a u8> {
     match certificate.items(der::BASIC_CONSTRAINTS)?[..] {
         [(der::BOOLEAN, [flag @ 0xff]), ..] => Some(flag),
@@ -244,7 +244,8 @@ fn ca_flag<'a>(certificate: &Certificate<'a>) -> Option<&'a u8> {
     }
 }
 
-/// Whether a certificate may sign others. X.509 version 1 certificates always may, because they have no field for it.
+/// Whether a certificate may sign other certificates. X.509 version 1 certificates always may, because they have no
+/// CA flag.
 fn may_sign(certificate: &Certificate<'_>) -> bool {
     let allows_signing = match certificate.extension(der::KEY_USAGE).map(der::element) {
         None => true,
@@ -284,7 +285,7 @@ fn check_critical_extensions(certificate: &Certificate<'_>) -> Result<(), rustls
     Ok(())
 }
 
-/// Copies the certificate that `leaf` was parsed from, and clears its CA flag: `webpki` accepts no authority as a leaf.
+/// Copies the certificate that `leaf` was parsed from, and clears its CA flag: `webpki` rejects a CA as a leaf.
 fn without_ca_flag(certificate: &[u8], leaf: &Certificate<'_>) -> CertificateDer<'static> {
     let flag = ca_flag(leaf);
     let is_flag = |byte| flag.is_some_and(|flag| std::ptr::eq(flag, byte));
@@ -319,7 +320,7 @@ impl SignatureVerificationAlgorithm for OfOriginal<'_> {
     }
 }
 
-/// The reason why a certificate can never be used, whatever its issuer is; usually `None`.
+/// The reason why a certificate can never be used, regardless of its issuer; usually `None`.
 pub fn unusable(certificate: &[u8]) -> Option<String> {
     let certificate = Certificate::parse(certificate)?;
     if certificate.is_version_1 {

@@ -45,7 +45,7 @@ impl ClientTls {
         };
         let shown = Shown::open(certificate, key).map_err(|error| error.to_string())?;
         let mut config = builder.with_client_cert_resolver(Arc::new(shown));
-        // A resumed session has no certificate, so its user would never change.
+        // A resumed session sends no certificate, so it would keep the old user after the certificate is replaced.
         config.resumption = Resumption::disabled();
         Ok(config)
     }

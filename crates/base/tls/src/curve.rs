@@ -20,11 +20,11 @@ use sha2::{Digest, Sha256, Sha384, Sha512};
 
 use crate::der;
 
-/// Length of a number on the curve, in bytes.
+/// Length of a field element, in bytes.
 const FIELD_BYTES: usize = 66;
 const SECP521R1: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.0.35");
 
-/// Signatures of authorities in certificates, with each hash.
+/// The algorithms for certificate signatures, one per hash function.
 pub(crate) static SIGNATURES: [&dyn SignatureVerificationAlgorithm; 3] =
     [&P521_SHA512, &P521_SHA384, &P521_SHA256];
 /// The signature in handshakes.
@@ -60,7 +60,7 @@ impl SignatureVerificationAlgorithm for Algorithm {
     }
 }
 
-/// Pads a number to the length of the curve's numbers; `None` if it is too long.
+/// Pads a number to the length of a field element; `None` if it is too long.
 fn padded(number: &[u8]) -> Option<[u8; FIELD_BYTES]> {
     let mut bytes = [0; FIELD_BYTES];
     bytes[FIELD_BYTES.checked_sub(number.len())?..].copy_from_slice(number);

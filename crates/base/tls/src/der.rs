@@ -150,7 +150,7 @@ pub(crate) fn decode<'a, T: Decode<'a>>(bytes: &'a [u8]) -> Option<T> {
     T::decode(&mut SliceReader::new(bytes).ok()?).ok()
 }
 
-/// The value of an integer, at most `usize::MAX`; `None` if it is negative.
+/// The value of an integer, capped at `usize::MAX`; `None` if it is negative.
 pub(crate) fn unsigned(digits: &[u8]) -> Option<usize> {
     let push = |number: usize, digit: &u8| number.saturating_mul(256).saturating_add(usize::from(*digit));
     (*digits.first()? < 0x80).then(|| digits.iter().fold(0, push))
@@ -164,7 +164,7 @@ fn address(bytes: &[u8]) -> Option<IpAddr> {
     }
 }
 
-/// The last common name of the subject, like in Go; `None` if it is missing or empty.
+/// The last common name of the subject, as in Go; `None` if it is missing or empty.
 pub fn common_name(certificate: &[u8]) -> Option<String> {
     subject_texts(certificate, COMMON_NAME)?.pop().filter(|name| !name.is_empty())
 }

@@ -4,7 +4,7 @@
 //! [`ServerTls`] and [`ClientTls`] contain the settings, and create configurations of `rustls` for listeners
 //! and for connections. Both verify the other side with the same [`Verifier`].
 //!
-//! Sockets, handshakes, and the time when files are read again are outside of this crate (`serve`, `client`,
+//! Other crates handle sockets and handshakes, and decide when to reload files (`serve`, `client`,
 //! `peer`).
 
 mod by_name;

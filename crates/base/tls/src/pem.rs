@@ -1,7 +1,8 @@
 //! Reads certificates, keys and revocation lists from files, and explains invalid files.
 //!
-//! The libraries do not fit. `pem` silently drops a block without its END line, so a truncated chain or revocation list
-//! would pass. `rustls-pki-types` skips unknown labels, such as `TRUSTED CERTIFICATE` and `ENCRYPTED PRIVATE KEY`.
+//! The existing PEM libraries are unsuitable. `pem` silently drops a block without its END line, so a truncated
+//! chain or revocation list would pass. `rustls-pki-types` skips unknown labels, such as `TRUSTED CERTIFICATE` and
+//! `ENCRYPTED PRIVATE KEY`.
 
 use std::{
     borrow::Cow,
@@ -94,7 +95,7 @@ fn read<T>(path: &Path, parse: impl FnOnce(&[u8]) -> Result<T, String>) -> Resul
     parse(&bytes).map_err(|what| FileError::Content(path.to_owned(), what))
 }
 
-/// Describes the content of a file without the expected blocks.
+/// Describes what a file contains instead of the expected blocks.
 fn instead(bytes: &[u8], blocks: &[Block], wanted: &str) -> String {
     let found = if blocks.iter().any(Block::is_certificate) {
         "a certificate"

@@ -40,7 +40,7 @@ pub struct ServerTls {
     /// `--peer-cert-allowed-cn`: the certificate must have one of these common names; empty for any.
     pub allowed_common_names: Vec<String>,
     /// Whether a certificate with host names must be valid for the address of the client. Disabled by
-    /// `--peer-skip-client-san-verification`, and for clients.
+    /// `--peer-skip-client-san-verification`, and on client listeners.
     pub check_origin: bool,
     /// `--cipher-suites` with IANA names; empty for the defaults.
     pub cipher_suites: Vec<String>,
@@ -268,7 +268,7 @@ impl ServerTls {
         let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
         config.alpn_protocols = side.protocols();
         if demands_certificates {
-            // A resumed session does not send its certificate again, which may have expired or been revoked.
+            // A client that resumes a session does not resend its certificate, which may have expired or been revoked.
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
         }
@@ -332,8 +332,8 @@ fn iana_name(rustls_name: &str) -> String {
     rustls_name.replace("TLS13_", "TLS_")
 }
 
-/// Refuses restrictions that would have no effect. A revocation list is an exception: etcd starts with one,
-/// but does not request certificates.
+/// Refuses restrictions that would have no effect. A revocation list is an exception: etcd accepts a CRL without a
+/// CA, and then does not request client certificates.
 fn refuse_without_ca(tls: &ServerTls) -> Result<(), TlsError> {
     let demands = [
         (tls.client_cert_auth, TlsSetting::ClientCertAuth),

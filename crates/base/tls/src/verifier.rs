@@ -29,11 +29,11 @@ pub enum VerifierError {
     Revocations(webpki::Error),
 }
 
-/// Requires a certificate that leads to a trusted authority.
+/// Requires a certificate that chains to a trusted CA.
 #[derive(Debug)]
 pub struct Verifier {
     trust: Trust,
-    /// Sent to clients, which may have several certificates.
+    /// The CA names that are sent to clients, so that a client with several certificates can choose.
     subjects: Vec<DistinguishedName>,
     names: CertNames,
     /// Whether clients may connect without a certificate.
@@ -75,7 +75,7 @@ impl Verifier {
         Verifier { optional, ..self }
     }
 
-    /// Trusts the authorities of the operating system that are valid.
+    /// Trusts the operating system's CAs, skipping invalid ones.
     pub fn of_the_machine(names: CertNames) -> Verifier {
         let mut roots = RootCertStore::empty();
         let mut certificates = rustls_native_certs::load_native_certs().certs;
@@ -230,7 +230,7 @@ pub fn has_wrong_name(error: &io::Error) -> bool {
     matches!(inner(error), Some(Error::InvalidCertificate(CertificateError::NotValidForName)))
 }
 
-/// Describes why a handshake has failed. Errors from the other side have the texts of Go.
+/// Describes why a handshake has failed. Alerts from the remote side use Go's wording.
 pub fn explain(error: &io::Error) -> String {
     match inner(error) {
         Some(Error::InvalidCertificate(CertificateError::Other(OtherError(why)))) => {

@@ -26,7 +26,7 @@ fn evaluate(chain: &[Certificate<'_>]) -> Option<bool> {
     let (mut until_required, mut mappings_left, mut any_left) = (usize::MAX, usize::MAX, usize::MAX);
     let mut all_have_policies = true;
     for (height, certificate) in chain.iter().enumerate().rev() {
-        // An authority that only certifies its own new key does not count.
+        // A self-issued CA certificate (a key rollover) does not decrement these counters.
         let counts = height == 0 || certificate.issuer != certificate.subject;
         let mut own = policies(certificate)?;
         all_have_policies &= !own.is_empty();
@@ -60,7 +60,7 @@ fn policies<'a>(certificate: &Certificate<'a>) -> Option<BTreeSet<&'a [u8]>> {
     certificate.items(der::POLICIES)?.into_iter().map(|(_, policy)| Some(der::element(policy)?.1)).collect()
 }
 
-/// Replaces the policies that an authority maps to others, or removes them if mappings are not `allowed`.
+/// Applies a CA's policy mappings, or removes the mapped policies if mappings are not `allowed`.
 fn mapped<'a>(
     valid: &BTreeSet<&'a [u8]>,
     authority: &Certificate<'a>,

@@ -11,7 +11,7 @@ const NEVER_CRITICAL: [&[u8]; 3] =
 /// Parses a certificate.
 ///
 /// # Errors
-/// Says what is malformed, as the end of a sentence about the certificate.
+/// Returns what is malformed, worded to complete a sentence about the certificate.
 pub(super) fn parse(bytes: &[u8]) -> Result<Certificate<'_>, &'static str> {
     let certificate = Certificate::parse(bytes).ok_or("cannot be parsed")?;
     let require = |holds: bool, fault| if holds { Ok(()) } else { Err(fault) };
@@ -120,7 +120,7 @@ fn is_valid_constraint(tag: u8, base: &[u8]) -> bool {
     match tag {
         DNS_NAME | URI => is_domain(base.strip_prefix(b".").unwrap_or(base)),
         EMAIL => base.is_ascii(),
-        // An address and a mask, in which no 1 follows a 0.
+        // An address and a netmask, whose one bits must be contiguous.
         IP_ADDRESS => {
             let mask = base[base.len() / 2..].iter();
             let bits = mask.flat_map(|byte| (0..8).map(move |bit| byte << bit < 0x80));

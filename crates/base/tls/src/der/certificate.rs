@@ -54,12 +54,12 @@ impl<'a> Certificate<'a> {
         Some(Certificate { issuer, subject, signed, is_version_1, serial, public_key, extensions, validity })
     }
 
-    /// The first second in which it is valid, since 1970; `None` if that is malformed.
+    /// The start of the validity period, in Unix seconds; `None` if that is malformed.
     pub fn not_before(&self) -> Option<i64> {
         seconds(self.validity)
     }
 
-    /// The last second in which it is valid, since 1970; `None` if that is malformed.
+    /// The end of the validity period (inclusive), in Unix seconds; `None` if that is malformed.
     pub fn not_after(&self) -> Option<i64> {
         seconds(element(self.validity)?.2)
     }

@@ -84,7 +84,7 @@ fn shake(case: &Case) -> Result<(), String> {
     shake_at(case, TlsVersion::Tls13)
 }
 
-/// Creates certificates below an authority.
+/// Issues certificates from a CA.
 struct Maker {
     dir: TempDir,
     root: Issuer<'static, KeyPair>,
@@ -109,7 +109,7 @@ impl Maker {
         Maker { dir, root: Issuer::new(params, key) }
     }
 
-    /// Creates a leaf with the certificates that follow it.
+    /// Issues a leaf certificate, and appends the chain in `behind` to it.
     fn below(&self, params: &CertificateParams, issuer: &Issuer<'_, KeyPair>, behind: &str) -> Case {
         let key = KeyPair::generate().unwrap();
         let cert = params.signed_by(&key, issuer).unwrap().pem() + behind;
@@ -234,7 +234,7 @@ fn only_valid_authorities_sign_others() {
             Some("extended key usage"),
         ),
         (|params| params.key_usages = vec![KeyUsagePurpose::KeyCertSign], None),
-        // These are only trusted directly.
+        // These certificates can be trusted directly, but cannot act as issuers.
         (|params| params.is_ca = IsCa::NoCa, Some("not an authority")),
         (|params| params.is_ca = IsCa::ExplicitNoCa, Some("not an authority")),
         (|params| params.key_usages = vec![KeyUsagePurpose::DigitalSignature], Some("not an authority")),
