@@ -98,7 +98,7 @@ impl Client {
         alarm, "Maintenance/Alarm", AlarmRequest, AlarmResponse, Read;
         /// The status of a member.
         status, "Maintenance/Status", StatusRequest, StatusResponse, Read;
-        /// Defragments the file of a member.
+        /// Defragments a member's database.
         defragment, "Maintenance/Defragment", DefragmentRequest, DefragmentResponse, Write;
         /// A hash of the keys of a member.
         hash_kv, "Maintenance/HashKV", HashKvRequest, HashKvResponse, Read;
@@ -140,7 +140,7 @@ impl Client {
         role_revoke_permission, "Auth/RoleRevokePermission", AuthRoleRevokePermissionRequest, AuthRoleRevokePermissionResponse, Write;
     }
 
-    /// Reads the file of a member in pieces.
+    /// Streams a snapshot of a member's database.
     ///
     /// # Errors
     /// Returns `Refused` or `TimeUp` if no endpoint accepts the call.
@@ -148,7 +148,7 @@ impl Client {
         self.replies("/etcdserverpb.Maintenance/Snapshot", pb::SnapshotRequest {}).await
     }
 
-    /// Reads a range of keys in pieces.
+    /// Streams a range of keys in chunks.
     ///
     /// # Errors
     /// Like [`Client::snapshot`].
@@ -168,7 +168,7 @@ impl Client {
     }
 
     /// Opens a watch whose events may be batched at this interval. This is cheaper for a Mainstay member
-    /// under heavy writes. Other servers send events at once.
+    /// under heavy writes. Other servers send events immediately.
     ///
     /// # Errors
     /// Like [`Client::watch`].
@@ -188,7 +188,7 @@ impl Client {
         KeepAlive::once(self, id).await
     }
 
-    /// Keeps a lease alive as long as the caller requests the next reply.
+    /// Keeps a lease alive for as long as the caller keeps polling for replies.
     pub fn keep_alive(&self, id: i64) -> KeepAlive {
         KeepAlive::new(self.clone(), id)
     }

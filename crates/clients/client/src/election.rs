@@ -120,7 +120,8 @@ impl Observer {
         }
     }
 
-    /// Finds the leader, or waits for one, and watches its key. Sets no watch if a compaction interferes.
+    /// Finds the leader, or waits for one, and watches its key. Returns without a watch if the revision that it
+    /// waits at is compacted.
     async fn find(&mut self) -> Result<(), Error> {
         let first = pb::RangeRequest {
             key: self.prefix.clone().into(),

@@ -3,7 +3,7 @@
 use std::{error::Error as _, sync::Arc};
 
 use http::StatusCode;
-// The released `Error` and `Relay` contain these types, so only they depend on `tonic`.
+// The released API of `Error` and `Relay` exposes these types. Nothing else here depends on `tonic`.
 pub use tonic::{Code, Status};
 
 use crate::Reason;
@@ -71,7 +71,8 @@ impl Error {
     }
 }
 
-/// The status of a page that was refused. It is the source of a [`Status`], because [`Error`] cannot get new variants.
+/// The status code of a failed HTTP request. It is stored as the error source of a [`Status`], because [`Error`]
+/// cannot get new variants.
 #[derive(Debug, thiserror::Error)]
 #[error("HTTP/1.1 {0}")]
 pub(crate) struct HttpStatus(pub(crate) StatusCode);

@@ -97,7 +97,8 @@ async fn send(stream: Box<dyn raw::Io>, request: Request<String>) -> Result<(Sta
     }
 }
 
-/// Members refuse unknown host names. A socket in some directory has no valid host name, so it uses `localhost`.
+/// Members refuse unknown host names. A unix socket path with a directory is not a valid host name, so `localhost`
+/// is sent instead.
 fn host(endpoint: &Endpoint) -> &str {
     match &endpoint.socket {
         Some(path) if path.as_os_str() != endpoint.authority.as_str() => "localhost",

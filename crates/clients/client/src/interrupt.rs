@@ -20,7 +20,7 @@ impl Interrupt {
         Ok(Interrupt { int: signal(SignalKind::interrupt())?, term: signal(SignalKind::terminate())? })
     }
 
-    /// Waits for a signal. May be dropped and called again.
+    /// Waits for a signal. Cancel-safe.
     pub async fn wait(&mut self) {
         tokio::select! {
             _ = self.int.recv() => {}

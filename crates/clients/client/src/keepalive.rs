@@ -58,8 +58,7 @@ impl KeepAlive {
         }
     }
 
-    /// The next reply; `None` if the lease has expired, or may expire soon because no server responds. May be
-    /// dropped and called again.
+    /// The next reply; `None` if the lease has expired, or may expire soon because no server responds. Cancel-safe.
     pub async fn next(&mut self) -> Option<pb::LeaseKeepAliveResponse> {
         loop {
             let now = self.begun.elapsed();
@@ -107,7 +106,7 @@ impl KeepAlive {
     }
 }
 
-/// Whether another stream may succeed.
+/// Whether a retry on a new stream may succeed.
 fn breaks(error: &Error) -> bool {
     error.status().is_some_and(|status| matches!(status.code(), Code::Unavailable | Code::Internal))
 }

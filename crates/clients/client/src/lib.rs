@@ -1,12 +1,11 @@
 //! etcd's v3 API with etcd's own messages, for tools and members. Other programs should use
-//! `mainstay-client`, which this crate is based on. It handles connections, failover, logins and repeated
-//! calls.
+//! `mainstay-client`, which this crate is based on. That crate handles connections, failover, logins and retries.
 //!
-//! A [`Client`] has several endpoints of a cluster. The response of a server is final, unless it is a learner
-//! or has no leader. After a broken connection, reads and other repeatable calls are sent again, but writes
-//! with an unknown result are not.
+//! A [`Client`] has several endpoints of a cluster. A server's response is final, unless that server is a learner
+//! or has no leader. After a broken connection, reads and other repeatable calls are sent again, but writes with an
+//! unknown result are not.
 //!
-//! [`Watches`] continue at the same revision after a broken stream, and [`Session`] keeps a lease alive.
+//! [`Watches`] resume at the same revision after a broken stream, and [`Session`] keeps a lease alive.
 //! [`Mutex`] and [`Election`] are etcd's recipes based on both. Proxies forward calls with [`Relay`].
 
 mod call;

@@ -13,7 +13,7 @@ pub enum Reason {
     NoLeader,
     NoSpace,
     NoUser,
-    /// An HTTP page does not exist. This one has no message.
+    /// An HTTP page does not exist. This reason has no etcd message.
     PageNotFound,
     PermissionDenied,
     RootWithoutRole,
@@ -45,7 +45,7 @@ impl Reason {
     /// The reason in a server's message or in the `cancel_reason` of a watch; `None` for other messages.
     pub fn of(message: &str) -> Option<Reason> {
         let (_, message) = proto::split_cancel_reason(message);
-        // This one is from the gRPC library, and ends with the sizes.
+        // This message comes from the gRPC library, and ends with the sizes.
         if message.starts_with("grpc: received message larger than max (") {
             return Some(Reason::TooLarge);
         }

@@ -17,7 +17,7 @@ pub struct Relay {
     pub path: PathAndQuery,
     /// The metadata of the caller, such as its token.
     pub metadata: MetadataMap,
-    /// Whether the call may be repeated if its result is unknown.
+    /// Whether the call may be retried if its result is unknown.
     pub repeatable: bool,
 }
 
@@ -45,7 +45,7 @@ impl Relay {
 pub struct RelayedReplies(raw::Stream);
 
 impl RelayedReplies {
-    /// The next reply; `None` after the last. May be dropped and called again.
+    /// The next reply; `None` after the last. Cancel-safe.
     ///
     /// # Errors
     /// Returns the status of a failed stream.

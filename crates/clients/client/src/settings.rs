@@ -56,7 +56,7 @@ pub struct Settings {
     /// Whether calls wait until an endpoint is reachable, as in etcd's own client. Otherwise a call fails
     /// after all endpoints were tried.
     pub wait: bool,
-    /// Time without data before a ping.
+    /// Idle time before a keepalive ping is sent.
     pub keepalive_time: Duration,
     /// Timeout for the response to a ping.
     pub keepalive_timeout: Duration,

@@ -18,7 +18,7 @@ pub struct Replies<A> {
 }
 
 impl<A: Message + Default + 'static> Replies<A> {
-    /// The next reply; `None` after the last. May be dropped and called again.
+    /// The next reply; `None` after the last. Cancel-safe.
     ///
     /// # Errors
     /// Returns `Refused` if the call fails or the connection breaks.

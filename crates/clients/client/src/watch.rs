@@ -7,7 +7,7 @@ use crate::{Client, Error, Replies};
 
 pub(crate) const PATH: &str = "/etcdserverpb.Watch/Watch";
 
-/// A stream with one watch. Dropping it ends both.
+/// A stream with one watch. Dropping it cancels the watch and closes the stream.
 #[derive(Debug)]
 pub struct Watch(Replies<pb::WatchResponse>);
 

@@ -1,4 +1,4 @@
-//! Watches that continue after a broken stream.
+//! Watches that resume after a broken stream.
 
 use std::time::Duration;
 
@@ -10,8 +10,8 @@ use crate::{Client, Code, Error, Reason, Replies, Status, watch::PATH};
 /// Pause before the next attempt if a server ends streams immediately.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Several watches on one stream. If it breaks or its token expires, all continue at the next revision on a
-/// new stream.
+/// Several watches on one stream. If the stream breaks or its token expires, all watches resume at the next
+/// revision on a new stream.
 #[derive(Debug)]
 pub struct Watches {
     client: Client,
@@ -66,7 +66,7 @@ impl Watches {
         self.together.is_over()
     }
 
-    /// The next reply of any watch. May be dropped and called again.
+    /// The next reply of any watch. Cancel-safe.
     ///
     /// # Errors
     /// Fails if the server refuses streams.
@@ -101,7 +101,7 @@ impl Watches {
         }
     }
 
-    /// Opens a stream with all remaining watches, unless there is one.
+    /// Opens a stream with all remaining watches, unless a stream is already open.
     async fn open(&mut self) -> Result<(), Error> {
         if self.talk.is_some() {
             return Ok(());
@@ -113,7 +113,7 @@ impl Watches {
         Ok(())
     }
 
-    /// Whether a reply reports the progress of a watch whose creator has not requested that.
+    /// Whether a reply is a progress notification that the watch's creator did not ask for.
     fn is_unasked(&self, reply: &pb::WatchResponse, watches: &[usize]) -> bool {
         let of_one_watch = reply.watch_id != NO_WATCH && reply.events.is_empty() && !reply.canceled;
         of_one_watch && watches.iter().all(|number| !self.creates[*number].progress_notify)
