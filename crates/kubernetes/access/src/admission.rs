@@ -184,7 +184,8 @@ impl Admission {
         self.is_on(name) && attributes.resource.group != GROUP
     }
 
-    /// For the same reason, policies do not apply to policies and their bindings. They can protect webhooks.
+    /// For the same reason, policies do not apply to policies and their bindings. Policies do apply to webhook
+    /// configurations.
     fn has_policies(&self, name: &str, attributes: &Attributes<'_>) -> bool {
         self.is_on(name)
             && (attributes.resource.group != GROUP

@@ -47,7 +47,7 @@ pub enum Decision {
 trait Authorizer: Send + Sync {
     fn decide(&self, user: &User, target: &Target, effort: &Effort) -> Decision;
 
-    /// Adds what the user may do in a namespace.
+    /// Adds the user's permissions in a namespace to `held`.
     fn add_rules(&self, user: &User, namespace: &str, held: &mut Held);
 }
 
@@ -131,7 +131,7 @@ pub struct Authorizers {
     chain: Vec<(String, Arc<dyn Authorizer>)>,
     /// The roles and bindings. The server reports each of their changes here.
     pub rbac: Arc<Rbac>,
-    /// The same for the objects that nodes need, if the `Node` mode is enabled.
+    /// The objects that nodes need, if the `Node` mode is enabled. The server reports their changes too.
     pub nodes: Option<Arc<Nodes>>,
     /// Whether a decision with unlimited effort can block its thread while it waits for a webhook.
     pub may_block: bool,
@@ -211,7 +211,7 @@ impl Authorizers {
         failure.map_or_else(|| Decision::NoOpinion(reasons.join("\n")), Decision::Failed)
     }
 
-    /// Checks a right.
+    /// Checks that the user may make the request.
     ///
     /// # Errors
     /// `Forbidden`, with the right that the user lacks.

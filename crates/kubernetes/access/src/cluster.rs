@@ -11,11 +11,11 @@ use serde_json::Value;
 /// The result of an asynchronous method of a trait.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + 'a>>;
 
-/// The parts of an object that are read.
+/// Selections of the fields to read from an object. An empty list selects the whole object.
 pub(crate) const WHOLE: &[&str] = &[];
 pub(crate) const METADATA: &[&str] = &["metadata"];
 
-/// The objects of the cluster. A namespace is empty for cluster-scoped objects, and for all namespaces.
+/// The objects of the cluster. Pass an empty namespace for cluster-scoped objects, or to select all namespaces.
 ///
 /// The cache can be a little behind. Its objects lack `managedFields`, and unreadable objects are left out.
 pub trait Cluster: Sync {

@@ -30,7 +30,7 @@ pub(crate) fn shown(resource: &str, amount: i128) -> String {
     if is_bytes && binary.len() < decimal.len() { binary } else { decimal }
 }
 
-/// One half of `resources`.
+/// Selects the requests or the limits in `resources`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
     Requests,
@@ -47,7 +47,7 @@ impl Part {
 
     /// The peak that a pod needs at any one time, without its overhead. Pod-level resources take precedence.
     pub(crate) fn total(self, spec: PodSpec<'_>) -> Amounts<'_> {
-        // Init containers run one at a time before the other containers, beside the sidecars that have started.
+        // Init containers run one at a time before the other containers, alongside the sidecars that have started.
         let (mut running, mut most) = (Amounts::new(), Amounts::new());
         let first = spec.init_containers().iter().map(|own| (own, own.restart_policy() == "Always"));
         for (container, stays) in first.chain(spec.containers().iter().map(|own| (own, true))) {

@@ -1,6 +1,6 @@
-//! `ResourceQuota`: what objects use, and whether a quota has room for a write.
+//! `ResourceQuota`: computes the usage of objects, and checks whether a quota has room for a write.
 //!
-//! The server keeps the totals, and stores a charged quota in the transaction of the write.
+//! The server keeps the totals, and stores the updated quota in the same transaction as the write.
 
 mod scopes;
 mod usage;
@@ -23,12 +23,12 @@ use crate::{
 /// The name of the admission plugin.
 pub const PLUGIN: &str = "ResourceQuota";
 
-/// The names that a quota limits, each with its limit.
+/// The resource names that a quota limits, each with its limit.
 pub fn hard(quota: &Value) -> impl Iterator<Item = (&str, &str)> {
     ResourceQuota::of(quota).spec().hard().iter().map(|(name, most)| (name, most.text()))
 }
 
-/// Formats the usage of a name.
+/// Formats the usage of a quota resource.
 pub fn shown(name: &str, amount: i128) -> String {
     pods::shown(name, amount)
 }
@@ -38,7 +38,7 @@ pub fn is_charged(resource: &Resource, subresource: &str) -> bool {
     resource.namespaced && (subresource.is_empty() || (BuiltIn::PODS.is(resource) && subresource == "resize"))
 }
 
-/// What a write adds to the names that a quota limits. `old` is the object that it replaces.
+/// The usage that a write adds to the resources that a quota limits. `old` is the object being replaced.
 ///
 /// # Errors
 /// Says why the quota rejects the object regardless of current usage.
@@ -56,7 +56,7 @@ pub fn requested(
     if !covers(quota, resource, object) || is_of_pods() {
         return Ok(Usage::new());
     }
-    // An update can move an object into the scope of a quota. All of its usage is then new there.
+    // An update can move an object into the scope of a quota. The object's whole usage is then charged to that quota.
     let old = old.filter(|old| covers(quota, resource, old));
     let (mut added, before) =
         (usage(resource, object), old.map(|old| usage(resource, old)).unwrap_or_default());

@@ -10,7 +10,7 @@ use crate::{cluster::BuiltIn, pods::containers};
 /// The annotation of a mirror pod, which only represents a static pod of a node.
 pub(crate) const MIRROR: &str = "kubernetes.io/config.mirror";
 
-/// The fields of a pod that say what it uses, and on which node. They are decoded for all pods at startup.
+/// The fields of a pod that say what it uses, and on which node. These fields are decoded for all pods at startup.
 pub(crate) const POD_PARTS: [&str; 16] = [
     "metadata.annotations",
     "metadata.name",

@@ -77,7 +77,7 @@ pub struct Request<'a> {
     pub operation: Operation,
     /// The name of the object. Empty for the deletion of a collection, and before a name is generated.
     pub name: &'a str,
-    /// Whether nothing is stored.
+    /// Whether this is a dry run, which stores nothing.
     pub dry_run: bool,
     /// Makes the `CreateOptions`, `UpdateOptions` or `DeleteOptions`.
     pub options: &'a dyn Fn() -> Value,
@@ -146,7 +146,7 @@ impl<'a> Attributes<'a> {
                 BuiltIn::NAMESPACES.find(self.cluster, ("", self.namespace), WHOLE, &|_| true).await?;
             let mut found = found
                 .ok_or_else(|| Status::not_found(Named { group: "", kind: "namespaces" }, self.namespace))?;
-            // An earlier release could store another name in the label.
+            // An earlier release could store a wrong value in the namespace's name label.
             defaults::label_namespace(&mut found);
             Ok(found)
         };

@@ -44,7 +44,7 @@ impl<T> Compiled<T> {
             return Arc::new([]);
         };
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        // Read before the objects. If they change meanwhile, the next call looks at them again.
+        // Read this before the objects, so that the next call reloads them if they change in between.
         let change = Some(cluster.last_change(resource));
         if state.change != change {
             let (mut all, mut known) = (Vec::new(), HashMap::new());

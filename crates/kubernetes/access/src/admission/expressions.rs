@@ -30,7 +30,7 @@ impl Expression {
         Expression { source: source.to_owned(), program: Program::parse(source) }
     }
 
-    /// Evaluates it, and subtracts the cost from `budget`.
+    /// Evaluates the expression, and subtracts the cost from `budget`.
     pub(super) fn run<'v>(
         &'v self,
         names: &Names<'v>,
@@ -82,7 +82,7 @@ impl Conditions {
 /// The data of a write that expressions can use.
 pub(super) struct Facts<'a> {
     versioned: &'a Versioned<'a>,
-    /// Mutations replace it by the changed object.
+    /// Each mutation replaces this with the mutated object.
     pub(super) object: Cow<'a, Value>,
     request: Value,
     namespace: &'a Value,

@@ -32,7 +32,7 @@ pub(super) struct Plugin {
     pub(super) resources: &'static [BuiltIn],
     pub(super) mutate: Option<Mutate>,
     pub(super) validate: Option<Validate>,
-    /// Whether the namespace is loaded before it validates.
+    /// Whether the namespace is loaded before the plugin's validation runs.
     pub(super) reads_namespace: bool,
     /// Whether it is also called for deletions and CONNECT requests.
     pub(super) sees_all: bool,

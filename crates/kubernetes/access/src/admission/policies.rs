@@ -34,7 +34,7 @@ pub(super) trait Kind: Sized {
 
     fn read(policy: &Value) -> Self;
 
-    /// The error for a write that a policy refuses because it or its binding cannot be applied.
+    /// The error for a write that is refused because a policy or its binding is misconfigured.
     fn misconfigured(attributes: &Attributes<'_>, subject: &str, why: &str) -> Status;
 }
 
@@ -82,7 +82,7 @@ impl<K: Kind> Default for Policies<K> {
 }
 
 impl<K: Kind> Policies<K> {
-    /// The invocations for a write, and the errors of policies and bindings that cannot be applied, by their names.
+    /// The invocations for a write, and the errors of policies and bindings that cannot be applied, sorted by name.
     async fn invocations(
         &self,
         attributes: &Attributes<'_>,

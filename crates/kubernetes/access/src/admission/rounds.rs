@@ -1,11 +1,11 @@
-//! Decides which mutating policies or webhooks are called again because others have changed the object after them.
+//! Decides which mutating policies or webhooks are called again because a later mutation has changed the object.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-/// In the first round, every policy or webhook is called. In the second, only those that asked for it and have not seen the
-/// latest changes.
+/// In the first round, every policy or webhook is called. The second round calls only those that asked for
+/// reinvocation and have not seen the latest changes.
 #[derive(Debug)]
 pub(super) struct Rounds<K> {
     is_first: bool,

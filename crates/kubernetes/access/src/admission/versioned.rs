@@ -36,7 +36,7 @@ pub(super) struct Versioned<'a> {
     attributes: &'a Attributes<'a>,
     version: Version,
     given: [Option<&'a Value>; 2],
-    /// Converted copies, if the version differs from that of the request.
+    /// Converted copies, if the version differs from the request's version.
     converted: [Option<Value>; 2],
 }
 

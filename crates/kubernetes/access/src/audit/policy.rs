@@ -125,7 +125,7 @@ impl Policy {
     }
 }
 
-/// Kubernetes also accepts such a file, although the rule then matches more than intended.
+/// Warns about unknown fields. Kubernetes accepts them too, although a rule may then match more than intended.
 fn warn_of_others(holder: &Value, known: &[&str]) {
     for name in holder
         .as_object()
@@ -226,7 +226,8 @@ fn has(list: &[String], wanted: &str) -> bool {
 }
 
 impl Resources {
-    /// Refuses an entry that cannot match. It would leave its objects to a later rule, which may record their contents.
+    /// Refuses an entry that cannot match. The objects that it was meant for would fall through to a later rule,
+    /// which may log their contents.
     fn read(entry: &Value) -> Result<Resources, String> {
         warn_of_others(entry, &["group", "resources", "resourceNames"]);
         let group = match &entry["group"] {

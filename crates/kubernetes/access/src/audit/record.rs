@@ -1,4 +1,4 @@
-//! What is known about a running request, and its lines in the log.
+//! The audit record of an in-flight request, and the log lines that are written for it.
 
 use std::{
     borrow::Cow,
@@ -59,7 +59,7 @@ struct State {
     /// The name in the body of a create request.
     name: Option<String>,
     annotations: BTreeMap<String, String>,
-    /// The bodies in JSON. A tree would need far more memory, and time on the thread that writes the line.
+    /// The bodies in JSON. A parsed JSON tree would need far more memory, and time on the thread that writes the line.
     sent: Option<String>,
     answered: Option<String>,
     status: Value,
@@ -185,13 +185,13 @@ impl Record {
         self.answered(&status.to_json());
         let mut state = self.state();
         state.status = json!({"metadata": {}, "status": "Failure", "reason": status.reason});
-        // Other messages can quote the body.
+        // An error message can quote the body, so omit it unless bodies are logged or authentication failed.
         if state.treatment.level >= Level::Request || state.user.is_none() {
             state.status["message"] = status.message.as_str().into();
         }
     }
 
-    /// Records that the head of the response is sent.
+    /// Records that the response headers were sent.
     pub fn responds(&self, code: u16) {
         let (mut state, target) = (self.state(), &self.0.target);
         state.status["code"] = code.into();
@@ -250,7 +250,7 @@ impl Request {
     }
 }
 
-/// A body as the policy wants it. It can be an object, a list, a table, or a row.
+/// Serializes a body without the fields that the policy omits. The body can be an object, a list, a table, or a row.
 fn shown(mut body: Cow<'_, Value>, treatment: Treatment) -> String {
     fn omit(object: &mut Value) {
         if object.is_object() {

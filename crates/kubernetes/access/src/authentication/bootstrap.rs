@@ -26,7 +26,7 @@ impl TokenAuthenticator for BootstrapTokens {
         let identify = move || {
             let (id, password) =
                 token.split_once('.').filter(|(id, password)| is_word(id, 6) && is_word(password, 16))?;
-            // Only the cache is read, so that guessed tokens cost the store nothing.
+            // Only the cache is read, so that guessed tokens put no load on the store.
             let secret = BuiltIn::SECRETS.one(cluster, "kube-system", &format!("bootstrap-token-{id}"))?;
             Some(Identity {
                 user: user_of(&secret, id, password, Moment::now())?,

@@ -20,7 +20,7 @@ const EARLY_MAX: u64 = 300;
 /// One issuer of tokens.
 struct Issuer {
     url: String,
-    /// A token must be meant for one of them.
+    /// A token must be issued for one of these audiences.
     audiences: Vec<String>,
     algorithms: Vec<Algorithm>,
     keys: Keys,

@@ -85,7 +85,7 @@ impl PublicKey {
             && Algorithm::named(algorithm).is_some_and(|own| self.key.verifies(own, text, signature))
     }
 
-    /// The name of the key in tokens. As in Kubernetes, it is the hash of its `SubjectPublicKeyInfo`.
+    /// The key ID in tokens. As in Kubernetes, it is the hash of the key's `SubjectPublicKeyInfo`.
     pub(super) fn id(&self) -> String {
         URL_SAFE_NO_PAD.encode(digest(&SHA256, &self.subject_public_key_info()))
     }

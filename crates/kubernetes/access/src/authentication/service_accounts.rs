@@ -39,7 +39,7 @@ use crate::{
 const TIME: i64 = 3600;
 const TIME_MIN: i64 = 600;
 const TIME_MAX: i64 = 1 << 32;
-/// The lifetime that identifies the token that admission adds to every pod, and the lifetime to which it is extended.
+/// The token that admission adds to every pod is recognized by the first lifetime, and extended to the second.
 const TIME_OF_PODS: i64 = 3607;
 const TIME_EXTENDED: i64 = 365 * 24 * 3600;
 
@@ -192,7 +192,7 @@ impl ServiceAccounts {
         Ok(format!("{text}.{}", URL_SAFE_NO_PAD.encode(signature)))
     }
 
-    /// Whether the secret of a legacy token keeps it valid. Other tokens need none.
+    /// Whether a legacy token is still backed by its secret. Other tokens need no secret.
     async fn has_secret(&self, cluster: &dyn Cluster, claims: &Claims, token: &str) -> Result<bool> {
         let Some(name) = &claims.secret else { return Ok(true) };
         let is_valid = |secret: &Value| {

@@ -2,12 +2,14 @@
 
 use std::cell::Cell;
 
-/// The fixed cost of a binding, in addition to the words of its role.
+/// The fixed cost of a binding, in addition to the words (verbs, groups, resources, names and paths) in its role's
+/// rules.
 pub(super) const BINDING_WORDS: usize = 20;
 /// About a millisecond.
 const SMALL_WORDS: usize = 100_000;
 
-/// How many more words of rules may be compared. Once it is spent, RBAC allows nothing, and the caller has to decide again.
+/// A budget: how many more words of rules may be compared. Once it is spent, RBAC allows nothing, and the caller
+/// must retry with a larger budget.
 #[derive(Debug)]
 pub struct Effort(Cell<usize>);
 
@@ -27,7 +29,7 @@ impl Effort {
         self.0.get() == 0
     }
 
-    /// Returns whether the decision may wait for another server. This uses up a small effort.
+    /// Returns whether the decision may wait for another server. This exhausts a budget from `Effort::small`.
     pub(super) fn may_wait(&self) -> bool {
         self.spend(SMALL_WORDS)
     }

@@ -63,8 +63,8 @@ impl Authorizers {
         let held = self.held(user, &target.namespace);
         let rules: Vec<Rule> = role.rules().iter().map(Rule::read).collect();
         held.cover(&rules, user, resource).map_err(forbidden)?;
-        // An aggregated role can get the rules of any role, including future roles. Ending the aggregation takes those
-        // rules from its users.
+        // An aggregated role can get the rules of any role, including future roles. Removing the aggregation rule
+        // revokes those rules from the role's users.
         let aggregates =
             |role: &Value| !ClusterRole::of(role).aggregation_rule().cluster_role_selectors().is_empty();
         if (aggregates(object) || old.is_some_and(aggregates))

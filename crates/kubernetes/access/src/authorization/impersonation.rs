@@ -25,7 +25,7 @@ const AUTHENTICATION: &str = "authentication.k8s.io";
 
 impl Authorizers {
     /// The user that `user` impersonates, or `None` without impersonation headers. The result is valid only if the
-    /// effort has not run out.
+    /// `effort` budget has not run out.
     ///
     /// # Errors
     /// `Forbidden` without the right to impersonate the user or a group.

@@ -39,7 +39,7 @@ type Verdict = Result<(), String>;
 pub struct Nodes(RwLock<Relations>);
 
 impl Nodes {
-    /// What [`Nodes::update`] reads of the objects of a resource.
+    /// The fields that [`Nodes::update`] reads from the objects of a resource.
     pub fn parts(plural: &str) -> &'static [&'static str] {
         if plural == BuiltIn::PODS.1 { &references::POD_PARTS } else { &["spec"] }
     }
@@ -49,7 +49,7 @@ impl Nodes {
         SOURCES.map(|BuiltIn(group, plural)| (group, plural))
     }
 
-    /// Records the change of an object of one of the [`Nodes::sources`]. `old` must be what was reported before.
+    /// Records the change of an object of one of the [`Nodes::sources`]. `old` must be the previously reported state.
     pub fn update(
         &self,
         (group, plural): (&'static str, &'static str),

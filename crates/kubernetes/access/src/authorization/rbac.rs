@@ -76,7 +76,7 @@ type Scopes = HashMap<String, Scope>;
 struct Scope {
     roles: HashMap<String, Arc<[Rule]>>,
     bindings: HashMap<String, Arc<Binding>>,
-    /// The same bindings for each of their subjects, by name. No inner map is empty.
+    /// The same bindings, keyed by subject and then by binding name. No inner map is empty.
     of_users: HashMap<String, BTreeMap<String, Arc<Binding>>>,
     of_groups: HashMap<String, BTreeMap<String, Arc<Binding>>>,
 }
@@ -101,7 +101,7 @@ pub(super) struct RoleName {
 /// A binding that applies to a user.
 struct Found<'a> {
     binding: &'a Binding,
-    /// The group through which it applies, if it does not name the user.
+    /// The group through which the binding applies, unless the binding names the user directly.
     group: Option<&'a str>,
     /// `None` if the role does not exist.
     rules: Option<&'a Arc<[Rule]>>,
@@ -118,7 +118,8 @@ impl Rbac {
         change.apply(&mut scopes, namespace, name);
     }
 
-    /// Which cluster roles the aggregated ones select. Decisions use only the rules that are stored in a role.
+    /// The index of the cluster roles that each aggregated role selects. Decisions use only the rules that are
+    /// stored in a role.
     pub fn aggregation(&self) -> MutexGuard<'_, Aggregation> {
         self.aggregation.lock().unwrap_or_else(PoisonError::into_inner)
     }

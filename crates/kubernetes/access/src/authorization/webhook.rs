@@ -112,7 +112,7 @@ impl Authorizer for AccessWebhook {
         let spec = spec_of(user, target);
         match self.policy.conditions.hold(&spec, effort) {
             Ok(true) => {}
-            // The error may only mean that the effort was too small.
+            // The error may only mean that the `effort` budget ran out.
             Err(why) if effort.may_wait() => return self.failure(&why),
             Ok(false) | Err(_) => return Decision::NoOpinion(String::new()),
         }

@@ -111,7 +111,7 @@ pub(super) async fn exchange(
 ) -> Result<Bytes, String> {
     let text = |error: hyper::Error| error.to_string();
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(text)?;
-    // Dropping the set closes the connection. The request itself reports a failed one.
+    // Dropping the `JoinSet` closes the connection. Connection errors surface through the request.
     let mut driver = JoinSet::new();
     driver.spawn(connection);
     let request = request

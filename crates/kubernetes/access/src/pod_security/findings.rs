@@ -1,4 +1,4 @@
-//! Finds the parts of a pod that have a forbidden setting, and names them in sentences.
+//! Finds the parts of a pod that have a forbidden setting, and names them in violation messages.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -60,8 +60,8 @@ impl<'p> Pod<'p> {
         self.containers(&|own| Vec::from_iter(is_forbidden(own.security_context()).then(String::new)))
     }
 
-    /// The pod and the containers for whose security context `forbidden` returns a value. It looks at a field that both
-    /// kinds of context have.
+    /// The pod and the containers for whose security context `forbidden` returns a value. `forbidden` must check a
+    /// field that both kinds of context have.
     pub(super) fn contexts(
         &self,
         forbidden: &dyn Fn(SecurityContext<'p>) -> Option<&'p str>,

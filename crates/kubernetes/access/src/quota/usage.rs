@@ -1,4 +1,4 @@
-//! What one object uses, by quota resource name.
+//! The usage of one object, keyed by quota resource name.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ const BASIC: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
 const OF_STORAGE_CLASS: &str = ".storageclass.storage.k8s.io/";
 const DEVICES: &str = ".deviceclass.resource.k8s.io/devices";
 const DEVICES_AS_RESOURCE: &str = "requests.deviceclass.resource.kubernetes.io/";
-/// What a request for all devices counts as: the most that a claim can get.
+/// The device count that is charged for a request for all devices: the maximum that a claim can get.
 const ALL_DEVICES: i64 = 32;
 
 /// Quantities in billionths, by their names in quotas.

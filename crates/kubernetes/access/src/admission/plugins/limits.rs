@@ -75,7 +75,7 @@ fn fill_in(pod: &mut Value, range: LimitRange<'_>) {
 /// Quantities in billionths and as text, by the name of their resource.
 type Amounts<'a> = BTreeMap<&'a str, (i128, String)>;
 
-/// What a container, a pod or a volume claim asks for.
+/// The resource requests and limits of a container, a pod or a volume claim.
 struct Consumer<'a> {
     /// As in the `type` of a limit.
     kind: &'static str,

@@ -19,7 +19,7 @@ use crate::{
 };
 
 pub(super) const NOT_READY: &str = "node.kubernetes.io/not-ready";
-/// The labels of a node that its pods get.
+/// The node labels that are copied to the node's pods.
 const TOPOLOGY: [&str; 2] = ["topology.kubernetes.io/zone", "topology.kubernetes.io/region"];
 
 /// Taints a new node, so that no pods are scheduled to it until it is ready.
@@ -60,7 +60,7 @@ pub(super) fn copy_topology(
     Ok(())
 }
 
-/// The pod before a write that changes its spec through `resize`, if it has a node.
+/// The old pod, if the write changes its spec through `resize` and the pod is bound to a node.
 fn resized<'a>(attributes: &Attributes<'_>, pod: Pod<'_>, old: Option<&'a Value>) -> Option<Pod<'a>> {
     let old = old.map(Pod::of).filter(|_| attributes.subresource() == "resize")?;
     (pod.spec().node_name().is_set() && !pod.spec().same(old.spec())).then_some(old)

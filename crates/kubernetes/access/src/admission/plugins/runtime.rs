@@ -14,7 +14,7 @@ use crate::{admission::attributes::Attributes, cluster::BuiltIn};
 
 const MISMATCH: &str = "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead";
 const UNDEFINED: &str = "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead";
-/// Longer lists of tolerations keep their redundant entries, since each is compared with all others.
+/// Longer lists of tolerations are not deduplicated, because that takes quadratic time.
 const COMPARED_MAX: usize = 500;
 
 /// The class of a pod. Null if it has none.
@@ -37,7 +37,7 @@ pub(super) fn mutate(attributes: &Attributes<'_>, pod: &mut Value, _: Option<&Va
         }
         spec.overhead().copy_from(overhead.pod_fixed());
     } else if spec.read().overhead().json().as_object().is_some_and(Map::is_empty) {
-        // Validation would no longer see an empty overhead.
+        // Reject an empty overhead here, because the validating phase would no longer see it.
         return Err(attributes.forbidden(UNDEFINED));
     }
     let Some(scheduling) = class.scheduling().given() else { return Ok(()) };
@@ -56,7 +56,7 @@ pub(super) fn mutate(attributes: &Attributes<'_>, pod: &mut Value, _: Option<&Va
     Ok(())
 }
 
-/// Checks the overhead after all mutations. Quotas count it, so a pod must not choose it.
+/// Checks the overhead after all mutations. The overhead counts against quotas, so a pod must not set its own.
 pub(super) fn validate(attributes: &Attributes<'_>, pod: &Value, _: Option<&Value>) -> Result<()> {
     if !attributes.creates() {
         return Ok(());

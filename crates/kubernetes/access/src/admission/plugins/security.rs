@@ -65,7 +65,7 @@ impl Labels {
             };
             let level = label(mode).map_or(Some(Level::Privileged), Level::parse).unwrap_or_else(|| {
                 refuse(mode, "must be one of privileged, baseline, restricted");
-                // Such a label can be stored through a subresource. It must not lift the restrictions.
+                // An invalid label can be stored through a subresource. It must not lift the restrictions.
                 if mode == "enforce" { Level::Restricted } else { Level::Privileged }
             });
             let name = format!("{mode}-version");
@@ -117,7 +117,7 @@ fn warn_of_existing_pods(attributes: &Attributes<'_>, standard: Standard) -> Res
             "new PodSecurity enforce level only checked against the first {PODS_MAX} of {total} existing pods"
         ));
     }
-    // For each combination of violations: the first pod, and the number of others.
+    // For each combination of violations: the first pod, and the number of other pods.
     let mut groups: BTreeMap<String, (String, usize)> = BTreeMap::new();
     for pod in cluster.cached_list(resource, attributes.name, PODS_MAX) {
         let pod = PodTemplateSpec::of(&pod);

@@ -100,7 +100,7 @@ fn check_mirror(spec: PodSpec<'_>) -> std::result::Result<(), &'static str> {
     }
 }
 
-/// The secrets in the environment of a container: what refers to each, and its name.
+/// The secrets in a container's environment, each as the kind of reference and the secret's name.
 fn variable_secrets(container: Container<'_>) -> impl Iterator<Item = (String, &str)> {
     let single = container.env().iter().filter_map(|own| {
         Some((format!("envVar {}", own.name()), own.value_from().secret_key_ref().given()?.name().get()))

@@ -16,7 +16,7 @@ pub(super) const PROTECTED: [BuiltIn; 3] = [
     BuiltIn("", "persistentvolumes"),
     BuiltIn("storage.k8s.io", "volumeattributesclasses"),
 ];
-/// Their finalizers, in the same order.
+/// The finalizers of the resources above, in the same order.
 const FINALIZERS: [&str; 3] =
     ["kubernetes.io/pvc-protection", "kubernetes.io/pv-protection", "kubernetes.io/vac-protection"];
 

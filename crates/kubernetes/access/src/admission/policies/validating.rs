@@ -37,7 +37,7 @@ struct Validation {
     reason: String,
 }
 
-/// What one invocation has found.
+/// The results of one policy invocation.
 #[derive(Default)]
 struct Findings<'p> {
     /// Validations that are false or cannot be evaluated: their index, message and reason.

@@ -30,7 +30,7 @@ pub(super) struct Keys {
 
 #[derive(Clone, Default)]
 struct Known {
-    /// With their IDs.
+    /// The keys, each with its key ID.
     keys: Arc<[(String, DecodingKey)]>,
     /// When the last fetch began or ended.
     asked: Option<Instant>,
@@ -110,7 +110,7 @@ impl Keys {
             ));
         }
         let keys = Endpoint::new(url, Arc::clone(&self.tls))?.call(None).await?;
-        // A key of an unknown type must not make the others useless.
+        // A key of an unknown type must not make the other keys unusable.
         let read =
             |own: &Value| DecodingKey::from_jwk(&serde_json::from_value::<Jwk>(own.clone()).ok()?).ok();
         Ok(list(&keys, "keys")

@@ -49,7 +49,7 @@ impl Mapping {
                 compile(text(rule, "expression"), "user", "bool")
             })?,
         };
-        // Some issuers let users choose an address that is not theirs.
+        // Some issuers let users choose an email address that is not theirs.
         let uses = |part: &Value, claim: &str| {
             part.to_string().split(|own: char| !own.is_alphanumeric() && own != '_').any(|word| word == claim)
         };
@@ -125,7 +125,7 @@ fn read_extra(extra: &Value) -> Result<(String, Source), String> {
         .split_once('/')
         .filter(|(_, path)| !path.is_empty() && key == key.to_lowercase())
         .map_or("", |(domain, _)| domain);
-    // Admission trusts some keys of these domains.
+    // Admission trusts some `extra` keys in these domains, so a token must not set them.
     if domain.is_empty()
         || [".k8s.io", ".kubernetes.io"].iter().any(|own| format!(".{domain}").ends_with(own))
     {

@@ -14,7 +14,7 @@ use crate::{
     references::{self, MIRROR},
 };
 
-/// The resources whose objects make relations.
+/// The resources from whose objects relations are derived.
 pub(super) const SOURCES: [BuiltIn; 5] =
     [BuiltIn::PODS, BuiltIn::VOLUMES, BuiltIn::ATTACHMENTS, BuiltIn::SLICES, BuiltIn::POD_CERTIFICATES];
 
@@ -31,7 +31,7 @@ impl Object {
 /// An object, and the node or the volume claim that needs it.
 pub(super) type Relation = (Object, Object);
 
-/// For each object, what needs it, with a reference count. No inner map is empty.
+/// For each object, the nodes or claims that need it, with a reference count. No inner map is empty.
 type Needs = HashMap<Object, HashMap<Object, u32>>;
 
 #[derive(Debug, Default)]

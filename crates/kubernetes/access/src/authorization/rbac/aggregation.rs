@@ -1,5 +1,5 @@
-//! Aggregated cluster roles. A controller copies the rules of the roles that they select into them; this index tells
-//! it which of them may be out of date.
+//! Aggregated cluster roles. A controller fills each aggregated role with the rules of the roles that it selects.
+//! This index tells the controller which aggregated roles may be out of date.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 

@@ -79,7 +79,7 @@ impl Rule {
         }
     }
 
-    /// The most words that [`Rule::allows`] compares.
+    /// The maximum number of strings that [`Rule::allows`] compares.
     pub(crate) fn words(&self) -> usize {
         self.verbs.len() + self.groups.len() + self.resources.len() + self.names.len() + self.paths.len()
     }
@@ -94,7 +94,7 @@ impl Rule {
     /// All rights that the rule grants.
     pub(crate) fn rights(&self) -> Vec<Right<'_>> {
         let mut rights = Vec::new();
-        // Without resources, long lists of verbs and groups must not take any time.
+        // If the rule has no resources, skip the groups, so that long lists cannot cause quadratic work.
         let groups = if self.resources.is_empty() { &[][..] } else { &self.groups };
         for verb in &self.verbs {
             for (group, resource) in

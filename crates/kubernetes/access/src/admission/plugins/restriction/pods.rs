@@ -36,7 +36,7 @@ pub(super) fn check(attributes: &Attributes<'_>, node: &str, new: &Value, old: &
                 pod.metadata().labels().same(old.metadata().labels()),
                 "cannot update labels through pod status",
             )?;
-            // A node may read the claims that are named there.
+            // A node may read the claims that the pod status names, so it must not change those names.
             check(
                 status.resource_claim_statuses().same(before.resource_claim_statuses()),
                 "cannot update resource claim statues",

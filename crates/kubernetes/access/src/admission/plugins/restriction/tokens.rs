@@ -89,7 +89,7 @@ fn wants(attributes: &Attributes<'_>, pod: Pod<'_>, audience: &str) -> Result<bo
     Ok(false)
 }
 
-/// The CSI driver of a volume source. Drivers also serve the sources that were once built into Kubernetes.
+/// The CSI driver of a volume source. Drivers also serve the former in-tree volume types (CSI migration).
 fn driver_of(sources: Node<'_>) -> Option<String> {
     sources.members().find_map(|source| {
         let name = match source.field_name() {
