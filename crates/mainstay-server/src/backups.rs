@@ -116,7 +116,7 @@ impl Backup {
                 // An error means that the sender was dropped, which also requests a stop.
                 let _ = stopped.await;
             };
-            // Events also come from the threads of the backup.
+            // The backup's own threads also report events, so the callback must carry this member's scope.
             let (hears, scope, logged) = (Arc::clone(&known), Scope::current(), Logged::default());
             let report = move |event| scope::within(scope.clone(), || hear(&hears, &logged, event));
             let ended = runtime.block_on(backup::run(settings, Arc::new(report), stopped));

@@ -1,4 +1,5 @@
-//! The configuration of an embedded member. It consists of the server's flags, so both have the same rules.
+//! The configuration of an embedded member. It consists of the server's flags, so it follows the same rules as the
+//! binary's configuration.
 
 use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 

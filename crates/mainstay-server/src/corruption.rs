@@ -1,5 +1,5 @@
-//! Compares this member's keys with those of the others, and raises CORRUPT alarms (contract/semantics.md
-//! 10): before clients are served, and regularly on the leader. A separate thread requests the hashes, and
+//! Compares this member's keys with the other members' keys, and raises CORRUPT alarms (contract/semantics.md
+//! 10): before clients are served, and periodically on the leader. A separate thread requests the hashes, and
 //! `judge` evaluates them.
 
 mod judge;
@@ -38,7 +38,7 @@ pub(crate) struct Checks {
     pub(crate) compaction: Option<Duration>,
 }
 
-/// Requests hashes from this member, and through it from the others.
+/// Requests hashes from this member, and through it from its peers.
 struct Checker {
     port: Port,
     summary: Arc<Summary>,
@@ -154,7 +154,7 @@ impl Checker {
     async fn compare_all(&self) -> Result<()> {
         let before = self.own().await?;
         let asked = self.ask(before.hash.revision).await?;
-        // Afterwards, this member has applied everything that the others have applied now.
+        // A linearizable read makes this member catch up with everything that its peers have applied so far.
         self.port.member_list(Caller::internal(), MemberListRequest { linearizable: true }).await?;
         let after = self.own().await?;
         match judge::periodic(self.me(), &before, &after, &asked) {

@@ -54,7 +54,7 @@ fn odd_entries(config: &Config) -> Vec<Odd> {
     in_data_dir.map(Odd::InDataDir).chain(in_wal_dir.map(Odd::InWalDir)).collect()
 }
 
-/// The names in order. Empty if the directory is unreadable, which the start itself will report.
+/// The names in order. Empty if the directory is unreadable, which startup reports later.
 fn names(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let mut names: Vec<String> =

@@ -20,7 +20,7 @@ impl peer::Donor for Donation {
     }
 
     fn database(&self) -> Result<SnapshotImage, String> {
-        // A port can only be used by one thread.
+        // The node's request port can only be used from one thread, hence a single-threaded runtime.
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()

@@ -51,11 +51,11 @@ pub(crate) struct Handle {
     requests: SyncSender<Request>,
 }
 
-/// The requests of a [`Handle`], before their thread runs.
+/// The requests of a [`Handle`], queued until the key thread starts.
 pub(crate) struct Requests(Receiver<Request>);
 
-/// The key thread. It changes no key after this is dropped, which must happen while the member still owns its
-/// directory. The thread is not joined, so that a hanging source does not delay the stop.
+/// The key thread. The thread changes no key after this guard is dropped, which must happen while the member still
+/// owns its directory. The thread is not joined, so that a hanging source does not delay the stop.
 pub(crate) struct KeyThread(Arc<Mutex<bool>>);
 
 impl Handle {
@@ -78,7 +78,7 @@ impl Handle {
             while !keeper.is_stopped() {
                 let answer = match requests.recv_timeout(TICK) {
                     Err(RecvTimeoutError::Disconnected) => return,
-                    // Its caller has given up.
+                    // The requester is no longer waiting.
                     Ok(reply) if reply.is_closed() => None,
                     Ok(reply) => Some((reply, keeper.rotate("request"))),
                     Err(RecvTimeoutError::Timeout) => {

@@ -1,5 +1,5 @@
 //! Asks the other initial members before a member without a log creates a cluster. The same flags describe a
-//! first start and the start after a lost disk; only the others know the difference.
+//! first start and the start after a lost disk; only the other members can tell the two apart.
 //!
 //! Members that do not answer are usually ignored, because a new cluster must be able to start with any majority. If
 //! there is a sign of data loss, each of them must confirm that it has no data.
@@ -26,8 +26,8 @@ const LOOK_AROUND: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(200);
 /// Interval between two warnings.
 const REMINDER: Duration = Duration::from_secs(10);
-/// How long a member with its own token waits for another cluster to shut down. etcd allows a new cluster to take over
-/// the addresses of an old cluster member by member.
+/// How long a member with an explicit `--initial-cluster-token` waits for another cluster to shut down. etcd allows
+/// a new cluster to take over the addresses of an old cluster member by member.
 const TAKEOVER_PATIENCE: Duration = Duration::from_secs(30);
 
 /// The most relevant answer from the other members. An answer that forbids a new cluster takes priority.
@@ -42,7 +42,7 @@ pub(crate) fn look_around(config: &node::Config, way: &peer::DialOptions) -> Res
         Err(BootError::OtherCluster { .. }) => 1,
         Ok(()) if !running.started.is_empty() => 2,
         Ok(()) => 3,
-        // The list of a member that is catching up is incomplete.
+        // A member that is still catching up reports an incomplete member list.
         Err(_) => 4,
     }))
 }
@@ -50,14 +50,14 @@ pub(crate) fn look_around(config: &node::Config, way: &peer::DialOptions) -> Res
 /// Why a member must ask all others before it creates a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Doubt {
-    /// `--replace-lost-member` says that its directory may be lost.
+    /// `--replace-lost-member` indicates that this member's data directory may have been lost.
     MayBeLost,
     /// Another cluster is running, and may be about to shut down.
     Takeover,
 }
 
 impl Doubt {
-    /// The doubt that caused a start to fail, if waiting can resolve it.
+    /// The `Doubt` that caused a start to fail, if waiting can resolve it.
     pub(crate) fn of(error: &anyhow::Error, settings: &Settings) -> Option<Doubt> {
         let may_take_over =
             settings.is_given("initial-cluster-token") && !settings.cluster.replace_lost_member;
@@ -80,7 +80,7 @@ pub(crate) enum Confirmed {
     Stopped,
 }
 
-/// Waits until every other initial member has answered that it has no data. Meanwhile, this one gives the same
+/// Waits until every other initial member has answered that it has no data. Meanwhile, this member gives the same
 /// answer.
 ///
 /// # Errors

@@ -36,7 +36,7 @@ enum Step {
     Refuse(String),
 }
 
-/// Decides for a member without a log. `members` must come from a quorum. `is_remote` tells whether a URL
+/// Chooses the next step for a member without a log. `members` must come from a quorum. `is_remote` tells whether a URL
 /// refers to another machine.
 fn next_step(
     config: &node::Config,
@@ -71,7 +71,7 @@ fn next_step(
             member.id
         ));
     }
-    // The cluster would wait for this member as a learner, and could not add another one in the meantime.
+    // An unreachable learner would never catch up, and would block the cluster from adding another learner.
     if own.iter().all(|url| is_local(url))
         && let Some(member) = members.iter().find(|member| member.peer_ur_ls.iter().all(|url| is_remote(url)))
     {
@@ -133,7 +133,7 @@ pub(crate) fn join(
     loop {
         match advance(&others, config, settings.cluster.replace_lost_member) {
             Ok(Some(members)) => return Ok(Some(joining(&members, config))),
-            // The list now contains it.
+            // The member list now contains this member.
             Ok(None) => continue,
             Err(Trouble::Now(why)) => {
                 log!(Warn, "cannot join the cluster yet; trying again", "error" => why);
@@ -157,7 +157,7 @@ pub(crate) fn withdraw(config: &node::Config, settings: &Settings) {
     log!(Warn, "this member remains a learner: start it again, or remove it; `mainstay member list` shows it", "error" => why);
 }
 
-/// Executes the next step. Returns the members when this one can start.
+/// Executes the next step. Returns the members when this member can start.
 fn advance(
     others: &Others,
     config: &node::Config,

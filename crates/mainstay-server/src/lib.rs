@@ -17,8 +17,8 @@
 //!
 //! [`TestCluster`] starts several members, and kills, pauses and restarts them.
 //!
-//! A member runs on threads of its own. It sets no allocator, catches no signal, changes no limit of the process and
-//! reads no `ETCD_*` variable. Its metrics are its own, and it logs only to [`Config::log`].
+//! A member runs on dedicated threads. It sets no allocator, catches no signal, changes no limit of the process and
+//! reads no `ETCD_*` variable. Each member has separate metrics, and it logs only to [`Config::log`].
 
 mod backups;
 mod builder;

@@ -35,7 +35,7 @@ pub trait Host {
     /// An error stops the member.
     fn ready(&mut self, running: &Running, settings: &Settings) -> Result<()>;
 
-    /// Is called twice a second while the member runs.
+    /// Called twice a second while the member runs.
     fn idle(&mut self) {}
 }
 
@@ -170,7 +170,7 @@ fn start(
             None => return Ok(None),
         }
     }
-    // The member itself listens there now.
+    // Release the reserved ports, so that the member can listen on them.
     drop(held);
     let node = plan.node.clone();
     let started = start_as_member(plan, setup, settings, lost, stop);

@@ -1,5 +1,5 @@
 //! Notices when another cluster answers at the addresses of this member's peers, and decides whether this
-//! member is the one that must give way.
+//! member must stop in favor of that cluster.
 //!
 //! Another cluster alone is no reason to stop: a server may have been started by mistake at the address of a
 //! member that is down.
@@ -88,14 +88,14 @@ impl Lookout {
     }
 }
 
-/// Why this member gives way to the cluster of `stranger`.
+/// Why this member must stop in favor of the cluster of `stranger`.
 fn reason(stranger: &Stranger, view: &View, phase: Phase) -> Option<&'static str> {
     // Only the initial members have a name before they have started.
     let is_absent = |member: &pb::Member| {
         member.id == stranger.expected.0 && !member.name.is_empty() && member.client_ur_ls.is_empty()
     };
     let founded_without_it = view.members.iter().any(is_absent);
-    // A cluster that serves clients keeps doing so, unless it was created while the data was elsewhere.
+    // A cluster that serves clients keeps doing so, unless it was created without the member that held the data.
     if stranger.is_successor && (phase == Phase::Starting || founded_without_it) {
         Some("which was restored or recovered from it, and has replaced it")
     } else if founded_without_it && view.is_empty {

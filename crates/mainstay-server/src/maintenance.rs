@@ -1,8 +1,8 @@
 //! `--auto-maintenance`: reclaims free space in the database, and clears NOSPACE alarms when there is room again.
 //!
-//! A thread makes the calls that an operator would make: `Defragment` for this member only, because it blocks etcd
-//! members, and `Alarm`, which goes through the log. It never compacts. [`rules`] decides when to make the calls, and
-//! [`sizes`] asks the other members for their database sizes.
+//! A thread makes the calls that an operator would make: `Defragment` for this member only (the call blocks an etcd
+//! member), and `Alarm`, which goes through the log. It never compacts. [`rules`] decides when to make the calls,
+//! and [`sizes`] asks the other members for their database sizes.
 
 mod rules;
 mod sizes;
@@ -45,7 +45,7 @@ struct Maintainer {
     compaction: AutoCompaction,
 }
 
-/// What the thread remembers while alarms are active.
+/// The thread's state while alarms are active.
 #[derive(Default)]
 struct Waiting {
     /// The time since which each unresponsive member has not answered.
@@ -150,7 +150,7 @@ impl Maintainer {
                 return Ok(());
             }
         }
-        // Alarms of ids that are not members do not depend on any size.
+        // An alarm for an id that is not a member can be cleared without checking a database size.
         for id in alarmed.iter().filter(|id| members.iter().any(|member| member.id == id.0)) {
             let (action, alarm) = (AlarmAction::Deactivate.into(), AlarmType::Nospace.into());
             let reply = self
@@ -166,7 +166,7 @@ impl Maintainer {
         Ok(())
     }
 
-    /// What helps when this member's own database is full.
+    /// The advice to log when this member's own database is full.
     fn remedy(&self) -> &'static str {
         match self.compaction {
             AutoCompaction::Off => {

@@ -1,4 +1,4 @@
-//! A member on a thread of the program.
+//! A member that runs on a thread of the embedding program.
 
 use std::{
     sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
@@ -31,7 +31,7 @@ pub struct Member {
     _ports: Vec<Port>,
 }
 
-/// What the member's thread tells its owner.
+/// The state that the member's thread shares with its owner.
 #[derive(Debug, Default)]
 struct Shared {
     state: Mutex<State>,
@@ -65,7 +65,7 @@ impl Member {
         Ok(member)
     }
 
-    /// Begins the start, and returns at once.
+    /// Begins starting the member, and returns immediately.
     pub(crate) fn launch(mut config: Config) -> Result<Member, Error> {
         let mut ports = Vec::new();
         if !config.is_placed() {
@@ -175,7 +175,7 @@ impl Member {
     fn end(&mut self) -> Result<(), Error> {
         self.stop.request();
         self.paused = None;
-        // The state also reports a panic.
+        // The join result can be ignored, because the shared state also records a panic.
         let _ = self.thread.take().map(JoinHandle::join);
         self.shared.state().ended.clone().unwrap_or(Ok(()))
     }

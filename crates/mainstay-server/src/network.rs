@@ -23,7 +23,7 @@ pub(crate) struct Network {
     pub(crate) keepalive: rpc::Keepalive,
     /// `--bcrypt-cost`.
     pub(crate) bcrypt_cost: u32,
-    /// `--auth-token`. The member's configuration contains the same kind.
+    /// `--auth-token`. The member's configuration specifies the same token type.
     pub(crate) tokens: Arc<rpc::Tokens>,
     /// `--metrics=extensive`.
     pub(crate) extensive_metrics: bool,

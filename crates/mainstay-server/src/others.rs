@@ -1,5 +1,5 @@
-//! Requests to the other members before this one is a member itself. They are those of a normal client, so
-//! that members of etcd accept them as well.
+//! Requests to the other members before this member has joined. They are ordinary client requests, so that etcd
+//! members accept them too.
 
 use std::{cell::Cell, net::ToSocketAddrs, path::PathBuf, time::Duration};
 
@@ -22,7 +22,7 @@ const LOOK_PATIENCE: Duration = Duration::from_secs(1);
 
 /// The reason why a request has failed.
 pub(crate) enum Trouble {
-    /// The request can be repeated.
+    /// The request can be retried.
     Now(String),
     Forever(anyhow::Error),
 }
@@ -55,13 +55,13 @@ pub(crate) struct Others {
     /// The peer URLs of the other members.
     peer_urls: Vec<String>,
     way: peer::DialOptions,
-    /// The certificate that this member shows at peer URLs.
+    /// The certificate that this member presents at peer URLs.
     peer_certificate: Option<PathBuf>,
     /// The client URLs of this member.
     own_urls: Vec<String>,
     /// Its peer URLs.
     own_peer_urls: Vec<String>,
-    /// The cluster that was asked so far. All steps must go to the same one.
+    /// The cluster that was asked so far. All steps must go to the same cluster.
     cluster: Cell<Option<ClusterId>>,
 }
 
@@ -131,7 +131,7 @@ impl Others {
         self.ask(endpoints, Some(cluster))
     }
 
-    /// Asks one endpoint after the other. Ignores those that do not answer for `cluster`.
+    /// Asks one endpoint after the other. Skips endpoints that do not answer as members of `cluster`.
     fn ask(
         &self,
         endpoints: Vec<String>,
@@ -175,8 +175,8 @@ impl Others {
         status.is_ok_and(|status| status.header.is_some_and(|header| header.member_id == member.id))
     }
 
-    /// Checks that a running member accepts this one at its peer URLs. Otherwise this one could not start, and
-    /// would remain as a learner that keeps others from joining.
+    /// Checks that a running member accepts peer connections from this member. Otherwise this member could not
+    /// start, and would remain as a learner that blocks other joins.
     pub(crate) fn check_peers(&self, members: &[pb::Member]) -> Result<(), Trouble> {
         let started = members.iter().filter(|member| !member.name.is_empty());
         let urls = started.flat_map(|member| member.peer_ur_ls.iter().cloned());
@@ -198,7 +198,8 @@ impl Others {
         )))
     }
 
-    /// Why the member at `url` may refuse this one's certificate. It only closes the connection.
+    /// Why the member at `url` may refuse this member's certificate. The peer closes the connection without giving
+    /// a reason.
     fn certificate_fault(&self, url: &str) -> Option<String> {
         let path = self.peer_certificate.as_ref()?;
         let certificates = tls::certificates(path).ok()?;

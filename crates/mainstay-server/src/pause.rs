@@ -11,11 +11,11 @@ use tokio::runtime::Handle;
 #[derive(Clone, Debug)]
 pub(crate) struct Threads {
     core: node::NodeHandle,
-    /// Each of them has one thread.
+    /// Each runtime is single-threaded.
     runtimes: Arc<Mutex<Vec<Handle>>>,
 }
 
-/// The threads continue when this is dropped.
+/// The threads resume when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Paused {
     _gates: Mutex<Vec<Receiver<()>>>,
@@ -33,7 +33,7 @@ impl Threads {
 
     /// Returns when all threads are paused.
     pub(crate) fn pause(&self) -> Paused {
-        // A zero-capacity channel blocks its sender: the first message is received, and the second is not.
+        // A zero-capacity channel blocks its sender: we receive the first message, and the thread blocks on the second.
         let (gate, core) = sync_channel(0);
         self.core.pause(gate);
         let mut gates = vec![core];

@@ -124,7 +124,7 @@ pub(crate) fn ask_cluster(config: &mut node::Config, plan: &PeerPlan) -> Result<
 }
 
 /// Starts a member with its connections to the others. Returns the server for their requests, and the client
-/// for asking them. Data that its directory has lost is requested from them.
+/// for asking them. Data that is missing from the member's directory is fetched from its peers.
 pub(crate) fn start(
     mut config: node::Config,
     plan: PeerPlan,
@@ -173,7 +173,7 @@ pub(crate) fn start(
     Ok((member, server, questions))
 }
 
-/// The HTTP routes of raft, for the listeners for other members.
+/// The HTTP routes of raft, for the peer listeners.
 pub(crate) fn routes(server: &peer::Server) -> Routes {
     peer::Server::PATHS.iter().fold(Routes::default(), |routes, path| {
         let server = server.clone();

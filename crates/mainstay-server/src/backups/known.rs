@@ -1,4 +1,4 @@
-//! What the member knows about its backup: the last inspection of the target, and recent errors. It provides the
+//! The state of the member's backup: the last inspection of the target, and recent errors. It provides the
 //! metrics, the answer for `status`, `doctor` and other members, and the data for the web page.
 
 use std::{
@@ -36,7 +36,7 @@ struct State {
     troubles: VecDeque<Trouble>,
 }
 
-/// See the module.
+/// The state of the backup: the last inspection of the target, and recent errors.
 #[derive(Debug)]
 pub(crate) struct Known {
     target: String,
@@ -133,7 +133,7 @@ fn remember(troubles: &mut VecDeque<Trouble>, what: &str, now: Time) {
     troubles.push_back(Trouble { what: what.to_owned(), first: now, last: now, times: 1 });
 }
 
-/// Sets the metrics that show the answer.
+/// Exports the backup's coverage as metrics.
 fn export(coverage: &Coverage) {
     let m = metrics();
     for verdict in Verdict::ALL {

@@ -77,7 +77,7 @@ pub(super) fn initial(me: MemberId, own: &KvHash, asked: &[Asked]) -> Verdict {
     }
 }
 
-/// Compares the leader's hashes, computed before and after the requests, with those of the others. Reports at
+/// Compares the leader's hashes, computed before and after the requests, with the other members' hashes. Reports at
 /// most one corrupt member.
 pub(super) fn periodic(me: MemberId, before: &Own, after: &Own, asked: &[Asked]) -> Verdict {
     let mut corrupt = None;

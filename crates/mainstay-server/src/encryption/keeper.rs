@@ -1,6 +1,6 @@
 //! Decides when to query the key source, and how to act on its answer.
 //!
-//! A new key is adopted without a request only while the source still has the old one. A file that was overwritten
+//! A new key is adopted automatically only while the source still has the old one. A file that was overwritten
 //! by mistake, or a plugin of another cluster, therefore changes nothing on disk.
 
 use std::{
@@ -22,7 +22,7 @@ const CHECK_PROBLEM: Duration = Duration::from_secs(10);
 /// Time after which the same problem is logged again.
 const AGAIN: Duration = Duration::from_secs(300);
 
-/// See the module.
+/// Polls the key source, adopts new keys and starts rotations.
 pub(super) struct Keeper {
     encryption: Encryption,
     /// Whether the member is stopping. It is locked while keys are changed.
@@ -68,7 +68,7 @@ impl Keeper {
         self.problem.map(|(problem, _)| problem)
     }
 
-    /// Does what is due.
+    /// Runs the periodic work that is due.
     pub(super) fn tick(&mut self) {
         let status = self.encryption.keys.status();
         let is_rotating = status.rotation.is_some() || status.old_data_keys > 0;

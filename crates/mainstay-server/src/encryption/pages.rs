@@ -1,4 +1,4 @@
-//! The pages with which `mainstay encryption` reads the report of a member and starts a rotation.
+//! The HTTP endpoints that `mainstay encryption` uses to read a member's report and to start a rotation.
 
 use http::{HeaderValue, Method, Response, StatusCode, header::CONTENT_TYPE};
 use keysource::Report;
@@ -9,7 +9,8 @@ use ui::Site;
 use super::Handle;
 
 impl Handle {
-    /// Adds both pages. `rpc` lets only root reach [`Report::ROTATE_PATH`]; `site` refuses cross-site browser requests.
+    /// Adds both endpoints. `rpc` lets only root reach [`Report::ROTATE_PATH`]; `site` refuses cross-site browser
+    /// requests.
     pub(crate) fn mount(&self, routes: Routes, site: &Site) -> Routes {
         [(Report::PATH, Method::GET), (Report::ROTATE_PATH, Method::POST)].into_iter().fold(
             routes,

@@ -20,9 +20,9 @@ use crate::others::Others;
 pub(crate) const NOTE: &str = "joined";
 /// Maximum size of this file, far more than necessary.
 const NOTE_BYTES_MAX: u64 = 1 << 16;
-/// etcd's default port for clients. The port for members is the next one.
+/// etcd's default port for clients. The peer port is this port plus one.
 const CLIENT_PORT: u16 = 2379;
-/// Maximum number of members on one machine with chosen ports.
+/// Maximum number of members on one machine whose ports are chosen automatically.
 const PLACES: u16 = 7;
 /// The distance between the ports of two members.
 const STEP: u16 = 10_000;
@@ -91,7 +91,7 @@ fn host() -> String {
 struct ChosenAddress {
     name: String,
     ip: IpAddr,
-    /// The next port is for members.
+    /// The peer port is this port plus one.
     client_port: u16,
 }
 
@@ -174,7 +174,8 @@ fn place(settings: &Settings, peers: bool) -> Result<(ChosenAddress, Held)> {
     // Stopped members do not bind their ports. An unreachable cluster is reported later.
     let members = Others::new(&config, settings)?.members().map(|(_, members)| members).unwrap_or_default();
     // A member that has lost its data directory would join as a new member, and leave a dead voter behind. After two
-    // such starts, a cluster of three has no quorum. On a loopback address, all members are on this machine, for tests.
+    // such starts, a cluster of three has no quorum. Loopback addresses are exempt: they indicate a test cluster
+    // with all members on this machine.
     if peers
         && !ip.is_loopback()
         && let Some(member) = stopped_on(ip, &members, |port| TcpListener::bind((ip, port)).is_ok())
@@ -222,7 +223,7 @@ fn read(path: &Path) -> io::Result<Option<ChosenAddress>> {
 
 fn write(path: &Path, place: &ChosenAddress) -> io::Result<()> {
     vfs::replace_file(&RealDisk, path, format!("{}\n", place.note()).as_bytes())?;
-    // The data directory may have just been created.
+    // The data directory may have just been created, so sync its parent too.
     let above = path.ancestors().nth(2).filter(|above| !above.as_os_str().is_empty());
     above.map_or(Ok(()), |above| vfs::sync_dir_above(&RealDisk, above))
 }

@@ -1,4 +1,4 @@
-//! Decides when to defragment, and whether a member has room.
+//! Decides when to defragment, and whether a member has room within its quota.
 
 use std::{
     fmt,
@@ -38,7 +38,8 @@ impl Size {
         self.total.saturating_sub(self.in_use)
     }
 
-    /// Whether a tenth of the quota is left, and the largest request fits. With less, the alarm would return at once.
+    /// Whether a tenth of the quota is left, and the largest request fits. With less, the alarm would be raised
+    /// again immediately.
     pub(super) fn has_room(self, request_bytes_max: u64) -> bool {
         let needed = (self.quota / 10).max(request_bytes_max.min(self.quota / 2));
         self.quota.saturating_sub(self.total) > needed
@@ -64,7 +65,7 @@ impl fmt::Display for Size {
     }
 }
 
-/// Spaces defragmentations out.
+/// Rate-limits defragmentations.
 #[derive(Debug, Default)]
 pub(super) struct Defragmenter {
     last: Option<Last>,
@@ -74,7 +75,7 @@ pub(super) struct Defragmenter {
 struct Last {
     ended: Instant,
     took: Duration,
-    /// The free space that it could not reclaim, or less if some has been used since.
+    /// The free space that the last defragmentation could not reclaim, or less if some has been used since.
     left: u64,
     /// The pause before another attempt to reclaim that space.
     retry: Duration,
@@ -100,7 +101,7 @@ impl Defragmenter {
     }
 }
 
-/// What is known about the room of another member.
+/// Whether another member has room within its quota, as far as known.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Room {
     Known(Size),
@@ -110,7 +111,7 @@ pub(super) enum Room {
     Silent(Duration),
 }
 
-/// If another member keeps the alarms from being cleared, what to do about it.
+/// The advice to log if another member prevents the alarms from being cleared.
 ///
 /// A member that is down is no obstacle: it takes no writes, and raises its alarm again if it returns without room.
 pub(super) fn obstacle(room: Room, is_alarmed: bool, request_bytes_max: u64) -> Option<&'static str> {

@@ -1,5 +1,5 @@
-//! Asks other members for the size of their databases: Mainstay at its peer URL, and etcd at its metrics endpoint,
-//! which needs no authentication.
+//! Asks other members for the size of their databases: a Mainstay member at its peer URL, and an etcd member at its
+//! metrics endpoint, which needs no authentication.
 
 use std::{fmt, time::Duration};
 
