@@ -22,10 +22,10 @@ use crate::{
 /// the core does, so more threads would rarely have work.
 const NETWORK_THREADS_MAX: usize = 16;
 
-/// Minimum limit for the size of all requests and replies, however little memory there is.
+/// Lower bound of the limit on bytes in flight (requests and replies), however little memory there is.
 const BYTES_IN_FLIGHT_MIN: usize = 32 << 20;
 
-/// Number of files that are reserved for the member itself (contract/semantics.md 9.14).
+/// Number of file descriptors that are reserved for the member itself (contract/semantics.md 9.14).
 const OWN_FILES: usize = 150;
 
 /// Everything that is needed to start a server.
@@ -34,7 +34,7 @@ pub(crate) struct Plan {
     pub(crate) node: node::Config,
     /// The connections to other members; `None` if there are none.
     pub(crate) peers: Option<PeerPlan>,
-    /// The comparisons with other members.
+    /// The corruption checks, which compare this member with the others.
     pub(crate) checks: Checks,
     /// The configuration of the network servers, without their pages and log messages.
     pub(crate) network: Network,
@@ -55,8 +55,8 @@ pub(crate) fn plan(settings: &Settings) -> Result<Plan> {
     })
 }
 
-/// Checks the certificate in `--client-cert-file` at the start. etcd does that too, because its gateway uses
-/// it for its own connections. Here it is only used to replace a member.
+/// Checks the certificate in `--client-cert-file` at startup. etcd does too, because its gateway connects with that
+/// certificate. Mainstay only uses the certificate to replace a member.
 fn check_own_certificate(settings: &Settings) -> Result<()> {
     let (tls, listeners) = (&settings.client_tls, &settings.listeners);
     let mut listens = listeners.client.iter().chain(&listeners.client_http).chain(&listeners.metrics);
@@ -144,8 +144,8 @@ fn node(settings: &Settings) -> node::Config {
     }
 }
 
-/// Replaces a path that ends with `.` or `..` by a path that ends with the directory's name. Replacing a lost member
-/// derives a new name from it.
+/// Replaces a path that ends with `.` or `..` by a path that ends with the directory's name. When a lost member is
+/// replaced, a new directory name is derived from that name.
 fn named(dir: PathBuf) -> PathBuf {
     if dir.file_name().is_some() { dir } else { dir.canonicalize().unwrap_or(dir) }
 }
@@ -155,7 +155,7 @@ fn size(number: u64) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
 
-/// A different number for each start. It distributes election timeouts, and makes names unique.
+/// A different number for each start. It randomizes election timeouts, and makes names unique.
 fn seed() -> u64 {
     RandomState::new().hash_one(std::time::SystemTime::now())
 }
@@ -255,14 +255,14 @@ pub(crate) fn network_defaults() -> Network {
     }
 }
 
-/// Maximum number of connections, so that enough open files remain for the member itself.
+/// Maximum number of connections, so that enough file descriptors remain for the member itself.
 fn connections_max() -> usize {
     let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let most = usize::try_from(files).unwrap_or(usize::MAX).saturating_sub(OWN_FILES);
     most.clamp(1, rpc::Limits::default().connections_max)
 }
 
-/// Maximum size of all requests and replies: at most a quarter of the process's memory limit.
+/// Maximum total size of the requests and replies in flight: at most a quarter of the process's memory limit.
 fn bytes_in_flight_max(memory: Option<u64>) -> usize {
     let most = rpc::Limits::default().bytes_in_flight_max;
     memory.map_or(most, |bytes| size(bytes / 4).clamp(BYTES_IN_FLIGHT_MIN, most))
@@ -275,7 +275,7 @@ fn work_limits(memory: Option<u64>) -> node::WorkLimits {
     node::WorkLimits { sorted_bytes: usual.sorted_bytes.min(share), ..usual }
 }
 
-/// Reserves one processor each for the core and the log thread, if there are enough.
+/// Reserves one CPU each for the core and the log thread, if there are enough.
 fn network_threads() -> usize {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     processors.saturating_sub(2).clamp(1, NETWORK_THREADS_MAX)

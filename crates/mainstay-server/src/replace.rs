@@ -1,5 +1,5 @@
 //! With `--replace-lost-member`, a member that has lost its log asks the other members to replace it. `node::replace`
-//! decides the next step. It sends ordinary client requests, so that etcd members accept them as well.
+//! decides the next step. This module sends ordinary client requests, so that etcd members accept them as well.
 
 use std::{
     sync::mpsc::{RecvTimeoutError, Sender, channel},
@@ -45,7 +45,8 @@ pub(crate) fn would_help(error: &anyhow::Error) -> bool {
         || error.is::<Lost>()
 }
 
-/// Names the flag in an error that a replacement would solve, if there are other members to ask.
+/// Adds a hint about `--replace-lost-member` to an error that a replacement would solve, if there are other members to
+/// ask.
 pub(crate) fn advise(error: anyhow::Error, config: &node::Config, settings: &Settings) -> anyhow::Error {
     let text = causes::text_of(&error);
     let is_alone = config.urls_of_others().is_empty() && settings.cluster.join.is_empty();
@@ -79,7 +80,7 @@ pub(crate) enum Replaced {
     Stopped,
 }
 
-/// Asks the other members to remove this member and add it as a learner. Moves its directory away. Returns
+/// Asks the other members to remove this member and add it as a learner. Moves the data directory aside. Returns
 /// the configuration for joining. A started replacement continues until it is complete or `pause` requests a
 /// stop.
 ///
@@ -156,7 +157,7 @@ pub(crate) struct Promotion {
 }
 
 impl Promotion {
-    /// Starts the thread if a promotion is needed. `added` means that it is needed although the member was not replaced.
+    /// Starts the thread if a promotion is needed. `added` requests a promotion even if the member was not replaced.
     ///
     /// # Errors
     /// Fails if the directory is unreadable, or if the thread cannot be started.

@@ -25,8 +25,7 @@ use crate::{
     storage::Storage,
 };
 
-/// How long open calls may continue after a stop, in addition to two election timeouts. That is the maximum
-/// duration of calls.
+/// After a stop, open calls may continue for this long plus two election timeouts. The sum is the request timeout.
 const GRACE: Duration = Duration::from_secs(5);
 /// Time after which a member logs a warning if it has not published itself.
 const PUBLISH_PATIENCE: Duration = Duration::from_secs(30);
@@ -122,7 +121,7 @@ impl Running {
         // Requests from other members are not forwarded, because they concern this member.
         let for_members = handle.clone();
         let doors = move || rpc::MemberClient::new(&for_members);
-        // The connections between members are necessary to elect a leader, which publishing needs.
+        // The peer server starts first: the member cannot publish itself until a leader is elected.
         let peers = serve(config, peer_sockets, doors, &member, &threads)?;
         for (listener, bound) in for_peers.listeners.iter().zip(peers.addresses()) {
             announce(listener, bound);
@@ -160,7 +159,7 @@ impl Running {
         loop {
             let is_published = member.wait_published(WATCH_INTERVAL);
             if let Some(lost) = lookout.as_ref().and_then(|lookout| lookout.check(Phase::Starting)) {
-                // This reason is more important than an error of the stop.
+                // `lost` is more important than an error from the stop.
                 let _ = member.stop();
                 return Err(lost.into());
             }
@@ -171,7 +170,7 @@ impl Running {
                 return Err(match member.stop() {
                     Err(reason) if handle.summary().has_lost_log() => replace::Lost(reason).into(),
                     Err(reason) => anyhow::anyhow!("the member stopped during startup: {reason}"),
-                    // The member was not asked to stop.
+                    // A clean exit without a stop request means that the member was removed.
                     Ok(()) => replace::Removed.into(),
                 });
             }
@@ -188,7 +187,7 @@ impl Running {
         let mut config = server_config();
         config.audit = audit.clone();
         config.tracer = tracer;
-        // For `mainstay top`. The metrics page contains these times only if they are enabled.
+        // For `mainstay top`. The metrics page contains this histogram only if the settings enable it.
         config.handling_histogram = true;
         config.insight = Some(site::insight(site.clone()));
         config.routes = site.mount_backup_answer(config.routes, backup::MemberAnswer::PATH);
@@ -285,7 +284,7 @@ impl Running {
         // The thread exits with the member. A panic was already logged.
         let _ = self.checks.map(JoinHandle::join);
         self.peers.shutdown(Duration::ZERO);
-        // Traces are sent last, because the collector may be slow while the cluster needs another leader.
+        // Traces are sent last, because the collector may be slow and must not delay the leadership transfer.
         self.traces.into_iter().for_each(traces::Exporter::close);
         stopped.map_err(|reason| match summary.has_lost_log() {
             true => replace::Lost(reason).into(),
@@ -320,7 +319,7 @@ fn start_traces(settings: &config::Tracing) -> Result<(Arc<Tracer>, traces::Expo
     Ok((tracer, exporter))
 }
 
-/// Separates the listeners for members, for clients and for metrics only, which have this order in the plan.
+/// Splits the listeners into peer, client and metrics-only listeners. The plan lists them in that order.
 fn split(listen: &rpc::Listen) -> [rpc::Listen; 3] {
     let of = |wanted: fn(rpc::Traffic) -> bool| {
         let listeners = listen.listeners.iter().filter(|listener| wanted(listener.traffic)).cloned();

@@ -29,7 +29,7 @@ impl Scraper {
         if let Some(server) = self.server.get() {
             server.publish(&metrics(), self.extensive);
         }
-        // The page shows its own request as running. The total includes it only afterwards.
+        // The page counts the current scrape as in flight. The scrape is added to the total only afterwards.
         let in_flight = &metrics().promhttp_metric_handler_requests_in_flight;
         in_flight.add(1);
         let body = telemetry::page();

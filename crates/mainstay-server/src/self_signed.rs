@@ -102,7 +102,7 @@ fn write_pair(dir: &Path, cert_path: &Path, key_path: &Path, hosts: &[&str], yea
     Ok(())
 }
 
-/// Writes a complete file or none, because later starts use the files that exist.
+/// Writes a file atomically, because later starts reuse any file that exists.
 fn write_new(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     let part = path.with_added_extension("tmp");
     let mut file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&part)?;

@@ -65,7 +65,7 @@ pub(crate) fn start(
     Site::start(handle.summary(), names, Sources { others, doctor, methods, backups, encryption })
 }
 
-/// Whether the backup of the cluster can be restored, by the answers of its members.
+/// Whether the backup of the cluster can be restored, according to its members.
 fn backup_answer(seen: &[Seen]) -> Option<backup::Summary> {
     let answers = seen.iter().filter_map(|one| one.facts.as_ref()?.backup.clone());
     backup::MemberAnswer::of_cluster(answers.filter_map(|answer| serde_json::from_value(answer).ok()))
@@ -89,7 +89,7 @@ fn totals(counters: &rpc::Metrics) -> Vec<MethodTotals> {
     all.filter(|totals| totals.calls.1 > 0).collect()
 }
 
-/// Passes a sample of all calls to the page, which shows what they are about.
+/// Passes sampled calls to the web page, which shows their methods, keys and clients.
 pub(crate) fn insight(site: Site) -> rpc::Insight {
     let watcher = site.clone();
     rpc::Insight {

@@ -1,6 +1,6 @@
-//! Unifies the spelling of member addresses. etcd compares the resolved addresses of peer URLs, but the core
-//! of a member has no name resolution and compares texts, so URLs with the same address must be made equal
-//! before it starts.
+//! Unifies the spelling of member addresses. etcd compares the resolved addresses of peer URLs, but the core of a
+//! member has no name resolution and compares strings. So URLs that resolve to the same address must be made identical
+//! before the core starts.
 
 use std::{
     io,
@@ -15,7 +15,7 @@ use config::{Url, same_places};
 pub(crate) fn make_alike(config: &mut node::Config, running: &[Vec<String>]) {
     let mut pairs: Vec<(String, String)> = pairs(&config.initial_cluster);
     if config.join_existing {
-        // Names are resolved only if the texts differ.
+        // Names are resolved only if the strings differ.
         let is_listed =
             |theirs: &&Vec<String>| theirs.iter().all(|url| pairs.iter().any(|(_, ours)| ours == url));
         for theirs in running.iter().filter(|theirs| !is_listed(theirs)).collect::<Vec<_>>() {
@@ -49,7 +49,7 @@ fn urls_of(pairs: &[(String, String)], name: &str) -> Vec<String> {
     pairs.iter().filter(|(other, _)| other == name).map(|(_, url)| url.clone()).collect()
 }
 
-/// Whether two lists of URLs have the same resolved addresses. Unknown names have none.
+/// Whether two lists of URLs have the same resolved addresses. A name that does not resolve has no addresses.
 fn lead_alike(one: &[String], other: &[String]) -> bool {
     let parse = |urls: &[String]| urls.iter().map(|url| Url::parse(url)).collect::<Result<Vec<_>, _>>();
     let (Ok(one), Ok(other)) = (parse(one), parse(other)) else { return false };

@@ -16,7 +16,7 @@ pub(crate) const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 pub struct Stop {
     /// Whether it is a kill; `None` until it is requested.
     state: Arc<(Mutex<Option<bool>>, Condvar)>,
-    /// Set with the request, for code that cannot wait.
+    /// Set when a stop is requested, for code that polls instead of blocking.
     pub(crate) flag: Arc<AtomicBool>,
 }
 
@@ -46,7 +46,7 @@ impl Stop {
         *self.state.0.lock().unwrap_or_else(PoisonError::into_inner) == Some(true)
     }
 
-    /// Waits for the request, at most for this time. Returns whether it was made.
+    /// Waits for the request, for at most `time`. Returns whether it was made.
     pub(crate) fn comes_within(&self, time: Duration) -> bool {
         let state = self.state.0.lock().unwrap_or_else(PoisonError::into_inner);
         let waited = self.state.1.wait_timeout_while(state, time, |state| state.is_none());

@@ -1,6 +1,6 @@
-//! Opens the disk of a member. Its start, its donors, the snapshots of peers, joins and replacements all write through
-//! this one disk, which has the keys if the directory is encrypted. Code that only asks whether files exist, or keeps
-//! notes without keys and values, may use the plain disk.
+//! Opens the disk of a member. Startup, repairs, snapshots from peers, joins and replacements all write through the
+//! same `Disk`, which holds the encryption keys if the directory is encrypted. Code that only checks whether files
+//! exist, or writes marker files without user data, may use the unencrypted `Disk`.
 
 use std::{
     sync::Arc,
@@ -17,7 +17,7 @@ use vfs::{Disk, RealDisk};
 
 use crate::encryption::{self, Encryption};
 
-/// The first and the longest pause between two attempts to get a key.
+/// The initial and the maximum backoff between attempts to get a key.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// Time after which the wait is logged again.

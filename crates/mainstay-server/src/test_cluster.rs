@@ -20,8 +20,8 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(2);
 /// Members on free loopback ports, with their data in a temporary directory. Dropping it kills them and deletes the
 /// data.
 ///
-/// Members are numbered from 0, and keep their addresses while they are down. They do not sync their files, which only
-/// a loss of power would reveal. Methods that take a number panic if there is no such member.
+/// Members are numbered from 0, and keep their addresses while they are down. They do not sync their files, which would
+/// only matter after a power loss. Methods that take a number panic if there is no such member.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -48,7 +48,7 @@ pub struct TestCluster {
 struct Seat {
     config: Config,
     member: Option<Member>,
-    /// For clients and for members.
+    /// The client port and the peer port.
     ports: [Port; 2],
 }
 
@@ -198,10 +198,10 @@ impl TestCluster {
 impl Drop for TestCluster {
     fn drop(&mut self) {
         for number in 0..self.seats.len() {
-            // A test that cares about a member's failure stops it.
+            // A test that needs to see a member's error stops the member explicitly.
             let _ = self.kill(number);
         }
-        // A remaining temporary directory is harmless.
+        // A leftover temporary directory is harmless.
         let _ = std::fs::remove_dir_all(&self.dir);
     }
 }

@@ -18,7 +18,7 @@ async fn connect(endpoint: &str) -> Client {
     Client::connect(Settings::new([endpoint]).timeout(PATIENCE)).await.unwrap()
 }
 
-/// Puts a value, and may put it twice, so that an election does not fail the test.
+/// Puts a value with retries, so that an election does not fail the test.
 async fn put(endpoint: &str, key: &str, value: &str) {
     let client = connect(endpoint).await;
     for _ in 0..20 {
@@ -175,7 +175,7 @@ async fn a_paused_leader_accepts_connections_and_answers_only_when_it_resumes() 
     cluster.resume(first);
     assert!(answer(waiting, PATIENCE).unwrap().contains("etcdserver"));
     assert_eq!(value(&endpoints[first], "key").await.as_deref(), Some("new"));
-    // Dropping the cluster must not wait for it.
+    // Dropping the cluster must not wait for a paused member.
     cluster.pause(second);
 }
 

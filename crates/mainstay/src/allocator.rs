@@ -13,10 +13,10 @@ use rustix::process::{Resource, getrlimit};
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;
 
-/// Like [`MiMalloc`], which takes the longer path for aligned blocks even if every block would do.
+/// Like [`MiMalloc`], but skips the slower aligned allocation when word alignment is enough.
 struct Allocator;
 
-// SAFETY: All blocks come from mimalloc, which aligns each to a word at least.
+// SAFETY: All blocks come from mimalloc, which aligns each block to at least a word.
 #[expect(unsafe_code, reason = "an allocator cannot do without it")]
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
@@ -71,7 +71,7 @@ unsafe extern "C" {
     safe fn mi_option_get(option: c_int) -> c_long;
     /// Has no effect if the environment sets the option.
     safe fn mi_option_set_default(option: c_int, value: c_long);
-    /// Without `force`, it respects the delay.
+    /// Without `force`, only memory whose purge delay has expired is returned.
     safe fn mi_collect(force: bool);
 }
 
@@ -89,8 +89,8 @@ pub fn return_memory_soon() {
     mi_option_set_default(PURGE_DELAY, PURGE_DELAY_MS);
 }
 
-/// Returns the memory whose delay has passed. The allocator itself only does that when more is freed, so an idle
-/// server would keep what its last burst has needed.
+/// Returns the memory whose purge delay has expired. The allocator itself only does that when more is freed, so an idle
+/// server would keep the memory from its last burst.
 pub(crate) fn return_memory() {
     mi_collect(false);
 }

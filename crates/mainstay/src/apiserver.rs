@@ -24,8 +24,7 @@ pub fn run(mut settings: Settings) -> Result<()> {
     settings.choose_controllers(&controllers.to_string_lossy()).map_err(anyhow::Error::msg)?;
     memory::use_small_pages();
     use_all_files();
-    // The tables are read while the store starts. If they are needed earlier, the reader waits for this
-    // thread.
+    // The tables are read while the store starts. Code that needs them sooner blocks until this thread has read them.
     std::thread::spawn(apiserver::read_tables);
     // Signals are caught from now on, so that a signal during startup is not lost.
     let stop = StopSignal::catch()?;
@@ -53,7 +52,7 @@ pub fn run(mut settings: Settings) -> Result<()> {
     Ok(())
 }
 
-/// Starts the store as a cluster with a single member. Only this process uses it, through a socket that only
+/// Starts the store as a cluster with a single member. Only this process uses the store, through a socket that only
 /// the owner may open: a client of the store could change everything that the API protects. Returns `None` if
 /// a signal arrived during the start.
 fn start_store(dir: &Path, stop: &StopSignal) -> Result<Option<(Running, Socket)>> {
@@ -72,8 +71,8 @@ struct Socket {
 }
 
 impl Socket {
-    /// The socket is in the data directory, which only its owner may enter. If that path is too long for a
-    /// socket, it is in a new temporary directory.
+    /// The socket is in the data directory, which only its owner may enter. If that path is too long for a socket, a
+    /// new temporary directory is used instead.
     fn new(data_dir: &Path) -> Result<Socket> {
         let private = |path: &Path| std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
         let make = |path: &Path| private(path).with_context(|| format!("creating {}", path.display()));
@@ -91,7 +90,7 @@ impl Socket {
 impl Drop for Socket {
     fn drop(&mut self) {
         if let Some(dir) = &self.dir {
-            // A remaining temporary directory is harmless.
+            // A leftover temporary directory is harmless.
             let _ = std::fs::remove_dir_all(dir);
         }
     }

@@ -1,4 +1,4 @@
-//! Selects the program and its command. Texts, streams and exit codes equal those of etcd
+//! Selects the program and its command. Messages, output streams and exit codes match etcd's
 //! (contract/semantics.md 11.8).
 
 use std::{
@@ -218,7 +218,7 @@ fn start(mut settings: config::Settings, run_server: RunServer) -> ExitCode {
     }
 }
 
-/// Logs why nothing can be started. Uses the configured log, or JSON on standard error if there is none.
+/// Logs why startup has failed. Uses the configured log, or JSON on standard error if there is none.
 fn fail(notices: &[Notice], log: Option<&config::Log>) -> ExitCode {
     let started = log.map_or_else(logging::start_default, logging::start);
     if let Err(error) = started.or_else(|_| logging::start_default()) {
@@ -276,7 +276,7 @@ fn go_arch(arch: &'static str) -> &'static str {
     }
 }
 
-/// Prints to standard output. Errors are ignored, because they only mean that it was closed.
+/// Prints to standard output. Errors are ignored, because they only mean that the stream was closed.
 fn print(text: &str) {
     let _ = io::stdout().write_all(text.as_bytes());
 }

@@ -66,7 +66,7 @@ pub fn run(flags: &Flags) -> Result<ExitCode> {
 /// Writes a line to standard output.
 ///
 /// # Errors
-/// Fails if that is not possible.
+/// Fails if the write fails.
 fn say(line: impl Display) -> io::Result<()> {
     writeln!(io::stdout(), "{line}")
 }

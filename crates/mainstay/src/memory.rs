@@ -5,8 +5,8 @@ use os::memory::LockError;
 use telemetry::log;
 
 /// Disables huge pages for this process, whatever the system's setting is. Long-lived data is scattered among
-/// short-lived data, so that a huge page is kept for a few bytes: after a million puts, the process used 140 MB instead
-/// of 115 MB, for 4 % less CPU time.
+/// short-lived data, so a few bytes can pin a whole huge page. After a million puts, huge pages saved 4 % of CPU time,
+/// but the process used 140 MB instead of 115 MB.
 pub(crate) fn use_small_pages() {
     if let Err(error) = os::memory::use_small_pages() {
         log!(Info, "the system uses huge pages, so this process may use more memory", "error" => error.to_string());
@@ -16,7 +16,7 @@ pub(crate) fn use_small_pages() {
 /// Prevents all memory of the process from being swapped out, now and later.
 ///
 /// # Errors
-/// Fails if the process may only lock a limited amount of memory, because it would later run out of it.
+/// Fails if the process may only lock a limited amount of memory, because it would later hit that limit.
 pub(crate) fn lock() -> Result<()> {
     match os::memory::lock() {
         Ok(()) => log!(Info, "memory is locked: none of it is swapped out"),

@@ -10,7 +10,7 @@ use telemetry::log;
 
 use crate::{allocator, demo, memory, signals::StopSignal, systemd};
 
-/// Runs a member until it exits or a signal arrives. The signal is then raised again with its default effect, so that
+/// Runs a member until it exits or a signal arrives. The signal is then raised again with its default action, so that
 /// the parent process sees it; PID 1 exits with 0 instead.
 ///
 /// # Errors
@@ -52,7 +52,7 @@ impl Host for Process {
     }
 }
 
-/// Raises the limit of open files and connections to the allowed maximum, like programs in Go do. With
+/// Raises the limit of open files and connections to the allowed maximum, as Go programs do. With
 /// systemd, that is half a million instead of 1,024.
 pub fn use_all_files() {
     if let Err(error) = os::process::use_all_files() {

@@ -17,7 +17,7 @@ use crate::allocator;
 
 /// Catches SIGINT and SIGTERM on a separate thread.
 pub(crate) struct StopSignal {
-    /// Is requested when a signal arrives.
+    /// The stop is requested when a signal arrives.
     pub(crate) stop: Stop,
     came: Arc<OnceLock<i32>>,
     handle: Handle,

@@ -342,7 +342,7 @@ fn custom_resources_can_be_created_changed_and_deleted() {
     let books = until(|| Some(api.get(BOOKS)).filter(|(code, _)| *code == 200));
     assert_eq!(books.1["items"], json!([]));
 
-    // A deleted object does not come back when a client applies a change to its UID.
+    // A deleted object does not come back when a client sends a server-side apply with the object's old UID.
     let mut gone = book(json!("Emma"));
     gone["metadata"]["uid"] = first["metadata"]["uid"].clone();
     gone["spec"] = json!({"title": "Emma"});
@@ -381,7 +381,7 @@ fn keeps_rights_apart(api: &Api, maps: &str) {
     assert_eq!(jane_sends("PATCH", &path, "apply-patch+yaml", &new), 403);
 }
 
-/// An update can keep the node port of a service. A new service can use it again after a deletion.
+/// An update can keep the node port of a service. Once the service is deleted, a new service can reuse the port.
 fn keeps_node_ports(api: &Api) {
     const SERVICES: &str = "/api/v1/namespaces/default/services";
     let service = |port: &Value| json!({"metadata": {"name": "web"}, "spec": {"type": "NodePort", "ports": [{"port": 80, "nodePort": port}]}});

@@ -141,7 +141,7 @@ async fn wait_for_leader(client: &Client) -> Result<()> {
     timeout(START_TIME, waiting).await.context("the members have not elected a leader in time")
 }
 
-/// The position of the leader, as far as a member knows it.
+/// The leader's position in the member list, if any member knows the leader.
 async fn leader(settings: &Settings, cluster: &Cluster) -> Option<usize> {
     for (at, url) in cluster.urls().iter().enumerate() {
         let brief = Settings { request_timeout: Some(Duration::from_millis(300)), ..settings.only(url) };
@@ -166,7 +166,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 struct Put {
     /// The duration; `None` if it has failed.
     took: Option<Duration>,
-    /// Whether it was repeated because a member or the leader was lost.
+    /// Whether the put was retried because a member or the leader was lost.
     again: bool,
 }
 
@@ -188,7 +188,7 @@ async fn put_all_the_time(client: Client, rate: u64, told: mpsc::Sender<Put>) {
     }
 }
 
-/// Repeats the put when a leader was lost. Writing the same value twice does no harm here.
+/// Retries the put when a leader was lost. Writing the same value twice does no harm here.
 async fn put_until_done(client: &Client, put: PutRequest) -> Put {
     let begun = Instant::now();
     let mut again = false;
@@ -206,7 +206,7 @@ async fn put_until_done(client: &Client, put: PutRequest) -> Put {
 #[derive(Default)]
 struct Tally {
     done: u64,
-    /// Number of puts that were repeated.
+    /// Number of puts that were retried.
     again: u64,
     failed: u64,
     slowest: Duration,
@@ -236,7 +236,7 @@ impl std::fmt::Display for Tally {
     }
 }
 
-/// Processes of this program.
+/// The members, each a child process that runs this binary.
 struct Cluster {
     program: PathBuf,
     members: Vec<Member>,
@@ -248,7 +248,7 @@ struct Member {
     /// The URL of the web page.
     page: String,
     child: Child,
-    /// The time when it was killed, until it is restarted.
+    /// When the member was killed; `None` once it has been restarted.
     died: Option<Instant>,
 }
 
@@ -257,7 +257,7 @@ impl Cluster {
         let program = std::env::current_exe().context("the path of this program is unknown")?;
         let free = free_addresses(3 * count)?;
         let (clients, others) = free.split_at(count);
-        // Browsers do not have the certificate. Like all others, these listeners are on the loopback
+        // Browsers do not have the certificate. Like all other listeners, the web page's listeners are on the loopback
         // interface.
         let (peers, pages) = others.split_at(count);
         let initial: Vec<_> =

@@ -148,7 +148,7 @@ fn namespaces_have_limits() {
     api.stop();
 }
 
-/// Each server creates as much as it may.
+/// Both servers create objects concurrently until the shared quota is used up.
 fn two_servers_keep_one_quota(api: &Api) {
     const FEW: &str = "/api/v1/namespaces/few";
     api.create("/api/v1/namespaces", &json!({"metadata": {"name": "few"}}));

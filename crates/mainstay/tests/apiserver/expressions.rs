@@ -1,4 +1,4 @@
-//! Tests validation rules in definitions, and admission policies.
+//! Tests validation rules in CRDs, and admission policies.
 
 use serde_json::{Value, json};
 

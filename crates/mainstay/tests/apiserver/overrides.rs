@@ -13,7 +13,7 @@ const SPACE: &str = "/api/v1/namespaces/a";
 
 /// A server whose store is used by the server under test, and the flag that selects this store.
 fn other_store() -> (Api, String) {
-    // Otherwise its controllers would collect the pods, whose owners it does not know.
+    // With the same prefix, this server would garbage-collect the pods, because it does not know their owners.
     let other = Api::with(&[], &["--etcd-prefix=/unused"]);
     let flag =
         format!("--etcd-servers-overrides=/events#unix://{0},/pods#unix://{0}", other.store().display());
@@ -70,7 +70,7 @@ fn quotas_watches_and_controllers_reach_into_another_store() {
 
 #[test]
 fn each_health_check_of_a_silent_store_has_its_own_timeout() {
-    // With the other timeout, the store's client would give up first, with a different message.
+    // If a check used the other check's timeout, the store's client would give up first, with a different message.
     for (health, ready, check) in [("1s", "1h", "etcd-override-0"), ("1h", "1s", "etcd-override-readiness-0")]
     {
         let (mut other, flag) = other_store();

@@ -44,7 +44,7 @@ fn a_cluster_passes_the_suite_of_stores() {
 fn lists_and_watches_are_the_same_with_and_without_the_cache() {
     let api = Api::with(&[], &["--watch-cache-sizes=secrets#0,configmaps#5"]);
     for path in [MAPS, SECRETS] {
-        // The large object is left to workers.
+        // The large object is handled by worker threads.
         for (name, bytes) in [("a", 1), ("b", 100_000), ("c", 1)] {
             let metadata =
                 json!({"name": name, "labels": {"in": "yes"}, "annotations": {"x": "x".repeat(bytes)}});
@@ -116,7 +116,7 @@ fn a_watch_does_not_prune_by_an_old_schema() {
     assert_eq!(events.next().unwrap(), "ADDED a");
     let change = json!({"spec": {"versions": versions(json!({"new": {"type": "string", "default": "y"}}))}});
     assert_eq!(api.merge(&format!("{DEFINITIONS}/tabs.example.com"), &change).0, 200);
-    // A list does not copy an object that the new schema changes.
+    // A list must apply the new schema to a stored object, rather than copy it unchanged.
     let listed = until(|| Some(api.get(TABS).1["items"][0].clone()).filter(|tab| tab["new"] == "y"));
     assert_eq!((listed.get("old"), &listed), (None, &api.get(&format!("{TABS}/a")).1));
     let second = api.create(TABS, &tab("b"));

@@ -1,5 +1,5 @@
-//! Every command that a message, a help page or the web page suggests must be accepted as it is printed. This
-//! finds them in the sources, and gives them to the real parsers. Nothing is run.
+//! Every command that a message, a help page or the web page suggests must be accepted as it is printed. This test
+//! finds the commands in the sources, and passes them to the real parsers. Nothing is run.
 
 use std::{
     fs,
@@ -158,7 +158,7 @@ fn words(command: &str) -> Vec<String> {
     words
 }
 
-/// Gives the words to the parser of their program.
+/// Passes the words to the parser of their program.
 fn check(words: &[String]) -> Result<(), String> {
     let texts: Vec<&str> = words.iter().map(String::as_str).collect();
     match texts[..] {
