@@ -207,7 +207,7 @@ pub(crate) fn certify(tls: &mut Tls, dir: &Path, user: &str) -> Result<bool, Str
 mod tests {
     use super::*;
 
-    /// The login of a command line with these variables.
+    /// The credentials that result from these arguments and environment variables.
     fn login(typed: &[&str], variables: &[(&str, &str)]) -> Option<(String, String)> {
         let words: Vec<String> = ["status"].iter().chain(typed).map(|word| (*word).to_owned()).collect();
         let call = crate::parse(&words).unwrap();

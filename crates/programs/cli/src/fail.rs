@@ -10,7 +10,7 @@ pub(crate) const MISUSED: u8 = 2;
 pub(crate) const UNHEALTHY: u8 = 3;
 /// Exit code for an undo that has skipped keys.
 pub(crate) const INCOMPLETE: u8 = 4;
-/// Exit code for a closed output pipe. Shells use the same one for programs that SIGPIPE has ended.
+/// Exit code for a closed output pipe. Shells report the same code for programs killed by SIGPIPE.
 pub(crate) const CLOSED_PIPE: u8 = 141;
 
 /// The result of a command.
@@ -68,7 +68,7 @@ impl Failed {
 impl From<Error> for Failed {
     fn from(error: Error) -> Failed {
         let text = match &error {
-            // The timeout of the server or that of this request has expired.
+            // Either the server's timeout or the request's deadline has expired.
             Error::Refused(status) if status.code() == Code::DeadlineExceeded => {
                 "no answer in time".to_owned()
             }

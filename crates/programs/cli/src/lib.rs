@@ -33,7 +33,7 @@ pub fn is_elsewhere(name: &str) -> bool {
     tree::PROGRAM.root.commands.iter().any(|command| command.name == name && command.alone)
 }
 
-/// The flags of such a command.
+/// Parses the flags of a command that the binary runs itself.
 ///
 /// # Errors
 /// The exit code, if the arguments only ask for help or are invalid. The help or error has already been printed.
@@ -74,7 +74,7 @@ pub fn usual_flags() -> Vec<(String, String)> {
 /// Parses the words after the name of the program, without running the command.
 ///
 /// # Errors
-/// Why they would be refused.
+/// The reason why the command line is invalid.
 pub fn check_words(words: &[String]) -> Result<(), String> {
     match tree::PROGRAM.parse(words) {
         Outcome::Failed(failure) => Err(failure.error),

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 pub enum Weight {
     /// Nothing needs to be done.
     Note,
-    /// A problem will follow.
+    /// This will become a problem.
     Warn,
     /// A problem exists.
     Fail,

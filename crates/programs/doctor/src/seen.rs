@@ -30,7 +30,7 @@ pub fn states(seen: &[Seen]) -> impl Iterator<Item = (&Seen, &pb::StatusResponse
     seen.iter().filter_map(|one| one.status.as_ref().ok().map(|status| (one, status)))
 }
 
-/// The number of voting members that answer and that must answer, and the leader.
+/// How many voting members answer, how many are needed for a quorum, and which member is the leader.
 #[expect(missing_docs, reason = "named above")]
 pub struct Quorum {
     pub answering: usize,

@@ -184,7 +184,7 @@ pub(crate) async fn prune(context: Context) -> Done {
 /// The objects that retention does not keep, and the confirmation prompt for removing them.
 fn by_retention(target: &Target, retention: Retention) -> Done<(Archive, Pruning, Option<String>)> {
     let mut archive = Archive::read(target)?;
-    // Until the changes themselves are removed, this removes nothing.
+    // `thin` only writes the states that replace old changes. The changes themselves are removed by the pruning.
     if archive.without_noted_damage().thin(retention, backup::clock())? > 0 {
         archive = Archive::read(target)?;
     }
@@ -195,7 +195,7 @@ fn by_retention(target: &Target, retention: Retention) -> Done<(Archive, Pruning
     Ok((archive, pruning, Some(plan).filter(|_| !names.is_empty())))
 }
 
-/// The same for what is damaged or lost.
+/// Like `by_retention`, for damaged or lost objects.
 fn accepting_loss(target: &Target) -> Done<(Archive, Pruning, Option<String>)> {
     let Inspection { coverage, archive } = answer::read_all(target)?;
     let archive = archive.filter(|_| ![Verdict::Empty, Verdict::Incomplete].contains(&coverage.verdict));

@@ -86,7 +86,7 @@ impl Load {
         pb::RangeRequest { key: key.into(), ..Default::default() }
     }
 
-    /// The transaction of Kubernetes: a put if the key still has this revision, and otherwise a get.
+    /// The transaction that Kubernetes uses for updates: a put if the key still has this revision, and otherwise a get.
     fn update(&self, key: Vec<u8>, revision: i64) -> pb::TxnRequest {
         let operation = |request| pb::RequestOp { request: Some(request) };
         let compare = pb::Compare {
@@ -329,7 +329,7 @@ mod tests {
                     while load.take() {
                         begun.set(begun.get() + 1);
                         tokio::task::yield_now().await;
-                        // The last worker fails, because its result is not the first one that is awaited.
+                        // Make the last worker fail, so that the failure is not the first result to be awaited.
                         if worker == 3 && begun.get() > 100 {
                             return Err(Failed::new("the disk is full"));
                         }

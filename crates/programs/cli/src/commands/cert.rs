@@ -1,4 +1,4 @@
-//! `cert`: manages a certificate authority in a folder, and signs certificates with it.
+//! `cert`: manages a certificate authority in a directory, and signs certificates with it.
 
 mod authority;
 pub(super) mod facts;
@@ -81,7 +81,7 @@ fn made(context: &Context, pair: &Pair, facts: &Facts, next: &str, exported: Opt
     )
 }
 
-/// Reads a new certificate.
+/// Parses a newly created certificate.
 fn read_back(der: &[u8]) -> Done<Facts> {
     Facts::of(der).ok_or_else(|| Failed::new("the new certificate cannot be read"))
 }
@@ -97,7 +97,7 @@ pub(crate) async fn init(context: Context) -> Done {
     made(&context, &pair, &read_back(certificate.der())?, &next, None)
 }
 
-/// The `--dir` flag for printed commands; empty for the default folder.
+/// The `--dir` flag for printed commands; empty for the default directory.
 fn dir_flag(context: &Context) -> String {
     if context.flags.changed(flag::DIR) {
         format!(" --dir {}", context.flags.get(flag::DIR))
@@ -265,14 +265,14 @@ pub(crate) async fn renew(context: Context) -> Done {
             }
         }
     }
-    // The authority comes first, because no certificate can be valid for longer.
+    // The authority comes first, because no certificate can outlive it.
     names.sort_by_key(|name| name != AUTHORITY);
     let mut rows = Vec::new();
     for name in names {
         let pair = folder.pair(&name)?;
         let facts = folder.facts(&pair.certificate)?;
         let (authority, old) = (Authority::open(&folder)?, folder.certificate(&pair.certificate)?);
-        // Folders such as those of kubeadm have certificates of several authorities.
+        // Some directories, such as kubeadm's, hold certificates from several authorities.
         if !authority.has_signed(&old) {
             let what = format!("{} is not signed by the authority in {folder}", pair.certificate.display());
             if context.args.is_empty() {

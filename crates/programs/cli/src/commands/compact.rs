@@ -1,4 +1,4 @@
-//! `compact`: removes old revisions, returns their space to the disk, and ends the alarm of a full database.
+//! `compact`: removes old revisions, returns their space to the disk, and clears the NOSPACE alarm.
 
 use std::time::Duration;
 
@@ -14,7 +14,8 @@ use crate::{
     output::{self, Row, size},
 };
 
-/// Maximum number of defragmentations of a member. One is repeated if the member was still removing old revisions.
+/// Maximum number of defragmentations of a member. A defragmentation is repeated if the member was still removing old
+/// revisions.
 const TRIES: usize = 20;
 /// Minimum free space in the file, in bytes, that is worth another defragmentation.
 const FREE_BYTES: i64 = 1 << 20;

@@ -28,7 +28,7 @@ use crate::{
     flag, output,
 };
 
-/// Time between the two copies of the metrics. Their difference shows the load.
+/// Time between the two scrapes of the metrics. Their difference shows the load.
 const METRICS_INTERVAL: Duration = Duration::from_secs(5);
 /// Timeout for a page of a member.
 const PAGE_PATIENCE: Duration = Duration::from_secs(30);
@@ -248,7 +248,7 @@ impl Veil {
         parts.join("/")
     }
 
-    /// Hashes all texts of the page `/mainstay/top` except names of methods. This also hides texts that newer
+    /// Hashes all strings on the page `/mainstay/top` except method names. This also hides strings that newer
     /// servers add.
     fn top(&self, top: Value) -> Value {
         self.hidden("", top)

@@ -36,7 +36,7 @@ pub(super) async fn found(context: &Context) -> Done<serde_json::Value> {
     Ok(doctor::document(examine(context).await?.0))
 }
 
-/// The findings, whether the backup that the members keep can be restored, and their keys.
+/// Returns the findings, whether the members' backup can be restored, and the members' encryption reports.
 async fn examine(context: &Context) -> Done<(Vec<Finding>, Option<Summary>, Vec<encrypted::Member>)> {
     let (seen, alarms) = look(context).await?;
     let client = context.connect().await?;

@@ -115,7 +115,7 @@ fn convert(context: &Context, encrypt: bool) -> Done {
 fn leftovers(data_dir: &Path, wal_dir: Option<&Path>) -> Vec<PathBuf> {
     let entries =
         |dir: &Path| std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
-    // The member's own notes are shorter than any database.
+    // The size check skips the member's marker files, which are smaller than any database.
     let may_have_data =
         |path: &PathBuf| path.metadata().is_ok_and(|about| about.is_dir() || about.len() > 4096);
     let is_own = |path: &PathBuf| {

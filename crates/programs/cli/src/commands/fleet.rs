@@ -1,8 +1,8 @@
 //! `fleet`: checks many clusters, including etcd clusters. Shows which clusters have problems, why, and what to do.
 //!
-//! [`file`] reads the list of clusters, [`look`] queries them, [`judge`] evaluates the answers, and [`page`]
-//! serves the result to browsers and Prometheus. Nothing is stored. While the page is served, it remembers
-//! when each problem began.
+//! [`file`] reads the list of clusters, [`look`] queries them, [`judge`] evaluates the answers, and [`page`] serves the
+//! result to browsers and Prometheus. Nothing is stored. While the page is served, the command remembers when each
+//! problem began.
 
 mod backups;
 pub(super) mod certificate;
@@ -38,7 +38,7 @@ struct Report {
     name: String,
     /// A summary in one line.
     state: String,
-    /// The worst first.
+    /// Sorted by severity, worst first.
     troubles: Vec<Trouble>,
     /// The members, as targets for Prometheus.
     targets: Vec<Target>,

@@ -204,7 +204,7 @@ async fn campaign(context: &Context, client: &Client, value: &str) -> Done {
     let election = tokio::select! {
         candidate = Election::campaign(&session, context.bytes(0), words::to_bytes(value)) => candidate?,
         () = interrupt.wait() => {
-            // The candidate may have been written already, and would win later.
+            // The candidate's key may have been written already. If it remained, it would win the election later.
             let _ = give_back(context.timeout(), session.close()).await;
             return Err(Failed::new("interrupted before the election was won"));
         }

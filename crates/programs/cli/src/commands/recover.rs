@@ -1,4 +1,4 @@
-//! `recover`: continues a cluster that has lost most of its members, with the data of a survivor.
+//! `recover`: revives a cluster that has lost most of its members, with the data of a survivor.
 
 mod first;
 mod judge;
@@ -110,7 +110,7 @@ fn row(survivor: &Survivor, chosen: bool) -> Row {
     let (term, index) = survivor.last();
     let mut fields = match serde_json::to_value(survivor) {
         Ok(Value::Object(fields)) => fields,
-        // A structure is always converted to an object.
+        // A struct always serializes to a JSON object.
         _ => serde_json::Map::new(),
     };
     fields.insert("chosen".to_owned(), json!(chosen));
@@ -241,8 +241,8 @@ async fn check_silence(context: &Context, survivor: &Survivor) -> Done<Option<Fa
     Ok(unclear)
 }
 
-/// Checks a cluster that answers at the address of an old member. `apply` keeps names and peer URLs, so if a member
-/// matches in both, this cluster has replaced the old cluster. Otherwise it only reuses the address.
+/// Checks a cluster that answers at the address of an old member. `apply` keeps names and peer URLs, so a cluster that
+/// has a member with the same name and URLs has replaced the old cluster. Any other cluster only reuses the address.
 async fn check_newer(client: &Client, member: &Peer, url: &str) -> Done {
     let list = client.member_list(pb::MemberListRequest { linearizable: false }).await;
     let is_same = |other: &pb::Member| other.name == member.name && other.peer_ur_ls == member.peer_urls;

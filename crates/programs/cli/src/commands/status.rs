@@ -35,7 +35,7 @@ pub(super) async fn look(context: &Context) -> Done<(Vec<Seen>, Vec<pb::AlarmMem
 pub(super) async fn members(client: &Client) -> Done<Vec<Seen>> {
     // A linearizable list would need a quorum, and users need this command most when there is none.
     let members = client.member_list(pb::MemberListRequest { linearizable: false }).await?.members;
-    // One login for all members: each costs the cluster a password hash and an entry in its log.
+    // One login for all members: each login costs the cluster a password hash and an entry in its log.
     let settings = Settings { token: client.token(), ..client.settings().clone() };
     let mut asked = JoinSet::new();
     for member in members {
@@ -63,12 +63,12 @@ async fn ask(member: pb::Member, settings: Settings) -> Seen {
     Seen { id: member.id, name: member.name, learner: member.is_learner, endpoint, status }
 }
 
-/// The state of a cluster. The worst comes last.
+/// The state of a cluster. The variants are ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum State {
     /// All members work.
     Healthy,
-    /// Everything works, but members are missing or do not agree on the leader, or the backup is not in order.
+    /// Everything works, but members are missing or do not agree on the leader, or the backup has a problem.
     Degraded,
     /// The database is full: only reads and deletes work.
     ReadOnly,

@@ -1,7 +1,7 @@
 //! `top`: shows the load of a cluster, and refreshes it.
 //!
 //! The state of members is read as by `status`, and their load from the page `/mainstay/top`. Members without
-//! that page, such as those of etcd, only provide counts. Their load is the difference between two reads of
+//! that page, such as etcd members, only provide counts. Their load is the difference between two reads of
 //! their metrics.
 
 mod keyboard;
@@ -40,9 +40,9 @@ const LOGIN_AGE_MAX: Duration = Duration::from_secs(60);
 /// The load of one member, or of several together, per second.
 #[derive(Clone, Debug, Default)]
 struct Busy {
-    /// By name.
+    /// Keyed by method name.
     methods: BTreeMap<String, Method>,
-    /// By prefix; `None` if the member does not report them, or not to this user.
+    /// Keyed by prefix; `None` if the member does not report prefixes, or hides them from this user.
     prefixes: Option<BTreeMap<Vec<u8>, Rate>>,
     clients: Option<BTreeMap<String, Rate>>,
     watchers: i64,
@@ -70,7 +70,7 @@ struct Rate {
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Method {
     rate: f64,
-    /// Total duration of its calls per second; 0 if unknown.
+    /// Seconds spent in calls of this method, per second; 0 if unknown.
     busy_seconds: f64,
     slowest_of_100: f64,
 }
@@ -320,7 +320,7 @@ fn read_slow(one: &Value) -> Option<Slow> {
     Some(Slow { client: one["client"].as_str()?.to_owned(), keys, behind: one["behind"].as_i64()? })
 }
 
-/// The number of finished calls by method, and the figures of watchers, from a page of metrics.
+/// The number of finished calls by method, and the watcher statistics, from a page of metrics.
 fn counts(page: &str) -> BTreeMap<String, f64> {
     let mut counts = BTreeMap::new();
     for line in page.lines().filter(|line| !line.starts_with('#')) {

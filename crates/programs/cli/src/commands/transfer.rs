@@ -191,7 +191,7 @@ fn json_error(error: &serde_json::Error, line: usize) -> String {
     format!("line {}: this is not JSON: {reason}", line + error.line().saturating_sub(1))
 }
 
-/// Adds the pairs of a document: an exported pair, a list of them, or a response that etcdctl has printed.
+/// Adds the pairs of a document: an exported pair, a list of pairs, or a response that etcdctl has printed.
 fn take(document: Value, all: &mut Vec<Wanted>) -> Result<(), String> {
     match document {
         Value::Array(documents) => documents.into_iter().try_for_each(|document| take(document, all)),

@@ -27,7 +27,7 @@ pub(in crate::commands) fn text(summary: &Summary, headline: &str) -> String {
     format!("{}\n{lines}", screen.paint(&screen.hang("", &shown(headline.as_bytes())), tone))
 }
 
-/// The answer for programs.
+/// The answer as JSON.
 pub(in crate::commands) fn document(summary: &Summary) -> Value {
     json!({
         "verdict": summary.verdict.name(),
@@ -39,7 +39,7 @@ pub(in crate::commands) fn document(summary: &Summary) -> Value {
     })
 }
 
-/// The same with each range, gap and damaged object.
+/// The answer as JSON, with each range, gap and damaged object.
 pub(super) fn full_document(coverage: &Coverage) -> Value {
     let time = |time: Option<Time>| time.map(|time| time.to_string());
     let range = |range: &backup::Range| {
@@ -113,7 +113,8 @@ fn tell_damage(coverage: &Coverage) {
     }
 }
 
-/// Reads everything, and records any damage in the backup, for the writer and for commands that read less.
+/// Reads the whole backup. Any damage is recorded there, so that the writer and commands that read only a part of the
+/// backup know about it.
 pub(super) fn read_all(target: &Target) -> Done<Inspection> {
     let (mut inspector, told) = (Inspector::new(target), ProgressPrinter::new());
     let progress = |name: &str, at: usize, all: usize| told.draw(&format!("{} of {all}: {name}", at + 1));
@@ -128,7 +129,7 @@ pub(super) fn read_all(target: &Target) -> Done<Inspection> {
     Ok(found)
 }
 
-/// Fails unless all that the backup claims can be restored.
+/// Fails unless everything that the backup claims to cover can be restored.
 pub(super) fn check_intact(context: &Context, coverage: &Coverage) -> Done {
     if coverage.is_intact() {
         return Ok(());

@@ -26,7 +26,7 @@ use crate::{
     output::{self, Row},
 };
 
-/// Time limit for the start and for each request. A member with a large database needs long for both.
+/// Timeout for startup and for each request. Both take a long time with a large database.
 const PATIENCE: Duration = Duration::from_secs(600);
 const PAUSE: Duration = Duration::from_millis(50);
 const NAME: &str = "drill";
@@ -43,7 +43,7 @@ struct Scratch {
 impl Drop for Scratch {
     fn drop(&mut self) {
         if let Some(member) = &mut self.member {
-            // The member may have ended by itself. Its files are not needed any more.
+            // The member may have exited by itself. Its files are not needed any more.
             let _ = member.kill();
             let _ = member.wait();
         }
@@ -93,7 +93,7 @@ pub(crate) async fn run(context: Context) -> Done {
     let mut scratch = scratch(&context)?;
     let shown = prove(&target, &key, &mut scratch).await;
     drop(scratch);
-    // A forgotten flag says nothing about the backup.
+    // A usage error, such as a missing flag, is not recorded as a failed drill.
     if shown.as_ref().is_err_and(|failed| failed.code == MISUSED) {
         return shown.map(drop);
     }
@@ -169,7 +169,7 @@ async fn prove(target: &Target, key: &DrillKey, scratch: &mut Scratch) -> Done<S
             keys: None,
         }
         .encrypted(key.source.as_ref())
-        // That says nothing about the backup.
+        // A problem with the key is a usage error, not a failed drill.
         .map_err(|failure| Failed::misused(failure.text))?,
     };
     let begun = Instant::now();

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 /// Timeout for the pages of a member. It is short because `status` must also work while members are down.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// Milliseconds after which the backup of a member of the first release counts as late.
+/// Lag in milliseconds above which a backup counts as late, for members that run Mainstay's first release.
 const LAG_MAX: u64 = 60_000;
 
 /// The answer of the cluster. `None` if no member that answers keeps a backup.
@@ -43,7 +43,7 @@ pub(in crate::commands) fn from_metrics(page: &Metrics, now: Time) -> Option<Mem
         let revision = page.value("mainstay_backup_newest_revision").map(|revision| revision as i64);
         return Some(MemberAnswer { writes, summary: Summary::brief(verdict, until, revision, now) });
     }
-    // The first release does not inspect its target, so the answers of other members take precedence.
+    // Mainstay's first release does not inspect the backup location, so the answers of other members take precedence.
     let safe = time("mainstay_backup_safe_timestamp_seconds");
     let has_failed = page.value("mainstay_backup_failures_total").is_some_and(|failures| failures > 0.0);
     let verdict = match safe {

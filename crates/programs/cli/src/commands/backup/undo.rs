@@ -21,7 +21,7 @@ const RESUME: &str = "the same command with --resume writes the rest";
 
 pub(crate) async fn run(context: Context) -> Done {
     let undo = settings(&context)?;
-    // A signal must not leave the database of the backup in the temporary directory.
+    // Signals are caught, so that the copy of the backup's database is removed from the temporary directory.
     let mut interrupt =
         Interrupt::new().map_err(|error| Failed::new(format!("signals cannot be caught: {error}")))?;
     let (client, mut changes) = tokio::select! {
@@ -39,7 +39,7 @@ pub(crate) async fn run(context: Context) -> Done {
             () = interrupt.wait() => Err(Failed::new("interrupted")),
         };
         drop(progress);
-        // The remedy of the error itself comes after this line.
+        // The error's own remedy is printed after this message.
         written.inspect_err(|_| output::tell(&format!("The undo is unfinished: {RESUME}.\n")))?;
     }
     let totals = changes.totals()?;
@@ -106,7 +106,8 @@ fn settings(context: &Context) -> Done<Undo> {
 async fn prepare(context: &Context, undo: &Undo) -> Done<(Client, Changes)> {
     let flags = &context.flags;
     let (client, is_dry) = (context.connect().await?, flags.get(flag::DRY_RUN));
-    // By now, "10m ago" may be after the mistake, so rerunning the command must not silently start over.
+    // By now, "10m ago" may refer to a time after the mistake being undone, so rerunning the command must not silently
+    // start over.
     if !is_dry && !flags.get(flag::RESUME) && undo.is_unfinished(&client).await? && !flags.get(flag::RESTART)
     {
         return Err(Failed::misused("an earlier undo of this prefix is unfinished")

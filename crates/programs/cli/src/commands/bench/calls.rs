@@ -31,7 +31,7 @@ pub(super) struct Caller {
 
 impl Caller {
     /// Opens `count` connections with the settings and credentials of `first`, rotating through its endpoints.
-    /// Endpoints that do not serve requests are skipped, unless that applies to all of them.
+    /// Endpoints that do not serve requests are skipped, unless none of them does.
     pub(super) async fn connect_all(first: &Client, load: &Load, count: usize) -> Done<Vec<Caller>> {
         let (mut endpoints, mut callers) = (first.settings().endpoints.clone(), Vec::new());
         while callers.len() < count {

@@ -13,7 +13,7 @@ use crate::{
 
 /// Above this CPU usage, in percent, requests have waited for this program rather than for the cluster.
 const OWN_SHARE_MAX: f64 = 80.0;
-/// Shorter runs are not judged, because the system counts CPU time in ticks.
+/// Shorter runs are not checked for this bottleneck, because the system counts CPU time in ticks.
 const JUDGED_FROM: Duration = Duration::from_millis(200);
 
 /// Measures a run.

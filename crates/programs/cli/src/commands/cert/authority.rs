@@ -54,7 +54,7 @@ pub(super) fn new_key() -> Done<KeyPair> {
 fn params(hosts: &[String], ends: i64) -> Done<CertificateParams> {
     let mut serial = [0; 16];
     SystemRandom::new().fill(&mut serial).map_err(|_| Failed::new("cannot get random numbers"))?;
-    // The number must be positive, and its encoding must not start with zeros.
+    // The serial number must be positive, and its encoding must not start with zeros.
     serial[0] = serial[0] & 0x7f | 0x40;
     // The first label may be a wildcard.
     let is_host = |host: &&String| ServerName::try_from(host.strip_prefix("*.").unwrap_or(host)).is_ok();
@@ -76,8 +76,8 @@ fn authority_params(name: DistinguishedName, ends: i64) -> Done<CertificateParam
     Ok(params)
 }
 
-/// The names and purposes of a certificate, for writing them again with the same bytes. They can include kinds that
-/// this command does not create, such as SPIFFE URIs.
+/// The names and purposes of a certificate, as extensions that reproduce them byte for byte. They can include kinds
+/// that this command does not create, such as SPIFFE URIs.
 fn names_and_purposes(certificate: &[u8]) -> Vec<CustomExtension> {
     let kinds: [(&[u8], &[u64]); 2] =
         [(ALTERNATIVE_NAMES, &[2, 5, 29, 17]), (EXTENDED_KEY_USAGE, &[2, 5, 29, 37])];
@@ -138,7 +138,7 @@ impl Authority {
         issuer_bytes(certificate) == subject_bytes(&self.certificate)
     }
 
-    /// Signs a certificate for a key. The certificate is not valid for longer than the authority.
+    /// Signs a certificate for a key. The certificate expires no later than the authority.
     ///
     /// # Errors
     /// When a host is invalid, or the authority has expired.
@@ -202,7 +202,7 @@ impl Authority {
     /// When the certificate cannot be created.
     pub(super) fn renewed(&self, ends: i64) -> Done<Certificate> {
         let mut params = authority_params(self.params.distinguished_name.clone(), ends)?;
-        // OpenSSL compares it with the identifier in the certificates that were signed before.
+        // The key identifier must not change: OpenSSL compares it with the one in previously signed certificates.
         params.key_identifier_method = self.params.key_identifier_method.clone();
         params.self_signed(self.issuer.key()).map_err(failed)
     }

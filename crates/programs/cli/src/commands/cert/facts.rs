@@ -69,7 +69,8 @@ pub(super) fn key_id(certificate: &[u8]) -> Option<&[u8]> {
     Some(element(Certificate::parse(certificate)?.extension(SUBJECT_KEY_ID)?)?.1)
 }
 
-/// The subject of a certificate, for writing it again with the same bytes. `None` if it has parts that are not supported.
+/// The subject of a certificate, in a form that reproduces it byte for byte. `None` if it has parts that are not
+/// supported.
 pub(super) fn subject(certificate: &[u8]) -> Option<DistinguishedName> {
     let name: Name = Any::new(Tag::Sequence, subject_bytes(certificate)?).ok()?.decode_as().ok()?;
     let mut subject = DistinguishedName::new();

@@ -91,7 +91,7 @@ fn content(name: &str, chain: &[impl AsRef<[u8]>], key: &EncryptedPrivateKeyInfo
 fn attributes(name: &str, certificate: &[u8]) -> der::Result<Attributes> {
     let attribute =
         |oid, value: Any| Ok::<_, der::Error>(Attribute { oid, values: SetOfVec::try_from([value])? });
-    // A name has 16 bits for each character here.
+    // The name is a BMP string, with 16 bits per character.
     let name: String = name.chars().map(|c| if c < '\u{ffff}' { c } else { '?' }).collect();
     let id = OctetString::new(digest::digest(&digest::SHA256, certificate).as_ref())?;
     SetOfVec::try_from([

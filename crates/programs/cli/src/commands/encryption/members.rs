@@ -16,7 +16,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// A member with its report, or the reason why there is none.
 #[derive(Clone, Debug)]
 pub(in crate::commands) struct Member {
-    /// Fit for a terminal.
+    /// Escaped, so that it is safe to print on a terminal.
     pub(in crate::commands) name: String,
     pub(in crate::commands) id: String,
     pub(in crate::commands) endpoint: String,
@@ -64,7 +64,7 @@ async fn report(settings: &Settings, place: &str) -> Result<Report, String> {
         Ok(text) => {
             serde_json::from_str(&text).map_err(|error| format!("its response is not valid: {error}"))
         }
-        // etcd and earlier releases have neither the page nor encryption.
+        // etcd and earlier Mainstay releases have neither the page nor encryption.
         Err(failed) if failed.reason == Some(Reason::PageNotFound) => Ok(Report::default()),
         Err(Failed { what, .. }) => {
             Err(format!("{what}; --http-endpoints names the addresses of --listen-client-http-urls"))

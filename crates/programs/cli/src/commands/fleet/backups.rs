@@ -38,7 +38,7 @@ const TAR: (usize, &[u8]) = (257, b"ustar");
 #[derive(Clone, Debug)]
 pub(super) struct Backups {
     target: Target,
-    /// It remembers what it has read, so that the page reads only new objects.
+    /// Caches its results, so that each refresh of the page reads only new objects.
     inspector: Arc<Mutex<Inspector>>,
 }
 
@@ -51,7 +51,7 @@ pub(super) enum Found {
 }
 
 impl Backups {
-    /// `full_age_max` is for a backup that consists of full backups alone.
+    /// `full_age_max` is the maximum age of the newest full backup, if there are only full backups.
     pub(super) fn new(target: Target, full_age_max: Option<Duration>) -> Backups {
         let millis = full_age_max.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
         Backups { inspector: Arc::new(Mutex::new(Inspector::new(&target).allowing(millis))), target }
@@ -74,7 +74,7 @@ impl Backups {
     }
 }
 
-/// Reads files on a thread of its own. A network file system may never answer, and the other clusters must not
+/// Reads files on a dedicated thread. A network file system may never answer, and the other clusters must not
 /// wait for it.
 async fn in_time<T: Send + 'static>(
     patience: Duration,
@@ -105,7 +105,7 @@ fn newest(directory: &Path, descends: bool) -> io::Result<Option<SystemTime>> {
             Ok(counts.then_some(time))
         });
         match written {
-            // Old backups are deleted at any time.
+            // Old backups may be deleted at any time.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             written => found = found.max(written?),
         }
@@ -113,7 +113,8 @@ fn newest(directory: &Path, descends: bool) -> io::Result<Option<SystemTime>> {
     Ok(found)
 }
 
-/// Whether a file begins like a database and is not shorter than its first page says, or is packed.
+/// Whether a file begins like a database and is not shorter than its first page says, or is compressed, encrypted or
+/// archived.
 fn is_snapshot(path: &Path, bytes: u64) -> io::Result<bool> {
     let mut head = Vec::new();
     File::open(path)?.take(512).read_to_end(&mut head)?;

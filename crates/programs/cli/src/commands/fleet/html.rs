@@ -9,7 +9,7 @@ use super::{
     judge::{Health, Trouble},
 };
 
-/// The page. The reports are from the time `checked`, and are renewed at this `interval`.
+/// The page. The reports were collected at `checked`, and are refreshed every `interval`.
 pub(super) fn page(reports: &[Report], checked: Time, interval: Duration) -> String {
     let mut sorted: Vec<&Report> = reports.iter().collect();
     sorted.sort_by_key(|report| Reverse(report.health()));

@@ -186,7 +186,7 @@ fn certificates(all: &[(String, i64)], now: i64, troubles: &mut Vec<Trouble>) {
     }
 }
 
-/// Whether its backup can be restored: the worse of what was found here, and what its members say.
+/// Whether its backup can be restored: the worse of this command's own result and the members' report.
 fn backup(look: &Look, troubles: &mut Vec<Trouble>) -> Option<Summary> {
     let mut headers =
         look.members.iter().flatten().filter_map(|one| one.status.as_ref().ok()?.header.as_ref());
@@ -248,7 +248,7 @@ impl Trouble {
     }
 }
 
-/// The targets for Prometheus: the members' client URLs, or the endpoints of the file if those are unknown.
+/// The targets for Prometheus: the members' client URLs, or the endpoints from the file if the URLs are unknown.
 fn targets(cluster: &Cluster, look: &Look) -> Vec<Target> {
     let members = look.members.iter().flatten().map(|one| one.endpoint.clone());
     let mut places: Vec<String> = members.filter(|endpoint| !endpoint.is_empty()).collect();

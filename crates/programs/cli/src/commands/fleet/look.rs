@@ -17,9 +17,9 @@ pub(super) struct Look {
     pub(super) alarms: Vec<pb::AlarmMember>,
     /// Members with the expiry times of their certificates, in seconds since 1970.
     pub(super) certificates: Vec<(String, i64)>,
-    /// What was found at the backup location in the file; `None` if the file gives no location.
+    /// The result of inspecting the backup location that the file names; `None` if the file gives no location.
     pub(super) backup: Option<Found>,
-    /// What the members say about the backup that they keep.
+    /// The members' report on the backup that they keep.
     pub(super) kept: Option<backup::Summary>,
 }
 

@@ -37,7 +37,7 @@ struct Latest {
     reports: Vec<Report>,
     /// When the check ended, in milliseconds since 1970.
     checked: u64,
-    /// By cluster and problem.
+    /// Keyed by cluster name and problem text.
     since: BTreeMap<(String, String), Instant>,
 }
 
@@ -138,7 +138,7 @@ fn routes(latest: &Arc<Mutex<Latest>>) -> Routes {
     routes
 }
 
-/// Whether a request to a loopback address has the name of another host. A malicious site can cause this by
+/// Whether a request to a loopback address names another host. A malicious site can cause this by
 /// DNS rebinding, to read a page that only this machine may see.
 fn is_misled(peer: &Peer, request: &Request<RequestBody>) -> bool {
     let is_loopback =

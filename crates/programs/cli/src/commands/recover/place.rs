@@ -16,7 +16,7 @@ use crate::{
     output::Row,
 };
 
-/// Maximum size of a file in bytes. A survivor takes a few hundred.
+/// Maximum size of a file in bytes. Each survivor takes a few hundred bytes.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// The survivors in a data directory or file, or a running member.

@@ -27,7 +27,7 @@ pub(super) async fn ask(settings: &Settings, seen: &[Seen]) -> Option<Vec<Value>
             serde_json::from_str::<Value>(&page).ok()
         });
     }
-    // A member that is cut off from the others knows only its own part.
+    // A member that is cut off from the others knows only some of the events.
     let page = asked.join_all().await.into_iter().flatten().max_by_key(|page| page["members"].as_u64())?;
     let mut events = page["events"].as_array()?.clone();
     for text in events.iter_mut().filter_map(|event| event.get_mut("text")) {

@@ -21,7 +21,7 @@ const VARIABLE: &str = "MAINSTAY_DRILL_KEY";
 pub(super) struct DrillKey {
     /// `None` for an unencrypted member.
     pub(super) source: Option<KeySource>,
-    /// The member's flags for it.
+    /// The flags that pass the key to the member.
     flags: Vec<String>,
     /// The value of [`VARIABLE`].
     random: Option<String>,
