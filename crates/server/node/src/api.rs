@@ -37,10 +37,10 @@ pub struct Caller {
     pub token: Option<String>,
     /// The claims of a verified signed token; `None` without one. Tokens are verified outside of the core.
     pub claims: Option<Claims>,
-    /// Common name of the verified client certificate, when client certificates are required. For work that
-    /// continues in a user's name after the call, the user of a token that was valid during the call.
+    /// Common name of the verified client certificate, when client certificates are required. If work continues on a
+    /// user's behalf after the call, this field holds the user whose token was valid during the call.
     pub common_name: Option<String>,
-    /// Whether the certificate is that of a member, which has the permissions of root. A token takes precedence.
+    /// Whether the certificate belongs to a member, which has the permissions of root. A token takes precedence.
     pub is_member: bool,
     /// `host:port` of the client. Only set on watch streams, for logs.
     pub remote: Option<String>,
@@ -64,7 +64,7 @@ impl Claims {
     }
 }
 
-/// A caller as the core handles it: `None` without credentials, as most are. This keeps calls small.
+/// The core's form of a caller: `None` without credentials, which is the common case. This keeps calls small.
 pub(crate) type MaybeCaller = Option<Box<Caller>>;
 
 impl Caller {

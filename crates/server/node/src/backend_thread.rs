@@ -33,8 +33,8 @@ pub(crate) const DEFRAG_PAGES_PER_STEP: u64 = 256;
 /// How long the thread works before it pauses to let waiting requests be served. On a machine with few CPUs, they
 /// would otherwise wait until the whole batch is applied.
 const SHORT_TURN: Duration = Duration::from_micros(100);
-/// The same for a batch that has taken longer than [`LATE`]. With shorter turns, the backend would fall behind
-/// under full load, and its queue would take memory.
+/// The longer work period for a batch that has taken longer than [`LATE`]. With shorter turns, the backend would fall
+/// behind under full load, and its queue would take memory.
 const LONG_TURN: Duration = Duration::from_millis(2);
 const LATE: Duration = Duration::from_millis(30);
 /// Operations between two checks of the clock.
@@ -47,9 +47,8 @@ const OPS_AHEAD: usize = 8;
 pub(crate) enum BackendJob {
     /// Apply `ops` and commit them as one transaction.
     Commit { ops: Vec<Write>, batch: u64 },
-    /// Move some pages towards the beginning of the file, and shorten the file if possible. The core requests
-    /// one step after the other, so that commits can run in between and the core's own snapshot does not keep
-    /// old pages.
+    /// Move some pages towards the beginning of the file, and shorten the file if possible. The core requests one step
+    /// after the other, so that commits can run in between and the core's own snapshot does not pin old pages.
     Defragment,
     /// Rewrite some pages with the current data key. The core requests these steps one at a time, as for
     /// defragmentation.
@@ -182,8 +181,8 @@ impl BackendThread {
         let moved = Instant::now();
         self.db.commit()?;
         let m = metrics();
-        // Metrics with bbolt's names. Here, pages are split when rows are added, and moved when there is room
-        // before them.
+        // Metrics with bbolt's names. "Spill" measures applying the batch, which splits pages. "Rebalance" measures
+        // moving pages into free space earlier in the file.
         m.debugging_disk_backend_commit_spill_duration_seconds.observe((applied - begun).as_secs_f64());
         m.debugging_disk_backend_commit_rebalance_duration_seconds.observe((moved - applied).as_secs_f64());
         m.debugging_disk_backend_commit_write_duration_seconds.observe(moved.elapsed().as_secs_f64());

@@ -80,8 +80,8 @@ pub enum BootError {
     /// The write-ahead log is unusable.
     #[error(transparent)]
     Wal(WalError),
-    /// The keys of an encrypted directory are not at hand, or keys were given for a clear one. This is never
-    /// damage.
+    /// The keys of an encrypted directory are unavailable, or keys were given for an unencrypted directory. This error
+    /// never indicates damage.
     #[error(transparent)]
     Keys(#[from] KeyError),
     /// The backend file is unusable.
@@ -104,16 +104,16 @@ pub enum BootError {
     /// The log and the database do not belong together.
     #[error("{0}")]
     Mismatch(String),
-    /// The log is lost, and with it votes and entries that it confirmed. This member cannot continue with its
-    /// id.
+    /// The log is lost, along with the member's votes and the entries that it acknowledged. This member cannot continue
+    /// with its id.
     #[error("{0}")]
     LogLost(String),
-    /// The flags describe a new cluster, but another one runs at its addresses.
+    /// The flags describe a new cluster, but another cluster runs at its addresses.
     #[error("{text}")]
     OtherCluster {
         /// The reason, and a remedy.
         text: String,
-        /// Whether that cluster has a member at the peer URLs of this one.
+        /// Whether that cluster has a member at this member's peer URLs.
         is_listed: bool,
     },
     /// The flags describe a new cluster, and [`Config::may_found`] is not set.
@@ -199,8 +199,8 @@ impl BootError {
         }
     }
 
-    /// Whether a replacement makes the member usable again, provided that the others have a quorum and list
-    /// it.
+    /// Whether a replacement makes the member usable again, provided that the other members have a quorum and still
+    /// list this member.
     pub fn needs_replacement(&self) -> bool {
         self.has_lost_log()
             || matches!(
@@ -239,7 +239,7 @@ impl RunningMember {
     /// Whether it has stopped by itself; [`RunningMember::stop`] returns the reason.
     pub fn has_ended(&self) -> bool {
         let has_ended = self.core.as_ref().is_none_or(JoinHandle::is_finished);
-        // `is_finished` orders no memory, and callers then read from the summary why the core has ended.
+        // `is_finished` gives no memory ordering, but callers go on to read the core's exit reason from the summary.
         std::sync::atomic::fence(std::sync::atomic::Ordering::Acquire);
         has_ended
     }
@@ -253,9 +253,9 @@ impl RunningMember {
         self.end(Input::Stop)
     }
 
-    /// Ends the member as if its process was killed: the others are not told, and the next start applies the log again.
+    /// Stops the member as if its process were killed: peers are not notified, and the next start replays the log.
     pub fn kill(self) {
-        // The result says that it was killed.
+        // The result only reports the kill.
         let _ = self.end(Input::Kill);
     }
 
@@ -346,7 +346,7 @@ struct Opened {
     start: SnapshotRecord,
     hard_state: HardState,
     entries: Vec<Entry>,
-    /// The members of the running cluster that this one joins.
+    /// The members of the running cluster that this member joins.
     joined: Vec<PeerAddress>,
 }
 
@@ -364,7 +364,7 @@ fn open(config: &Config, disk: &Arc<dyn Disk>, has_peers: HasPeers) -> Result<Op
         keys::save_or_adopt(config, &**disk)?;
         let begun = Instant::now();
         let db = open_backend(config, disk)?;
-        // The lock may have been held by a conversion.
+        // Check again: a conversion may have held the lock, and changed the directory meanwhile.
         keys::check(config, &**disk)?;
         convert::remove_unfinished(config, &**disk)?;
         // While the lock is held, no other process can create a log.
@@ -382,7 +382,8 @@ fn open(config: &Config, disk: &Arc<dyn Disk>, has_peers: HasPeers) -> Result<Op
     if has_log {
         judge::check_not_restored(config, &**disk, state.applied())?;
         let is_locked = |error: &WalError| matches!(error, WalError::Locked { .. });
-        // The log starts at the newest snapshot, unless the power failed between the file and its record.
+        // The log starts at the newest snapshot, unless the power failed between writing the `.snap` file and its WAL
+        // record.
         let newest = snap::list(&**disk, &config.snap_dir()).map_err(unlisted)?.first().copied();
         let start = newest.map_or(0, |name| name.index);
         let open = || Wal::open_from(Arc::clone(disk), &config.wal_dir(), options.clone(), start);
@@ -548,7 +549,7 @@ fn resume(
     let applied = state.applied();
     judge::check_pair(config, &**disk, DbFacts::of(&state), &recovered)?;
     outgrown::check(config, &state, &recovered)?;
-    // The log needs no other received database, and their messages were lost with the last run.
+    // The log needs no other received database, and the raft messages that came with them were lost with the last run.
     received::remove_below(&config.snap_dir(), &**disk, u64::MAX)?;
     membership::warn_of_v2_keys(config, &**disk, state.storage_version(), &recovered);
     let Recovered { metadata, start, hard_state, mut entries, .. } = recovered;
@@ -620,7 +621,7 @@ fn assemble(
             if state.applied() == index {
                 return Ok((db, state));
             }
-            // Raft continues after `index`, but a start would continue from the stored state.
+            // Raft continues after `index`, but a restart would continue from the stored state.
             let held = state.applied();
             Err(format!(
                 "the database that the leader sent for index {index} holds the log up to index {held}; restart the member"
@@ -633,7 +634,7 @@ fn assemble(
         SnapshotBase { meta, membership: state.membership() }
     };
     space.serve(&inbox, wal.preparer());
-    // Before the first request, because the disk may be full.
+    // Check the free space before the first request, because the disk may be full.
     space.look();
     let summary = Arc::new(Summary::new(member_id, cluster_id, config.name.clone(), config.release));
     let handle = NodeHandle::new(Arc::clone(&inbox), Arc::clone(&summary));

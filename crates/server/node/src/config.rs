@@ -38,7 +38,7 @@ pub struct Config {
     pub defragment_from_bytes: Option<u64>,
     /// Refuse changes of membership that could lose the quorum.
     pub strict_reconfig_check: bool,
-    /// Ask the other members before a campaign whether it could succeed.
+    /// Before campaigning, ask the other members whether the campaign could succeed.
     pub pre_vote: bool,
     /// Shorten the first election timeout once the other members can be reached, so that the first leader is
     /// elected sooner.
@@ -81,7 +81,7 @@ pub struct Config {
     pub request_bytes_max: usize,
     /// Bytes of proposals that may wait for the log. A stalled disk must not fill the memory.
     pub log_queue_bytes_max: u64,
-    /// How much work the core does at a time for large requests, and the memory of sorted lists.
+    /// How much work the core does at a time for large requests, and the memory limit for sorted lists.
     pub work_limits: state::Limits,
     /// Rows that a compaction removes in each step.
     pub compaction_batch_limit: usize,
@@ -101,20 +101,20 @@ pub struct Config {
     pub learners_max: usize,
     /// The type of tokens that clients use.
     pub tokens: TokenKind,
-    /// End open watches when their clients lose the permission to read the watched keys.
+    /// Cancel open watches when their clients lose the permission to read the watched keys.
     pub end_revoked_watches: bool,
     /// Log a warning about entries that take longer than this to apply.
     pub warning_apply: Duration,
     /// Size of the backend's page cache, in bytes.
     pub backend_cache_bytes: usize,
-    /// Size of the reserve file for a full disk, in bytes. Requests that need space are refused when less
-    /// than half of this is free on the disk, and accepted again when all of it is free. 0 disables both.
+    /// Size of the reserve file for a full disk, in bytes. Requests that need space are refused when the disk's free
+    /// space falls below half this size, and accepted again when it reaches this size. 0 disables both.
     pub reserve_bytes: u64,
     /// Whether a second thread decrypts the database while its keys are indexed, if a CPU is available.
     pub decrypts_ahead: bool,
     /// Feature gates for the metrics: name, stage, whether it is enabled.
     pub features: Vec<(String, String, bool)>,
-    /// Source of lost data during the start. Without one, a damaged member does not start.
+    /// The source from which lost data is fetched at startup. Without one, a damaged member does not start.
     pub donors: Option<Arc<dyn Donors>>,
     /// If set, startup waits while another process has the database open, until this becomes `true`. With `None`,
     /// startup fails at once.

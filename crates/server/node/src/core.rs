@@ -191,7 +191,7 @@ impl Core {
         self.meters.count(self.state.counts(), self.watches.hub.events_total());
         self.outbox.flush();
         if self.large_reads.go_on() {
-            // After the answers of this turn were sent, because they do not depend on it.
+            // Large reads continue after this turn's answers are sent, because those answers do not depend on them.
             self.step_large_reads();
             self.outbox.flush();
         }
@@ -346,7 +346,7 @@ impl Core {
     /// Runs the reads whose index is applied, then begins the next round if more are waiting.
     fn serve_reads(&mut self) {
         if self.can_apply_on() {
-            // Applying the entry may take longer than the TTL of the leases.
+            // Renewals are served first, because the partly applied entry may take longer than the leases' TTL.
             for PendingRead { reply_to, caller, read, .. } in self.barrier.take_renewals() {
                 if matches!(&read, Read::LeaseKeepAlive(renew) if leases::needs_entries(renew, &self.state, &self.local))
                 {

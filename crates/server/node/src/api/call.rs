@@ -54,14 +54,14 @@ auth_calls! {
 pub struct Credentials {
     /// The stored bcrypt hash.
     pub hash: Bytes,
-    /// The auth revision when it was read.
+    /// The auth revision at which the hash was read.
     pub auth_revision: u64,
 }
 
 /// A login whose password has been verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Login {
-    /// Its name.
+    /// The user's name.
     pub user: String,
     /// The random part of a simple token; unique. Empty when tokens are signed.
     pub token_prefix: String,
@@ -114,7 +114,7 @@ macro_rules! calls {
                     caller: Caller,
                     request: $request,
                 ) -> impl Future<Output = Result<$reply, Error>> + use<> {
-                    // Sent at once. Otherwise the future would contain the request, and copy it.
+                    // Sent immediately. Otherwise the request would be stored in the future, and copied with it.
                     self.call(caller, Request::$variant(request)).map(|reply| match reply {
                         Reply::$variant(reply) => reply,
                         other => unreachable!("the core answered {} with {other:?}", stringify!($method)),

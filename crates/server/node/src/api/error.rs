@@ -23,7 +23,7 @@ pub enum Error {
     /// Like `SortTooLarge`, for a range in a transaction that has taken effect.
     #[error("the transaction was applied, but its reply is not sent: {}", Error::SortTooLarge)]
     AppliedButSortTooLarge,
-    /// The puts of a transaction would write too much with `ignore_value`.
+    /// The puts of a transaction would rewrite too many bytes of existing values with `ignore_value`.
     #[error("the values kept with ignore_value exceed {bytes_max} bytes; split the transaction")]
     KeptValuesTooLarge {
         /// The limit.

@@ -20,7 +20,7 @@ use crate::{
     release::Release,
 };
 
-/// Facts and figures that every thread may read at any time without asking the core.
+/// Status and statistics that every thread may read at any time without asking the core.
 #[derive(Debug, Default)]
 pub struct Summary {
     /// Fixed at start.
@@ -108,7 +108,7 @@ impl Summary {
         self.auth_enabled.load(Ordering::Relaxed)
     }
 
-    /// How long the disk has been writing to the log, once that exceeds an election timeout.
+    /// How long the current log write has been pending, if that is longer than an election timeout.
     pub fn disk_stalled(&self) -> Option<Duration> {
         let millis = self.disk_stalled.load(Ordering::Relaxed);
         (millis > 0).then(|| Duration::from_millis(millis))
@@ -119,7 +119,7 @@ impl Summary {
         &self.outages
     }
 
-    /// What has happened recently.
+    /// The recent events.
     pub fn events(&self) -> &Events {
         &self.events
     }
@@ -144,7 +144,7 @@ impl Summary {
         self.texts().alarms.clone()
     }
 
-    /// Watchers that catch up, the one furthest behind first; the first 20 of them.
+    /// Up to 20 watchers that are catching up, starting with the one furthest behind.
     pub fn slow_watchers(&self) -> Vec<SlowWatcher> {
         self.texts().slow_watchers.clone()
     }
@@ -217,7 +217,7 @@ impl Summary {
 pub struct NodeHandle {
     pub(crate) inbox: Arc<Inbox<Input>>,
     pub(crate) summary: Arc<Summary>,
-    /// The last number of a port or a watch stream.
+    /// The last id assigned to a port or a watch stream.
     last_number: Arc<AtomicU64>,
 }
 
@@ -233,8 +233,8 @@ impl NodeHandle {
 
     /// Passes messages and events of the network to the core. Returns `false` when the member has stopped.
     ///
-    /// The transport limits the number of messages in transit: it passes one batch per connection at a time.
-    /// While the core is idle, the calling thread does its work for a small batch, so it needs a stack of
+    /// The transport limits the number of messages in transit: it passes one batch per connection at a time. While the
+    /// core is idle, the calling thread runs the core's turn for a small batch, so that thread needs a stack of
     /// [`proto::STACK_BYTES`].
     pub fn peer_input(&self, input: PeerInput) -> bool {
         let is_small = matches!(&input, PeerInput::Batch(messages, _)
@@ -243,21 +243,20 @@ impl NodeHandle {
         self.inbox.send_one(Input::Peer(input), if_asleep).is_ok()
     }
 
-    /// Reports that, according to another member, this one was removed from the cluster permanently. It then
-    /// stops.
+    /// Reports that, according to a peer, this member was removed from the cluster permanently. The member then stops.
     pub fn removed(&self) {
-        // Fails when it has stopped already.
+        // Fails if the member has already stopped.
         let _ = self.inbox.send(Input::Removed);
     }
 
-    /// Blocks the core thread in sending to `gate`, until the receiver is dropped. This is for tests, in which it stands
-    /// for a frozen process.
+    /// Blocks the core thread on a send to `gate`, until the receiver is dropped. Tests use this to simulate a frozen
+    /// process.
     pub fn pause(&self, gate: std::sync::mpsc::SyncSender<()>) {
-        // Fails when it has stopped already, which drops the gate.
+        // Fails if the member has already stopped. `gate` is then dropped.
         let _ = self.inbox.send(Input::Pause(gate));
     }
 
-    /// Figures that can be read without asking the core.
+    /// Status and statistics that can be read without asking the core.
     pub fn summary(&self) -> Arc<Summary> {
         Arc::clone(&self.summary)
     }

@@ -8,7 +8,7 @@ pub enum Outage {
     /// It has had no leader for longer than an election takes.
     #[error("it has no leader")]
     NoLeader,
-    /// Its disk has not finished a write of the log for as long. It still serves what it can from memory.
+    /// A log write has been pending for longer than an election takes. The member still serves what it can from memory.
     #[error("its disk is stalled")]
     StalledDisk,
 }

@@ -58,7 +58,7 @@ pub(crate) struct ReplyTo {
     pub(crate) slot: SlotId,
 }
 
-/// Prefetch distance: the number of letters delivered during one load from memory.
+/// Prefetch distance: how many messages are delivered in the time of one memory load.
 const LETTERS_AHEAD: usize = 4;
 
 type Answer = Result<Reply, Error>;
@@ -95,7 +95,7 @@ impl Slots {
         SlotId { index, generation: slot.generation }
     }
 
-    /// Prefetches what upcoming `letters` will need into the CPU cache: first the slot, later its waker.
+    /// Prefetches data for upcoming `letters` into the CPU cache: first the slot, and later the slot's waker.
     fn prefetch(&self, letters: &[Letter]) {
         let slot = |ahead: usize| match letters.get(ahead)? {
             Letter::Reply(id, _) => self.slots.get(id.index as usize),
@@ -179,7 +179,7 @@ impl Shared {
         self.post_report(input);
     }
 
-    /// Like [`Shared::post`], but does not wake the core, which handles the input before its next work.
+    /// Like [`Shared::post`], but does not wake the core, which handles the input when it next runs.
     pub(super) fn post_report(&self, input: Input) {
         self.outgoing.borrow_mut().push(input);
         let (driver, waits) = &mut *self.driver.borrow_mut();
@@ -200,7 +200,7 @@ impl Shared {
     }
 
     /// Handles an answer whose caller is gone. The core keeps the remaining rows of a large range, which
-    /// block compaction, so it should be informed at once.
+    /// block compaction, so the core must be told immediately.
     fn abandon(&self, answer: Answer) {
         let rest = match answer {
             Ok(Reply::Range(RangeParts { rest, .. })) => rest.map(|(id, _)| id),
@@ -231,7 +231,7 @@ fn next_number(last: &AtomicU64) -> u64 {
 }
 
 /// The connection of one network thread to the core. Cheap to clone, bound to its thread. Calls are sent in the
-/// order in which they are made, not in which their futures are polled.
+/// order in which they are made, not the order in which their futures are polled.
 #[derive(Clone)]
 pub struct Port {
     pub(super) shared: Rc<Shared>,

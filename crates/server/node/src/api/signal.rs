@@ -23,7 +23,7 @@ impl<T: Copy + PartialEq> Signal<T> {
     }
 
     /// Waits until the value differs from `seen`, and returns it. The waiting task is remembered until the next
-    /// change, so this is for a few tasks that last, not for each call.
+    /// change, so this is for a few long-lived tasks, not for each call.
     pub async fn changed(&self, seen: T) -> T {
         poll_fn(|context| {
             let mut current = self.lock();

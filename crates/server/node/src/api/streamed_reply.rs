@@ -57,7 +57,7 @@ pub(crate) struct Outline {
     pub(crate) reply: Reply,
     /// Sorted by operation.
     pub(crate) missing: Vec<MissingRows>,
-    /// The source of all `rest_bytes`, in order.
+    /// The range that supplies the remaining rows (`rest_bytes`) of all operations, in order.
     pub(crate) rest: Option<RangeId>,
 }
 
@@ -67,7 +67,7 @@ pub(crate) struct MissingRows {
     /// See [`state::Unread::into_answers`].
     pub(crate) operation: u32,
     pub(crate) rows: RangeRows,
-    /// The size of further rows in the message.
+    /// The encoded size of the rows that follow `rows`.
     pub(crate) rest_bytes: u64,
     pub(crate) more: bool,
     pub(crate) count: i64,
@@ -78,7 +78,7 @@ pub struct StreamedReply {
     /// The encoded fields before the operations or the rows.
     head: Bytes,
     len: usize,
-    /// What was not sent yet.
+    /// The parts that have not been sent yet.
     parts: VecDeque<Part>,
     rest: Option<RemainingRows>,
     port: Port,
@@ -165,7 +165,7 @@ impl StreamedReply {
     }
 }
 
-/// Turns a reply into parts. Its methods return the length of their message.
+/// Turns a reply into parts. Each method returns the length of the message that it encoded.
 struct Encoder {
     parts: Vec<Part>,
     missing: Peekable<IntoIter<MissingRows>>,

@@ -27,7 +27,7 @@ const BUFFER_BYTES: usize = 16 << 10;
 /// Further room for the name and the auth revision of a user. With a longer name, the core copies the entry.
 const USER_BYTES: usize = 50;
 
-/// An encoded entry without its header, and what the core must know about it.
+/// An encoded entry without its header, with the metadata that the core needs.
 #[derive(Debug)]
 pub(crate) struct Draft {
     entry: BytesMut,
@@ -148,7 +148,7 @@ impl Port {
         self.put_encoded(caller, &put.into())
     }
 
-    /// Like [`Port::put`]. The answer does not need the request any more.
+    /// Like [`Port::put`]. The returned future does not borrow the request.
     pub fn put_encoded(
         &self,
         caller: Caller,

@@ -24,7 +24,7 @@ pub(crate) struct Reencryptor {
     disk: Arc<dyn Disk>,
     snap_dir: PathBuf,
     gauge: Gauge,
-    /// Whether a batch has found work since the last requested step.
+    /// Whether a batch has found pages to rewrite since the core last requested a step.
     batches_help: bool,
 }
 
@@ -42,7 +42,7 @@ impl Reencryptor {
         Ok(())
     }
 
-    /// Rewrites and commits some old pages, unless batches do that.
+    /// Rewrites and commits some old pages, unless client batches are already rewriting them.
     pub(super) fn step(&mut self, db: &mut Db) -> Result<Reencryption, BoltError> {
         if std::mem::take(&mut self.batches_help) || !self.may_run() {
             return Ok(Reencryption::Waits);
@@ -60,7 +60,7 @@ impl Reencryptor {
             && self.gauge.level() == Level::Ample
     }
 
-    /// Whether a leader's database, which may have old keys, can still replace this one.
+    /// Whether a leader's database, which may have old keys, can still replace the current database.
     fn has_received(&self) -> bool {
         let Ok(entries) = self.disk.list(&self.snap_dir) else { return true };
         entries.iter().any(|entry| !entry.is_dir && received::is_received(&entry.name))

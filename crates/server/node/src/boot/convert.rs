@@ -1,8 +1,8 @@
-//! Converts a directory that is not in use between etcd's format and the encrypted one.
+//! Converts a directory that is not in use between etcd's format and the encrypted format.
 //!
-//! A new database and a new log are built beside the old ones, and verified. Until then the directory is
-//! unchanged. Then a note records the decision, and the new files replace the old ones in steps that can be
-//! repeated. While the note exists no member starts, and another conversion completes these steps first.
+//! A new database and a new log are built beside the old ones, and verified. Until then the directory is unchanged.
+//! Then a marker file (the note) commits the conversion, and the new files replace the old ones in idempotent steps.
+//! While the note exists, no member starts, and another conversion completes these steps first.
 
 use std::{
     io,
@@ -31,7 +31,7 @@ const STAGING: &str = "converted.tmp";
 /// Size of each copied chunk, in bytes.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// What a conversion has done.
+/// The outcome of a conversion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Conversion {
     /// It has converted the directory.
@@ -86,7 +86,7 @@ pub fn disable_encryption(
     }
 }
 
-/// Refuses a directory whose conversion is decided but not finished.
+/// Refuses a directory whose conversion is committed but not finished.
 pub(super) fn check_finished(config: &Config, disk: &dyn Disk) -> Result<(), BootError> {
     match Note::read(config, disk)? {
         Some(note) => {
@@ -96,7 +96,7 @@ pub(super) fn check_finished(config: &Config, disk: &dyn Disk) -> Result<(), Boo
     }
 }
 
-/// Removes the files of a conversion that was not decided. They may be a plaintext copy of encrypted data.
+/// Removes the files of a conversion that was not committed. They may be a plaintext copy of encrypted data.
 pub(super) fn remove_unfinished(config: &Config, disk: &dyn Disk) -> Result<(), BootError> {
     for dir in [config.member_dir(), config.wal_dir()] {
         let staging = dir.join(STAGING);
@@ -165,12 +165,12 @@ fn lock_and_resume(config: &Config, disk: &dyn Disk) -> Result<(Vec<Arc<dyn File
 /// `from` and `to` are the same disk, one of them with keys.
 fn convert(config: &Config, from: &Arc<dyn Disk>, to: &Arc<dyn Disk>) -> Result<Conversion, BootError> {
     if let Err(error) = build(config, from, to) {
-        // The disk may be full. If this fails too, the next start removes them.
+        // The disk may be full. If this fails too, the next start removes the staged files.
         let _ = remove_unfinished(config, &**from);
         return Err(error);
     }
     let note = Note { encrypts: to.keys().is_some(), is_old_log_removed: false };
-    // Other programs do not recognize the note.
+    // Other programs do not recognize the note, so the WAL directory gets a guard too.
     wal::set_guard(&**to, &config.wal_dir(), true)?;
     note.write(config, &**to)?;
     replace_files(config, &**to, note)?;
@@ -257,7 +257,7 @@ fn replace_files(config: &Config, disk: &dyn Disk, note: Note) -> Result<Option<
         Note { is_old_log_removed: true, ..note }.write(config, disk)?;
     }
     let (staged, mut lock) = (staged_db(config), None);
-    // The database is moved last, so everything else is in place if it is gone.
+    // The database is moved last, so everything else is in place once the staged database is gone.
     if disk.exists(&staged).map_err(at(&staged))? {
         let staged_log = log.join(STAGING);
         for entry in disk.list(&staged_log).map_err(at(&staged_log))? {

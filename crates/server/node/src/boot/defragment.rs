@@ -29,7 +29,7 @@ pub(super) fn defragment_if_due(config: &Config, db: &mut Db, state: &mut State)
     let begun = Instant::now();
     while !db.shrink_step(DEFRAG_PAGES_PER_STEP)?.done {
         db.commit()?;
-        // The old snapshot would keep the freed pages.
+        // The old snapshot would pin the freed pages.
         state.refreshed(db.snapshot());
     }
     FileSize::of(db).log_defragment_end(before, &config.db_path(), begun.elapsed());

@@ -1,10 +1,10 @@
 //! `--force-new-cluster`: this member continues as a cluster of one, with its data and its ids
 //! (contract/semantics.md 8.10).
 //!
-//! Entries that are not known to be committed are removed, because the others may have replaced them. Conf
-//! changes that were never voted on remove all other members. They are written to the log and synced before
-//! raft starts. They are first applied to a copy of the membership: if raft refused one of them, no later start
-//! could get past it.
+//! Entries that are not known to be committed are removed, because the others may have replaced them. All other members
+//! are removed by conf changes that bypass consensus. These changes are written to the log and synced before raft
+//! starts. They are first applied to a copy of the membership: if raft refused one of them, no later start could get
+//! past it.
 
 use cluster::{Cluster, forced_entries};
 use prost::Message;
@@ -20,7 +20,7 @@ use wal::{Metadata, Wal};
 use super::BootError;
 use crate::config::Config;
 
-/// Cuts the log at its commit index and appends conf changes that remove the others. `entries` begin above
+/// Truncates the log at its commit index and appends conf changes that remove the others. `entries` begin above
 /// the log's start; the hard state's commit index is at least the database's applied index.
 ///
 /// # Errors

@@ -15,7 +15,7 @@ use crate::{
     peers::PeerAddress,
 };
 
-/// Whether this member can connect to others. Without them it can only form a cluster of one.
+/// Whether this member can connect to peers. Without peers it can only form a cluster of one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HasPeers {
     No,
@@ -27,7 +27,7 @@ pub(super) struct Founding {
     pub(super) metadata: Metadata,
     /// Entries that are committed from the start; none for a member that joins a cluster.
     pub(super) entries: Vec<Entry>,
-    /// The members of the running cluster that this one joins.
+    /// The members of the running cluster that this member joins.
     pub(super) joined: Vec<PeerAddress>,
 }
 
@@ -120,7 +120,7 @@ impl Founding {
     ) -> Result<Founding, BootError> {
         let joined = given || config.join_existing && config.running_cluster.is_none();
         if joined && has_peers == HasPeers::Yes {
-            // The other members know this one, and will connect to it.
+            // The other members know this member, and will connect to it.
             return Ok(Founding { metadata, entries: Vec::new(), joined: Vec::new() });
         }
         let founding = Founding::of(config, has_peers)?;
@@ -160,7 +160,7 @@ fn first_ids(config: &Config, members: &[cluster::Member]) -> Metadata {
 }
 
 /// Refuses to start a member that the others have already seen running, under this id or at its peer URLs:
-/// its log is lost. It could vote twice in the same term, and confirm entries that it no longer has. Also
+/// its log is lost. It could vote twice in the same term, and it lacks entries that it has acknowledged. Also
 /// refuses a member that the others know under another id, because only they can assign that id.
 ///
 /// The ids of a restored or recovered cluster differ from the ids derived from the flags. If two members ignored
@@ -213,7 +213,7 @@ fn local<'a>(config: &Config, members: &'a [cluster::Member]) -> &'a cluster::Me
     members.iter().find(|member| member.name == config.name).expect("the name is in the initial cluster")
 }
 
-/// Compares two lists of URLs as texts; names are not resolved.
+/// Compares two lists of URLs as strings; names are not resolved.
 fn same_urls(one: &[String], other: &[String]) -> Result<(), String> {
     let sorted = |urls: &[String]| {
         let mut urls = urls.to_vec();

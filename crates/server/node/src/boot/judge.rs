@@ -79,7 +79,7 @@ pub(super) fn check_not_half_renewed(config: &Config, disk: &dyn Disk) -> Result
     )))
 }
 
-/// Called before a missing database is created anew. Refuses that when the log no longer contains the first
+/// Called before a missing database is created anew. Refuses the start if the log no longer contains the first
 /// entries (contract/semantics.md 14.13), because the data could not be restored from it.
 ///
 /// # Errors
@@ -166,11 +166,11 @@ pub(super) fn check_pair(
     membership::check(config, disk, db, log)
 }
 
-/// Refuses a separate log that would undo a restore. `snapshot restore` creates a directory with its own log,
-/// which ends where it begins, at the index of the database, until a server writes to it. If the log in
-/// `--wal-dir` has never reached that point, its entries are from before the restore.
+/// Refuses a separate log that would undo a restore. `snapshot restore` creates a directory with its own log. Until a
+/// server writes to that log, it is empty and starts at the database's index. If the log in `--wal-dir` has never
+/// reached that point, its entries are from before the restore.
 ///
-/// Must be called before the log is opened for writing. That would write its checksums into the data
+/// Must be called before the log is opened for writing. Opening it would write its checksums into the data
 /// directory, where they would be compared with the restored log.
 ///
 /// # Errors

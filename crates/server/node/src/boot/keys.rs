@@ -41,7 +41,7 @@ pub fn open_disk(
     Ok(cipher::with_keys(disk, keys))
 }
 
-/// Refuses a directory whose conversion was interrupted, and one with a key ring if `disk` has no keys.
+/// Refuses a directory whose conversion was interrupted, and a directory with a key ring if `disk` has no keys.
 pub(super) fn check(config: &Config, disk: &dyn Disk) -> Result<(), BootError> {
     convert::check_finished(config, disk)?;
     if disk.keys().is_none() && cipher::has_ring(disk, &config.member_dir())? {

@@ -14,7 +14,7 @@ use crate::config::Config;
 
 /// Pause between two attempts, as in bbolt.
 const RETRY: Duration = Duration::from_millis(50);
-/// Maximum wait for the log after the database was released: a stopping process releases them one at a time.
+/// Maximum wait for the log's lock once the database is unlocked: a stopping process releases the locks one at a time.
 /// etcd does not wait here.
 pub(super) const LOG_PATIENCE: Duration = Duration::from_secs(1);
 

@@ -66,7 +66,7 @@ pub(super) fn check(
     db: DbFacts<'_>,
     log: &Recovered,
 ) -> Result<(), BootError> {
-    // All other members will be removed from it anyway.
+    // All other members will be removed from the database anyway.
     if config.force_new_cluster {
         return Ok(());
     }
@@ -90,22 +90,22 @@ pub(super) fn check(
     }
 }
 
-/// The members after applying the log to `first`. Learners beyond the limit were refused, but the limit may
-/// have been different then.
+/// The members after applying the log to `first`. Learners beyond the limit were refused, but the limit may have
+/// changed since, so the log is also replayed without it.
 fn lead(config: &Config, first: Cluster, log: &Recovered, db: DbFacts<'_>) -> Cluster {
     let limited = replay(first.clone().with_learners_max(config.learners_max), log, db.applied);
     if db.lists(&limited) { limited } else { replay(first, log, db.applied) }
 }
 
 /// Whether these members result from the log at index `applied`. Also true for a joining member that has not
-/// reached its own entry yet: it may have made a raft snapshot before that entry, and such a snapshot lists
+/// reached the entry that adds it yet: it may have made a raft snapshot before that entry, and such a snapshot lists
 /// the members.
 pub(super) fn follows_from(cluster: &Cluster, log: &Recovered, applied: u64) -> bool {
     let ids = |cluster: &Cluster| cluster.members().map(|member| member.id).collect::<Vec<_>>();
     ids(&replay(members_of(&log.start.conf_state, cluster), log, applied)) == ids(cluster)
 }
 
-/// Applies the conf changes of a log up to index `applied` to its first members.
+/// Applies the conf changes of a log up to index `applied`, starting from `members`.
 fn replay(mut members: Cluster, log: &Recovered, applied: u64) -> Cluster {
     let applied = log.entries.iter().take_while(|entry| entry.index <= applied);
     for entry in applied.filter(|entry| entry.kind == EntryKind::ConfChange) {

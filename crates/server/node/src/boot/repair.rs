@@ -3,10 +3,10 @@
 //!
 //! - **The log**: the side file lists each lost record. The entries of these records, written to their old
 //!   positions, must produce the original bytes. The log is then unchanged, and raft is not involved.
-//! - **The database**: it is replaced by that of another member, like by a leader's snapshot, and the log
+//! - **The database**: another member's database replaces it, as a leader's snapshot would, and the log
 //!   continues from there. The votes and entries in the log stay valid. The damaged file is kept.
 //! - **Anything else**, above all a log whose hard state is lost: the member does not start. With its old id
-//!   it could break promises that it no longer knows, so it must be replaced.
+//!   it could contradict votes and acknowledgements that it has forgotten, so it must be replaced.
 
 use std::{collections::BTreeSet, path::Path, sync::Arc};
 
@@ -121,7 +121,7 @@ impl Repair<'_> {
         match loss {
             Loss::Log(lost) => self.mend_log(lost),
             Loss::Database => match self.replace_database() {
-                // If both are damaged, the log is repaired first, because it determines which database fits.
+                // If both are damaged, the log is repaired first, because it determines which database is compatible.
                 Err(Unrepaired::Also(BootError::Wal(WalError::Damaged { lost, .. }))) => self.mend_log(&lost),
                 replaced => replaced,
             },

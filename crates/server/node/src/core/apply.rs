@@ -71,7 +71,7 @@ impl Core {
         {
             self.apply_work(work);
             if !self.has_failed() {
-                // The next entries may delete many keys too. A batch must not wait for all of them.
+                // The next entries may delete many keys too. The backend commit must not wait for all of those entries.
                 self.persist.seal_if_due(&mut self.state, &mut self.journal, &self.local);
             }
             self.apply_waiting();

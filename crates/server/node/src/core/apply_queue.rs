@@ -81,7 +81,7 @@ impl ApplyQueue {
         self.works.pop_front_if(|work| needed_commit(work) <= durable_commit)
     }
 
-    /// Takes back the entries that were popped last, because not all of them are applied.
+    /// Requeues the entries that were popped last, because not all of them are applied.
     pub(super) fn put_back(&mut self, work: ApplyWork) {
         self.works.push_front(work);
     }
@@ -101,8 +101,9 @@ impl ApplyQueue {
         self.calls.push(WaitingCall { reply_to, committed, since: now, then });
     }
 
-    /// Takes the calls that waited for entries up to `applied`. If a part of the next entry is applied too, leases
-    /// have already lost some of the keys that it deletes, so calls that list these keys must wait for its end.
+    /// Takes the calls that waited for entries up to `applied`. If a part of the next entry is applied too, leases have
+    /// already lost some of the keys that it deletes, so calls that list these keys must wait until that entry is fully
+    /// applied.
     pub(super) fn take_calls(&mut self, applied: u64, is_mid_entry: bool) -> Vec<(ReplyTo, AfterApply)> {
         let is_due =
             |call: &mut WaitingCall| call.committed <= applied && !(is_mid_entry && call.then.lists_keys());
