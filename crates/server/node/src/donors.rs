@@ -45,7 +45,7 @@ pub struct RepairRequest {
 
 /// Access to other members before this one starts.
 pub trait Donors: fmt::Debug + Send + Sync {
-    /// The entries from `named` that any member has, in any order.
+    /// Fetches the entries in `named` that any member has, in any order.
     ///
     /// # Errors
     /// When no member could be asked. The text lists each attempt with its error.
@@ -63,7 +63,7 @@ pub trait Donors: fmt::Debug + Send + Sync {
         judge: &mut dyn FnMut() -> Result<(), String>,
     ) -> Result<(), String>;
 
-    /// The voters according to those members of the cluster that answer at once.
+    /// The voters, as reported by the cluster members that answer immediately.
     fn voters(&self, _request: &RepairRequest) -> Vec<MemberId> {
         Vec::new()
     }

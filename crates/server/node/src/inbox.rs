@@ -1,6 +1,6 @@
 //! The queue of inputs for the core thread, which has many senders and one receiver.
 //!
-//! The receiver takes all items at once, so a burst costs one lock and at most one wake-up. A sender makes no
+//! The receiver takes all items in one batch, so a burst costs one lock and at most one wake-up. A sender makes no
 //! system call while the core is awake. While the core sleeps, a sender may run the core's turn instead of waking
 //! it ([`lending`]).
 
@@ -17,7 +17,7 @@ use std::{
 pub(crate) use self::lending::FEW;
 use self::lending::LentTurn;
 
-/// What a sender does if the receiver sleeps.
+/// A sender's action if the receiver is asleep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum IfAsleep {
     /// The receiver finds the items when it wakes for another reason.
@@ -52,11 +52,11 @@ struct Queue<T> {
     items: Vec<T>,
     /// Whether the receiver is waiting on `arrived`.
     asleep: bool,
-    /// When it wakes by itself.
+    /// When the receiver's wait times out.
     wakes_at: Option<Instant>,
     /// Whether a sender is running the receiver's turn.
     lent: bool,
-    /// The empty list for the next turn of a sender.
+    /// An empty vector to reuse when a sender next runs a turn.
     spare: Vec<T>,
     closed: bool,
 }

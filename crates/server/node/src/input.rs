@@ -62,7 +62,7 @@ pub(crate) enum Input {
     Removed,
     /// Stop gracefully.
     Stop,
-    /// Stop at once, without handing over the leadership and without a last commit.
+    /// Stop immediately, without handing over the leadership and without a last commit.
     Kill,
     /// Do nothing; see [`crate::NodeHandle::pause`].
     Pause(SyncSender<()>),
@@ -79,7 +79,7 @@ impl Input {
 #[derive(Debug)]
 pub(crate) enum LogDone {
     /// Everything up to this hard state is written, and durable if `synced`. Raft must be notified of all
-    /// `works`. Their entries were moved into the first one.
+    /// `works`. All their entries were moved into the first element.
     Appended { works: Vec<AppendWork>, hard_state: HardState, synced: bool, timing: LogTiming },
     /// The `.snap` file for this index is durable, so its record can be written.
     SnapFileWritten { index: u64 },
@@ -107,7 +107,7 @@ pub(crate) struct LogTiming {
 /// A report of the backend thread.
 #[derive(Debug)]
 pub(crate) enum BackendDone {
-    /// Batch number `batch` is durable. `ops` is its list, now empty.
+    /// Batch number `batch` is durable. `ops` is its emptied list of operations.
     Committed {
         batch: u64,
         snapshot: Snapshot,

@@ -41,7 +41,7 @@ const SYNC_EXPECTED: Duration = Duration::from_secs(1);
 /// A job of the log thread. Jobs are done in order.
 #[derive(Debug)]
 pub(crate) enum LogJob {
-    /// Append entries, and report them once they are durable. `hard_state` is raft's current one, even if it
+    /// Append entries, and report them once they are durable. `hard_state` is raft's current hard state, even if it
     /// has not changed, because every batch ends with it.
     Append { work: Box<AppendWork>, hard_state: HardState, must_sync: bool },
     /// Begin a raft snapshot: the segments thread writes its `.snap` file. The database is already durable beyond
@@ -50,14 +50,14 @@ pub(crate) enum LogJob {
     /// Write the snapshot record for the `.snap` file at `index`.
     SnapshotRecord { index: u64 },
     /// Remove unneeded segments and `.snap` files, but none that contains entries from `below` on. Also
-    /// remove databases received for indexes up to `held`, which the member's own database contains.
+    /// remove databases received for indexes up to `held`, which the member's own database already covers.
     Purge { keep_segments: usize, keep_snaps: usize, below: u64, held: u64 },
     /// Find out whether the database of a leader's snapshot still exists.
     FindReceived(Box<Message>),
     /// Remove the database received for `index`.
     RemoveReceived { index: u64 },
     /// Remove the segments with a key before `data_key`, but none that contains entries from `below` on. If none
-    /// is left and no other file needs those keys (`may_retire`), remove them from the key ring.
+    /// is left and no other file needs those keys (`may_retire`), remove the keys from the key ring.
     LeaveOldKeys { data_key: u32, below: u64, may_retire: bool },
     /// Make the side file durable.
     SyncSide,
@@ -148,7 +148,7 @@ impl LogThread {
     fn flush(&mut self, pending: &mut Pending) -> Result<(), String> {
         let Pending { mut works, hard_state, must_sync } = std::mem::take(pending);
         let Some((first, rest)) = works.split_first_mut() else { return Ok(()) };
-        // Moved and not copied: a copy would change the reference count of each entry, which the core needs.
+        // Moved and not copied: a copy would write to each entry's reference count, which the core also uses.
         rest.iter_mut().for_each(|work| first.entries.append(&mut work.entries));
         let entries = &first.entries;
         let mut timing = LogTiming::default();

@@ -33,7 +33,7 @@ pub trait Peers: Send {
     /// are closed.
     fn set_peers(&mut self, others: Vec<PeerAddress>);
 
-    /// Sets all members that were ever removed. They are informed of that, and their messages are ignored.
+    /// Sets all members that were ever removed. They are told that they were removed, and their messages are ignored.
     fn set_removed(&mut self, _ids: Vec<MemberId>) {}
 
     /// Since when messages have reached that member; `None` while they do not.

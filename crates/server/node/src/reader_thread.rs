@@ -29,7 +29,7 @@ const JOB_ROWS_PER_STEP: usize = 256;
 /// Number of read job steps per turn.
 const JOBS_PER_TURN: usize = 4;
 
-/// Hashes that may wait. Each keeps an old state in memory, and its caller may be gone.
+/// Maximum number of queued hashes. Each keeps an old state in memory, and its caller may be gone.
 const HASHES_MAX: usize = 16;
 
 /// A job of the reader thread.
@@ -46,7 +46,7 @@ pub(crate) enum ReadJob {
     Hash { reply_to: ReplyTo, hash: Box<HashAll> },
     /// Rows that must be compared, sorted or read.
     Step { owner: JobOwner, job: Job },
-    /// An answer that lacks the keys of a lease.
+    /// An answer to which the keys of a lease must be added.
     LeaseKeys { reply_to: ReplyTo, reply: LeaseTimeToLiveResponse, keys: Arc<BTreeSet<lease::Key>> },
     /// A value that is slow to drop.
     Discard(Box<dyn Send>),
@@ -155,13 +155,13 @@ impl Reader {
         Reader { hashes: VecDeque::new(), reads: VecDeque::new(), entry: None, core }
     }
 
-    /// Runs a step of a job. Returns it while there is more to do.
+    /// Runs a step of a job. Returns the job if it is not finished.
     fn step(&self, (owner, mut job): (JobOwner, Job)) -> Option<(JobOwner, Job)> {
         match job.step(JOB_ROWS_PER_STEP) {
             Ok(false) => return Some((owner, job)),
             Ok(true) => self.report(ReadDone::Step { owner, result: Ok(job) }),
             Err(failure) => {
-                // Free its memory before the caller can retry.
+                // Free the job's memory before the caller can retry.
                 drop(job);
                 self.report(ReadDone::Step { owner, result: Err(failure) });
             }

@@ -1,7 +1,6 @@
 //! Replaces a member that has lost its log or its votes: the others remove it, and add it again as a learner
-//! with another id (RELIABILITY.md, P3). This module decides the next step and stores notes on disk. The
-//! caller can talk to the other members; it carries out one step at a time, and checks the membership again
-//! after each.
+//! with another id (RELIABILITY.md, P3). This module decides the next step and stores notes on disk. The caller talks
+//! to the other members: it carries out one step at a time, and checks the membership again after each.
 //!
 //! With an old id, such a member could vote twice in the same term, and confirm entries that it has lost. So its
 //! ids are recorded before any request is sent, and the learner's id is recorded when it starts. No recorded id is
@@ -56,7 +55,7 @@ pub fn next_step(
         let id = MemberId(member.id);
         return Step::Refuse(format!("another server is running as member {id} at this member's peer URLs"));
     }
-    // Before the first note, the directory belongs to the member with these URLs, whether it has started or
+    // Until an id is recorded, the directory belongs to the member with these URLs, whether it has started or
     // not.
     let had_by_us = |member: &&&Member| had.is_empty() || had.contains(&MemberId(member.id));
     let next = match (ours.iter().find(had_by_us), ours.first()) {
@@ -82,8 +81,8 @@ pub fn next_step(
     }
 }
 
-/// The earlier ids of a member that is being replaced, stored on its disk. The file is beside `member`, where
-/// etcd ignores it.
+/// The earlier ids of a member that is being replaced, stored on its disk. The file is next to the `member` directory,
+/// where etcd ignores it.
 pub struct Note<'a> {
     disk: &'a dyn Disk,
     dir: &'a Path,
@@ -163,8 +162,8 @@ pub(crate) fn begin(config: &Config, disk: &dyn Disk, id: MemberId) -> Result<()
     if had.is_empty() { Ok(()) } else { noted(config, note.add(id)) }
 }
 
-/// Whether the empty log of a member was created with an id that the others have assigned. They will connect
-/// to it, whatever the flags say about a new cluster.
+/// Whether the empty log of a member was created with an id that the other members have assigned. They will connect to
+/// this member, whatever the flags say about a new cluster.
 ///
 /// # Errors
 /// `Directory`.
@@ -185,7 +184,7 @@ fn noted<T>(config: &Config, done: io::Result<T>) -> Result<T, BootError> {
 pub fn set_aside(config: &Config, disk: &dyn Disk) -> io::Result<Vec<PathBuf>> {
     let mut named = Vec::new();
     let member = config.data_dir.join("member");
-    // A separate log is renamed first: without it, the remaining files are no longer a member.
+    // A dedicated WAL directory is renamed first: without it, the remaining files are no longer a member.
     for dir in config.wal_dir.iter().chain([&member]) {
         if !disk.exists(dir)? {
             continue;

@@ -1,18 +1,17 @@
 //! Keeps a member working when the disk is full, whatever has filled it.
 //!
 //! There are three measures, from mild to severe:
-//! - *Thresholds* for the free space. Below the lower one, requests that need space are refused before they
-//!   are proposed. Above the upper one, they are accepted again. The core reads the [`Gauge`]; the [`Keeper`]
+//! - *Thresholds* for the free space. Below the lower threshold, requests that need space are refused before they
+//!   are proposed. Above the upper threshold, they are accepted again. The core reads the [`Gauge`]; the [`Keeper`]
 //!   measures.
-//! - A *reserve*: a file that occupies space for the member: allocated without being written, or, where the
-//!   file system cannot do that, with content that it cannot compress. When a write finds the disk full, the
-//!   file is shortened by a slice and the write is repeated, and so on. This provides the space for deletes,
-//!   compactions and alarms.
+//! - A *reserve*: a file that holds space for the member. It is preallocated or, where the file system cannot do that,
+//!   filled with incompressible data. When a write finds the disk full, the file is shortened by a slice and the write
+//!   is retried, and so on. This provides the space for deletes, compactions and alarms.
 //! - *Waiting*: when the reserve is used up, a write waits until there is space. The log and the backend
 //!   never see a full disk, because a failed write would stop the member. A waiting write is not
 //!   acknowledged.
 //!
-//! The last part of the reserve is only for the log: a start is impossible without writing to it, and it must
+//! The last part of the reserve is only for the log: a member cannot start without writing to the log, and the log must
 //! not wait for a backend that has much to write.
 
 mod disk;
@@ -75,7 +74,7 @@ pub(crate) struct Space {
     woken: Condvar,
 }
 
-/// The reserve takes at most 1 / `RESERVE_SHARE` of a file system. On a small one, there would otherwise
+/// The reserve takes at most 1 / `RESERVE_SHARE` of a file system. On a small file system, there would otherwise
 /// never be enough free space again.
 const RESERVE_SHARE: u64 = 8;
 
@@ -98,7 +97,7 @@ struct State {
 
 /// Whether a write may wait for space.
 enum Phase {
-    /// The start reads and checks the directory. An error is better than a start that hangs.
+    /// Startup is reading and validating the directory. Writes fail, because an error is better than a hang.
     Opening,
     /// The core runs while its inbox is open.
     Serving(Weak<Inbox<Input>>),
@@ -125,7 +124,7 @@ impl Space {
             held = 0;
         }
         if let Some(file) = reserve.as_ref().filter(|_| held > marks.reserve()) {
-            // The reserve was configured larger before.
+            // An earlier run had a larger reserve configured.
             if file.set_len(marks.reserve()).is_ok() {
                 held = marks.reserve();
             }
@@ -151,8 +150,8 @@ impl Space {
         self.gauge.clone()
     }
 
-    /// Ends the start phase: from now on, writes wait for space while the core runs. Segments that `segments`
-    /// has prepared are removed before.
+    /// Ends the start phase: from now on, writes wait for space while the core runs. Before a write waits, any segment
+    /// that `segments` has prepared is removed.
     pub(crate) fn serve(&self, core: &Arc<Inbox<Input>>, segments: SegmentPreparer) {
         *self.segments() = Some(segments);
         self.lock().phase = Phase::Serving(Arc::downgrade(core));
@@ -169,8 +168,8 @@ impl Space {
         self.woken.notify_all();
     }
 
-    /// Breaks a reference cycle after the core has ended: the log's segments refer to this disk, and the disk
-    /// to them.
+    /// Breaks a reference cycle after the core has ended: the `SegmentPreparer` refers to this `Space` through its
+    /// disk, and vice versa.
     fn end(&self) {
         *self.segments() = None;
     }
@@ -184,7 +183,7 @@ impl Space {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Measures the free space, and reacts to it. Returns the result. If measuring fails, the disk is assumed
+    /// Measures the free space, and updates the level. Returns the free bytes. If measuring fails, the disk is assumed
     /// to have plenty: a write that finds it full handles that itself.
     pub(crate) fn look(&self) -> u64 {
         let flushed = self.gauge.bytes_flushed();
@@ -234,7 +233,7 @@ impl Space {
             grown += bytes;
         }
         let file = self.lock().reserve.clone().filter(|_| grown > 0);
-        // Not for durability. Without it, the next sync of the log might have to write all of this.
+        // This sync is not for durability. Without it, the log's next sync might have to flush the reserve's data.
         file.is_some_and(|file| file.sync_data().is_ok())
     }
 
@@ -266,7 +265,7 @@ impl Space {
         }
         let mut state = self.lock();
         if state.level == Level::Ample {
-            // At once, not at the next measurement. This also covers quotas of the file system, which no
+            // Raise the level now, not at the next measurement. This also covers quotas of the file system, which no
             // measurement shows.
             self.set_level(&mut state, Level::Tight, 0);
         }
@@ -335,7 +334,7 @@ impl Space {
 /// The part of the reserve that a file may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Draws {
-    /// The flags place it on another disk.
+    /// The flags place the file on another disk.
     Nothing,
     /// Everything except the last part.
     Some,
@@ -349,7 +348,7 @@ impl Phase {
             Phase::Opening | Phase::Stopping => false,
             Phase::Stepped => steps::are_taken(),
             // Sending nothing checks whether the inbox is closed. A core that has failed joins the threads
-            // that wait here, so they must notice.
+            // that wait here, so those threads must notice the failure.
             Phase::Serving(core) => {
                 core.upgrade().is_some_and(|core| core.send_all(&mut Vec::new(), IfAsleep::Leave))
             }

@@ -2,7 +2,7 @@
 //!
 //! The workers are the same as with threads, turn for turn; only the caller and the clock differ. With a
 //! reserve, a write that finds the disk full waits: its turn is suspended and continues with the next step.
-//! Such turns have a thread of their own, but never run at the same time as anything else. Without a reserve
+//! Such turns have a dedicated thread, but never run at the same time as anything else. Without a reserve
 //! the write fails, as during a start.
 
 mod manual_worker;
@@ -28,7 +28,7 @@ use crate::{
 };
 pub use crate::{clock::ManualClock, core::RaftFigures};
 
-/// The workers beside the core.
+/// The workers other than the core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
     /// Appends to the WAL.
@@ -217,7 +217,7 @@ impl Stepped {
         }
     }
 
-    /// Raft's figures; `None` once the core has ended.
+    /// The state of raft and of the store; `None` once the core has ended.
     pub fn figures(&self) -> Option<RaftFigures> {
         self.core.as_ref().map(Core::figures)
     }
@@ -254,8 +254,8 @@ impl Stepped {
 
 impl Drop for Stepped {
     fn drop(&mut self) {
-        // Dropping a member is like killing its process: nothing more becomes durable. Without this, the
-        // space would keep the disk.
+        // Dropping a member is like killing its process: nothing more becomes durable. Without this call, `Space` would
+        // keep a reference to the disk.
         self.space.end_tending();
     }
 }

@@ -4,12 +4,12 @@ use std::{io, sync::Arc, thread, time::Duration};
 
 use crate::inbox::Inbox;
 
-/// Handles the jobs of a worker. The caller decides when: a thread calls it as soon as there are jobs, a
-/// simulator in steps of its choice.
+/// Handles the jobs of a worker. The caller decides when: a thread calls the handler as soon as there are jobs, and a
+/// simulator calls it in steps of its choice.
 pub(crate) trait JobHandler {
     /// One job.
     type Job: Send + 'static;
-    /// The stack of its thread.
+    /// The stack size of the worker's thread.
     const STACK_BYTES: usize = 2 << 20;
 
     /// Runs all jobs in `batch` and leaves it empty. Returns `false` when the worker has exited, because of a

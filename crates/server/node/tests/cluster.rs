@@ -76,7 +76,7 @@ fn a_minority_acknowledges_nothing_until_it_is_connected_again() {
     let port = members[old].port.clone();
     let mut call = pin!(port.put(Caller::default(), request));
     assert!(call.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
-    // Answers arrive in order, so a refusal would have arrived too.
+    // Answers arrive in order, so a refusal of the write would have arrived by now.
     assert_eq!(own(&members[old], "k"), None, "a serializable read returns old data");
     assert!(call.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
     network.mend(members[old].id);

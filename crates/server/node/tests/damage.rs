@@ -18,7 +18,7 @@ use crate::support::{compact, put, range, start, try_start};
 
 const DIR: &str = "/data";
 
-/// A cleanly stopped directory with a few hundred kilobytes in both files, and all pairs in it.
+/// A cleanly stopped directory with a few hundred kilobytes in both files, and all key-value pairs that it holds.
 fn prepared() -> (SimDisk, BTreeMap<String, String>) {
     let disk = SimDisk::new();
     let member = start(Path::new(DIR), Arc::new(disk.clone()));

@@ -1,6 +1,6 @@
 //! Directories written by real etcd: a member starts on a copy of each and returns the same hashes as etcd.
 //!
-//! `MAINSTAY_FIXTURES` names a folder created by `tests/interop/suite/cmd/fixtures`.
+//! `MAINSTAY_FIXTURES` names a directory created by `tests/interop/suite/cmd/fixtures`.
 
 use std::{env, fs, path::Path, sync::Arc};
 
@@ -75,7 +75,7 @@ fn check(fixture: &Path) {
     let open = put(&port, "mainstay", "was here");
     member.stop().unwrap();
 
-    // Again with the files that we wrote.
+    // Start again, on the files that this member has written.
     let member = start_with(config, Arc::new(RealDisk));
     let port = member.handle().port();
     let expected = described["revision"].as_i64().unwrap() + i64::from(open.is_ok());

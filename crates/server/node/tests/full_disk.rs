@@ -2,9 +2,9 @@
 //! acknowledged write is lost, and writes resume by themselves when there is space. The member never stops,
 //! and every start succeeds.
 //!
-//! `MAINSTAY_SMALL_DISK` names a folder on a small file system (about 100 MB) that may be filled; the same is
-//! then tested there. `MAINSTAY_EXHAUSTIVE=1` cuts the power at twenty times as many points, and fills the
-//! disk far more often.
+//! `MAINSTAY_SMALL_DISK` names a directory on a small file system (about 100 MB) that may be filled; the same behaviour
+//! is then tested there. `MAINSTAY_EXHAUSTIVE=1` cuts the power at twenty times as many points, and fills the disk far
+//! more often.
 
 use std::{
     collections::BTreeMap,
@@ -32,7 +32,7 @@ const HOG: &str = "/hog";
 const MIB: u64 = 1 << 20;
 const RESERVE: u64 = 2 * MIB;
 const CAPACITY: u64 = 14 * MIB;
-/// The segment that the log creates in advance.
+/// The size of the segment that the log preallocates.
 const SEGMENT_BYTES: u64 = 64_000_000;
 
 const NO_SPACE: Error = Error::Rejected(Rejection::NoSpace);
@@ -41,7 +41,7 @@ fn config() -> Config {
     Config { reserve_bytes: RESERVE, ..crate::support::config(Path::new(DIR)) }
 }
 
-/// A small disk with a member, and what its clients know.
+/// A small disk with a member, and the writes that were acknowledged to its clients.
 struct Rig {
     disk: SimDisk,
     member: Option<RunningMember>,
@@ -141,7 +141,7 @@ impl Rig {
         self.disk.set_capacity(Some(self.disk.used() + 3 * RESERVE));
     }
 
-    /// Fills the disk completely, all at once. When this returns, a delete on another port
+    /// Fills the disk completely in one step. When this returns, a delete on another port
     /// waits for space.
     fn delete_without_a_byte_left(&self, key: String) -> thread::JoinHandle<Result<(), Error>> {
         self.disk.set_capacity(Some(100));
@@ -301,7 +301,7 @@ fn a_member_starts_again_and_again_on_a_full_disk() {
         rig.restart();
         rig.check();
         assert_eq!(rig.put(), Err(NO_SPACE));
-        // Another process was faster.
+        // Another process takes the free space first.
         rig.hog();
     }
     rig.make_room();
@@ -335,7 +335,7 @@ fn a_write_that_finds_no_room_at_all_waits() {
     }
     put(&rig.port, "waiting", "1").unwrap();
     let waiting = rig.delete_without_a_byte_left("waiting".into());
-    // All other requests are refused at once, and no read returns data that is not durable.
+    // All other requests are refused immediately, and no read returns data that is not durable.
     assert_eq!(rig.compact(), Err(NO_SPACE));
     assert_eq!(rig.put(), Err(NO_SPACE));
     assert!(get(&rig.port, "waiting").is_some());
@@ -373,7 +373,7 @@ fn a_member_that_waits_for_space_can_be_stopped_and_started() {
     rig.stop();
 }
 
-/// Regression test: nobody asks a removed member to stop, so it waited until there was space.
+/// Regression test: a removed member gets no stop request, so it did not exit until there was space.
 #[test]
 fn a_removed_member_does_not_wait_for_space() {
     let mut rig = Rig::new();
@@ -427,7 +427,7 @@ fn segments_that_are_not_needed_are_removed_first() {
     }
     rig.flush();
     until("the reserve is whole", || rig.reserve() == RESERVE);
-    // The segment created in advance is removed before all others. That alone must not be enough here.
+    // The segment created in advance is removed before all others. Removing it must not free enough space in this test.
     until("a segment is ready", || wal(&rig, "tmp") == [SEGMENT_BYTES]);
     let before = rig.disk.used();
     rig.disk.set_capacity(Some(before - SEGMENT_BYTES + RESERVE / 4));
@@ -438,7 +438,7 @@ fn segments_that_are_not_needed_are_removed_first() {
     rig.stop();
 }
 
-/// The log in `/fast` is on a disk of its own.
+/// The log in `/fast` is on a dedicated disk.
 struct TwoDisks {
     data: SimDisk,
     log: SimDisk,
@@ -625,7 +625,7 @@ fn the_power_fails_while_the_disk_is_full() {
     println!("{images} crash images, {waited} of them started only with more room");
 }
 
-/// The same on a real file system, with real blocks, delayed allocation and holes.
+/// A full disk on a real file system, with real blocks, delayed allocation and holes.
 #[test]
 #[ignore = "needs a small file system: .ci/long full-disk"]
 fn a_real_file_system_can_be_filled() {

@@ -18,7 +18,7 @@ const NAMES: [&str; 3] = ["a", "b", "c"];
 /// Number of writes that a member misses, more than the others keep in their logs.
 const MISSED: usize = 250;
 
-/// Settings with which members soon drop entries from their logs.
+/// Settings that make members quickly drop entries from their logs.
 fn forgetful(name: &str) -> Config {
     Config { snapshot_count: 30, snapshot_catchup_entries: 10, ..member_config(name, &NAMES) }
 }
@@ -40,7 +40,8 @@ fn go_ahead(member: &TestMember) -> i64 {
     last
 }
 
-/// A member drops entries that are in the file. A client's snapshot makes it write everything to the file.
+/// A member drops entries that are in the file. Requesting a client snapshot makes the member write everything to the
+/// file.
 fn go_ahead_in_file(member: &TestMember) {
     run(&member.port, member.port.snapshot(Caller::default(), SnapshotRequest {})).unwrap();
 }
@@ -158,7 +159,7 @@ fn writes_continue_while_a_member_installs() {
     stalling[behind].stall_replacing(true);
     network.mend(members[behind].id);
     wait_for("the snapshot", || (network.snapshots() > 0).then_some(()));
-    // Without this member, nothing can be acknowledged that the installing member does not have.
+    // With the other follower cut off, every acknowledged write must have reached the installing member.
     network.cut(members[other].id);
     let last = put_many(&members[ahead], 0, MISSED);
     assert!(own_revision(&members[behind]) < missed, "it was not delayed");
@@ -206,7 +207,7 @@ fn a_list_in_progress_continues_with_the_old_state() {
     members.iter_mut().for_each(|member| member.stop(&network));
 }
 
-/// The power fails at any I/O of the installation. The member can start with whatever that leaves, and
+/// The power fails at any I/O of the installation. The member can start from whatever is left on disk, and
 /// reaches the same state.
 #[test]
 fn power_loss_at_any_point_of_the_installation() {
@@ -255,7 +256,7 @@ fn power_loss_at_any_point_of_the_installation() {
 }
 
 /// Elects a leader that has not heard from the third member yet. A leader that knows what that member has
-/// acknowledged would wait for ever, because the test starts it several times from the same disk.
+/// acknowledged would wait for ever, because the test starts that member several times from the same disk.
 fn meet_new_leader(network: &Network, members: &[TestMember], pair: [usize; 2]) {
     network.cut(members[3 - pair[0] - pair[1]].id);
     let old = wait_for("a leader of two", || {

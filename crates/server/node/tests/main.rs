@@ -1,4 +1,4 @@
-//! Tests of whole members. They are one program, because each takes seconds to link.
+//! Tests of whole members. They share one binary, because each test binary takes seconds to link.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
 mod cluster;

@@ -87,7 +87,7 @@ fn expected(all: &[KeyValue], request: &RangeRequest) -> RangeResponse {
 fn large_lists_equal_a_single_read() {
     let (member, port) = forgetful();
     for chunk in (0..KEYS).collect::<Vec<_>>().chunks(500) {
-        // The order of values and versions differs from that of the keys.
+        // Sorting by value or version gives a different order than sorting by key.
         let ops =
             chunk.iter().map(|n| put_op(&format!("k{n:05}"), &format!("v{:05}", n * 7919 % 10_007), false));
         txn(&port, ops.collect());
@@ -99,7 +99,7 @@ fn large_lists_equal_a_single_read() {
     let all = range(&port, of_keys("k", "l")).unwrap();
     assert_eq!((all.count, all.kvs.len()), (KEYS as i64, KEYS));
     let revision = all.header.unwrap().revision;
-    // From here on, the lists are of an older revision.
+    // From here on, the lists read an older revision.
     txn(&port, (0..500).map(|n| put_op(&format!("k{n:05}"), "later", false)).collect());
     let deletion = DeleteRangeRequest { key: "k02".into(), range_end: "k04".into(), prev_kv: false };
     txn(&port, vec![Request::RequestDeleteRange(deletion)]);

@@ -29,8 +29,8 @@ struct Hurt {
 }
 
 impl Hurt {
-    /// `snapshots`: the log no longer begins at its first entry. `behind`: the others continued while the
-    /// victim was stopped.
+    /// With `snapshots`, the log no longer begins at its first entry. With `behind`, the other members continued while
+    /// the victim was stopped.
     fn new(snapshots: bool, behind: bool) -> Hurt {
         let network = Network::default();
         let settings = |name: &str| Config {

@@ -201,8 +201,8 @@ fn put_rows(port: &Port) {
     }
 }
 
-/// Begins to read `a` to `c`, applies `change`, and continues. An error comes with the received and the
-/// announced number of bytes.
+/// Begins to read `a` to `c`, applies `change`, and continues. On an error, also returns the numbers of received and
+/// announced bytes.
 fn read_across(user: &str, change: impl FnOnce(&Port)) -> Result<(), (usize, usize, Error)> {
     let member = world(false);
     let port = member.handle().port();

@@ -125,12 +125,12 @@ fn leases_compaction_and_status() {
     member.stop().unwrap();
 }
 
-/// A compaction is refused if an earlier one has reached the same revision. The refusal is sent once the
-/// earlier one is on disk, although no other event on this member causes a commit.
+/// A compaction is refused if an earlier one has reached the same revision. The refusal is sent once the earlier
+/// compaction is on disk, although no other event on this member causes a commit.
 #[test]
 fn a_physical_compaction_is_answered_on_an_idle_member() {
     let disk = SimDisk::new();
-    // Commits at once, so that the end of a compaction is durable before the next request.
+    // Commits immediately, so that the end of a compaction is durable before the next request.
     let config =
         node::Config { backend_batch_interval: Duration::ZERO, ..crate::support::config(Path::new("/data")) };
     let member = start_with(config, Arc::new(disk));
@@ -314,7 +314,7 @@ fn a_stalled_log_holds_a_bounded_number_of_bytes() {
     assert_eq!(answer, Err(node::Error::TooManyRequests));
     assert!((10..20).contains(&taken), "{taken} puts were accepted");
     stalling.stall(false);
-    // Accepted again as soon as the log has caught up.
+    // Writes are accepted again as soon as the log has caught up.
     while put(&port, "after", "1") == Err(node::Error::TooManyRequests) {}
     assert_eq!(get(&port, "k0").map(|value| value.len()), Some(100 << 10), "it was accepted, so it is there");
     member.stop().unwrap();

@@ -121,7 +121,7 @@ fn leadership_stays_while_all_disks_stall() {
     begin(&members[old], call.as_mut());
     stalled_for(&members[old], 3 * ELECTION_TIMEOUT);
     assert!(call.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
-    // The leader's disk first, so that no other member gets ahead of it.
+    // Resume the leader's disk first, so that no other member gets ahead of it.
     disks[old].stall(false);
     disks.iter().for_each(|disk| disk.stall(false));
     run(&port, call).unwrap();

@@ -33,7 +33,7 @@ use vfs::SimDisk;
 #[derive(Clone, Default)]
 struct FakePeers(Arc<Mutex<(Vec<Message>, Vec<PeerAddress>)>>, Option<Instant>, Delay);
 
-/// A clock, and the time that it shows after the next messages were sent.
+/// A clock, and the time to set it to when the next messages are sent.
 type Delay = Arc<Mutex<Option<(ManualClock, Moment)>>>;
 
 impl Peers for FakePeers {
@@ -120,7 +120,7 @@ impl World {
         self.settle_parts(&Part::ALL, answer);
     }
 
-    /// Runs only these workers, while the others do not start their jobs.
+    /// Runs only these workers, while the other workers do not start their jobs.
     fn settle_parts(&mut self, parts: &[Part], answer: &mut dyn FnMut(&Message) -> Option<Message>) {
         loop {
             self.member.turn();
@@ -139,7 +139,7 @@ impl World {
         }
     }
 
-    /// Runs one turn, then all workers. The other members answer as usual, for the next turn.
+    /// Runs one turn, then all workers. The other members answer as usual, and the next turn gets their answers.
     fn step(&mut self) {
         self.member.turn();
         for part in Part::ALL {

@@ -10,7 +10,7 @@ use crate::support::{get, put, run};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
-/// Waits until every member reports this: server version, storage version, target of a downgrade.
+/// Waits until every member reports `status`: server version, storage version and downgrade target.
 fn all_are(members: &[TestMember], cluster: &str, status: (&str, &str, &str)) {
     for member in members {
         let known = || {

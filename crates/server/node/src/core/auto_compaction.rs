@@ -78,7 +78,7 @@ impl AutoCompactor {
     }
 }
 
-/// Logs an automatic compaction, in etcd's words.
+/// Logs an automatic compaction, with etcd's log message.
 macro_rules! log_step {
     ($self:ident, $verb:literal, $revision:expr $(, $key:literal => $value:expr)*) => {
         match $self.mode {

@@ -14,10 +14,10 @@ use crate::api::{MaybeCaller, port::ReplyTo};
 /// An unanswered round is retried after this time, with a new id.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 
-/// Capacity beyond this many reads is released after they have run.
+/// A vector with capacity for more reads than this is freed instead of reused.
 const SPARE_MAX: usize = 1024;
 
-/// Distributes a seed over the high bits of a product.
+/// A hash multiplier that spreads a seed over the high bits.
 const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// A linearizable read that waits for its index.
@@ -129,7 +129,7 @@ impl ReadBarrier {
         }
     }
 
-    /// If this member leads: a time at which no successor had been elected yet.
+    /// When the last confirmed round began. If this member leads, no successor had been elected by then.
     pub(super) fn confirmed_at(&self) -> Option<Moment> {
         self.confirmed_at
     }
@@ -171,7 +171,7 @@ impl ReadBarrier {
         self.round.is_none() && !self.waiting.is_empty()
     }
 
-    /// Repeats the current round at once, because the old leader may never answer it.
+    /// Retries the current round immediately, because the old leader may never answer it.
     pub(super) fn leader_changed(&mut self) {
         if let Some(round) = &mut self.round {
             round.asked_at = Moment(0);

@@ -1,5 +1,5 @@
 //! Handles a client's call: checks its permissions, then proposes it, queues it behind the read barrier, or
-//! answers it at once.
+//! answers it immediately.
 
 use proto::{Operation, etcdserverpb as pb};
 use state::{Failure, Rejection, Subject, is_serializable};
@@ -44,7 +44,7 @@ impl Core {
         }
     }
 
-    /// Makes a call wait for its token.
+    /// Holds a call until the entry that creates its token is applied.
     pub(super) fn wait_for_token(
         &mut self,
         index: u64,
@@ -67,7 +67,7 @@ impl Core {
         }
     }
 
-    /// Continues the calls whose tokens this member must know by now.
+    /// Resumes the calls that waited for their token's entry, if that entry is now applied.
     pub(super) fn resume_identified(&mut self) {
         for caller in self.identities.take_known(self.state.applied()) {
             match caller {
@@ -87,7 +87,7 @@ impl Core {
     }
 
     fn dispatch(&mut self, reply_to: ReplyTo, caller: MaybeCaller, subject: Subject, request: Request) {
-        /// Checks the permission for a request, and refuses the request if it is missing.
+        /// Refuses a request if the caller lacks the permission for it.
         macro_rules! judged {
             ($request:expr) => {
                 match judge(&self.state, &subject, &$request) {
@@ -195,8 +195,8 @@ impl Core {
             }
             Request::Defragment(defragment) => {
                 judged!(defragment);
-                // A defragmentation waits for the current compaction, whose space the operator wants back
-                // too.
+                // A defragmentation waits for the current compaction, so that it also reclaims the space that the
+                // compaction frees.
                 if self.compaction.defragmentation.ask(reply_to, self.persist.size(), &self.local) {
                     self.compaction.when_done(AfterCompaction::Defragment, &self.state, self.local.now);
                 }
@@ -247,7 +247,7 @@ impl Core {
         self.stopping.is_none() && self.barrier.is_open(&self.raft, self.state.applied())
     }
 
-    /// Runs a linearizable read at once if that is possible. Otherwise queues it behind the barrier.
+    /// Runs a linearizable read immediately if possible. Otherwise queues it behind the barrier.
     fn read_after_barrier(&mut self, reply_to: ReplyTo, caller: MaybeCaller, read: Read) {
         if self.is_current() {
             return self.run_read(reply_to, caller, read);
@@ -262,7 +262,7 @@ impl Core {
         self.apply_queue.wait(reply_to, committed, self.local.now, then);
     }
 
-    /// Raises the alarm when proposals of other members fill this member's file.
+    /// Raises the NOSPACE alarm if this member's database has reached the quota, even through other members' proposals.
     pub(super) fn check_quota(&mut self) {
         if self.local.config.quota_bytes.is_some_and(|quota| self.persist.size().total >= quota) {
             self.raise_no_space();
@@ -305,7 +305,7 @@ impl Core {
     }
 }
 
-/// Checks the length of names before they are proposed. Members of etcd crash when they apply a name that is
+/// Checks the length of names before they are proposed. etcd members crash when they apply a name that is
 /// too long for a row.
 fn check_new_name(call: &AuthCall) -> Result<(), auth::Rejection> {
     match call {

@@ -2,7 +2,7 @@
 //!
 //! Raft drops a change while the leader may not have applied an earlier change, and the client would only get a
 //! timeout. But the client may already know from a faster member that the earlier change is applied. So each change
-//! waits until all entries committed at its arrival are applied. On a new leader, it waits until the whole log is
+//! waits until all entries committed at its arrival are applied. On a new leader, a change waits until the whole log is
 //! applied.
 
 use std::{collections::VecDeque, time::Duration};
@@ -10,7 +10,7 @@ use std::{collections::VecDeque, time::Duration};
 use consensus::{ConfChange, Message, MessageKind};
 use types::{Moment, raft::EntryKind};
 
-/// Changes from followers that may wait. It is rare that there is more than one.
+/// Maximum number of queued changes from followers. There is rarely more than one.
 const FORWARDED_MAX: usize = 16;
 
 /// See the module.
@@ -48,7 +48,7 @@ impl ChangeQueue {
         self.waiting.push_back(QueueItem { since: now, committed, change: QueuedChange::Own(change, id) });
     }
 
-    /// Queues a message for which [`asks_for_change`] is true. Returns it when the queue is full.
+    /// Queues a message for which [`asks_for_change`] is true. Returns the message if the queue is full.
     pub(super) fn push_forwarded(
         &mut self,
         message: Message,

@@ -25,7 +25,8 @@ use crate::{
 const STEP_ROWS_MAX: usize = 250;
 /// Longest time for which slowly read ranges may block a compaction.
 const HELD_MAX: Duration = Duration::from_secs(300);
-/// The same limit while a defragmentation is waiting. After it, the defragmentation starts without the compaction.
+/// The same limit while a defragmentation is waiting. When it expires, the defragmentation starts without waiting for
+/// the compaction.
 const DEFRAGMENTATION_HELD_MAX: Duration = Duration::from_secs(10);
 /// Interval between checks whether the blocking ranges have finished.
 const PINNED_PAUSE: Duration = Duration::from_millis(10);
@@ -48,7 +49,7 @@ struct Running {
     waiting: Vec<FollowUp>,
     /// When the compaction began.
     since: Option<Moment>,
-    /// When open ranges began to block it.
+    /// When open ranges began to block the compaction.
     held_since: Option<Moment>,
     /// Number of rows that all compactions had deleted before this one.
     rows_before: u64,
@@ -85,7 +86,7 @@ impl AfterCompaction {
 }
 
 impl Running {
-    /// Continues an unfinished compaction after a restart.
+    /// Resumes an unfinished compaction after a restart.
     fn resume(state: &State, now: Moment) -> Running {
         let store = state.store();
         if !is_running(state) {
@@ -108,7 +109,7 @@ pub(super) fn is_running(state: &State) -> bool {
 }
 
 impl Compaction {
-    /// Continues a compaction that was interrupted by a restart.
+    /// Resumes a compaction that was interrupted by a restart.
     pub(super) fn new(auto: AutoCompactor, state: &State, now: Moment) -> Compaction {
         let running = Running::resume(state, now);
         Compaction { running, auto, defragmentation: Defragmentation::default() }
@@ -163,7 +164,7 @@ impl Compaction {
             return Ok(());
         }
         let (begun, deleted) = (local.clock.now(), state.store().rows_compacted());
-        // The operator limits the number of rows per pause. They are processed in parts that each take a
+        // The operator configures the number of rows between pauses. These rows are processed in parts that each take a
         // fraction of a millisecond.
         let batch = local.config.compaction_batch_limit.max(1);
         let rows = batch.min(STEP_ROWS_MAX).min(self.running.pace.left());
@@ -181,7 +182,7 @@ impl Compaction {
         let pause = Some(local.clock.now() + share);
         let millis = local.clock.now().since(begun).as_secs_f64() * 1e3;
         let m = metrics();
-        // A step may take time in the index, in the file, or in both.
+        // A step may spend time in the key index, in the database file, or in both.
         m.debugging_mvcc_db_compaction_pause_duration_milliseconds.observe(millis);
         m.debugging_mvcc_index_compaction_pause_duration_milliseconds.observe(millis);
         m.debugging_mvcc_db_compaction_keys_total.raise_to(state.store().rows_compacted());
@@ -208,8 +209,8 @@ impl Compaction {
         Ok(())
     }
 
-    /// Drops ranges that have blocked the compaction for too long, because the file keeps growing until the
-    /// quota of the whole cluster is reached.
+    /// Drops ranges that have blocked the compaction for too long, because the file would otherwise grow until it
+    /// reaches the quota, which affects the whole cluster.
     pub(super) fn free(&mut self, ranges: &mut Ranges, now: Moment) {
         if self.running.held_since.is_some_and(|since| now.since(since) > HELD_MAX) {
             self.running.held_since = None;
@@ -297,7 +298,7 @@ impl Compaction {
         }
     }
 
-    /// Continues waiting work after the state was replaced by the leader's, which was compacted at least as
+    /// Resumes pending work after the state was replaced by the leader's state, which was compacted at least as
     /// far.
     pub(super) fn restart(&mut self, state: &State, persist: &Persist, outbox: &mut Outbox, now: Moment) {
         for waiting in std::mem::replace(&mut self.running, Running::resume(state, now)).waiting {

@@ -14,7 +14,7 @@ use crate::{
 /// The running defragmentation.
 #[derive(Debug, Default)]
 pub(super) struct Defragmentation {
-    /// The clients that wait for its end; empty while none is running.
+    /// The clients that wait for it to finish; empty while none is running.
     waiting: Vec<ReplyTo>,
     begun: Moment,
     /// Size of the file at the beginning.
@@ -22,7 +22,8 @@ pub(super) struct Defragmentation {
 }
 
 impl Defragmentation {
-    /// Makes a client wait for the end. Returns whether a new defragmentation must begin.
+    /// Registers a client that waits for the defragmentation to finish. Returns whether a new defragmentation must
+    /// begin.
     pub(super) fn ask(&mut self, reply_to: ReplyTo, size: FileSize, local: &Local) -> bool {
         let begins = self.waiting.is_empty();
         if begins {

@@ -28,13 +28,13 @@ const HAND_OVER_VALIDITY: Duration = Duration::from_secs(10);
 pub struct Event {
     /// The time by this member's wall clock, in milliseconds since 1970.
     pub unix_ms: u64,
-    /// The member that it is about.
+    /// The member that the event is about.
     pub member: MemberId,
-    /// What has happened.
+    /// The kind of event.
     pub kind: EventKind,
 }
 
-/// What has happened to a member.
+/// The kinds of events. "It" is the member that the event is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventKind {
     /// It has become the leader.
@@ -79,12 +79,12 @@ pub enum Cause {
     SlowDisk,
     /// It has handed over, because a client has called `MoveLeader`.
     Asked,
-    /// It has handed over, and has not said why. Members of etcd never do.
+    /// It has handed over, and has not said why. etcd members never give a reason.
     HandedOver,
 }
 
-/// How a leader tells its successor why it hands over. The successor must know, because a leader's events are lost
-/// when it stops. etcd members ignore the context of that message.
+/// The message contexts with which a leader tells its successor why it hands over. The successor must know, because a
+/// leader's events are lost when it stops. etcd members ignore the context of that message.
 const HAND_OVERS: [(Cause, &[u8]); 4] = [
     (Cause::Stopping, b"stopping"),
     (Cause::SlowDisk, b"slow disk"),
@@ -98,7 +98,7 @@ impl Cause {
     }
 }
 
-/// What the core reports. Most observations do not produce an event.
+/// A fact that the core reports. Most observations do not produce an event.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Observation {
     /// The leader that raft knows in this term, if any.
@@ -162,15 +162,15 @@ pub(super) fn observe_message(message: &Message, local: &Local) {
 #[derive(Debug, Default)]
 struct Recorder {
     events: VecDeque<Event>,
-    /// The last leader and its term. It stays while raft knows none.
+    /// The last leader and its term. Kept while raft knows no leader.
     leader: Option<(MemberId, u64)>,
-    /// Whether raft has known no leader since.
+    /// Whether raft has been without a leader since then.
     is_vacant: bool,
     /// Why that leader is being replaced, and when that was observed.
     cause: Option<(Cause, Moment)>,
     /// Whether each member is connected. Members that have never connected are absent.
     connected: BTreeMap<MemberId, bool>,
-    /// When the disk was last slow, until it has recovered.
+    /// When the disk was last slow; `None` once it has recovered.
     slow_at: Option<Moment>,
 }
 
@@ -273,7 +273,7 @@ impl Recorder {
             EventKind::SlowDisk(longest) => Some(longest),
             _ => None,
         });
-        // Its event may have been dropped, although the disk is still slow.
+        // The `SlowDisk` event may have been evicted, although the disk is still slow.
         let Some(longest) = longest else { return Some(EventKind::SlowDisk(took)) };
         *longest = took.max(*longest);
         None

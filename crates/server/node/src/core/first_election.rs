@@ -15,7 +15,7 @@ use crate::Config;
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Pause between two checks.
 const INTERVAL: Duration = Duration::from_millis(50);
-/// The same for a member that campaigns first.
+/// Pause between two checks for a member that campaigns first.
 const SHORT_INTERVAL: Duration = Duration::from_millis(1);
 /// Number of other members that must be connected.
 const OTHERS: usize = 2;
@@ -58,7 +58,7 @@ impl FirstElection {
         let active = others.filter(|id| contact.is_connected(*id)).count();
         if local.config.campaigns_first && active + 1 == contact.cluster.members().count() {
             self.look_at = None;
-            // If raft's store fails, raft's next input reports that too.
+            // If raft's store fails, the next call to raft returns the error too.
             let _ = raft.campaign();
             return;
         }

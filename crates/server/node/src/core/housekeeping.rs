@@ -90,8 +90,8 @@ impl Core {
         leads(&self.raft) && self.state.leases().is_primary()
     }
 
-    /// Publishes this member's name and URLs until that has succeeded. Called each turn; afterwards it costs
-    /// nothing.
+    /// Publishes this member's name and URLs until that has succeeded. Called each turn; a no-op once they are
+    /// published.
     pub(super) fn publish_member(&mut self) {
         if self.membership.publisher.is_done() {
             return;

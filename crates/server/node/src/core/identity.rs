@@ -24,9 +24,9 @@ const WAITING_MAX: usize = 4096;
 
 /// The identity of a caller.
 pub(super) enum Identity {
-    /// Its user; the default without credentials, or while authentication is off.
+    /// The caller's user. Has the default value without credentials, or while authentication is off.
     Known(Subject),
-    /// Its token can only be created by the entry with this index.
+    /// Unknown until the entry with this index, which may create the caller's token, is applied.
     Later(u64),
 }
 
@@ -35,7 +35,7 @@ pub(super) enum Identity {
 pub(super) enum Unidentified {
     Write(Box<(ReplyTo, MaybeCaller, Draft)>),
     Call(Box<(ReplyTo, MaybeCaller, Request)>),
-    /// The stream keeps its requests itself.
+    /// A watch stream, which buffers its own requests.
     Watch(StreamId),
 }
 
@@ -51,7 +51,7 @@ pub(super) struct Identities {
     /// Ordered by the index of the entry that creates the token, then by arrival, newest first.
     waiting: BTreeMap<(u64, Reverse<u64>), WaitingCaller>,
     arrivals: u64,
-    /// Callers that had to make room for others, and must be refused.
+    /// Callers that were evicted from the full queue, and must be refused.
     displaced: Vec<Unidentified>,
 }
 
@@ -71,7 +71,7 @@ impl Identities {
         Identities { tokens, waiting: BTreeMap::new(), arrivals: 0, displaced: Vec::new() }
     }
 
-    /// The user of a caller, according to the current state. Authentication must be on.
+    /// The user of a caller, according to the current state. Authentication must be enabled.
     ///
     /// # Errors
     /// `InvalidToken`.
@@ -123,12 +123,12 @@ impl Identities {
         }
     }
 
-    /// Takes the callers that had to make room for others.
+    /// Takes the callers that were evicted from the full queue.
     pub(super) fn take_displaced(&mut self) -> Vec<Unidentified> {
         std::mem::take(&mut self.displaced)
     }
 
-    /// Takes the callers whose token this member must know by now, in the order of their arrival.
+    /// Takes the callers whose token's entry is now applied, in the order of their arrival.
     pub(super) fn take_known(&mut self, applied: u64) -> Vec<Unidentified> {
         let mut known: Vec<_> = self.waiting.extract_if(..=(applied, Reverse(0)), |_, _| true).collect();
         known.sort_by_key(|((_, Reverse(arrival)), _)| *arrival);

@@ -1,10 +1,10 @@
 //! Replaces log, database and state by a leader's snapshot.
 //!
-//! The received database and the log's record of the snapshot are durable before this begins. That is
-//! equivalent to durable entries, so the leader gets its answer at once and continues with the entries that
-//! follow. Then the backend thread replaces the database by the received file and reads the state from it.
-//! Until that is done, the old state answers serializable reads, and committed entries wait. If the leader
-//! had to wait for all of this, its log might again begin after the snapshot by then.
+//! The received database and the log's record of the snapshot are durable before the installation begins. They are as
+//! good as durable entries, so the leader gets its answer immediately and continues with the entries that follow. Then
+//! the backend thread replaces the database by the received file and reads the state from it. Until that is done, the
+//! old state answers serializable reads, and committed entries wait. If the leader had to wait for all of this, it
+//! might meanwhile drop the entries that follow the snapshot.
 
 use std::collections::BTreeMap;
 
@@ -104,8 +104,8 @@ impl Core {
         self.try_snapshot(message);
     }
 
-    /// The log thread has found out whether the database of this snapshot `exists`. Without it the message is
-    /// dropped, and its leader sends the database again.
+    /// The log thread has checked whether the database of this snapshot `exists`. If not, the message is dropped, and
+    /// the leader sends the database again.
     pub(super) fn received_found(&mut self, message: Message, exists: bool) {
         if self.stopping.is_some() {
             return;
@@ -120,7 +120,7 @@ impl Core {
     }
 
     /// Passes a leader's snapshot to raft. If raft ignores it, because another member leads by now or this member
-    /// has caught up, its database is removed: otherwise the disk may have no room for the next database.
+    /// has caught up, the received database is removed: otherwise the disk may have no room for the next database.
     fn try_snapshot(&mut self, message: Message) {
         let index = index_of(&message);
         self.step(message);

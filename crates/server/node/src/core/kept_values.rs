@@ -27,7 +27,7 @@ pub(super) fn check(
     if rows.map(|row| row.row_len as usize).sum::<usize>() <= bytes_max {
         return Ok(());
     }
-    // Other users must not learn the size of values.
+    // The error reveals the size of the values, so check the permissions first.
     for key in keys {
         judge(state, subject, &PutRequest { key: key.clone(), ..PutRequest::default() })?;
     }

@@ -52,7 +52,7 @@ pub(super) struct LargeReads {
 struct Reading {
     reply_to: ReplyTo,
     work: Work,
-    /// The job that the next step needs.
+    /// The finished job whose result the next step needs.
     finished: Option<Job>,
     /// The original state, if it was replaced meanwhile.
     state: Option<OldState>,
@@ -121,7 +121,7 @@ impl LargeReads {
         meters.range_ended(is_key, ranged.is_ok(), &local.clock);
         let reader = || Reader { subject, request: request.clone(), auth_revision: state.auth().revision() };
         match ranged {
-            // Nearly all ranges are complete, so that nothing about the reader must be remembered.
+            // Nearly all ranges are answered in one piece, so no `Reader` needs to be stored.
             Ok(Ranged::Answer(RangeAnswer { rows, more, count, revision, rest: None })) => {
                 let header = ResponseHeader { revision, ..local.header(state) };
                 let parts = RangeParts { header, rows, more, count, rest: None };
@@ -298,8 +298,7 @@ impl LargeReads {
         self.plans.push_back((reply_to, plan));
     }
 
-    /// Runs one slice of the first plan. Returns the plan when a compaction must be written to the file
-    /// first.
+    /// Runs one slice of the first plan. Returns the plan if it must wait until a compaction is written to the file.
     pub(super) fn step_plan(&mut self, state: &State) -> Option<(ReplyTo, Box<HashPlan>)> {
         let (reply_to, plan) = self.plans.pop_front()?;
         match state.store().hash_step(plan, HASH_KEYS_PER_STEP) {

@@ -61,7 +61,7 @@ impl Leadership {
         self.first_election.hasten(raft, contact);
     }
 
-    /// Another member campaigns. Raft gets its request afterwards.
+    /// Handles another member's campaign. Must be called before raft gets `request`.
     pub(super) fn rival(&mut self, request: &Message, raft: &mut Raft, contact: Contact<'_>) {
         match request.kind {
             MessageKind::PreVote => self.succession.pre_vote(request, raft, contact),
@@ -78,7 +78,7 @@ impl Leadership {
         self.succession.refused(id, raft, contact);
     }
 
-    /// When this must be called next.
+    /// Deadline for the next wake-up.
     pub(super) fn next(&self, raft: &Raft, local: &Local) -> Moment {
         let succession = self.succession.next(raft, &self.silence, local);
         let others = [self.first_election.next(), self.transfers.next(), succession].into_iter().flatten();

@@ -76,7 +76,7 @@ fn renewed(id: LeaseId, header: ResponseHeader, ttl: i64) -> Reply {
     Reply::LeaseKeepAlive(LeaseKeepAliveResponse { header: Some(header), id: id.0, ttl })
 }
 
-/// What a renewal must wait for.
+/// The condition that a renewal must wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RenewAfter {
     Nothing,
@@ -103,7 +103,7 @@ pub(super) fn renew_after(
         || raft.known_read_index().is_some()
         || mutant::is_on(Mutant::RenewalUnconfirmed);
     if leads(raft) && !is_sure {
-        // The lease must not expire while the answer waits. Errors are reported when it is renewed again after the
+        // The lease must not expire while the answer waits. Any error is reported by the second renewal, after the
         // wait.
         let _ = state.leases_mut().renew(LeaseId(request.id), local.now);
         return RenewAfter::Confirmed;
@@ -188,8 +188,8 @@ impl LeaseDriver {
         renewed_secs.map(|_| LeaseCheckpointRequest { checkpoints: cleared() }.into())
     }
 
-    /// Leases were revoked or have lost their checkpoints: answers the renewals that waited for that. Visits
-    /// all of them, so it is called once for all entries of a turn.
+    /// Leases were revoked or have lost their checkpoints: answers the renewals that waited for that. Visits all
+    /// waiting renewals, so it is called once for all entries of a turn.
     pub(super) fn answer(&mut self, leases: &Leases, outbox: &mut Outbox) {
         for renewal in std::mem::take(&mut self.renewals) {
             match renewal.outcome(leases) {

@@ -106,7 +106,7 @@ impl Core {
                 self.outbox.reply(reply_to, Ok(Reply::Snapshot(image)));
             }
             AfterFlush::PeerSnapshot(message) if message.term < self.raft.basic_status().hard_state.term => {
-                // The receiver would ignore it, because there was an election meanwhile.
+                // The receiver would ignore the snapshot, because there was an election meanwhile.
                 self.persist.sent.end(MemberId(message.to), false, self.local.now);
             }
             AfterFlush::PeerSnapshot(mut message) => {

@@ -80,7 +80,7 @@ fn may_remove(id: MemberId, contact: Contact<'_>) -> Result<(), Error> {
         return Err(Error::NotEnoughStarted);
     }
     if id != contact.local.member_id && !contact.is_connected(id) {
-        // The removed member is down, so the others already are the quorum.
+        // The removed member is down, so the quorum already does not depend on it.
         return Ok(());
     }
     let voters = cluster.voters().count();
@@ -113,7 +113,7 @@ pub(super) fn promote(id: MemberId, raft: &Raft, contact: Contact<'_>) -> Result
         // Not logged as a failure, because the call is forwarded to the leader.
         Err(Error::NotLeader) => Err(Error::NotLeader),
         Err(error) => {
-            // Errors of the cluster have upstream's texts, which begin with the name of the server.
+            // Membership errors use upstream's messages, which begin with the name of the server.
             let text = match &error {
                 Error::Rejected(rejection) => rejection.to_string(),
                 own => format!("etcdserver: {own}"),
@@ -144,7 +144,7 @@ fn may_promote(id: MemberId, raft: &Raft, contact: Contact<'_>) -> Result<(), Er
     Ok(())
 }
 
-/// The answer for a change that was applied, or rejected at that time.
+/// The answer for a change that was applied, or rejected during apply.
 ///
 /// # Errors
 /// The rejection.

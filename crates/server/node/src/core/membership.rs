@@ -18,12 +18,11 @@ use crate::peers::{PeerAddress, Peers};
 /// removal from it.
 const LEAVE_AFTER: Duration = Duration::from_secs(1);
 
-/// What the core must remember about the membership besides the replicated state.
+/// The core's membership state that is not replicated.
 pub(super) struct Membership {
     /// The members that metrics and logs show.
     known: Vec<Member>,
-    /// The members of the running cluster that this one joins. They are its peers until its own log lists
-    /// them.
+    /// The members of the running cluster that this one joins. They are its peers until its own log lists the members.
     joined: Vec<PeerAddress>,
     /// When this member stops, after its removal.
     leave_at: Option<Moment>,

@@ -1,7 +1,7 @@
 //! Metrics of the core. Their label values are looked up once.
 //!
-//! Durations of single requests are in nanoseconds. They are only compared and added, for which a `Duration`
-//! costs much more.
+//! Durations of single requests are in nanoseconds. They are only compared and added, which is much slower with a
+//! `Duration`.
 
 use std::sync::Arc;
 
@@ -37,8 +37,8 @@ impl Operation {
 /// The first bucket of the histograms for applied entries and for ranges.
 const FIRST_BUCKET: u64 = 100_000;
 
-/// Keys that are looked up one after the other are measured together, up to this number. Reading the clock for
-/// each would take a tenth of the time.
+/// Keys that are looked up one after the other are measured together, up to this number. Reading the clock for each key
+/// would take a tenth of the lookup time.
 const LOOKUPS_MAX: u32 = 16;
 
 /// The time from one moment to a later one.
@@ -57,7 +57,7 @@ struct Run {
 }
 
 impl Run {
-    /// Adds an observation if it belongs to the same histogram and `fits`. Otherwise begins a new run, and
+    /// Adds an observation if it belongs to the same histogram and `fits` is set. Otherwise begins a new run, and
     /// returns the previous one.
     fn add(&mut self, name: &'static str, took: u64, success: bool, fits: bool) -> Run {
         // An equal name at a different address just starts a new run, which is harmless.
@@ -216,7 +216,7 @@ pub(super) fn show_facts(state: &State, local: &Local) {
         m.server_feature_enabled.with(&[name, stage]).set(i64::from(*on));
     }
     for action in ["create", "set", "get", "update", "delete", "compareAndSwap", "compareAndDelete"] {
-        // There is no v2 store, but dashboards may use its series, so they exist with the value 0.
+        // There is no v2 store, but dashboards may use its series, so the series are exported with the value 0.
         m.debugging_store_writes_total.with(&[action]);
     }
     m.debugging_mvcc_compact_revision.set(state.store().compacted());

@@ -49,8 +49,8 @@ impl Core {
             None => {}
             Some(Outage::NoLeader) => self.refuse_calls(&Error::NoLeader),
             Some(Outage::StalledDisk) => {
-                // Calls are served from memory as long as possible. And if no other disk is faster, no other member
-                // could serve them.
+                // Calls are served from memory as long as possible. Refusing them only helps if another member's disk
+                // is faster.
                 let oldest =
                     self.proposals.oldest().into_iter().chain(self.barrier.oldest(&self.local)).min();
                 let is_outvoted = self.raft.basic_status().hard_state.commit > self.raft.store().last_index();

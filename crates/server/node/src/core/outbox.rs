@@ -7,7 +7,7 @@ use crate::api::{
     watch::{StreamId, WatchFrame},
 };
 
-/// Letters for each port. There are only as many ports as network threads, so a list is fastest.
+/// Outgoing messages for each port. There are only as many ports as network threads, so a list is fastest.
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     ports: Vec<OpenPort>,
@@ -21,7 +21,7 @@ struct OpenPort {
 }
 
 impl Outbox {
-    /// Registers a port. This comes before all its calls.
+    /// Registers a port. Must be called before any call from that port is handled.
     pub(super) fn register(&mut self, id: PortId, mailbox: ReplyBox) {
         self.ports.push(OpenPort { id, mailbox, letters: Vec::new() });
     }

@@ -1,8 +1,8 @@
 //! Writes the applied state to the backend file, and raft snapshots to the log.
 //!
-//! This order makes a restart possible after a crash at any point: a hard state with the commit index is durable in
-//! the WAL before the backend commits a batch up to that index; a `.snap` file and the snapshot record in the WAL
-//! are written only after the backend contains at least their index.
+//! The following order makes a restart possible after a crash at any point: a hard state with the commit index is
+//! durable in the WAL before the backend commits a batch up to that index; a `.snap` file and the snapshot record in
+//! the WAL are written only after the backend contains at least their index.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -35,8 +35,8 @@ use crate::{
 /// A raft snapshot is made after this many bytes of entries, even if the number of entries is small. At startup,
 /// all entries since the last snapshot are kept in memory.
 const SNAPSHOT_BYTES: u64 = 256 << 20;
-/// A batch is full when its keys and values have this many bytes. Until it is durable, they are in memory three times:
-/// as entries, rows and pages. And while the disk writes it, the log waits.
+/// A batch is full when its keys and values have this many bytes. Until the batch is durable, its data is in memory
+/// three times: as entries, rows and pages. Writing a batch also delays the log's writes.
 const BATCH_BYTES: u64 = 2 << 20;
 /// If `--backend-batch-limit` asks for larger batches, they may have this many bytes for each operation.
 const BATCH_BYTES_PER_WRITE: u64 = 200;
@@ -60,7 +60,7 @@ pub(super) struct Persist {
     due: Option<Moment>,
     /// Until when the next batch may wait for an append, which makes its commit index durable without an extra sync.
     waits_until: Option<Moment>,
-    /// Whether a call waits for a commit, so that the next batch must be sealed at once.
+    /// Whether a call waits for a commit, so that the next batch must be sealed immediately.
     wanted: bool,
     /// The number of the last sealed batch.
     last_batch: u64,
@@ -189,13 +189,14 @@ impl Persist {
         self.wanted = true;
     }
 
-    /// Keeps `after` until everything applied so far is in the file. Returns it when that is already the
+    /// Defers `after` until everything applied so far is in the file. Returns `after` if that is already the
     /// case.
     pub(super) fn when_flushed(&mut self, after: AfterFlush, state: &State) -> Option<AfterFlush> {
         if self.installation.is_running()
             && let AfterFlush::PeerSnapshot(message) = &after
         {
-            // The old database ends before this member's log begins, so its receiver would need a second database.
+            // The old database ends before this member's log begins, so a member that received it would need a second
+            // database.
             let is_older =
                 |held: &AfterFlush| matches!(held, AfterFlush::PeerSnapshot(old) if old.to == message.to);
             self.after.retain(|(_, held)| !is_older(held));
@@ -211,7 +212,7 @@ impl Persist {
         }
     }
 
-    /// Keeps `after` until another batch is durable, which may contain deletes of the running compaction.
+    /// Defers `after` until another batch, which may contain deletes of the running compaction, is durable.
     /// Another batch always follows, because a compaction records its end.
     pub(super) fn when_compaction_flushed(&mut self, after: AfterFlush, state: &State) {
         let batch = self.batch_of_now(state).unwrap_or(self.last_batch + 1);
@@ -237,7 +238,8 @@ impl Persist {
         }
     }
 
-    /// Seals a batch if it is due and the previous one is finished. Sends it on once the WAL allows that.
+    /// Seals a batch if it is due and the previous one is finished. Sends it to the backend once its commit index is
+    /// durable in the WAL.
     pub(super) fn seal_if_due(&mut self, state: &mut State, journal: &mut Journal, local: &Local) {
         if self.installation.is_running() {
             return;
@@ -438,7 +440,8 @@ impl Persist {
     /// Removes files of the log that are no longer needed.
     pub(super) fn purge(&self, journal: &mut Journal, local: &Local) {
         let wals_max = local.config.wals_max;
-        // On a full disk, segments that are only kept by configuration are removed first. 0 always keeps all.
+        // On a full disk, segments that are kept only because of the configured count are removed. A count of 0 still
+        // keeps all.
         let keep_segments = if self.gauge.level() > Level::Ample { wals_max.min(1) } else { wals_max };
         journal.purge(keep_segments, local.config.snaps_max, self.needs_log_from(), self.base.meta.index);
     }

@@ -77,7 +77,7 @@ pub(super) enum Refusal {
 /// See the module.
 pub(super) struct Proposals {
     ids: RequestIds,
-    /// What can be accepted; `None` when that must be computed again.
+    /// The current limits for new proposals; `None` when they must be recomputed.
     pub(super) room: Option<Room>,
     /// Proposals of this turn, and those that wait for a leader. Raft gets them in one batch.
     gathered: Vec<Gathered>,
@@ -235,7 +235,7 @@ impl Proposals {
         let mut gathered = std::mem::replace(&mut self.gathered, next);
         self.gathered_bytes = 0;
         let is_bound = leads(raft) || contact.peers.fails_over(MemberId(raft.leader()));
-        // The only member never loses its leadership, so it needs no copies.
+        // A single member never loses its leadership, so it keeps no copies for retries.
         let is_repeatable = (is_bound || mutant::is_on(Mutant::RepeatedUnbound))
             && contact.cluster.members().nth(1).is_some();
         let leads = leads(raft) || mutant::is_on(Mutant::DemotedExpires);
@@ -286,7 +286,7 @@ impl Proposals {
         if self.waiters.is_empty() {
             self.first_id = id;
         }
-        // Ids between the last client's and this one belong to proposals of the member itself.
+        // The ids between the last client's proposal and this one belong to proposals of the member itself.
         let place = RequestIds::distance(self.first_id, id).expect("ids of one member");
         self.waiters.resize_with(place, || None);
         self.waiters.push_back(Some(waiter));

@@ -60,7 +60,7 @@ impl Publisher {
         self.proposed = id.map(|id| (id, now));
     }
 
-    /// A proposal was applied. If it was ours, client listeners may open.
+    /// A proposal was applied. If it was the one with this member's attributes, client listeners may open.
     pub(super) fn applied(&mut self, request_id: u64, local: &Local) {
         if self.proposed.is_none_or(|(id, _)| id != request_id) {
             return;

@@ -13,13 +13,13 @@ use types::Moment;
 use super::{Raft, local::Local, persist::Persist};
 use crate::{log_thread::Journal, space::Level};
 
-/// Committed entries that may wait to be applied before proposals are refused (contract/semantics.md 9.12).
+/// Number of committed but unapplied entries beyond which proposals are refused (contract/semantics.md 9.12).
 const APPLY_LAG_MAX: u64 = 5000;
-/// Bytes of puts that may wait for the backend, which take memory. The limit is reached only when the backend
+/// Maximum bytes of puts that wait in memory for the backend. The limit is reached only when the backend
 /// is far slower than the log.
 const UNFLUSHED_BYTES_MAX: u64 = 512 << 20;
 
-/// What can be proposed. Computed once for many proposals, and again when an entry was applied, or a worker
+/// Limits for new proposals. Computed once for many proposals, and again when an entry was applied, or a worker
 /// has finished a job.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Room {

@@ -47,9 +47,10 @@ impl Core {
     pub(super) fn handle_ready(&mut self) {
         let mut ready: Ready = self.raft.ready();
         if let Some(work) = &mut ready.append {
-            // The other members' votes can form a quorum without ours. If this member requested them before
+            // The other members' votes can form a quorum without ours. If this member requested votes before
             // its term was durable, it could win, crash, and win the same term again, with other entries in
-            // it. Upstream's scripts expect these requests at once.
+            // it. The vote requests are delayed here and not in raft, because upstream's raft test scripts expect raft
+            // to emit them immediately.
             let campaign = ready.messages.extract_if(.., |message| message.kind == MessageKind::Vote);
             work.responses.extend(campaign);
         }
@@ -222,7 +223,7 @@ impl Core {
         let (now, proposals) = (self.local.now, &mut self.proposals);
         if asks_for_change(&message) {
             let committed = self.raft.basic_status().hard_state.commit;
-            // If too many are kept already, raft gets the message at once.
+            // If the queue is full, raft gets the message immediately.
             if let Some(message) = proposals.changes.push_forwarded(message, committed, now) {
                 self.step(message);
             }
@@ -266,7 +267,7 @@ impl Core {
             self.demote();
         }
         match stepped {
-            // The sender will repeat a dropped message, or its client gets a timeout.
+            // The sender will resend a dropped message, or its client gets a timeout.
             Ok(()) | Err(Error::ProposalDropped | Error::UnknownPeer) => {}
             Err(Error::Diverged(error @ Divergence::CommitBeyondLog { .. })) => {
                 self.lose_log(&error.to_string());
@@ -283,7 +284,7 @@ impl Core {
         }
     }
 
-    /// Passes all proposals to raft that it accepts now: those of this member, those forwarded by followers,
+    /// Passes raft all proposals that it can accept now: this member's own, those forwarded by followers,
     /// and changes of membership.
     pub(super) fn propose_queued(&mut self) {
         let early = mutant::is_on(Mutant::RepeatedTooEarly);

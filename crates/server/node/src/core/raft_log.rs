@@ -11,10 +11,10 @@ use types::raft::{ConfState, Entry, SnapshotMeta, data_len};
 
 use super::{Raft, local::Local, sent_databases::SentDatabases};
 
-/// Bytes of entries to keep. There is also a limit for their number, which is not enough when values are
+/// Bytes of entries to keep. The limit on the number of entries is not enough when values are
 /// large.
 const KEPT_BYTES_MAX: u64 = 64 << 20;
-/// The same while a database is being sent to another member. If more entries accumulate, that member will
+/// The byte limit while a database is being sent to another member. If more entries accumulate, that member will
 /// need another database anyway.
 const SENDING_BYTES_MAX: u64 = 1 << 30;
 /// Entries are dropped in groups of this size (contract/semantics.md 14.12).
@@ -26,7 +26,7 @@ const STEP: u64 = 100;
 pub(super) struct HeldByAll(u64);
 
 impl HeldByAll {
-    /// Has no effect on a follower.
+    /// Recomputes the index from the members' progress. Has no effect on a follower.
     pub(super) fn count(&mut self, raft: &Raft) {
         self.0 = raft.status().progress.values().map(|member| member.matched).min().unwrap_or(self.0);
     }
@@ -36,7 +36,7 @@ impl HeldByAll {
         heartbeats.for_each(|heartbeat| heartbeat.index = self.0);
     }
 
-    /// If the number is wrong, the only consequence is that a member gets a database instead of entries.
+    /// Reads the index from a heartbeat. If it is wrong, a member merely gets a database instead of entries.
     pub(super) fn hear(&mut self, message: &mut Message) {
         if message.kind == MessageKind::Heartbeat {
             self.0 = std::mem::take(&mut message.index);
@@ -44,9 +44,9 @@ impl HeldByAll {
     }
 }
 
-/// Tells raft that the backend contains everything up to the index of `snapshot`: raft can send that to
-/// others, and drops much older entries. `is_saved`: a raft snapshot is also written to the disk, after which
-/// the log is always shortened.
+/// Tells raft that the backend contains everything up to the index of `snapshot`: raft can then send that snapshot to
+/// other members, and drops much older entries. If `is_saved`, the raft snapshot is also written to disk, and the log
+/// is always shortened.
 ///
 /// # Errors
 /// When the log refuses the snapshot.
@@ -85,7 +85,8 @@ pub(super) fn trim(
 }
 
 /// Lets the only member of a cluster drop applied entries, so that the next requests reuse their memory. A member
-/// added later gets a database that contains them, because it is only sent once the backend has everything applied.
+/// added later gets a database that contains them, because a database is only sent once it contains all applied
+/// entries.
 ///
 /// # Errors
 /// As [`trim`].
@@ -97,7 +98,7 @@ pub(super) fn trim_applied(
 ) -> Result<(), String> {
     let index = state.applied();
     let is_due = index > raft.store().last_snapshot().meta.index.saturating_add(STEP);
-    // After a start, raft still needs the entries that it has not handed out again.
+    // After a start, raft still needs the entries that it has not yet returned for replay.
     if !is_due || state.cluster().members().nth(1).is_some() || raft.basic_status().applied != index {
         return Ok(());
     }
@@ -116,7 +117,7 @@ fn serves_nobody(log: &MemLog, members: &ConfState) -> bool {
 }
 
 /// The last entry that can be dropped, so that at most `entries_max` entries and about `bytes_max` bytes
-/// remain up to `index`; `None` when all must stay. `bytes` is the size of all entries. Only visits those that
+/// remain up to `index`; `None` when all must stay. `bytes` is the size of all entries. Only visits entries that
 /// are newer than `index` or can be dropped.
 fn last_needless<'a>(
     entries: impl DoubleEndedIterator<Item = &'a Entry> + Clone,

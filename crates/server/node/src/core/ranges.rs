@@ -26,7 +26,7 @@ pub(super) struct Ranges {
 struct OpenRange {
     /// One for a range; a transaction can have several. Never empty.
     rests: VecDeque<Box<RangeRest>>,
-    /// `None` for transactions and deletions, whose permissions are only checked when they are executed.
+    /// `None` for transactions and deletions, whose permissions are checked only once, at execution.
     reader: Option<Reader>,
     /// The original state, if it was replaced meanwhile.
     state: Option<OldState>,
@@ -56,7 +56,7 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    /// Ends the read if its permission was revoked meanwhile.
+    /// Fails if the permission for the read was revoked meanwhile.
     pub(super) fn judge_again(&mut self, state: &State) -> Result<(), Error> {
         let auth = state.auth();
         if auth.is_enabled() && self.auth_revision != auth.revision() {

@@ -31,7 +31,7 @@ pub(super) enum Read {
     /// A renewal only reads the leases, and is not logged.
     LeaseKeepAlive(pb::LeaseKeepAliveRequest),
     LeaseTimeToLive(pb::LeaseTimeToLiveRequest),
-    /// Only the check against the current versions. The change itself is proposed.
+    /// Only validates the request against the current versions. The change itself is proposed.
     Downgrade(pb::DowngradeRequest),
     Credentials(String),
 }
@@ -132,7 +132,7 @@ impl Core {
         }
     }
 
-    /// Sends the answer to a read. Also reacts to damage.
+    /// Sends the answer to a read. Also handles any database damage that the read found.
     pub(super) fn answer_read(&mut self, answer: Option<(ReplyTo, Result<Reply, Error>)>) {
         let Some((reply_to, result)) = answer else { return };
         if let Err(Error::Storage(reason)) = &result {

@@ -1,6 +1,6 @@
 //! Ids of proposals: unique in the cluster and across restarts (contract/internal_messages.tsv, RequestHeader.ID).
 
-/// 16 bits of the member id, 40 bits of milliseconds at the start, 8 bits of a counter. The counter overflows
+/// 16 bits of the member id, 40 bits of the start time in milliseconds, 8 bits of a counter. The counter overflows
 /// into the time, so 256 ids per millisecond are available indefinitely.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RequestIds {

@@ -21,7 +21,7 @@ pub(super) struct Rotation {
     keys: Option<Arc<Keys>>,
     /// The data key of the last rotation that was logged.
     announced: u32,
-    /// The database uses no data key older than this.
+    /// The oldest data key that the database may still use.
     database_key: u32,
     awaits_backend: bool,
     awaits_log: bool,
@@ -85,8 +85,9 @@ impl Core {
         }
     }
 
-    /// The snapshot must be at an entry of the new segment, and both meta pages of the database beyond it. An
-    /// idle cluster has no such entries, so this member publishes its attributes again, which changes nothing.
+    /// The snapshot must be at an entry of the new segment, and both meta pages of the database must be past that
+    /// entry. An idle cluster has no such entries, so this member publishes its attributes again, which changes
+    /// nothing.
     fn propose_filler(&mut self) {
         let Some(member) = self.state.cluster().member(self.local.member_id) else { return };
         let attributes = Attributes { name: member.name.clone(), client_urls: member.client_urls.clone() };

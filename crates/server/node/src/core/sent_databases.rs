@@ -1,4 +1,4 @@
-//! Databases that were sent to other members. The receiver needs the following entries next, so raft's log
+//! Databases that were sent to other members. The receiver next needs the entries after that database, so raft's log
 //! keeps them (contract/semantics.md 15.7). Otherwise the receiver would need another database, and under
 //! load this could repeat for ever.
 
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use types::{MemberId, Moment};
 
-/// How long a member may still need the following entries after it has received the database.
+/// How long a member may still need the entries after a database once it has received that database.
 const CATCH_UP: Duration = Duration::from_secs(30);
 
 /// See the module.

@@ -26,7 +26,7 @@ pub(super) struct Silence {
     term: u64,
     /// The last leader that was followed, or 0, and the time of its last message.
     leader: (u64, Moment),
-    /// The same for a leader that timed out, until it is heard from again.
+    /// Like `leader`, for a leader that timed out, until it is heard from again.
     missing: Option<(u64, Moment)>,
     patient_until: Moment,
 }
@@ -65,7 +65,8 @@ impl Silence {
         self.missing = Some(self.leader);
     }
 
-    /// A member is back after being silent for `pause`. Much longer pauses are ignored: patience would not have helped.
+    /// A member is back after being silent for `pause`. Much longer pauses are ignored: the longer timeout would not
+    /// have covered them.
     fn paused(&mut self, pause: Duration, local: &Local) {
         let timeout = local.config.election_timeout();
         if (timeout / 2..2 * timeout).contains(&pause) {

@@ -25,8 +25,8 @@ const PATIENCE: u32 = 2;
 /// The state of a stalled disk.
 #[derive(Debug, Default)]
 pub(super) struct Stall {
-    /// Since when another voter has had a longer durable log than this leader. Only tracked while the disk is
-    /// late.
+    /// Since when another voter has had a longer durable log than this leader. Only tracked while this leader's disk is
+    /// slow.
     outrun_since: Option<Moment>,
 }
 

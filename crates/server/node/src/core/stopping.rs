@@ -16,7 +16,7 @@ impl Core {
         self.outbox.flush();
     }
 
-    /// Runs one of the last turns, which handle reports of the log and the backend, and write the last batch.
+    /// Runs one shutdown turn. These turns handle reports of the log and backend threads, and write the last batch.
     /// Returns `false` once everything applied is in the file, or cannot be written.
     pub(crate) fn last_turn(&mut self, inputs: &mut Vec<Input>) -> bool {
         if self.has_failed() {

@@ -6,7 +6,7 @@
 //! log and an earlier turn, so votes are rarely split.
 //!
 //! All this only decides when pre-votes are requested. Members that still hear the leader ignore them, so a false
-//! alarm costs an election only if a majority shares it. If the turns elect no leader, raft's timeouts take over.
+//! alarm costs an election only if it affects a majority. If the turns elect no leader, raft's timeouts take over.
 
 use std::time::Duration;
 
@@ -45,15 +45,15 @@ pub(super) enum Loss {
 #[derive(Debug, Default)]
 pub(super) struct Succession {
     vacancy: Option<Vacancy>,
-    /// Recent requests for pre-votes that came while this member still had a leader. Their senders may only
-    /// have got the same evidence a moment earlier.
+    /// Recent requests for pre-votes that came while this member still had a leader. Their senders may simply have
+    /// noticed the loss of the leader a moment earlier.
     early: Vec<(Moment, Message)>,
     /// The leader, if it follows the rules of fast failover. Any other leader relies on its followers to wait for
     /// an election timeout, and renews leases meanwhile.
     replaceable: Option<MemberId>,
 }
 
-/// The time after the loss of a leader.
+/// The state between the loss of a leader and the next election.
 #[derive(Debug)]
 struct Vacancy {
     lost: MemberId,
@@ -144,7 +144,7 @@ impl Succession {
         }
         vacancy.postpone(contact);
         if may_lead && contact.cluster.voters().any(|voter| voter.id == local.member_id) {
-            // If raft's store fails, raft's next input reports that too.
+            // If raft's store fails, the next call to raft returns the error too.
             let _ = raft.campaign();
         }
     }
@@ -166,7 +166,7 @@ impl Succession {
         for (at, request) in std::mem::take(&mut self.early) {
             if local.now.since(at) < local.config.tick {
                 self.pre_vote(&request, raft, contact);
-                // Raft has accepted it once before.
+                // Errors are ignored, because raft has already accepted this request once.
                 let _ = raft.step(request);
             }
         }

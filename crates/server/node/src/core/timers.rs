@@ -12,7 +12,7 @@ const HOUSEKEEPING: Duration = Duration::from_millis(500);
 const PURGE: Duration = Duration::from_secs(30);
 /// Time before the first removal. A member that restarts repeatedly must not fill its disk.
 const FIRST_PURGE: Duration = Duration::from_secs(2);
-/// Maximum number of missed ticks that are made up after the core was delayed. More would only start an
+/// Maximum number of missed ticks that are replayed after the core was delayed. More would only start an
 /// unnecessary election.
 pub(super) const TICKS_MADE_UP_MAX: u32 = 3;
 
@@ -63,7 +63,7 @@ impl Timers {
 fn due(next: &mut Moment, now: Moment, interval: Duration) -> bool {
     let due = *next <= now;
     if due {
-        // The schedule does not shift, so this stays due together with a tick, and needs no wake-up of its own.
+        // The schedule does not shift, so this timer always coincides with a tick, and needs no wake-up of its own.
         *next = following(*next, now, interval);
     }
     due

@@ -24,7 +24,7 @@ pub(super) struct Tokens {
     ttl: Duration,
     max: usize,
     held: HashMap<Arc<str>, TokenEntry>,
-    /// All tokens, and some that were dropped, with the time of their next check.
+    /// The time of the next expiry check for each token. May still list tokens that were dropped.
     due: VecDeque<(Moment, Arc<str>)>,
     /// The users by token, for other threads.
     holders: Holders,
@@ -89,7 +89,7 @@ impl Tokens {
         self.holders.change(|holders| holders.remove(token));
     }
 
-    /// Drops the oldest tokens that were not used since the last check, or otherwise simply the oldest.
+    /// Evicts the oldest tokens until there is room. Skips a limited number that were used since their last check.
     fn make_room(&mut self, now: Moment) {
         let mut spared = 0;
         while self.due.len() >= self.max {

@@ -19,7 +19,7 @@ use crate::api::{Error, call::Reply, port::ReplyTo};
 /// new leader yet still sends its proposals here, and they would be lost.
 const LINGER_TICKS: u32 = 2;
 
-/// Transfers that clients wait for, and the one before this member stops.
+/// Transfers that clients wait for, and the transfer that precedes this member's shutdown.
 #[derive(Debug, Default)]
 pub(super) struct Transfers {
     waiting: Vec<PendingTransfer>,
@@ -64,7 +64,7 @@ impl Transfers {
         self.waiting.drain(..).map(|waiting| waiting.reply_to).collect()
     }
 
-    /// When [`Transfers::stop_due`] may change. It needs its own timer, because housekeeping is too rare.
+    /// When [`Transfers::stop_due`] may change. It needs its own timer, because housekeeping runs too rarely.
     pub(super) fn next(&self) -> Option<Moment> {
         self.handed_over.or(self.stop_at)
     }
@@ -131,7 +131,7 @@ impl Transfers {
     }
 
     /// Handles a request to stop. A leader first transfers leadership, so that no election is needed. Returns
-    /// `true` when the member can stop at once.
+    /// `true` when the member can stop immediately.
     pub(super) fn stop_asked(&mut self, raft: &mut Raft, contact: Contact<'_>) -> bool {
         if self.stop_at.is_some() {
             return false;

@@ -51,8 +51,8 @@ fn server_versions(state: &State, peers: &dyn Peers, local: &Local) -> Vec<Optio
 
 /// Adapts the storage version to the cluster version.
 pub(super) fn migrate_storage(state: &mut State, persist: &mut Persist, local: &Local) {
-    // Until all members were asked, the cluster has the lowest possible version, for which there is no
-    // storage format.
+    // Until all members have reported their versions, the cluster has the lowest possible version, for which there is
+    // no storage format.
     let is_decided = state.cluster().version() != Some(Version::MIN_CLUSTER);
     if is_decided && !persist.snapshots.log_is_newer() {
         match state.migrate_storage(None) {

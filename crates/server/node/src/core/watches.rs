@@ -23,7 +23,7 @@ use crate::{
     reader_thread::ReadJob,
 };
 
-/// Requests that a stream may keep while it waits for its token. With more, the stream is refused.
+/// Maximum number of requests that a stream buffers while it waits for its token. Beyond that, the stream is refused.
 const HELD_MAX: usize = 256;
 
 /// Maximum length of the list of slow watchers.
@@ -181,7 +181,7 @@ impl Watches {
         }
     }
 
-    /// Records the changes of an entry, for [`Watches::notify`]. `effect` is that of the entry.
+    /// Records the changes of an entry, for [`Watches::notify`]. `effect` is the entry's effect.
     ///
     /// # Errors
     /// When a row that watchers need cannot be read.
@@ -207,7 +207,7 @@ impl Watches {
         self.hub.notify(state.store())
     }
 
-    /// Sends what was gathered, then cancels the watchers that need compacted revisions.
+    /// Sends the batched events, then cancels the watchers that need compacted revisions.
     ///
     /// # Errors
     /// As [`Watches::record`].
@@ -227,7 +227,7 @@ impl Watches {
         });
     }
 
-    /// Sends progress notifications and gathered events that are due.
+    /// Sends progress notifications and batched events that are due.
     pub(super) fn tick(&mut self, local: &Local) {
         self.hub.release_due(local.now);
         if self.hub.next_tick().is_some_and(|due| due <= local.now) {

@@ -1,8 +1,8 @@
 //! Lets a sender run the turn of a sleeping receiver.
 //!
-//! Waking a thread costs more than the core's work for one request, and a request passes the core several times.
-//! So at low load, the thread that has an input runs the turn. At high load the receiver is awake, or the batches
-//! are large, and the threads work side by side.
+//! Waking a thread costs more than the core's work for one request, and a request passes through the core several
+//! times. So at low load, the thread that has an input runs the turn. At high load the receiver is awake, or the
+//! batches are large, and the threads work in parallel.
 
 use std::{
     fmt,
@@ -29,9 +29,9 @@ impl<T> fmt::Debug for LentTurn<T> {
 }
 
 impl<T> Inbox<T> {
-    /// Lets senders call `turn` while the receiver waits in [`Inbox::receive_until`]. It handles all items, and returns
-    /// when the next turn is due. If it returns `None` or panics, the receiver is woken, and gets the items that are left.
-    /// Only the first call counts.
+    /// Lets senders call `turn` while the receiver waits in [`Inbox::receive_until`]. `turn` handles all items, and
+    /// returns when the next turn is due. If it returns `None` or panics, the receiver is woken, and gets the items
+    /// that are left. Only the first call counts.
     pub(crate) fn lend(&self, turn: impl Fn(&mut Vec<T>) -> Option<Instant> + Send + Sync + 'static) {
         let _ = self.lent_turn.set(LentTurn(Box::new(turn)));
     }
@@ -97,7 +97,7 @@ mod tests {
         inbox
     }
 
-    /// Whether the receiver still sleeps, and what is left for it.
+    /// Whether the receiver still sleeps, and the items that are left for it.
     fn after(inbox: &Inbox<u8>, mut items: Vec<u8>) -> (bool, Vec<u8>) {
         assert!(inbox.send_all(&mut items, IfAsleep::RunTurn));
         let queue = inbox.lock();

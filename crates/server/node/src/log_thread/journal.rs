@@ -58,16 +58,16 @@ impl Journal {
         }
     }
 
-    /// Passes entries and hard state to the log thread. Returns `work` if its responses wait for nothing, because it
-    /// needs no write and all earlier appends are durable.
+    /// Passes entries and hard state to the log thread. Returns `work` if its responses can be sent immediately,
+    /// because it needs no write and all earlier appends are durable.
     pub(crate) fn append(&mut self, work: AppendWork, must_sync: bool, now: Moment) -> Option<AppendWork> {
         if let Some(hard_state) = work.hard_state {
             self.hard_state = hard_state;
         }
         let only_commits = work.entries.is_empty() && work.snapshot.is_none() && !must_sync;
         if only_commits && (work.responses.is_empty() || self.is_idle()) {
-            // The next append writes it. Sending it alone would needlessly wake both threads after each batch: its
-            // acknowledgement only repeats what earlier appends of this term have acknowledged.
+            // The next append writes the hard state. Sending it alone would needlessly wake both threads after each
+            // batch, because its acknowledgement only repeats what earlier appends of this term have acknowledged.
             self.is_held = true;
             return (!work.responses.is_empty()).then_some(work);
         }

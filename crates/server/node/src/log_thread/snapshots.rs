@@ -54,7 +54,7 @@ impl LogThread {
             LogJob::Stop => {
                 self.sync_all()?;
                 self.stop_segments();
-                // The core no longer passes on whether the file was written, so it is written again.
+                // The stopping core no longer reports whether the `.snap` file was written, so write the file again.
                 if let Some(snapshot) = self.unrecorded.pop().filter(|last| !self.is_outdated(last)) {
                     write_snap_file(&*self.disk, &self.snap_dir, &snapshot)?;
                     self.write_record(&snapshot)?;

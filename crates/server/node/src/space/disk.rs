@@ -16,7 +16,7 @@ impl RoomyDisk {
 }
 
 impl Space {
-    /// Repeats `act` while it fails for lack of space, as long as waiting makes sense. A write to a full disk
+    /// Retries `act` while it fails for lack of space, as long as waiting makes sense. A write to a full disk
     /// may have stored a part of its data; the next attempt stores the same bytes in the same place.
     fn with_room<T>(&self, draws: Draws, mut act: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         let mut waiting = None;
@@ -108,7 +108,7 @@ impl File for RoomyFile {
 
     fn write_uncached_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         if !self.space.syncs {
-            // Without syncs, no write should wait for the disk.
+            // With syncs disabled, no write should wait for the disk.
             return self.write_all_at(buf, offset);
         }
         self.space.with_room(self.draws, || self.file.write_uncached_at(buf, offset))
@@ -130,7 +130,7 @@ impl File for RoomyFile {
         self.space.with_room(self.draws, || self.file.set_len(len))
     }
 
-    /// Not repeated after a failure, because the data that it should make durable may already be lost.
+    /// Not retried after a failure, because the data that it should make durable may already be lost.
     fn sync_data(&self) -> io::Result<()> {
         if self.space.syncs { self.file.sync_data() } else { Ok(()) }
     }

@@ -12,15 +12,15 @@ use telemetry::log;
 
 /// Time between two measurements, unless one is requested, or the disk has plenty of space.
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// With plenty, the next measurement comes before a program that writes this many bytes a second could use it up,
-/// and at the latest after [`LOOK_EVERY_MAX`].
+/// The assumed maximum write rate, in bytes per second. With plenty of space, the next measurement comes before the
+/// disk could fill at this rate, and at the latest after [`LOOK_EVERY_MAX`].
 const FILLING_RATE: u64 = 2 << 30;
 const LOOK_EVERY_MAX: Duration = Duration::from_secs(2);
 /// Shortest time between two measurements, however many are requested.
 const LOOK_PAUSE: Duration = Duration::from_millis(20);
 
-/// Disk space that each byte of a pair takes, as an estimate: once in the log, and once in the backend with
-/// the unused part of a page.
+/// Estimated disk space per byte of a key-value pair: one copy in the log, one in the backend, and the unused part of a
+/// page.
 const BYTES_PER_BYTE_PUT: u64 = 3;
 
 /// How scarce disk space is.
@@ -105,7 +105,7 @@ impl Gauge {
         }
     }
 
-    /// How long the last measurement is good enough.
+    /// How long the last measurement stays valid.
     pub(super) fn pause(&self) -> Duration {
         let used = self.bytes_flushed().saturating_mul(BYTES_PER_BYTE_PUT);
         let spare = self.0.limit.load(Ordering::Relaxed).saturating_sub(used);
@@ -146,7 +146,7 @@ impl Gauge {
         self.0.trim.store(true, Ordering::Relaxed);
     }
 
-    /// Counts a write that waits for space until the result is dropped.
+    /// Counts a write as waiting for space until the returned guard is dropped.
     pub(super) fn begin_waiting(&self) -> WaitingWrite<'_> {
         if self.0.waiting.fetch_add(1, Ordering::Relaxed) == 0 {
             log!(Error, "no space left on the disk; a write is waiting for space, and only reads are served");
@@ -159,7 +159,7 @@ impl Gauge {
         self.0.looks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until `pause` has passed, or a measurement is requested. Returns `false` when the member has ended.
+    /// Waits until `pause` has passed, or a measurement is requested. Returns `false` when the member has stopped.
     pub(super) fn wait_for_look(&self, pause: Duration) -> bool {
         let (begun, idle) = (Instant::now(), |looks: &mut Looks| !looks.wanted && !looks.ended);
         let waited = self.0.wanted.wait_timeout_while(self.looks(), pause, idle);

@@ -12,7 +12,7 @@ use crate::clock::Clock;
 /// its first seconds.
 const GROW_EVERY: Duration = Duration::from_millis(500);
 
-/// Runs the thread until it is dropped.
+/// Owns the thread, and stops it on drop.
 pub(crate) struct Keeper {
     space: Arc<Space>,
     thread: Option<thread::JoinHandle<()>>,
@@ -45,8 +45,8 @@ impl Space {
         if has_work { LOOK_EVERY } else { self.gauge.pause() }
     }
 
-    /// Measures, and lets the reserve grow: slowly at normal times, and quickly to its old size when writes
-    /// are refused until then.
+    /// Measures the free space and grows the reserve. Growth is normally slow, but fast while writes are refused until
+    /// the reserve regains its old size.
     pub(crate) fn tend(&self, clock: &Clock, grown_at: &mut Moment) {
         let mut free = self.look();
         while !self.gauge.has_ended()

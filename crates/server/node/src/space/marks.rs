@@ -3,9 +3,9 @@
 
 use super::Level;
 
-/// The smallest part of the reserve that is released at once.
+/// The smallest part of the reserve that is released in one step.
 const SLICE_BYTES_MIN: u64 = 64 << 10;
-/// The same for the log's part. The log writes little when nothing else can be written.
+/// The slice size for the log's part of the reserve. The log writes little when nothing else can be written.
 const LOG_SLICE_BYTES: u64 = 16 << 10;
 
 /// The thresholds for a reserve of a given size. Without a reserve, space is never short.

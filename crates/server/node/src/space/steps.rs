@@ -1,4 +1,4 @@
-//! How a worker of a stepped member waits for space: its turn is suspended, on a thread of its own, until the
+//! How a worker of a stepped member waits for space: its turn is suspended, on a dedicated thread, until the
 //! caller resumes it.
 
 use std::cell::RefCell;

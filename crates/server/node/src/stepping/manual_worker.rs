@@ -19,7 +19,7 @@ pub(super) struct ManualWorker<H: JobHandler> {
     away: Option<Away<H>>,
 }
 
-/// A turn that runs on a thread of its own and can be suspended.
+/// A turn that runs on a dedicated thread and can be suspended.
 struct Away<H: JobHandler> {
     /// Resumes the turn. Dropped when the turn must never resume.
     go: Option<Sender<()>>,

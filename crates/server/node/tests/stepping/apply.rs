@@ -14,8 +14,8 @@ use vfs::SimDisk;
 
 use crate::stepping::{FakePeers, World, answer, config, poll};
 
-/// If some changes make watchers fall behind, that must happen before a later compaction is announced. Otherwise
-/// they wait for ever for compacted history, and so do all other watchers that read history.
+/// Watchers that fall behind on some changes must do so before a later compaction is announced. Otherwise they wait for
+/// ever for compacted history, and so do all other watchers that read history.
 #[test]
 fn watchers_are_notified_before_a_compaction_of_the_same_turn() {
     let mut world = World::new();
@@ -80,8 +80,8 @@ fn previous_values_on_the_disk_are_left_to_the_reader_thread() {
     assert_eq!(early + arrived(), KEYS);
 }
 
-/// Each member raises the alarm for its own file, whichever member accepted the writes, and repeats the
-/// proposal if it was lost.
+/// Each member raises the alarm for its own file, whichever member accepted the writes, and retries the proposal if it
+/// was lost.
 #[test]
 fn the_quota_alarm_is_proposed_until_it_is_raised() {
     let full = Config { quota_bytes: Some(1), ..config() };

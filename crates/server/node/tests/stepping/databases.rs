@@ -17,8 +17,8 @@ use vfs::{Disk, OpenMode, SimDisk};
 
 use crate::stepping::{FakePeers, World, answer, config, poll};
 
-/// A member that is sent a database needs the entries after it next. Under load these were dropped before the
-/// database had arrived, so the member needed another one, and so on.
+/// A member that is sent a database needs the entries after it next. Under load those entries were dropped before the
+/// database had arrived, so the member needed another database, and so on.
 #[test]
 fn entries_after_a_sent_database_are_kept_until_they_are_received() {
     const PUTS: usize = 250;
@@ -101,7 +101,7 @@ fn database() -> (Vec<u8>, Snapshot) {
     (content, Snapshot { meta, ..Snapshot::default() })
 }
 
-/// Stores a received database like the transport does before it passes on the message. Returns its path.
+/// Stores a received database as the transport does before it passes on the message. Returns its path.
 fn receive(disk: &SimDisk, index: u64, content: &[u8]) -> PathBuf {
     let path = Path::new("/data/member/snap").join(format!("{index:016x}.snap.db"));
     let file = disk.open(&path, OpenMode::Create).unwrap();
@@ -111,7 +111,7 @@ fn receive(disk: &SimDisk, index: u64, content: &[u8]) -> PathBuf {
     path
 }
 
-/// A member that has taken a database, and the index at which it was made. It is installed as soon as the
+/// A member that has received a database, and that database's index. The database is installed as soon as the
 /// backend worker runs.
 fn installing() -> (World, u64) {
     let (content, snapshot) = database();
@@ -120,7 +120,7 @@ fn installing() -> (World, u64) {
     let mut world = World::on(disk.clone(), 0);
     let (from, to) = (world.follow(term), world.own());
     for _ in 0..4 {
-        // Everything gets into the old database, so that it could be sent at once.
+        // Flush everything to the old database, so that it could be sent immediately.
         world.wait(100);
         world.settle();
     }
@@ -168,7 +168,7 @@ fn a_leader_sends_no_database_that_it_is_replacing() {
     assert!(matches!(sent.borrow()[..], [only] if only >= index), "{sent:?}");
 }
 
-/// Such a leader can neither renew leases nor answer its clients' writes.
+/// A leader that is still installing a database can neither renew leases nor answer its clients' writes.
 #[test]
 fn a_leader_that_installs_a_database_hands_over_once() {
     let (mut world, _) = installing();
@@ -181,8 +181,6 @@ fn a_leader_that_installs_a_database_hands_over_once() {
     assert!(matches!(asked[..], [only] if others.contains(&only)), "{asked:?}");
 }
 
-/// Regression test: when the leader changed during a transfer, the unused database stayed on the disk, where
-/// the next one may then find no room.
 /// Other members read these metrics to decide whether there is room, and no write may follow for a long time.
 #[test]
 fn the_metrics_have_the_size_of_an_installed_database() {
@@ -196,6 +194,8 @@ fn the_metrics_have_the_size_of_an_installed_database() {
     });
 }
 
+/// Regression test: when the leader changed during a transfer, the unused database stayed on the disk, and could
+/// leave no room for the next database.
 #[test]
 fn a_received_database_is_removed_unless_it_is_needed() {
     let (content, snapshot) = database();

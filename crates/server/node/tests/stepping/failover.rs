@@ -27,7 +27,7 @@ impl Follower {
         Follower::of(0, announced)
     }
 
-    /// The same with the first or second of the other members as the leader.
+    /// Like `new`, but `place` selects which of the two other members leads.
     fn of(place: usize, announced: bool) -> Follower {
         let peers = FakePeers(Arc::default(), announced.then(Instant::now), Delay::default());
         let mut world = World::behind(peers, SimDisk::new(), 0);
@@ -90,7 +90,7 @@ impl Follower {
         sent
     }
 
-    /// Lets time pass until the member asks for pre-votes. Returns the milliseconds.
+    /// Lets time pass until the member asks for pre-votes. Returns the elapsed milliseconds.
     fn until_campaign(&mut self) -> u64 {
         let campaigns = |_: &u64| {
             let campaigns = !self.sent(MessageKind::PreVote).is_empty();
@@ -100,7 +100,7 @@ impl Follower {
         (0..3000).step_by(5).find(campaigns).unwrap()
     }
 
-    /// Lets time pass, while the leader sends heartbeats or not, and no disk finishes anything.
+    /// Lets time pass, while no disk I/O completes. The leader sends heartbeats if `hears` is set.
     fn pass(&mut self, millis: u64, hears: bool) {
         for _ in 0..millis / 100 {
             self.world.wait(100);
@@ -116,7 +116,7 @@ impl Follower {
         self.world.member.handle().summary().outages().current()
     }
 
-    /// The entries of the last forwarded proposal, without waiting for the disk.
+    /// Runs one turn without waiting for the disk, and returns the last forwarded proposal.
     fn forwarded(&mut self) -> Option<Message> {
         self.world.member.turn();
         let sent = std::mem::take(&mut self.world.peers.0.lock().unwrap().0);

@@ -51,7 +51,7 @@ fn with_many_keys() -> (World, RangeRequest) {
     (world, RangeRequest { serializable: true, ..all })
 }
 
-/// Large lists take turns.
+/// Large lists run round-robin.
 #[test]
 fn a_large_list_ends_although_new_ones_arrive() {
     let (mut world, all) = with_many_keys();

@@ -84,7 +84,8 @@ fn a_long_turn_ends_no_lease() {
 }
 
 /// Regression test: the renewal of an expired lease waits for the revocation. If another member becomes
-/// leader first, it restarts the lease, which would expire there while the client waits on the old leader.
+/// leader first, it restarts the lease's TTL. The lease would then expire on the new leader while the client waits on
+/// the old one.
 #[test]
 fn a_former_leader_keeps_no_renewals_waiting() {
     let mut world = World::new();
@@ -124,7 +125,7 @@ fn lease_revocations_are_not_forwarded_to_the_next_leader() {
     let target_id = world.peers.0.lock().unwrap().1[0].id.0;
     let mut transfer = pin!(port.move_leader(Caller::default(), MoveLeaderRequest { target_id }));
     assert_eq!(poll(&port, &mut transfer), None);
-    // First the heartbeat after the beginning of the transfer, then the next check of the leases.
+    // First run the heartbeat that follows the start of the transfer, then the next lease check.
     world.member.turn();
     world.wait(600);
     world.member.turn();

@@ -223,7 +223,7 @@ fn a_new_member_gets_the_entries_that_were_dropped_before_the_backend_had_them()
     assert_eq!(databases, [world.member.figures().unwrap().applied]);
 }
 
-/// A name whose sync has failed stays visible, but no later sync makes it durable.
+/// A directory entry whose sync has failed stays visible, but no later sync makes it durable.
 #[test]
 fn a_failed_sync_of_the_first_start_does_not_cost_the_next_its_log() {
     let mut failed = 0;

@@ -1,4 +1,4 @@
-//! Which answers of the leader confirm a read.
+//! Tests which of the leader's answers confirm a read.
 
 use std::pin::pin;
 
@@ -9,7 +9,7 @@ use vfs::SimDisk;
 
 use crate::stepping::{World, poll};
 
-/// From distant members, an answer takes longer than the interval after which the request is repeated.
+/// From distant members, an answer takes longer than the interval after which the request is retried.
 #[test]
 fn a_late_answer_confirms_reads_from_before_its_request() {
     let read = || RangeRequest { key: "a".into(), ..RangeRequest::default() };
@@ -41,8 +41,8 @@ fn a_late_answer_confirms_reads_from_before_its_request() {
 }
 
 /// A leader that waits for its quorum may keep a request for longer than a killed member needs to restart,
-/// and then answers with the index of that time. The restarted member must not take this for an answer to its
-/// own request, because the reader may have seen later writes.
+/// and then answers with the index from when the request arrived. The restarted member must not take this for an answer
+/// to its own request, because the reader may have seen later writes.
 #[test]
 fn an_answer_to_a_request_from_before_a_restart_confirms_no_read() {
     let read = || RangeRequest { key: "a".into(), ..RangeRequest::default() };

@@ -72,7 +72,7 @@ pub(crate) fn after(count: usize) -> Pairs {
     pairs
 }
 
-/// What was acknowledged before the power failed.
+/// The steps that were acknowledged before the power failed.
 pub(crate) struct Life {
     pub(crate) acknowledged: usize,
     /// The number of planned steps.

@@ -72,8 +72,8 @@ impl Network {
 }
 
 impl Wires {
-    /// The connection from one member to another, if it has that peer. A member without peers answers all
-    /// others.
+    /// The connection from one member to another, if the sender knows that peer. A member without peers may answer any
+    /// member.
     fn way(&self, from: MemberId, to: MemberId) -> Option<&NodeHandle> {
         let peers = |id| self.peers.get(&id).map_or(&[][..], Vec::as_slice);
         let knows = |id, other| peers(id).iter().any(|peer| peer.id == other);

@@ -1,4 +1,4 @@
-//! Limits the deletes of a compaction to what the backend can do.
+//! Limits the deletes of a compaction to the rate that the backend can sustain.
 //!
 //! To delete a row, the backend reads its page. From the disk, that takes a hundred times longer than from memory.
 //! Meanwhile, all new writes wait in memory behind the deletes, and are refused once there are too many.

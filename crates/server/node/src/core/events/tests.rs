@@ -7,7 +7,7 @@ const OWN: MemberId = MemberId(1);
 const OLD: MemberId = MemberId(2);
 const NEW: MemberId = MemberId(3);
 
-/// The events after observations, each at its second.
+/// The events that result from `observations`, each of which comes with its time in seconds.
 fn events(observations: impl IntoIterator<Item = (u64, Observation)>) -> Vec<EventKind> {
     let mut recorder = Recorder::default();
     for (second, observation) in observations {

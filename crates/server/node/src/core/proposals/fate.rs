@@ -1,4 +1,4 @@
-//! What becomes of proposals whose leader is gone.
+//! Retries or fails proposals whose leader is gone.
 //!
 //! Terms never decrease along the log. So once this member has applied an entry of a later term, it has applied
 //! all entries that an earlier term will ever have. A proposal that was bound to the earlier term, and whose
@@ -21,7 +21,7 @@ use crate::{
     core::{local::Local, outbox::Outbox, request_id::RequestIds},
 };
 
-/// How far the proposal of a waiting client has come.
+/// The stage of a waiting client's proposal.
 #[derive(Debug)]
 pub(super) enum Stage {
     /// Raft does not have it, and no earlier attempt can take effect.
@@ -35,7 +35,8 @@ pub(super) enum Stage {
 pub(super) struct Fates {
     /// The term of the last applied entry.
     applied_term: u64,
-    /// When the clients of earlier terms get their error. Until then, the old leader may pass their proposals on.
+    /// When clients with proposals from earlier terms get an error. Until then, the old leader may still forward those
+    /// proposals.
     give_up_at: Option<Moment>,
 }
 
@@ -84,7 +85,7 @@ impl Proposals {
         self.gathered.extend(newer);
     }
 
-    /// Answers the clients whose proposals went to an earlier leader and cannot be repeated.
+    /// Answers the clients whose proposals went to an earlier leader and cannot be retried.
     pub(in crate::core) fn give_up_doubtful(&mut self, now: Moment, outbox: &mut Outbox) {
         if self.fates.give_up_at.take_if(|at| *at <= now).is_some() {
             let applied_term = self.fates.applied_term;
@@ -95,7 +96,7 @@ impl Proposals {
         }
     }
 
-    /// Answers all clients, because this member cannot serve. Clients whose proposals have no effect get `error`.
+    /// Answers all clients, because this member cannot serve. Clients whose proposals cannot take effect get `error`.
     pub(in crate::core) fn refuse_all(&mut self, error: &Error, outbox: &mut Outbox) {
         if self.waiting == 0 {
             return;
