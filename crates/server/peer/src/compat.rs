@@ -13,18 +13,18 @@ pub(crate) const CLUSTER_ID: &str = "x-etcd-cluster-id";
 pub(crate) const RAFT_TO: &str = "x-raft-to";
 pub(crate) const PEER_URLS: &str = "x-peerurls";
 
-/// Trailer after a snapshot file: the CRC-32C of the file, in hexadecimal digits. Only Mainstay has it;
-/// etcd's members neither send nor read it.
+/// Trailer after a snapshot file: the CRC-32C of the file, in hexadecimal digits. Only Mainstay uses it; etcd members
+/// neither send nor read it.
 pub(crate) const FILE_SUM: &str = "x-mainstay-file-crc32c";
 
-/// In a refusal because of the cluster id: the sender's id is among the removed ones. Only Mainstay has it.
+/// Set when a request is refused for its cluster id and comes from a removed member's id. Only Mainstay sends it.
 pub(crate) const SUCCESSOR: &str = "x-mainstay-successor";
-/// In the answer to a request for the members: the server has no log, and waits for the other initial members.
-/// Only Mainstay has it.
+/// Set in the response to a member list request if the server has no log and waits for the other initial members. Only
+/// Mainstay sends it.
 pub(crate) const WAITING: &str = "x-mainstay-waiting";
 
-/// In the answer to a request for a stream: the server follows the rules of fast failover
-/// ([`node::Peers::fails_over`]). Only Mainstay has it.
+/// Set in the response to a stream request if the server follows the rules of fast failover
+/// ([`node::Peers::fails_over`]). Only Mainstay sends it.
 pub(crate) const FAILOVER: &str = "x-mainstay-failover";
 
 /// The oldest cluster version that this member can be part of.

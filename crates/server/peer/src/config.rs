@@ -41,7 +41,7 @@ pub struct Config {
     pub release: Release,
     /// The URLs of this member, sent to the others.
     pub urls: Vec<String>,
-    /// Timeout for connecting. etcd's is an election timeout plus one second.
+    /// Timeout for connecting. etcd uses an election timeout plus one second.
     pub dial_timeout: Duration,
     /// A connection that is silent for this long is closed; at least [`READ_TIMEOUT`](crate::READ_TIMEOUT).
     pub read_timeout: Duration,
@@ -54,7 +54,7 @@ pub struct Config {
     /// Checks the received file of the snapshot at an index before it is renamed to its final name. May
     /// block.
     pub check: SnapshotCheck,
-    /// Source of data for members that repair theirs; `None` refuses such requests.
+    /// Serves data to members that are repairing their files; `None` refuses such requests.
     pub donor: Option<Arc<dyn Donor>>,
     /// Passes input from the network to the core. Returns `false` if there is no receiver any more. Must not
     /// block.

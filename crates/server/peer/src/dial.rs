@@ -27,7 +27,7 @@ use crate::{
     urls::{Address, Url},
 };
 
-/// Maximum length of a refusal text. The rest is cut off.
+/// Maximum length of an error response's body. The rest is cut off.
 pub(crate) const REFUSAL_BYTES_MAX: usize = 16 << 10;
 /// Size of the buffer for reads from the socket. Larger reads bypass it.
 const READ_BYTES: usize = 64 << 10;
@@ -133,7 +133,7 @@ impl Dialer {
     }
 }
 
-/// Reads the text of a refusal.
+/// Reads the body of an error response.
 pub(crate) async fn refusal(body: Incoming) -> String {
     let limited = http_body_util::Limited::new(body, REFUSAL_BYTES_MAX);
     match limited.collect().await {

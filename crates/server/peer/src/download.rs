@@ -1,7 +1,7 @@
 //! Requests a stream, and reads its response straight from the connection.
 //!
-//! Every message of raft arrives this way. Hyper would pass each one from a task of the connection through a
-//! channel to the reader, which costs more than decoding it.
+//! Every message of raft arrives this way. Hyper would pass each message through a channel from the connection's task
+//! to the reader, which costs more than decoding the message.
 
 use std::{
     future::poll_fn,
@@ -26,7 +26,7 @@ pub(crate) struct Download {
 }
 
 impl Download {
-    /// Sends `request` on a new connection, and waits for the head of the response.
+    /// Sends `request` on a new connection, and waits for the response headers.
     pub(crate) async fn begin(
         dialer: &Dialer,
         url: &Url,
@@ -58,7 +58,8 @@ impl Download {
         }
     }
 
-    /// Passes the next content to `take`, if the received bytes have any. Returns their number; 0 after the end.
+    /// Decodes the next received bytes, and passes any body data in them to `take`. Returns the number of bytes
+    /// consumed; 0 at the end of the body.
     pub(crate) fn poll_read(
         &mut self,
         cx: &mut Context<'_>,
@@ -77,7 +78,7 @@ impl Download {
         Poll::Ready(Ok(len))
     }
 
-    /// Reads the text of a refusal.
+    /// Reads the body of an error response.
     pub(crate) async fn refusal(mut self) -> String {
         let mut text = Vec::new();
         while text.len() < REFUSAL_BYTES_MAX {

@@ -1,4 +1,4 @@
-//! Entry points for `tests/fuzz`: functions that decode bytes like those from other members.
+//! Entry points for `tests/fuzz`: functions that decode bytes as if they came from another member.
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
@@ -55,7 +55,8 @@ pub fn message(bytes: &[u8]) -> Option<consensus::Message> {
     }
 }
 
-/// Decodes the response to a question. Lines in the form `name: value` are read as headers of a member.
+/// Decodes the response to a request other than a raft message. Lines in the form `name: value` are read as headers of
+/// a member.
 pub fn answer(status: u16, body: &[u8]) {
     if let Ok(status) = StatusCode::from_u16(status) {
         questions::fuzz_answer(status, body);

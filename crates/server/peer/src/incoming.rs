@@ -62,7 +62,7 @@ pub(crate) async fn save(shared: &Shared, index: u64, first: Bytes, mut body: Po
     }
     drop(sender);
     let written = writing.await.map_err(io::Error::other)?;
-    // The first failure decides. A closed channel means that the disk failed.
+    // The first failure is reported. A closed channel means that the disk failed.
     let len = match (received, written) {
         (Err(error), _) if error.kind() != io::ErrorKind::BrokenPipe => return Err(error),
         (_, Err(error)) | (Err(error), Ok(_)) => return Err(error),

@@ -22,7 +22,7 @@ use crate::{
 /// Maximum size of a response. This is enough for far more members than a cluster can have.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 
-/// What answers at a peer URL.
+/// The result of probing a peer URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Presence {
     /// A member of a cluster.
@@ -54,7 +54,7 @@ impl Presence {
     }
 }
 
-/// Asks all URLs at the same time, with the timeout `patience`. The answers have the order of the URLs.
+/// Asks all URLs at the same time, with the timeout `patience`. The answers are in the order of the URLs.
 ///
 /// # Errors
 /// Fails if no request can be made at all.
@@ -125,8 +125,9 @@ pub fn running_cluster(
         .ok_or_else(|| io::Error::other("could not retrieve cluster information from the given URLs"))
 }
 
-/// Prefers a list whose member at `own` is not marked as started in any list. Other lists are outdated or belong to
-/// another cluster. Failing that, a list that marks the member as started reveals that its log is lost.
+/// Chooses among member lists. Prefers one in which the member with the URLs `own` has an id that no list marks as
+/// started. Other lists are outdated or belong to another cluster. Failing that, a list that marks the member as
+/// started reveals that its log is lost.
 fn to_join(listings: Vec<Listing>, own: &[String]) -> Option<Listing> {
     let started: Vec<MemberId> =
         listings.iter().flat_map(|listing| listing.cluster.started.clone()).collect();
@@ -173,7 +174,7 @@ fn learners(list: &serde_json::Value) -> Vec<MemberId> {
     learners.filter_map(|member| member["id"].as_u64().map(MemberId)).collect()
 }
 
-/// Parses a list of members as etcd's peer port returns it. The ids are those of members that have published
+/// Parses a list of members as etcd's peer port returns it. Also returns the ids of the members that have published
 /// client URLs.
 fn members(value: &serde_json::Value) -> io::Result<(Vec<PeerAddress>, Vec<MemberId>)> {
     let wrong = || io::Error::other("the answer is not a list of members");

@@ -158,7 +158,7 @@ mod tests {
 
     use super::*;
 
-    /// A member that answers this many requests with a cluster version and whether a downgrade is in
+    /// A mock member that answers `requests` requests. It reports a cluster version, and whether a downgrade is in
     /// progress.
     fn member(id: u64, requests: usize, version: &'static str, downgrading: &'static str) -> PeerAddress {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();

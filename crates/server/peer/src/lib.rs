@@ -2,24 +2,24 @@
 //!
 //! [`Transport`] connects the core with the other members. It owns one thread with an async runtime; the core
 //! only pushes messages into bounded queues. [`Server`] answers requests of other members under `/raft`. The
-//! owner of the peer listeners passes them on to it, from any thread.
+//! owner of the peer listeners passes those requests to it, from any thread.
 //!
 //! The *receiver* of messages dials. Each member requests two endless responses from every other member, one
 //! for appends and one for all other messages, and the other member writes its messages into them
 //! ([`writer`](self)). A message thus goes from a queue straight into the response body, which encodes it
 //! when the connection has room. While there is no such stream, each message is sent as a separate request
-//! ([`pipeline`](self)). So is a snapshot, followed by its file.
+//! ([`pipeline`](self)). A snapshot message is always a separate request, with its file appended.
 //!
 //! A connection that is silent for [`Config::read_timeout`] is closed; both ends send heartbeats. Dropped
 //! messages are counted and the receiver is reported as unreachable, so that raft sends them again. A member
 //! whose streams have ended, and whose addresses all refuse new connections, is reported once as refusing.
 //!
-//! Everything is limited: a queue in messages and bytes; a message in its length and its decoded size; the
-//! total size of posted bodies in progress; and messages that the core has not taken yet, by [`node::Turn`].
-//! Snapshot files are transferred in pieces.
+//! Everything is bounded: the messages and bytes in a queue; the encoded and decoded size of a message; the total size
+//! of posted bodies in progress; and the messages that the core has not taken yet, through [`node::Turn`]. Snapshot
+//! files are transferred in pieces.
 //!
-//! [`Questions`] are the other requests between members: leases and promotions at the leader, hashes at all
-//! members.
+//! [`Questions`] are the other requests between members: lease and promotion requests to the leader, and hash requests
+//! to all members.
 //!
 //! [`RepairSource`] and [`Donor`] restore data that a member's disk has lost.
 //!
@@ -76,8 +76,8 @@ pub use transport::Transport;
 /// Body of a request or a response.
 pub type Body = UnsyncBoxBody<Bytes, io::Error>;
 
-/// A connection without traffic for this long is considered dead, unless [`Config`] allows more. Heartbeats
-/// are always sent three times as often as this, because other members may not allow more.
+/// A connection without traffic for this long is considered dead, unless [`Config`] allows more. Heartbeats are always
+/// sent three times per this interval, because other members may not have a longer timeout.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The two endless responses that a member requests from another.

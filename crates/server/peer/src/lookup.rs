@@ -49,8 +49,7 @@ impl Lookups {
         Ok(addresses)
     }
 
-    /// Returns the result of `lookup`, or that of another caller's lookup that ended after this call began or
-    /// just before.
+    /// Runs `lookup`, or reuses another caller's result if that lookup finished during this call or shortly before it.
     async fn share(
         &self,
         host: &str,

@@ -34,7 +34,7 @@ use crate::{
 
 /// Size of the pieces that are read and sent.
 const PIECE_BYTES: usize = 1 << 20;
-/// Pieces that are read before the connection has room for them.
+/// Number of pieces that are read ahead of the connection.
 const PIECES_AHEAD: usize = 2;
 /// A receiver that accepts no further piece for this long is considered dead.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -68,7 +68,7 @@ impl Image for SnapshotImage {
     }
 }
 
-/// Reads a file piece by piece as the receiver accepts them, then sends its checksum. The file itself has no
+/// Reads a file in pieces as fast as the receiver accepts them, then sends its checksum. The file itself has no
 /// checksum of the values in it, so the receiver could not notice damage in transit.
 fn read_pieces(image: &impl Image, head: Bytes, pieces: &mpsc::Sender<io::Result<Frame<Bytes>>>) {
     // Hyper treats an empty piece as the end of the body.
@@ -138,7 +138,7 @@ impl Body for Pieces {
 /// Called before a receiver waits for that piece: etcd's members close the connection after five seconds of
 /// silence.
 pub(crate) fn prepare(image: &impl Image) {
-    // An error will occur again when the piece is sent, and is handled there.
+    // Any error recurs when the piece is sent, and is handled there.
     let _ = image.read_at(0, &mut vec![0; PIECE_BYTES]);
 }
 
