@@ -1,4 +1,4 @@
-//! Derives choices from the bytes of an input. After the last byte, every choice is zero.
+//! Derives choices from the bytes of an input. Once the input is exhausted, every choice is zero.
 
 use bytes::Bytes;
 

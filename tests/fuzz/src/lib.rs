@@ -28,7 +28,7 @@ pub struct Target {
     pub run: fn(&[u8]),
     /// Initial inputs: valid examples, and the inputs of earlier findings.
     pub seeds: fn() -> Vec<Vec<u8>>,
-    /// Maximum number of bytes that the target may allocate at a time for this input.
+    /// Maximum number of bytes that the target may allocate at any one time for this input.
     pub memory: fn(&[u8]) -> usize,
     /// Maximum length of inputs.
     pub len_max: usize,

@@ -13,7 +13,7 @@ struct Counting;
 static ALLOCATOR: Counting = Counting;
 
 thread_local! {
-    /// Bytes in use. May be negative, because a thread may free memory that another has allocated.
+    /// Bytes in use. May be negative, because a thread may free memory that another thread has allocated.
     static LIVE: Cell<isize> = const { Cell::new(0) };
     /// Maximum of [`LIVE`] since [`start`].
     static PEAK: Cell<isize> = const { Cell::new(0) };
@@ -74,8 +74,7 @@ pub fn peak() -> usize {
     usize::try_from(PEAK.get() - START.get()).unwrap_or(0)
 }
 
-/// Runs `work` without measuring it, such as the preparation of data. Memory that stays allocated does not
-/// count.
+/// Runs `work`, such as the preparation of data, without measuring it. Memory that stays allocated does not count.
 pub fn unmeasured<T>(work: impl FnOnce() -> T) -> T {
     let (before, measured) = (LIVE.get(), ASIDE.replace(true));
     let made = work();

@@ -12,8 +12,8 @@ use fuzz::{
     mutate::{Random, mutated},
 };
 
-/// Number of mutations for each target, unless `FUZZ_RUNS` overrides it. `FUZZ_TARGET` chooses the targets whose names
-/// begin with it.
+/// Number of mutations for each target, unless `FUZZ_RUNS` overrides it. `FUZZ_TARGET` chooses the
+/// targets by name prefix.
 const RUNS: u64 = 1500;
 /// Deeply nested messages need a large stack.
 const STACK_BYTES: usize = 64 << 20;
@@ -21,7 +21,7 @@ const STACK_BYTES: usize = 64 << 20;
 fn findings(target: &Target) -> Vec<String> {
     let seeds = (target.seeds)();
     assert!(!seeds.is_empty(), "{} has no seeds", target.name);
-    // The first run allocates memory that is never freed.
+    // Warm up: the first run allocates memory that is never freed.
     for seed in &seeds {
         let _ = check::run(target, seed);
     }

@@ -22,9 +22,8 @@ pub(crate) const ENTRIES: Target = Target {
     len_max: 8 << 10,
 };
 
-/// The data of an entry exists several times: decoded, in the key index, in the writes for the backend and in
-/// its pages. In a transaction, a range also returns stored data. The size of entries is limited when they
-/// are proposed.
+/// An entry's data is held in several copies: decoded, in the key index, in the writes for the backend and in its
+/// pages. In a transaction, a range also returns stored data. The size of entries is limited when they are proposed.
 fn memory(input: &[u8]) -> usize {
     512 * input.len() + (1 << 20)
 }

@@ -13,7 +13,8 @@ pub(crate) const DELTA: Target = Target {
     what: "a delta of a backup, plain or compressed, as it is and with correct checksums",
     run: delta,
     seeds: fuzzing::deltas,
-    // gzip expands by up to 1,032 times, into a buffer that grows. Its window and tables are allocated first.
+    // gzip expands by up to 1,032 times, into a buffer that grows. The decoder also allocates its
+    // window and tables up front.
     memory: |input| 4 * 1032 * input.len() + (256 << 10),
     len_max: 2 << 10,
 };
@@ -38,7 +39,7 @@ pub(crate) const AGE: Target = Target {
     what: "a file in the age format, and its keys",
     run: fuzzing::encrypted,
     seeds: || vec![fuzzing::encrypt(b""), fuzzing::encrypt(b"the contents")],
-    // A piece of 64 KiB is decrypted at a time.
+    // Data is decrypted in chunks of 64 KiB.
     memory: |input| 8 * input.len() + (256 << 10),
     len_max: 1 << 10,
 };

@@ -145,7 +145,7 @@ pub(crate) const DISCOVERY: Target = Target {
     len_max: 4 << 10,
 };
 
-/// A resolver with these answers.
+/// A DNS resolver that returns fixed SRV records.
 struct Zone<'a>(&'a [Service]);
 
 impl Names for Zone<'_> {

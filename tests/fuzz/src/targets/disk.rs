@@ -229,8 +229,8 @@ fn image() -> Vec<u8> {
     IMAGE.with(Clone::clone)
 }
 
-/// The file is opened four times in different ways, and each keeps the pages that it has read. Changed pages
-/// are written to the disk, which is in memory too.
+/// The file is opened four times in different ways, and each open handle keeps the pages that it has read. Changed
+/// pages are written to the disk, which is in memory too.
 fn db_memory(_input: &[u8]) -> usize {
     16 * meter::unmeasured(|| image().len()) + (512 << 10)
 }
@@ -297,7 +297,7 @@ fn run_db(input: &[u8]) {
     }
 }
 
-/// Reads the file like the command line tools do.
+/// Reads the file as the command-line tools do.
 fn look(snapshot: &bolt::Snapshot) {
     let _ = (bolt::check_metas(snapshot), bolt::check_from(snapshot, 2));
     let mut elements = snapshot.top().elements();

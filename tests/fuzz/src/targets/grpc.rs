@@ -77,7 +77,7 @@ fn decode_and_judge(machine: &mut Machine, method: Method, subject: &Subject, by
             if check(&request) && judge(machine, subject, &request) { Some(request) } else { None }
         }};
     }
-    /// Requests whose permissions are checked on the log entry made from them.
+    /// Requests whose permissions are checked on the resulting log entry.
     macro_rules! entry {
         ($request:ty) => {{
             let Some(request) = read::<$request>(bytes) else { return };
@@ -288,8 +288,9 @@ pub(crate) const REPLY: Target = Target {
     len_max: 16 << 10,
 };
 
-/// JSON is longer than its message: a field's key of two bytes becomes a name of up to 20 letters, and
-/// numbers are quoted. The output buffer doubles when it grows. The gateway sends it in pieces.
+/// JSON is longer than the protobuf encoding: a two-byte field tag becomes a name of up
+/// to 20 letters, and numbers are quoted. The output buffer doubles when it grows. The
+/// gateway sends the output in chunks.
 fn reply_memory(input: &[u8]) -> usize {
     100 * input.len() + (64 << 10)
 }

@@ -14,10 +14,10 @@ pub(crate) const JSON: Target = Target {
     len_max: 16 << 10,
 };
 
-/// The body exists twice while it is split, and its message once. A growing vector briefly takes 1.5 times its new
-/// capacity, which is up to twice its length. A short array of empty objects, `[{},{}]`, makes a message of six bytes
-/// from three, because lengths are written with five bytes. Each level of nesting also remembers which fields it has
-/// seen.
+/// While the body is split, memory holds two copies of it and one of the protobuf message. A growing vector briefly
+/// takes 1.5 times its new capacity, which is up to twice its length. A short array of empty objects, `[{},{}]`, needs
+/// six bytes of protobuf for every three of JSON, because lengths are written with five bytes. Each level of nesting
+/// also remembers which fields it has seen.
 fn json_memory(input: &[u8]) -> usize {
     24 * input.len() + (64 << 10)
 }
@@ -104,8 +104,7 @@ pub(crate) const GUNZIP: Target = Target {
     len_max: 4 << 10,
 };
 
-/// Compressed zeros expand to this limit, however small the input is. The product reserves the limit in its
-/// memory budget.
+/// Compressed zeros expand to this limit even from a tiny input. The product reserves the limit in its memory budget.
 const GUNZIPPED_MAX: usize = 64 << 10;
 const GZIPPED: &[u8] = &[
     0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3, 0xcb, 0x48, 0xcd, 0xc9, 0xc9, 0x57, 0xc8, 0x40, 0x27, 0, 0x86, 0xa6,
@@ -121,8 +120,7 @@ pub(crate) const WEBSOCKET: Target = Target {
     len_max: 64 << 10,
 };
 
-/// Frames are read in steps of 64 KiB, so a length alone allocates that much, and doubles it when the buffer
-/// grows.
+/// Frames are read in chunks of 64 KiB, so a length field alone allocates 64 KiB, and twice that when the buffer grows.
 fn websocket_memory(input: &[u8]) -> usize {
     3 * input.len() + 4 * (64 << 10)
 }

@@ -1,4 +1,4 @@
-//! Frames of HTTP/2, and calls that answer them.
+//! HTTP/2 frames, and the handlers that answer the requests in them.
 
 use std::task::{Context, Poll, Waker};
 
@@ -20,7 +20,7 @@ fn frames_memory(input: &[u8]) -> usize {
     twice(input) + 200 * input.len()
 }
 
-/// The first bytes control what the calls do and how the input is split.
+/// The first bytes control what the handlers do and how the input is split.
 fn frames(bytes: &[u8]) {
     let mut input = Input(bytes);
     let step = usize::from(input.byte()).max(1);

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use self::objects::{CATALOG, EXAMPLES, resource_of};
 use crate::Target;
 
-/// Every n-th example is a seed of the codecs. All of them are mutated as trees, by the targets of `writes`.
+/// Every n-th example is a seed for the codec targets. The targets in `writes` mutate all examples, as JSON trees.
 const SEED_STEP: usize = 8;
 
 /// Two bytes can become a struct with its zero values, which takes a kilobyte. The tree is copied a few times.
@@ -84,7 +84,7 @@ fn body(media: Media, input: &[u8]) {
         let bytes = codec::write(media, &object, false).unwrap();
         let again = read_body(media, &bytes, kind_of(&object), api_version_of(&object)).unwrap();
         let (again, _) = kind.shape(again, Validation::Strict).unwrap();
-        // Protobuf has no empty lists, and no kinds within an object.
+        // Protobuf cannot represent empty lists or nested `kind` fields, so its round trip may differ.
         assert!(media == Media::Protobuf || again == object, "{media:?}: {object} became {again}");
     }
     codec::load(resource, codec::Raw::bare(&codec::store(resource, "", &object).unwrap(), 1)).unwrap();

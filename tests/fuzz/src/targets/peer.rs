@@ -7,10 +7,10 @@ use proto::raftpb;
 
 use crate::{Target, input::Input, twice};
 
-/// In memory an entry uses 64 bytes besides its data, and as much again in a growing list, but on the wire
-/// perhaps only four. The decoder therefore counts the size in memory towards
-/// [`MESSAGE_BYTES_MAX`](../../../crates/server/peer/src/wire.rs). The received bytes and the decoded message
-/// exist at the same time.
+/// An entry may take only four bytes on the wire. In memory it takes 64 bytes plus its data, and
+/// another 64 in a growing list. The decoder therefore counts the size in memory towards
+/// [`MESSAGE_BYTES_MAX`](../../../crates/server/peer/src/wire.rs). The received bytes and the decoded
+/// message exist at the same time.
 fn entries_memory(input: &[u8]) -> usize {
     100 * input.len() + (64 << 10)
 }
@@ -99,8 +99,8 @@ pub(crate) const REPAIR_ANSWER: Target = Target {
     len_max: 16 << 10,
 };
 
-/// Two bytes of JSON become a value of 32 bytes in `serde_json`. Responses of members are limited to 1 MiB
-/// before.
+/// Two bytes of JSON become a value of 32 bytes in `serde_json`. Responses from members are limited to 1 MiB before
+/// they are parsed.
 fn answer_memory(input: &[u8]) -> usize {
     100 * input.len() + twice(input)
 }

@@ -24,8 +24,8 @@ pub(crate) const STEP: Target = Target {
     len_max: 2 << 10,
 };
 
-/// Two bytes can mean 29 ticks. Each tick sends a message to every member, and messages are kept until the
-/// driver takes them. The product does that after each turn, but this target may never do it.
+/// Two bytes can mean 29 ticks. Each tick sends a message to every member, and messages are kept until the driver takes
+/// them. The server drains them after each turn, but this target may never do so.
 fn memory(input: &[u8]) -> usize {
     (16 << 10) * input.len() + (512 << 10)
 }

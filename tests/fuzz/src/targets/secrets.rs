@@ -63,9 +63,9 @@ pub(crate) const TOKEN: Target = Target {
     len_max: 4 << 10,
 };
 
-/// Claims are JSON, and two bytes can become a value of 32 bytes or more in `serde_json`, but only claims
-/// with a valid signature are parsed. 4,096 tokens are cached. Their table sometimes grows, to at most 8,192
-/// entries of 65 bytes.
+/// Claims are JSON, and two bytes can become a value of 32 bytes or more in `serde_json`, but only
+/// claims with a valid signature are parsed. The cache holds 4,096 tokens. Its hash table sometimes
+/// grows, to at most 8,192 entries of 65 bytes.
 fn token_memory(input: &[u8]) -> usize {
     100 * input.len() + (64 << 10) + (8192 * 65)
 }

@@ -26,7 +26,7 @@ pub(crate) const REQUESTS: Target = Target {
     len_max: 4 << 10,
 };
 
-/// A request of a few bytes creates a watcher of a few hundred bytes. Replies are taken at once.
+/// A request of a few bytes creates a watcher of a few hundred bytes. Replies are drained immediately.
 fn memory(input: &[u8]) -> usize {
     512 * input.len() + (1 << 20)
 }

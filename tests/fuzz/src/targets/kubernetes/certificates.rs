@@ -40,7 +40,7 @@ fn blocks() -> Vec<&'static str> {
     SEEDS.match_indices("-----BEGIN").map(block).collect()
 }
 
-/// The first seed with a label.
+/// The first seed that is a PEM block with this label.
 fn block(label: &str) -> &'static str {
     blocks().into_iter().find(|block| block.starts_with(&format!("-----BEGIN {label}-"))).unwrap()
 }
@@ -69,7 +69,7 @@ fn run(input: &[u8]) {
     }
 }
 
-/// Creates a changed example of a kind, or writes it to a subresource of the example.
+/// Applies `change` to the example of `kind`, then creates the object or writes it to `subresource`.
 fn written(kind: &str, subresource: &str, change: impl FnOnce(&mut Value)) {
     let (resource, example) = EXAMPLES.iter().find(|(resource, _)| resource.kind == kind).unwrap();
     let (mut object, mut old) = (example.clone(), example.clone());

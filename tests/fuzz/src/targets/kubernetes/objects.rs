@@ -1,4 +1,4 @@
-//! Objects of all kinds, and changes to their trees. Changes to their bytes would rarely get past the decoder.
+//! Objects of all kinds, mutated as JSON trees. Byte-level mutations would rarely get past the decoder.
 
 use std::{fs, sync::LazyLock};
 
@@ -58,7 +58,7 @@ pub(super) fn seeds(step: usize) -> Vec<Vec<u8>> {
     (0..EXAMPLES.len()).step_by(step).map(seed).collect()
 }
 
-/// A copy of an object with a few changes. Most keep the type of a value.
+/// A copy of an object with a few changes. Most changes preserve the value's type.
 pub(super) fn changed(object: &Value, input: &mut Input<'_>) -> Value {
     let mut object = object.clone();
     for _ in 0..input.choice(CHANGES_MAX + 1) {
@@ -150,7 +150,7 @@ pub(super) fn text(input: &mut Input<'_>) -> String {
     }
 }
 
-/// A value that has the properties of a schema, to the extent that the input chooses.
+/// Generates a value from a schema. The input decides how closely the value conforms.
 pub(super) fn of_schema(schema: &Value, input: &mut Input<'_>) -> Value {
     match schema["type"].as_str() {
         Some("object") => {

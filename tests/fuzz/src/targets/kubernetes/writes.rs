@@ -19,7 +19,7 @@ use crate::{Target, input::Input};
 
 const NOW: Moment = Moment { seconds: 1_800_000_000, nanos: 0 };
 
-/// The examples have up to 20 KiB. Definitions and policies compile regular expressions, which may take 10 MiB each.
+/// Examples are up to 20 KiB in size. CRDs and policies compile regular expressions, which may take 10 MiB each.
 fn memory(_: &[u8]) -> usize {
     64 << 20
 }
@@ -100,7 +100,7 @@ fn applies(bytes: &[u8]) {
                 new
             }),
             _ => ready(manager.apply(old, &sent, action > 1)).ok().inspect(|new| {
-                // The manager owns what it has just applied, unless that is nothing.
+                // Applying again cannot conflict: the manager owns the fields that it has just applied, if any.
                 let again = ready(manager.apply(Some(new), &sent, false));
                 assert!(again.is_ok() || meta(new).managed_fields().is_empty(), "{again:?}");
             }),
@@ -110,7 +110,7 @@ fn applies(bytes: &[u8]) {
     }
 }
 
-/// The result of a future that does not wait.
+/// The result of a future that is immediately ready.
 fn ready<T>(future: impl Future<Output = T>) -> T {
     match std::pin::pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(value) => value,
@@ -149,7 +149,7 @@ fn custom(bytes: &[u8]) {
     else {
         return;
     };
-    // Another server may have stored a definition that this server would reject.
+    // Another server may have stored a CRD that this server would reject.
     definition["status"] = json!({"conditions": [{"type": "Established", "status": "True"}]});
     let resources = definitions::resources(&definition).unwrap_or_default();
     let Some(resource) = resources.first() else { return };
