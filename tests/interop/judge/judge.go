@@ -24,7 +24,7 @@ type judge struct {
 	recording *recording.Recording
 	// only is the ID of the single case to run and print, if not empty.
 	only string
-	// twice puts the real server in the place of ours.
+	// twice compares the real server with itself instead of with ours.
 	twice bool
 }
 
@@ -99,8 +99,8 @@ func (j *judge) ask(suite *cases.Suite) ([][]verdicts.Verdict, error) {
 	return verdictsOf(suite, replies), nil
 }
 
-// record leaves out the cases that would make a replay fail by chance: it runs ours once more, and
-// clears the real verdicts of cases that it answers differently.
+// record leaves out the cases that would make a replay flaky: it runs our server again, and clears the
+// real verdicts of cases whose answers change.
 func (j *judge) record(suite *cases.Suite, real, ours [][]verdicts.Verdict) error {
 	again, err := j.ask(suite)
 	if err != nil {
@@ -124,8 +124,8 @@ func racesWithControllers(one *cases.Case) bool {
 	return one.Phase != "example" && servers.Controlled(one.Requests[0].Body) && slices.ContainsFunc(one.Requests[1:], cases.Request.Writes)
 }
 
-// racesWithClock reports whether an object is written again after a field has got the current time
-// as its default. Whether that changes the field depends on the second.
+// racesWithClock reports whether an object is written again after a field was defaulted to the current
+// time. The field then changes only if the two writes fall in different seconds.
 func racesWithClock(suite *cases.Suite, one *cases.Case, real []verdicts.Verdict) bool {
 	return len(suite.Setup)+len(one.Requests) > 1 && clockDefaults.MatchString(tree.Text(real))
 }

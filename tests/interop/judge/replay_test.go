@@ -40,7 +40,7 @@ func start(t *testing.T, known *tables.Tables) *servers.Server {
 	return server
 }
 
-// TestReplay compares our verdicts with the recorded ones of the real server.
+// TestReplay compares our verdicts with the real server's recorded verdicts.
 func TestReplay(t *testing.T) {
 	recorded, known := must(recording.Load(recordedFile))(t), must(recording.LoadKnown(knownFile))(t)
 	reasons := must(verdicts.LoadReasons(reasonsFile))(t)
@@ -64,8 +64,9 @@ func TestReplay(t *testing.T) {
 		return recording.Unexpected(known, report.Differences)
 	}
 	unlisted, gone := replay()
-	// Objects have times in whole seconds, so whether a write changes one can depend on when it comes. A
-	// difference between stored objects counts if it is the same in three runs; all others count at once.
+	// Timestamps have a resolution of one second, so whether a write changes an object can depend on
+	// timing. A difference between stored objects counts only if it is the same in three runs; other
+	// differences count immediately.
 	isOfObject := func(key string) bool { return strings.HasSuffix(key, "/"+verdicts.Object) }
 	for range 2 {
 		if !slices.ContainsFunc(gone, isOfObject) &&
@@ -93,7 +94,7 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// TestOpenAPI compares our documents with the recorded digests of the real server's.
+// TestOpenAPI compares our documents with the recorded digests of the real server's documents.
 func TestOpenAPI(t *testing.T) {
 	recorded, known := must(recording.Load(recordedFile))(t), loadTables(t)
 	parts := must(openapi.Read(start(t, known), known))(t)

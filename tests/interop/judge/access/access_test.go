@@ -12,7 +12,7 @@ import (
 	"mainstay.dev/tests/interop/judge/servers"
 )
 
-// The differences of one family that are shown in full.
+// The maximum number of differences per family that are shown in full.
 const shownMax = 400
 
 func families(seed uint64, size int) []family {
@@ -43,7 +43,7 @@ func newBench(t *testing.T) *bench {
 	return b
 }
 
-// prepare reads a recording. With KUBE_APISERVER, it makes it first.
+// prepare reads a recording. If KUBE_APISERVER is set, it creates the recording first.
 func prepare(t *testing.T, path string, record func(*bench, *testing.T, recording) (string, []record)) (*bench, recording) {
 	path = cmp.Or(os.Getenv("ACCESS_VERDICTS"), path)
 	b := newBench(t)
@@ -108,7 +108,7 @@ func (b *bench) record(t *testing.T, r recording) (string, []record) {
 	return version, append(records, b.judgeFiles(t, true, r)...)
 }
 
-// runAll runs families, and stops the server. It returns its version, too.
+// runAll runs families, and stops the server. It also returns the server's version.
 func (s *server) runAll(all []family) (version string, records []record) {
 	version, _ = s.send("version", get("/version")).response["gitVersion"].(string)
 	for _, f := range all {

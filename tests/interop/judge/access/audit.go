@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// The content of secrets and config maps, whose bytes are searched in the log and in the store.
+// The content of secrets and config maps. The audit log and the store are searched for these bytes.
 const confidential = "open-sesame-open-sesame"
 
 var stages = []string{"RequestReceived", "ResponseStarted", "ResponseComplete", "Panic"}
@@ -99,7 +99,7 @@ func auditFamily(seed uint64, size int) family {
 	})}
 }
 
-// linesOf returns the lines of a request. The log is read when the first ones of a family are needed.
+// linesOf returns the audit log lines of a request. The log is read once per family, on first use.
 func (s *server) linesOf(done *exchange) [][]byte {
 	if s.audited == nil {
 		s.audited = map[string][][]byte{}
@@ -129,7 +129,7 @@ func admissionAnnotations(s *server, done *exchange) verdict {
 	return found
 }
 
-// auditLines describes the lines of a request.
+// auditLines describes the audit log lines of a request.
 func auditLines(s *server, done *exchange) verdict {
 	found, lines := verdict{Code: done.verdict.Code}, []string{}
 	for _, line := range s.linesOf(done) {
@@ -142,7 +142,7 @@ func auditLines(s *server, done *exchange) verdict {
 			}
 		}
 		for name, value := range within(event, "annotations") {
-			// The others are measured times, and the state of the real server's caches.
+			// The remaining annotations hold latencies and the state of the real server's caches, so they are dropped.
 			if strings.HasPrefix(name, "authorization.k8s.io/") || strings.HasPrefix(name, securityLabel) {
 				kept[name] = value
 			}

@@ -1,6 +1,6 @@
 package access
 
-// A chain of authorizers from a file: one webhook for each scenario, with conditions and a policy for failures.
+// A chain of authorizers from a file: one webhook for each scenario, with match conditions and a failure policy.
 
 import (
 	"fmt"
@@ -10,7 +10,7 @@ import (
 
 const (
 	authorizationFlag = "authorization-config"
-	// The file must be named by an absolute path, and lies in the directory in which the server runs.
+	// The file must be named by an absolute path, and is in the server's working directory.
 	reviewerFile = "reviewer"
 	reviewerPath = "/proc/self/cwd/" + reviewerFile
 )

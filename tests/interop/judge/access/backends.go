@@ -1,6 +1,7 @@
 package access
 
-// What kubelets and aggregated servers are sent. This process is both, on loopback, and answers with what it has seen.
+// Requests to kubelets and aggregated API servers. This process plays both roles on loopback, and
+// echoes what it receives.
 
 import (
 	"net/http"

@@ -14,7 +14,7 @@ func TestEscapesDoNotHideTheProxiedPathFromPolicies(t *testing.T) {
 		} {
 			s.send("setup", next)
 		}
-		// What the policy admits ends with 400, because the node has a loopback address.
+		// Requests that the policy admits fail with 400, because the node has a loopback address.
 		for path, expected := range map[string]int{
 			"/n/proxy/a+b/admin": 422, "/n/proxy/a+b/%61dmin": 422, "/n/proxy/a%2Bb%2Fadmin?c": 422, "%2Fn/proxy/a+b/admin": 422,
 			"/n/proxy%2fa+b/admin": 422, "/n/proxy/a+b/%2561dmin": 400, "/n/proxy/a+b/other": 400,

@@ -1,6 +1,6 @@
 package access
 
-// Who is believed to be whom: by a certificate, by the headers of a proxy, and by bootstrap tokens.
+// Authentication by client certificate, by front proxy headers, and by bootstrap token.
 
 import (
 	"crypto/ecdsa"
@@ -55,7 +55,7 @@ func encoded(kind string, der []byte) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
 }
 
-// authorityFiles has the files of certificateFlags.
+// authorityFiles returns the files that certificateFlags refers to.
 func authorityFiles() map[string]string {
 	files := map[string]string{}
 	for _, name := range []string{"users", "proxies", "user", "proxy"} {
@@ -66,8 +66,8 @@ func authorityFiles() map[string]string {
 	return files
 }
 
-// clientFor shows the step's certificate, whichever authorities the server asks for. The real server closes a connection
-// without notice after a failed upgrade, so that is not used again either.
+// clientFor returns a client that presents the step's certificate, whichever CAs the server asks for. Upgrade requests
+// also get a dedicated connection, because the real server silently closes it after a failed upgrade.
 func (s *server) clientFor(next step) *http.Client {
 	if next.Certificate == "" && !slices.Contains(next.Header, [2]string{"Connection", "Upgrade"}) {
 		return s.Client()
@@ -78,7 +78,7 @@ func (s *server) clientFor(next step) *http.Client {
 	return &client
 }
 
-// whoAmI asks for the user of a request that has no token yet.
+// whoAmI returns a request, without a token yet, that asks which user it is authenticated as.
 func whoAmI() step {
 	review := post("/apis/authentication.k8s.io/v1/selfsubjectreviews", object{}).by(anonymous)
 	return review.keep("status.userInfo.username", "status.userInfo.uid", "status.userInfo.groups", "status.userInfo.extra")
@@ -90,7 +90,7 @@ func proxyFamily(seed uint64, size int) family {
 			next := whoAmI()
 			next.Certificate = d.word("proxy", "proxy", "proxy", "", "user", "expired-proxy", "other-proxy", "user-named-proxy", "stranger")
 			if next.Certificate == "user" || next.Certificate == "user-named-proxy" {
-				// The hash of the certificate is among the extras.
+				// The hash of the certificate is among the user's extra fields.
 				next.Keep = next.Keep[:3]
 			}
 			for _, header := range [][]string{

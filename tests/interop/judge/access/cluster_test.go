@@ -12,7 +12,8 @@ type setup struct {
 	families []family
 }
 
-// setups has a server as kubeadm starts it, with structured authentication, and one with webhooks and the flags for OIDC.
+// setups returns two servers: one configured as by kubeadm, with structured authentication, and one with webhooks and
+// the flags for OIDC.
 func setups(r recording) []setup {
 	return []setup{{
 		slices.Concat(certificateFlags, []string{"--authorization-mode=Node,RBAC", "--enable-admission-plugins=NodeRestriction", "--enable-bootstrap-token-auth"}),
@@ -42,7 +43,7 @@ func (b *bench) runSetups(t *testing.T, isReal bool, r recording) (version strin
 	return version, records
 }
 
-// TestCluster is like TestAccess, for what only a cluster with nodes, proxies and an identity provider has.
+// TestCluster is like TestAccess, for features that only a cluster with nodes, proxies and an identity provider has.
 func TestCluster(t *testing.T) {
 	b, real := prepare(t, "testdata/cluster.jsonl.gz", func(b *bench, t *testing.T, r recording) (string, []record) {
 		return b.runSetups(t, true, r)

@@ -94,7 +94,7 @@ func allows(v verdict) bool {
 //go:embed known.tsv
 var knownTable string
 
-// A known difference. The patterns are searched in the two verdicts.
+// A known difference. The patterns are matched against the two verdicts.
 type known struct {
 	kind       string
 	real, ours *regexp.Regexp

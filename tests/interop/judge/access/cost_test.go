@@ -23,7 +23,7 @@ func BenchmarkRoles(b *testing.B) {
 	for _, count := range []int{1000, 100_000} {
 		store := must(servers.StartStore(os.Getenv("MAINSTAY_BIN")))
 		s := must((&bench{store: store}).start(b, false, tokenFile(), nil))
-		// The roles are written past the API, which is much faster.
+		// The roles are written directly to the store, which is much faster.
 		for first := 0; first < count; first += 50 {
 			s.callStore("txn", object{"success": repeat(100, func(index int) any {
 				name, kind, key := fmt.Sprint("r", first+index/2), "ClusterRole", "/clusterroles/"

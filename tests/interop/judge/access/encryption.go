@@ -1,6 +1,6 @@
 package access
 
-// Encryption at rest: with which key the objects of many resources lie in the store, and which stored forms are read.
+// Encryption at rest: which key encrypts each resource in the store, and which stored formats can be read.
 
 import (
 	"bytes"
@@ -35,7 +35,7 @@ var storedResources = []storedResource{
 	{"safes.example.com", "example.com/v1", "example.com/safes", object{"apiVersion": "example.com/v1", "kind": "Safe"}},
 }
 
-// The keys of the provider `aescbc`. The last one is in no file.
+// The keys of the provider `aescbc`. The last one is not in any configuration file.
 var keyNames = []string{"short", "middle", "long", "lost"}
 
 func keyOf(name string) []byte {
@@ -90,7 +90,7 @@ func encryptionFamily() family {
 			found.Result, clear = unseal(stored)
 			return found
 		}
-		// Each form is written into the store and read through the API. The readable one is put back at once.
+		// Each form is written into the store and read through the API. The original value is restored immediately.
 		reads := steps(len(keyNames)+1, func(index int) step {
 			read := get(path + "/one")
 			read.inspect = func(s *server, done *exchange) verdict {
@@ -100,7 +100,8 @@ func encryptionFamily() family {
 			}
 			return read
 		})
-		// Admission reads these, and the real server's caches start again after each value that they cannot read.
+		// Skip the reads for resources that admission uses: the real server's caches restart after each
+		// unreadable value.
 		if !slices.Contains([]string{"secrets", "deployments", "leases", "safes"}, plural) {
 			reads = nil
 		}
@@ -123,7 +124,7 @@ func seal(name string, clear []byte) []byte {
 	return slices.Concat(prefixOf(name), vector, padded)
 }
 
-// unseal returns the name of the key that opens a stored value, and its content.
+// unseal returns the name of the key that decrypts a stored value, and the plaintext.
 func unseal(stored []byte) (string, []byte) {
 	name, clear := "identity", stored
 	for _, known := range keyNames {

@@ -42,7 +42,7 @@ func (s *server) metrics(pattern string) []string {
 	return slices.Sorted(slices.Values(regexp.MustCompile("(?m)^"+pattern+".*").FindAllString(string(must(io.ReadAll(response.Body))), -1)))
 }
 
-// schemaFor gives a level all requests of a user.
+// schemaFor returns a flow schema that assigns all requests of a user to a priority level.
 func schemaFor(user, level string) object {
 	all := list{"*"}
 	rule := object{
@@ -64,7 +64,7 @@ func (d dice) priorityLevel(name string) object {
 	return named(name, object{"spec": object{"type": "Limited", "limited": limited}})
 }
 
-// allOr is the wildcard once in three times.
+// allOr returns the wildcard with probability 1/3, and otherwise some of the words.
 func (d dice) allOr(words ...string) []string {
 	if d.oneIn(3) {
 		return []string{"*"}
@@ -99,7 +99,7 @@ func (d dice) flowRule(name string) any {
 	return rule
 }
 
-// flowRequest changes nothing: its users have no rights.
+// flowRequest returns a request that changes nothing, because its user has no permissions.
 func (d dice) flowRequest(name string) step {
 	space := d.word(name, name, "kube-system")
 	path := d.word(

@@ -27,7 +27,8 @@ func TestFlows(t *testing.T) {
 	compare(t, real, ours)
 }
 
-// hold begins a write whose body never arrives. It keeps its seat, or its place in the queue, until the connection is closed.
+// hold begins a write whose body never arrives. The request keeps its seat, or its place in the queue, until the
+// connection is closed.
 func (s *server) hold(t *testing.T, user string) net.Conn {
 	connection := must(tls.Dial("tcp", strings.TrimPrefix(s.URL, "https://"), &tls.Config{InsecureSkipVerify: true}))
 	t.Cleanup(func() { connection.Close() })
@@ -36,7 +37,7 @@ func (s *server) hold(t *testing.T, user string) net.Conn {
 	return connection
 }
 
-// awaitMetric waits until /metrics has a line.
+// awaitMetric waits until /metrics contains the given flow control sample.
 func (s *server) awaitMetric(t *testing.T, name, user, rest string) {
 	t.Helper()
 	line := fmt.Sprintf(`apiserver_flowcontrol_%s{flow_schema=%q,priority_level=%[2]q%s`, name, user, rest)
@@ -51,7 +52,7 @@ func (s *server) awaitMetric(t *testing.T, name, user, rest string) {
 	}
 }
 
-// Each of two users has a level of one seat. One may queue a request, and the other may not.
+// Two users each have a priority level with one seat. One level may queue a request, and the other may not.
 func TestFullLevelsRefuseOnlyTheirOwnRequests(t *testing.T) {
 	newBench(t).onBoth(t, []string{withFlows, "--max-requests-inflight=100", "--max-mutating-requests-inflight=0"}, func(t *testing.T, s *server) {
 		read := func(user string) step { return get(core("default", "configmaps?timeout=2s")).as(user) }

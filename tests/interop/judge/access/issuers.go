@@ -1,6 +1,6 @@
 package access
 
-// Tokens of OpenID Connect, and webhooks that review tokens and rights. This process serves all of them on loopback.
+// OpenID Connect issuers, and webhooks for token and access reviews. This process serves all of them on loopback.
 
 import (
 	"crypto"
@@ -25,7 +25,7 @@ import (
 var (
 	rsaKey   = sync.OnceValue(func() *rsa.PrivateKey { return must(rsa.GenerateKey(rand.Reader, 2048)) })
 	curveKey = must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
-	// No issuer has published these two.
+	// No issuer has published these two keys.
 	foreignRSAKey = sync.OnceValue(func() *rsa.PrivateKey { return must(rsa.GenerateKey(rand.Reader, 2048)) })
 	foreignKey    = must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	inURL         = base64.RawURLEncoding.EncodeToString
@@ -49,7 +49,7 @@ func answer(w http.ResponseWriter, body object) {
 	fmt.Fprint(w, text(body))
 }
 
-// A signedToken has its times in seconds from now.
+// A signedToken describes a token whose timestamps are in seconds from now.
 type signedToken struct {
 	Algorithm, Key string
 	IsForeign      bool
@@ -124,7 +124,7 @@ func flagIssuerFamily(seed uint64, size int) family {
 	return family{name: "oidc", scenarios: scenarios(seed, "oidc", size, func(d dice, _ string) [][]step { return logins(d, "flags") })}
 }
 
-// logins begin with a token that has no fault, and end with tokens whose only fault is their signature.
+// logins returns steps that begin with a valid token, and end with tokens whose only defect is the signature.
 func logins(d dice, issuer string) [][]step {
 	faultless := func() object {
 		return object{"iss": "$HOOKS/issuers/" + issuer, "aud": "one", "exp": 600, "sub": "jane", "email": "j@example.com", "team": "a,b", "groups": list{"x", "y"}}
@@ -172,7 +172,7 @@ func reviewerConfig(path string) object {
 	}
 }
 
-// The token, or the name of the object, says what the webhook answers.
+// The token, or the name of the object, determines the webhook's answer.
 func serveReviewers(routes *http.ServeMux) {
 	routes.HandleFunc("/reviewers/", func(w http.ResponseWriter, r *http.Request) {
 		var review object

@@ -110,7 +110,7 @@ func (s nodeScenario) read(int) step {
 	)))
 }
 
-// review asks about any verb and subresource, also for users that are nearly nodes.
+// review asks about any verb and subresource, also for users whose identity almost matches a node's.
 func (s nodeScenario) review(int) step {
 	resource, group, _ := strings.Cut(s.word("secrets", "configmaps", "pods", "pods", "nodes", "nodes", "persistentvolumeclaims", "persistentvolumes", "serviceaccounts", "services", "endpoints", "events", "namespaces",
 		"leases.coordination.k8s.io", "csinodes.storage.k8s.io", "volumeattachments.storage.k8s.io", "resourceslices.resource.k8s.io", "resourceclaims.resource.k8s.io",
@@ -172,7 +172,7 @@ func (s nodeScenario) write(int) step {
 			post("/apis/storage.k8s.io/v1/csinodes", named(s.node())), post("/apis/resource.k8s.io/v1/resourceslices", s.slice(s.name+"-new")),
 			remove("/apis/resource.k8s.io/v1/resourceslices/"+s.name+"-"+s.other()))
 	default:
-		// Such a key signs without randomness, so the request is the same in each run.
+		// This key type signs deterministically, so the request is the same in each run.
 		subject := pkix.Name{CommonName: "system:node:" + s.node(), Organization: []string{"system:nodes"}}
 		request := must(x509.CreateCertificateRequest(nil, &x509.CertificateRequest{Subject: subject}, ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))))
 		next = post("/apis/certificates.k8s.io/v1/certificatesigningrequests", named(s.name, object{"spec": object{

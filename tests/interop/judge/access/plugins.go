@@ -27,7 +27,7 @@ func pluginFamily(seed uint64, size int) family {
 		probes := steps(30, func(int) step {
 			return pick(d, d.newPod, d.newPod, d.newPod, d.newPod, d.oldPod, d.growth, d.growth, d.storage, d.signing, d.signing, d.smaller)(name)
 		})
-		// The real server reports a terminating namespace once its informer knows it.
+		// The real server reports a terminating namespace only once its informer has seen the deletion.
 		ending := steps(4, func(int) step { return d.lifecycle(name) })
 		binding := object{"target": object{"name": d.word("zoned", "zoned", "missing")}}
 		d.maybe(2, binding, "metadata", object{"labels": object{"topology.kubernetes.io/zone": "own", "other": "x"}})
@@ -154,7 +154,7 @@ func (d dice) oldPod(namespace string) step {
 
 var nodeFeatures = list{"InPlacePodLevelResourcesVerticalScaling", "InPlacePodVerticalScalingInitContainers"}
 
-// growth resizes a pod that has a node.
+// growth resizes a pod that is bound to a node.
 func (d dice) growth(namespace string) step {
 	resources := object{"requests": object{}}
 	for _, name := range d.some(2, "cpu", "memory") {
@@ -180,7 +180,7 @@ func (d dice) storage(namespace string) step {
 	).dry().keep("metadata.finalizers", "spec.storageClassName")
 }
 
-// A fixed key, whose signatures need no random numbers: requests must be equal in all runs.
+// A fixed key, with deterministic signatures: requests must be equal in all runs.
 var signingKey = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 
 func signingRequest(name, signer string, groups ...string) object {

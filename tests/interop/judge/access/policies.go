@@ -41,7 +41,8 @@ func policyFamily(seed uint64, size int) family {
 			params := steps(2, func(index int) step {
 				return post(core(name, "configmaps"), labelled(fmt.Sprint("p", index), object{"params": fmt.Sprint(index)}, object{"data": object{"mode": d.word("safe", "fast")}}))
 			})
-			// Of two policies or bindings that refuse a write, the real server names either. So only the first can.
+			// If two policies or bindings refuse a write, the real server may name either. So only the
+			// first policy may refuse.
 			policies := slices.Concat(s.validatingPolicy(name+"-0", true), s.validatingPolicy(name+"-1", false))
 			if !d.oneIn(3) {
 				policies = append(policies, s.mutatingPolicy(name)...)
@@ -51,7 +52,7 @@ func policyFamily(seed uint64, size int) family {
 	}
 }
 
-// policy makes what both kinds of policies and bindings have.
+// policy generates the fields that validating and mutating policies, and their bindings, have in common.
 func (s admissionScenario) policy(name string, operations ...string) (policy, binding object) {
 	rules := s.rules(operations...)
 	s.maybe(6, rules[0].(object), "resourceNames", s.some(2, "old", "new"))
@@ -92,7 +93,7 @@ func (s admissionScenario) validatingPolicy(name string, mayRefuse bool) []step 
 	binding["validationActions"] = pick(s.dice, list{"Deny"}, list{"Deny"}, list{"Deny", "Audit"}, list{"Warn"}, list{"Audit"})
 	if !mayRefuse {
 		policy["failurePolicy"], binding["validationActions"] = "Ignore", list{"Warn", "Audit"}
-		// Each parameter object gives warnings of its own.
+		// Each parameter object produces its own warnings.
 		if reference, has := binding["paramRef"].(object); has && reference["selector"] != nil {
 			reference["selector"] = object{"matchExpressions": list{object{"key": "params", "operator": "Exists"}}}
 		}

@@ -27,7 +27,7 @@ var sealedBy = map[string][2]string{
 	"limitranges": {"aesgcm", "long"}, "resourcequotas": {"secretbox", "long"},
 }
 
-// message has the texts as its fields, from number 1 on.
+// message encodes the texts as the fields of a protobuf message, numbered from 1.
 func message(texts ...string) string {
 	var encoded []byte
 	for index, own := range texts {
@@ -36,12 +36,13 @@ func message(texts ...string) string {
 	return string(encoded)
 }
 
-// servePlugin is a KMS plugin whose cipher is a fixed mask. It decrypts only with the annotation that it has added.
+// servePlugin starts a KMS plugin that encrypts by XOR with a fixed mask. It decrypts only with the
+// annotation that it has added.
 func servePlugin(t *testing.T, socket string) *http.Server {
 	annotation, mask := message("kms.example.com", "note"), sha256.Sum256([]byte("plugin"))
 	plugin := &http.Server{Protocols: &http.Protocols{}, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		request, _ := io.ReadAll(r.Body)
-		// After the prefix of gRPC and the tag, the first field of both calls is the text.
+		// Skip the gRPC prefix and the field tag. In both Encrypt and Decrypt, the first field is the payload.
 		text, _ := protowire.ConsumeBytes(request[min(6, len(request)):])
 		for index := range text {
 			text[index] ^= mask[index%len(mask)]
@@ -74,7 +75,7 @@ func providersFile(socket string) map[string]object {
 	return map[string]object{encryptionFlag: {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration", "resources": rules}}
 }
 
-// writeSealed creates an object of each resource, and returns what the store has then.
+// writeSealed creates an object of each resource, and returns the stored values.
 func (s *server) writeSealed(name string) map[string][]byte {
 	stored := map[string][]byte{}
 	for resource, by := range sealedBy {
@@ -101,7 +102,7 @@ func TestProviders(t *testing.T) {
 	b, socket := newBench(t), filepath.Join(t.TempDir(), "kms")
 	plugin := servePlugin(t, socket)
 	start := func(isReal bool) *server {
-		// These ciphers bind a value to its key, so all servers need the same prefix.
+		// These ciphers bind a value to its etcd key, so all servers need the same prefix.
 		s, err := b.start(t, isReal, tokenFile(), providersFile(socket), "--etcd-prefix=/shared")
 		if err != nil {
 			t.Fatal(err)
@@ -128,7 +129,7 @@ func TestProviders(t *testing.T) {
 	}
 	ours.readSealed("theirs")
 
-	// A server that starts later gets both seeds from the plugin.
+	// A server that starts later gets the key seeds of both earlier servers from the plugin.
 	later := start(false)
 	later.readSealed("ours")
 	later.readSealed("theirs")
@@ -142,7 +143,8 @@ func TestProviders(t *testing.T) {
 		}
 	}
 
-	// Without its plugin, a server reads what it knows. It is not ready while it waits for another seed.
+	// With the plugin down, a server still reads values whose seed is cached. It is not ready while it
+	// waits for another seed.
 	plugin.Close()
 	unknown := strings.Replace(string(own["/secrets/default/ours"]), "first", "other", 1)
 	ours.writeKey("/secrets/default/unknown", []byte(unknown))

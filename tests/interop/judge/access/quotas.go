@@ -113,7 +113,8 @@ func (d dice) limit(kind string) object {
 	return limit
 }
 
-// The real server runs without the controller of quotas. So nothing is deleted, and the judge sets their first status.
+// The real server runs without the quota controller. So nothing is deleted, and the judge sets each
+// quota's initial status.
 func quotaFamily(seed uint64, size int) family {
 	classes := scenario{"quota-classes", [][]step{{
 		post("/apis/scheduling.k8s.io/v1/priorityclasses", named("high", object{"value": 10})),

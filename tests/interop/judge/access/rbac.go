@@ -47,7 +47,7 @@ func rbacFamily(seed uint64, size int) family {
 	})}
 }
 
-// rbacBarrier waits for a chain of aggregated roles that is longer than those of the scenarios.
+// rbacBarrier waits for a chain of aggregated roles that is longer than any chain in the scenarios.
 func rbacBarrier(phase int) []step {
 	name := func(level int) string { return fmt.Sprintf("barrier-%d-%d", phase, level) }
 	all := steps(4, func(level int) step {
@@ -84,7 +84,7 @@ func (s rbacScenario) user() string { return s.name + s.word("-a", "-a", "-b") }
 
 func (s rbacScenario) setup() []step {
 	all := append(namespace(s.name, nil), post(core(s.name, "configmaps"), named("a")))
-	// The first user may write roles and bindings, so that only the checks for escalation can refuse that.
+	// The first user may write roles and bindings, so that only the escalation checks can refuse these writes.
 	all = append(all, grant(s.name+"-writer", s.name+"-a", object{"apiGroups": list{rbacGroup}, "resources": list{"*"}, "verbs": list{"create", "update", "patch"}})...)
 	if s.oneIn(2) {
 		identities := s.areas[4]
@@ -99,7 +99,8 @@ func (s rbacScenario) setup() []step {
 			post(s.local("rolebindings"), named(fmt.Sprint("b", index), s.binding(false))),
 			post(rbacPath+"clusterrolebindings", named(fmt.Sprint(s.name, "-b", index), s.binding(true))))
 	}
-	// Roles with rules of their own select all others or none: the rules would also be lost to a role that is selected for a moment.
+	// An aggregated role with its own rules selects all other roles or none. Even a role that is selected only briefly
+	// would overwrite those rules.
 	aggregated := pick(s.dice, []object{aggregating(s.selector(), s.selector())}, []object{aggregating(object{"matchLabels": object{"case": s.name}}), s.rules(true, 1)})
 	return append(all,
 		post(rbacPath+"clusterroles", labelled(s.name+"-r3", object{"above": s.name}, aggregated...)),
@@ -207,7 +208,7 @@ func (s rbacScenario) request() step {
 	).by(s.word(s.user(), s.user(), s.user(), s.user(), anonymous))
 }
 
-// page is a request whose method the path may not have.
+// page returns a request with a method that the path may not support.
 func (s rbacScenario) page() step {
 	path := s.word("/version", "/version", "/debug", "/debug", "/api", "/apis", "/apis/apps", "/apis/apps/v1", "/apis/apps/v9", "/apis/none/v1", "/livez")
 	return pick(s.dice, step{Method: s.word("HEAD", "POST", "GET"), Path: path}, step{Method: "HEAD", Path: core(s.name, "configmaps")})
@@ -229,7 +230,7 @@ func (s rbacScenario) escalation() step {
 	).dry().by(s.name + "-a")
 }
 
-// impersonation is not judged after changes: the real server remembers its decisions for some seconds.
+// impersonation is not judged after changes: the real server caches its decisions for some seconds.
 func (s rbacScenario) impersonation(int) step {
 	sent := post("/apis/authentication.k8s.io/v1/selfsubjectreviews", object{}).keep("status.userInfo").by(s.word(s.user(), s.user(), ""))
 	account := "system:serviceaccount:" + s.name + ":robot"

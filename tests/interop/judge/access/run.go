@@ -25,13 +25,13 @@ const (
 	strategicPatch = "application/strategic-merge-patch+json"
 )
 
-// A verdict is what a server made of one request.
+// A verdict is a server's outcome for one request.
 type verdict struct {
 	Code     int      `json:"code"`
 	Message  string   `json:"message,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 	Result   string   `json:"result,omitempty"`
-	// Whether a secret's bytes were written in clear.
+	// Whether a secret's bytes were written in plaintext.
 	Exposed bool `json:"exposed,omitempty"`
 }
 
@@ -122,7 +122,7 @@ func (s *server) settle(f family, phase int) {
 		}
 	}
 	if s.isReal {
-		// Its admission plugins read from informers, whose progress no request shows.
+		// The real server's admission plugins read from informers, whose progress cannot be observed.
 		time.Sleep(2 * time.Second)
 		return
 	}
@@ -158,7 +158,7 @@ func (s *server) sendOnce(id string, next step) *exchange {
 	if next.Method == "PATCH" {
 		request.Header.Set("Content-Type", "application/merge-patch+json")
 	}
-	// The audit log shows the agent, so its lines can be assigned to their steps.
+	// The audit log shows the user agent, so its lines can be assigned to their steps.
 	request.Header.Set("User-Agent", "judge/"+id)
 	if next.User != anonymous {
 		request.Header.Set("Authorization", "Bearer "+tokenOf(next.User))
@@ -232,7 +232,7 @@ func judge(sent step, response *http.Response, body object) verdict {
 	return found
 }
 
-// at returns the value at a path with dots. Lists on the way are mapped.
+// at returns the value at a dotted path. At a list, the rest of the path is applied to each item.
 func at(value any, path string) any {
 	field, rest, hasMore := strings.Cut(path, ".")
 	switch value := value.(type) {
@@ -254,7 +254,7 @@ var (
 	bracketed = regexp.MustCompile(`\[[^\[\]]*\]`)
 )
 
-// withoutChance replaces what differs between two runs on one server.
+// withoutChance replaces the parts of a message that differ between two runs on one server.
 func withoutChance(message string) string {
 	message = generated.ReplaceAllString(message, "$1-*")
 	return port.ReplaceAllString(uid.ReplaceAllString(message, "UID"), "HOST")

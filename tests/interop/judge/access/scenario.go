@@ -18,7 +18,7 @@ type (
 	list   = []any
 )
 
-// A step is one request. What its response says is the verdict.
+// A step is one request. The verdict is derived from its response.
 type step struct {
 	Method, Path string
 	// The user whose token is sent. Empty for the administrator.
@@ -27,7 +27,7 @@ type step struct {
 	Body   any         `json:",omitempty"`
 	// The fields of a successful response that belong to the verdict.
 	Keep []string `json:",omitempty"`
-	// The real server orders the parts of this message by chance.
+	// The real server orders the parts of this message randomly.
 	Unordered bool `json:",omitempty"`
 	// The object may exist already, because a controller creates it.
 	MayExist bool `json:",omitempty"`
@@ -35,11 +35,11 @@ type step struct {
 	Until string `json:",omitempty"`
 	// The verdict is the flow schema and the priority level in the response's headers.
 	Classified bool `json:",omitempty"`
-	// The name of the client certificate that is shown, in `certificates.go`.
+	// The name of the client certificate to present, from `certificates.go`.
 	Certificate string `json:",omitempty"`
 	// A token that is signed when the step is sent.
 	Signed *signedToken `json:",omitempty"`
-	// Replaces the verdict, with what was left in the audit log or in the store.
+	// Replaces the verdict with one derived from the audit log or the store.
 	inspect func(*server, *exchange) verdict
 }
 
@@ -53,7 +53,7 @@ type scenario struct {
 type family struct {
 	name      string
 	scenarios []scenario
-	// Requests that end when the writes of a phase are in effect.
+	// Requests that complete once the writes of a phase are in effect.
 	barrier func(phase int) []step
 	// Removes what would affect later families.
 	teardown []step
@@ -93,7 +93,7 @@ func (s step) with(name, value string) step {
 	return s
 }
 
-// dice are the random choices of one scenario. They do not depend on those of other scenarios.
+// dice is the random source of one scenario. It is independent of other scenarios.
 type dice struct{ *rand.Rand }
 
 func diceFor(seed uint64, name string) dice {
@@ -102,7 +102,7 @@ func diceFor(seed uint64, name string) dice {
 	return dice{rand.New(rand.NewPCG(seed, hash.Sum64()))}
 }
 
-// oneIn is true once in n times.
+// oneIn is true with probability 1/n.
 func (d dice) oneIn(n int) bool { return d.IntN(n) == 0 }
 
 func (d dice) word(words ...string) string { return pick(d, words...) }
@@ -120,7 +120,7 @@ func (d dice) some(most int, words ...string) []string {
 	return chosen
 }
 
-// maybe sets a field once in n times.
+// maybe sets a field to one of the values, with probability 1/n.
 func (d dice) maybe(n int, holder object, field string, values ...any) {
 	if d.oneIn(n) {
 		holder[field] = pick(d, values...)

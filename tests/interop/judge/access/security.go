@@ -10,7 +10,7 @@ const securityLabel = "pod-security.kubernetes.io/"
 func securityFamily(seed uint64, size int) family {
 	return family{name: "security", scenarios: scenarios(seed, "security", size, func(d dice, name string) [][]step {
 		pods, labels := core(name, "pods"), "/api/v1/namespaces/"+name
-		// These pods are older than the labels.
+		// These pods are created before the namespace gets its labels.
 		setup := append(namespace(name, nil), steps(3, func(index int) step { return post(pods, named(fmt.Sprint("old-", index), d.oddPod())) })...)
 		probes := steps(25, func(int) step {
 			old := fmt.Sprint(pods, "/old-", d.IntN(3))

@@ -34,7 +34,7 @@ func tokenFile(families ...family) string {
 	return lines
 }
 
-// A bench has what the servers of one test share.
+// A bench holds the state that the servers of one test share.
 type bench struct {
 	store  *servers.Server
 	hooks  hookServer
@@ -46,7 +46,7 @@ type server struct {
 	*bench
 	t      testing.TB
 	isReal bool
-	// The beginning of its keys in the store.
+	// The prefix of the server's keys in the store.
 	prefix string
 	// The lines of the audit log, by user agent.
 	audited map[string][][]byte
@@ -101,12 +101,12 @@ func (s *server) aggregate() error {
 		"--leader-elect=false", "--secure-port=0", "--kube-api-qps=1000", "--kube-api-burst=1000")
 }
 
-// What the servers say when they refuse a file.
+// Matches the servers' error messages when they refuse a file.
 var refusal = regexp.MustCompile(`audit|encryption|KMSv1|(?i:authoriz)|/absent|error while parsing file|error decoding`)
 
-// startsWith tells whether a server accepts a file, by the codes 200 and 400.
+// startsWith reports whether a server accepts a file: the verdict's code is 200 if so, and otherwise 400.
 func (b *bench) startsWith(t testing.TB, isReal bool, file startFile) verdict {
-	// Each server looks for this missing file after it has read the others, and before it does anything costly.
+	// Each server looks for this missing file after it has read the other files, and before it does anything costly.
 	const later = "missing-later-file"
 	flags := []string{"--kubelet-certificate-authority=" + later}
 	if isReal {

@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// expect waits until these fields of an object have a value.
+// expect waits until a field of an object contains the value.
 func (s *server) expect(path, field, value string) {
 	s.send("expect", get(path).keep(field).until(value))
 }
@@ -29,7 +29,7 @@ func (s *server) expectCodes(codes map[string]int) {
 }
 
 func TestAServerThatStopsTellsLoadBalancers(t *testing.T) {
-	// The address is only published.
+	// The address is only advertised, never dialed.
 	flags := []string{"--shutdown-delay-duration=10m", "--advertise-address=192.0.2.1", "--endpoint-reconciler-type=lease", "--kubernetes-service-node-port=30443"}
 	newBench(t).onBoth(t, flags, func(t *testing.T, s *server) {
 		endpoints := core("default", "endpoints/kubernetes")
@@ -40,7 +40,7 @@ func TestAServerThatStopsTellsLoadBalancers(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.expectCodes(map[string]int{"/readyz": 500, "/readyz?exclude=shutdown": 200, "/livez": 200})
-		// The last kube-apiserver leaves its address there.
+		// The last kube-apiserver leaves its address in the endpoints.
 		if !s.isReal {
 			s.expect(endpoints, "subsets", "{}")
 		}
@@ -59,7 +59,7 @@ func TestClientsAreAskedToReconnect(t *testing.T) {
 			client := http.Client{Timeout: patience, Transport: &http.Transport{
 				DialContext: dial, ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
 			}}
-			// All of them miss the chance once in 600 million runs.
+			// The probability that none of these requests gets a GOAWAY is 1 in 600 million.
 			for range 1000 {
 				request, _ := http.NewRequest("GET", s.URL+"/version", nil)
 				request.Header.Set("Authorization", "Bearer "+tokenOf(""))
@@ -154,10 +154,10 @@ func TestTheLimitOfStreamsIsAnnounced(t *testing.T) {
 		}
 		defer connection.Close()
 		_ = connection.SetDeadline(time.Now().Add(patience))
-		// The preface, and a frame without settings.
+		// The preface, and an empty SETTINGS frame.
 		fmt.Fprint(connection, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00")
 		settings := make([]byte, 1024)
-		// The setting has the number 3.
+		// SETTINGS_MAX_CONCURRENT_STREAMS has the identifier 3.
 		if n, err := connection.Read(settings); !bytes.Contains(settings[:n], []byte{0, 3, 0, 0, 0, 77}) {
 			t.Errorf("%x, %v", settings[:n], err)
 		}
@@ -185,7 +185,7 @@ func TestAPortIsSharedOnlyIfThatIsPermitted(t *testing.T) {
 
 func TestAServerWithoutAReconcilerPublishesNoAddress(t *testing.T) {
 	b := newBench(t)
-	// The addresses are only published.
+	// The addresses are only advertised, never dialed.
 	b.onBoth(t, []string{"--advertise-address=192.0.2.1", "--endpoint-reconciler-type=none"}, func(t *testing.T, s *server) {
 		_, err := b.start(t, s.isReal, tokenFile(), nil, "--etcd-prefix="+s.prefix, "--advertise-address=192.0.2.2", "--endpoint-reconciler-type=lease")
 		if err != nil {

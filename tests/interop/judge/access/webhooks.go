@@ -1,6 +1,7 @@
 package access
 
-// Which webhooks are called with what, and what their answers cause. They are served by this process on loopback.
+// Which webhooks are called, what they receive, and the effects of their answers. The webhooks are served by this
+// process on loopback.
 
 import (
 	"crypto/tls"
@@ -27,7 +28,7 @@ func webhookFamily(seed uint64, size int) family {
 				d.maybe(2, hook, "reinvocationPolicy", "IfNeeded")
 				return hook
 			})
-			// Validating webhooks are called at the same time. If two of them failed, chance would decide.
+			// Validating webhooks are called concurrently. If two of them failed, the reported error would be random.
 			validating := list{s.webhook("v0", "allow"), s.webhook("v1", d.word("allow", "allow", "label", d.word(failures...), d.word(failures...)))}
 			return [][]step{s.objects(), {
 				post(admissionPath+"mutatingwebhookconfigurations", named(name, object{"webhooks": mutating})),

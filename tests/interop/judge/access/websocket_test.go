@@ -34,7 +34,7 @@ func (s *server) roundTrip(method, path string, header http.Header) *http.Respon
 	return response
 }
 
-// nextFrame reads a frame of this kind, which is shorter than 64 KiB.
+// nextFrame reads a frame of this kind. The frame must be shorter than 64 KiB.
 func nextFrame(t *testing.T, socket *http.Response, kind byte) string {
 	t.Helper()
 	read := func(count int) []byte {

@@ -1,6 +1,7 @@
 package access
 
-// What webhooks and policies have in common: the writes that they may apply to, and rules that select some of them.
+// Code shared by the webhook and policy scenarios: the writes that they may apply to, and rules that
+// select some of them.
 
 import (
 	"fmt"
@@ -43,7 +44,7 @@ func scaler(version string) object {
 	return object{"apiVersion": "autoscaling/" + version, "spec": object{"maxReplicas": 3, "scaleTargetRef": object{"apiVersion": "apps/v1", "kind": "Deployment", "name": "old"}}}
 }
 
-// objects creates what the writes change and delete. The first user of the scenario may do everything.
+// objects creates the objects that the writes change and delete. The first user of the scenario may do everything.
 func (s admissionScenario) objects() []step {
 	pod := object{"spec": merged(podSpec(), object{"automountServiceAccountToken": false})}
 	everything := object{"apiGroups": list{"*"}, "resources": list{"*"}, "verbs": list{"create", "update", "patch", "delete", "deletecollection"}}
@@ -73,7 +74,7 @@ func (s admissionScenario) write(int) step {
 			remove(core(s.name, "configmaps?fieldSelector=metadata.name%3Dold")))
 	case 1:
 		if s.oneIn(6) {
-			// The pod has no node, so nothing is reached behind admission.
+			// The pod has no node, so a request that passes admission reaches no kubelet.
 			return post(pods+"/old/"+s.word("exec?command=ls&stdout=true", "attach?stdout=true", "portforward?ports=80"), nil).by(s.user())
 		}
 		sent = pick(s.dice, own(pods, object{"spec": podSpec()}), own(pods, object{"spec": podSpec()}), patch(pods+"/old/status", object{"status": object{"message": "m"}}),
@@ -119,7 +120,7 @@ func (s admissionScenario) rules(operations ...string) list {
 	})
 }
 
-// selectors confines rules to the scenario, by the labels of the namespace or by those of the object.
+// selectors confines rules to the scenario, by namespace labels or by object labels.
 func (s admissionScenario) selectors(rules list) object {
 	term := func() object {
 		term := object{"key": "tier", "operator": s.word("In", "NotIn", "Exists", "DoesNotExist")}
@@ -133,7 +134,7 @@ func (s admissionScenario) selectors(rules list) object {
 	s.maybe(5, selectors, "objectSelector", object{"matchExpressions": list{term()}})
 	s.maybe(3, selectors, "matchPolicy", "Exact")
 	for _, rule := range rules {
-		// A selector of namespaces does not confine other cluster-scoped resources.
+		// A namespace selector does not confine other cluster-scoped resources.
 		if rule := rule.(object); confining == "namespaceSelector" && rule["resources"].(list)[0] != "namespaces" && rule["resources"].(list)[0] != "namespaces/status" {
 			rule["scope"] = "Namespaced"
 		}

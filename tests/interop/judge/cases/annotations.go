@@ -7,7 +7,7 @@ import (
 )
 
 // wellKnown has, by kind, annotations and labels that Kubernetes documents, each with values to try.
-// Those of Pod are also tried in templates.
+// The entries for Pod are also tried in pod templates.
 var wellKnown = map[string][][]string{
 	"Pod": {
 		{"annotations", "kubernetes.io/config.mirror", "x"},
@@ -53,7 +53,7 @@ var wellKnown = map[string][][]string{
 	"PriorityLevelConfiguration": {{"annotations", "apf.kubernetes.io/autoupdate-spec", "false", "x"}},
 }
 
-// wellKnownMistake adds one of these to the metadata at a site.
+// wellKnownMistake adds an entry of wellKnown to the metadata at a site.
 func wellKnownMistake(kind string, s *site) mistake {
 	if strings.HasSuffix(s.general, "template.metadata") {
 		kind = "Pod"

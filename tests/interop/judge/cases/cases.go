@@ -45,7 +45,7 @@ type Request struct {
 	Body  any         `json:"body,omitempty"`
 	From  string      `json:"from,omitempty"`
 	Edits []tree.Edit `json:"edits,omitempty"`
-	// Raw is sent as it is, in place of these.
+	// Raw is sent verbatim, instead of Body, From and Edits.
 	Raw string `json:"raw,omitempty"`
 }
 
@@ -79,7 +79,7 @@ func set(value any, path ...any) tree.Edit { return tree.Edit{Path: path, Value:
 func remove(path ...any) tree.Edit         { return tree.Edit{Path: path, Remove: true} }
 func get(path string) Request              { return Request{Method: "GET", Path: path} }
 
-// put reads an object, edits it and writes it to itself or to a subresource.
+// put reads an object, edits it and writes it back, directly or through a subresource.
 func put(path, subresource string, edits ...tree.Edit) Request {
 	return Request{Method: "PUT", Path: strings.TrimSuffix(path+"/"+subresource, "/"), From: path, Edits: edits}
 }

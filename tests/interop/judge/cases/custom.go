@@ -19,7 +19,7 @@ const (
 	casesPerDefinition = 80
 )
 
-// custom generates definitions, objects for them, and cases of these objects.
+// custom generates CRDs, custom resources for them, and cases for these resources.
 func (c *Corpus) custom(selection Selection, count int) (suites []*Suite) {
 	for i := 0; i*casesPerDefinition < count; i++ {
 		own, definition := c.design(selection.random("definition", i), fmt.Sprintf("Thing%dn%d", selection.Seed, i))
@@ -28,7 +28,7 @@ func (c *Corpus) custom(selection Selection, count int) (suites []*Suite) {
 			accepted := &Case{Kind: definitionKind, Phase: "example", Source: definition.source, Requests: []Request{definition.create().with(dryRun)}}
 			suites = append(suites, &Suite{Resource: examples[0].shared(), Cases: []*Case{accepted}})
 		}
-		// A definition is costly to create, so all its cases share it, and make their own objects.
+		// A CRD is costly to create, so all its cases share it, and make their own objects.
 		suite := &Suite{Resource: examples[0].shared(), Setup: []Request{definition.create()}}
 		for _, inner := range own.ofKind(CustomKind, selection, min(count, casesPerDefinition)) {
 			for _, one := range inner.Cases {
@@ -43,7 +43,7 @@ func (c *Corpus) custom(selection Selection, count int) (suites []*Suite) {
 	return suites
 }
 
-// definitions returns generated definitions, as further examples of their kind.
+// definitions returns generated CRDs, as further examples of their kind.
 func (c *Corpus) definitions(selection Selection) (examples []*example) {
 	for i := range 2 {
 		_, definition := c.design(selection.random("mistaken definition", i), fmt.Sprint("Mistaken", i))
@@ -53,7 +53,7 @@ func (c *Corpus) definitions(selection Selection) (examples []*example) {
 	return examples
 }
 
-// design generates a definition, and a corpus with objects of it.
+// design generates a CRD, and a corpus of its custom resources.
 func (c *Corpus) design(random *rand.Rand, kind string) (*Corpus, *example) {
 	d := &designer{tables: c.tables, random: random, kind: kind}
 	replicas := fixed("replicas", `{"type":"integer"}`, "int32", tree.Int(2))
@@ -92,8 +92,8 @@ func (c *Corpus) design(random *rand.Rand, kind string) (*Corpus, *example) {
 	return own, definition
 }
 
-// define returns the definition of a resource. Some store another version, which lacks a field and
-// has one more with a default.
+// define returns the CRD of a resource. Some CRDs have a different storage version, which lacks a field
+// and has one more with a default.
 func define(random *rand.Rand, resource *tables.Resource, root any) any {
 	version := tree.Map{"name": "v1", "served": true, "storage": true, "schema": tree.Map{"openAPIV3Schema": root}}
 	all := tree.Literal(`{"status":{},"scale":{"specReplicasPath":".spec.replicas","statusReplicasPath":".status.replicas","labelSelectorPath":".status.selector"}}`).(tree.Map)

@@ -22,7 +22,7 @@ type Corpus struct {
 	donors map[string][]any
 	// vocabularies caches the words of each `type.field`.
 	vocabularies map[string]*pool
-	// Fixtures create what examples refer to.
+	// Fixtures create the objects that examples refer to.
 	Fixtures []Request
 }
 
@@ -30,7 +30,7 @@ type Corpus struct {
 type example struct {
 	kind, source string
 	resource     *tables.Resource
-	// subresource is set if the object is the body of one, such as an Eviction.
+	// subresource is set if the object is the request body of a subresource, such as an Eviction.
 	subresource string
 	object      any
 	sites       []*site
@@ -110,8 +110,8 @@ func (c *Corpus) read(file string) error {
 	return nil
 }
 
-// rename keeps an object outside of namespaces apart from fixtures and system objects, unless its
-// content prescribes its name.
+// rename gives a cluster-scoped object a name that cannot collide with fixtures or system objects,
+// unless its content prescribes the name.
 func (e *example) rename() {
 	prescribed := []string{"CustomResourceDefinition", "APIService", "IPAddress", "ClusterTrustBundle"}
 	switch {
@@ -126,8 +126,8 @@ func (e *example) rename() {
 func (e *example) name() string { return tree.String(e.object, "metadata", "name") }
 func (e *example) path() string { return e.collection() + "/" + e.name() }
 
-// shared names what the example's cases need for themselves. Services get their addresses from
-// ServiceCIDRs, and record them as IPAddresses. Reviews depend on roles and bindings.
+// shared names the resource to which the example's cases need exclusive access. Services get their
+// addresses from ServiceCIDRs, and record them as IPAddresses. Reviews depend on roles and bindings.
 func (e *example) shared() string {
 	if e.resource.Name == "servicecidrs" || e.resource.Name == "ipaddresses" {
 		return "services"
@@ -138,7 +138,7 @@ func (e *example) shared() string {
 	return e.resource.Name
 }
 
-// collection gives kinds that act on their whole namespace a namespace of their own.
+// collection returns the path of the example's collection. Kinds that affect their whole namespace get a dedicated one.
 func (e *example) collection() string {
 	if slices.Contains([]string{"limitranges", "resourcequotas", "poddisruptionbudgets"}, e.resource.Name) {
 		return e.resource.Collection(Namespace + "-" + e.resource.Name)
@@ -187,7 +187,7 @@ func actsOnOthers(object any) bool {
 	return strings.Contains(text, `"globalDefault":true`) || strings.Contains(text, `is-default-class":"true"`)
 }
 
-// harmless returns the example without what acts on other cases, so that it can be stored.
+// harmless returns the example without the parts that affect other cases, so that it can be stored.
 func (e *example) harmless() *example {
 	if !actsOnOthers(e.object) {
 		return e

@@ -17,7 +17,7 @@ import (
 type Selection struct {
 	Kinds []string
 	Seed  uint64
-	// Count is the number of cases, as far as there are so many.
+	// Count is the number of cases, or fewer if not enough exist.
 	Count int
 	// Phase, Field and Mistake match the cases' fields of these names.
 	Phase, Field, Mistake *regexp.Regexp
@@ -36,7 +36,7 @@ const (
 	shareProtobuf  = 0.15
 )
 
-// Generate returns the selected cases. A case's rank depends only on the seed and on its own place,
+// Generate returns the selected cases. A case's rank depends only on the seed and on the case itself,
 // so most cases stay the same when examples are added, and their verdicts stay cached.
 func (c *Corpus) Generate(selection Selection) []*Suite {
 	sizes, total := map[string]float64{}, 0.0
@@ -131,7 +131,7 @@ type candidate struct {
 
 // withMistakes draws cases without replacement, each with a chance in proportion to its weight.
 func (c *Corpus) withMistakes(examples []*example, selection Selection, count int) (suites []*Suite) {
-	// A field that is in many examples is not chosen more often than one that is in a single one.
+	// A field that is in many examples is not chosen more often than a field that is in only one.
 	repeats := map[string]float64{}
 	key := func(s *site) string { return fmt.Sprint(s.general, s.present) }
 	for _, e := range examples {
@@ -174,7 +174,7 @@ func (c *Corpus) withMistakes(examples []*example, selection Selection, count in
 					base, each := mix(mix(at.hash+selection.Seed)+hash(m.name)+uint64(number)), weight*m.weight/at.repeats/float64(m.variants)
 					for variant := range m.variants {
 						h := mix(base + uint64(variant))
-						// -log(1-u) is at least u, which spares most logarithms.
+						// -log(1-u) is at least u, so most candidates are rejected without computing the logarithm.
 						if u := float64(h>>11) / (1 << 53); u/each < worst {
 							best = append(best, candidate{-math.Log1p(-u) / each, h, e, p, s, m, variant})
 						}

@@ -280,7 +280,7 @@ func (c *Corpus) relatedMistakes(e *example, s *site) (list []mistake) {
 	}
 	list = append(list, mistake{"same as a neighbour", 1, len(nearby), func(i int) []tree.Edit { return []tree.Edit{set(nearby[i], s.path...)} }})
 	if s.typeName == "string" && equal != nil {
-		// A name and the references to it stay the same as each other.
+		// Change a name and all references to it together, so that they still match.
 		list = append(list, mistake{"name, everywhere", 0.7, len(names.values), func(i int) []tree.Edit {
 			var edits []tree.Edit
 			for _, path := range equal {

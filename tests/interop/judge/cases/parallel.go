@@ -7,8 +7,8 @@ import (
 	"mainstay.dev/tests/interop/judge/tree"
 )
 
-// InParallel runs the suites of each resource in order, and several resources at a time. A resource
-// ends at its first error.
+// InParallel runs the suites of each resource in order, and several resources at a time. After an
+// error, the resource's remaining suites are skipped.
 func InParallel(suites []*Suite, workers int, run func(*Suite) error) error {
 	byResource := map[string][]*Suite{}
 	for _, suite := range suites {

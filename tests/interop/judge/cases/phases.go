@@ -120,7 +120,7 @@ func (p *phase) suite(e *example, edits []tree.Edit, stored bool, media, query s
 }
 
 // storable reports whether a request can really be run without an effect on other cases. The real
-// server's own controllers act on the kinds named here, at moments that a case cannot know.
+// server's own controllers act on the kinds named here, at unpredictable times.
 func storable(e *example, request Request) bool {
 	switch e.resource.Kind {
 	case "CustomResourceDefinition", "APIService", "ServiceCIDR", "IPAddress":

@@ -67,7 +67,7 @@ var leaves = [][3]string{
 	{`{"type":"array","items":{"type":"integer"},"maxItems":8,"x-kubernetes-validations":[{"rule":"self.all(n, n > 0) && self.isSorted()"}]}`, "[]int64", `[[1,2],[3]]`},
 }
 
-// designer generates the schemas of one definition, and declares their structs in the tables.
+// designer generates the schemas of one CRD, and declares their structs in the tables.
 type designer struct {
 	tables *tables.Tables
 	random *rand.Rand
@@ -75,8 +75,8 @@ type designer struct {
 	count  int
 }
 
-// shape returns a schema. Rules may refer to the old value only where `correlated` holds: not
-// below a list without keys. Below any list or map they would soon cost too much.
+// shape returns a schema. Rules may refer to the old value only where `correlated` holds: not below a
+// list without keys. Below any list or map rules would quickly exceed the CEL cost limit.
 func (d *designer) shape(depth int, correlated bool) shape {
 	switch choice := d.random.IntN(12); {
 	case depth == 0 || choice > 5:

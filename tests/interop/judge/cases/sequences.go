@@ -135,8 +135,8 @@ func (s *story) identified(object any) any {
 	return tree.Edited(object, set(tree.At(s.body, "apiVersion"), "apiVersion"), set(tree.At(s.body, "kind"), "kind"), set(s.e.name(), "metadata", "name"))
 }
 
-// sparse returns only what leads to a path, with `leaf` at its end. Items of lists keep the fields
-// that commonly are their keys.
+// sparse returns only the parts of an object along a path, with `leaf` at its end. Items of lists keep
+// the fields that commonly are their keys.
 func (s *story) sparse(object any, path tree.Path, leaf any) any {
 	if len(path) == 0 {
 		return leaf

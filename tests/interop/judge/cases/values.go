@@ -8,7 +8,7 @@ import (
 	"mainstay.dev/tests/interop/judge/tree"
 )
 
-// pool is values of one type of mistake. Many are valid in some fields; the real server decides.
+// pool holds the values for one type of mistake. Many are valid in some fields; the real server decides.
 type pool struct {
 	mistake string
 	values  []any

@@ -2,8 +2,8 @@ package cases
 
 import "regexp"
 
-// vocabularies have words that the API reference gives a meaning in certain fields, and near misses.
-// The pattern is matched against `type.field`.
+// vocabularies hold the values that the API reference defines for certain fields, and near misses. The
+// pattern is matched against `type.field`.
 var vocabularies = []struct {
 	field *regexp.Regexp
 	words []string

@@ -1,4 +1,4 @@
-// Package openapi cuts a server's OpenAPI documents into parts that can be compared with those of
+// Package openapi splits a server's OpenAPI documents into parts that can be compared with those of
 // another server: one for each schema and each path.
 package openapi
 
@@ -19,7 +19,7 @@ import (
 	"mainstay.dev/tests/interop/judge/tree"
 )
 
-// definitions has custom resources whose schemas use what the two versions publish differently.
+// definitions has custom resources whose schemas use features that OpenAPI v2 and v3 publish differently.
 //
 //go:embed definitions.yaml
 var definitions []byte
@@ -169,8 +169,8 @@ func (r reader) plain(value, document any, names bool) any {
 	return value
 }
 
-// sorted sorts a set. The options of requests are kinds in every group, even in those that are not
-// served; only the core group is kept.
+// sorted sorts a set. Request options are registered as kinds in every group, even in groups that are
+// not served; only the core group is kept.
 func (r reader) sorted(key string, list []any) []any {
 	if key == kindKey && len(list) > 1 {
 		list = slices.DeleteFunc(list, func(kind any) bool { return tree.String(kind, "group") != "" })

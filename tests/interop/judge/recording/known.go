@@ -14,7 +14,7 @@ import (
 // Key identifies a difference: its case, the request and the aspect.
 func Key(d verdicts.Difference) string { return fmt.Sprint(d.ID(), "/", d.Step, "/", d.Aspect) }
 
-// SaveKnown writes the table of known differences. An open one is described by its cause.
+// SaveKnown writes the table of known differences. An unexplained difference is described by its cause.
 func SaveKnown(file string, differences []verdicts.Difference, reasons verdicts.Reasons) error {
 	var rows []string
 	for _, d := range differences {

@@ -21,7 +21,7 @@ import (
 
 // Recording is the content of the file.
 type Recording struct {
-	// Version is that of the real server.
+	// Version is the real server's version.
 	Version  string          `json:"version"`
 	Fixtures []cases.Request `json:"fixtures"`
 	// OpenAPI has a digest of each part of the real server's documents.

@@ -13,13 +13,13 @@ import (
 // the directory.
 type Cached struct {
 	Server *Server
-	// Directory must be another one for each version of the server.
+	// Directory must be different for each version of the server.
 	Directory string
 	// Refresh ignores the replies that are on disk.
 	Refresh bool
 }
 
-// Run returns the replies to a suite's cases, and asks the server only for those that are unknown.
+// Run returns the replies to a suite's cases, and asks the server only for replies that are not cached.
 func (c Cached) Run(suite *cases.Suite) ([][]Reply, error) {
 	replies := make([][]Reply, len(suite.Cases))
 	setup := cases.Digest(suite.Setup)
@@ -56,7 +56,7 @@ func (c Cached) Run(suite *cases.Suite) ([][]Reply, error) {
 			if err := os.MkdirAll(filepath.Dir(files[i]), 0o755); err != nil {
 				return nil, err
 			}
-			// A file that is read while it is written does not parse, and counts as unknown.
+			// A file that is read while it is written does not parse, and counts as a cache miss.
 			if err := os.WriteFile(files[i], []byte(tree.Text(own)), 0o644); err != nil {
 				return nil, err
 			}
@@ -65,7 +65,7 @@ func (c Cached) Run(suite *cases.Suite) ([][]Reply, error) {
 	return replies, nil
 }
 
-// lasting reports whether the replies will be the same next time. Overload passes, and a missing
+// lasting reports whether the replies will be the same next time. Overload is temporary, and a missing
 // fixture may be added.
 func lasting(replies []Reply) bool {
 	for _, reply := range replies {

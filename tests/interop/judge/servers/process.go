@@ -19,7 +19,7 @@ func StartStore(mainstay string) (*Server, error) {
 }
 
 // StartWith runs the command of an API server with the flags that Start gives. `files` are written into
-// its directory first. If it ends before it is ready, the error contains its log.
+// its directory first. If the server exits before it is ready, the error contains its log.
 func StartWith(command []string, files map[string]string) (*Server, error) {
 	return launch("https", files, func(s *Server, port int) error {
 		common := slices.DeleteFunc(slices.Clone(commonFlags), func(flag string) bool {
@@ -62,10 +62,10 @@ func (s *Server) Accompany(program string, flags ...string) error {
 	return s.spawn(program, filepath.Base(program), flags...)
 }
 
-// Terminate asks a server of StartWith to stop, and does not wait for it.
+// Terminate asks a server started by StartWith to stop, and does not wait for it.
 func (s *Server) Terminate() error { return s.processes[0].Process.Signal(syscall.SIGTERM) }
 
-// Client trusts the server.
+// Client returns an HTTP client that trusts the server.
 func (s *Server) Client() *http.Client { return s.client }
 
 // File is the path of a file in the server's directory.

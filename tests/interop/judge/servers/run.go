@@ -77,7 +77,7 @@ func (s *Server) Run(setup []cases.Request, list []*cases.Case) (replies [][]Rep
 // session remembers what earlier requests did.
 type session struct {
 	*Server
-	// read has objects by path, until the next write.
+	// read caches objects by path, until the next write.
 	read map[string]any
 	// versions has the last resource version of each UID.
 	versions map[string]string
@@ -160,8 +160,8 @@ func Controlled(object any) bool {
 	return kind == "CustomResourceDefinition" || kind == "APIService"
 }
 
-// settle waits until the server's own controllers have seen a new object. It gives up silently:
-// what they have left undone shows in the replies.
+// settle waits until the server's own controllers have seen a new object. It gives up silently: any
+// unfinished work shows up in the replies.
 func (s *session) settle(path string, object any) error {
 	isService := tree.String(object, "kind") == "APIService"
 	if !Controlled(object) {

@@ -27,8 +27,9 @@ import (
 // Token belongs to the user `judge`, who may do everything.
 const Token = "judge-token"
 
-// Isolated is the flag for runs of generated cases. Webhooks and policies are off, so that a stored
-// example neither acts on other cases nor makes a server call out. ServiceAccount is off as in envtest.
+// Isolated is the flag for runs of generated cases. Webhooks and policies are off, so
+// that a stored example neither acts on other cases nor makes a server send outbound
+// requests. ServiceAccount is off as in envtest.
 const Isolated = "--disable-admission-plugins=ServiceAccount,MutatingAdmissionWebhook,ValidatingAdmissionWebhook,MutatingAdmissionPolicy,ValidatingAdmissionPolicy"
 
 // commonFlags are given to every server.
@@ -40,7 +41,7 @@ var commonFlags = []string{
 
 // Server is a running API server.
 type Server struct {
-	// URL is where the server listens; StoreURL is where the real server's store does.
+	// URL is where the server listens; StoreURL is where the real server's store listens.
 	URL, StoreURL string
 	client        *http.Client
 	codec         *protobuf.Codec
@@ -72,7 +73,7 @@ func Start(mainstay, kubernetes string, codec *protobuf.Codec, flags ...string) 
 	flags = slices.Concat(commonFlags, flags, []string{fmt.Sprint("--secure-port=", ports[0]), "--enable-priority-and-fairness=false"})
 	err = s.writeCredentials()
 	if kubernetes == "" {
-		// Under this name no controllers run, as with the real server.
+		// Invoked under this name, Mainstay runs no controllers, like the real server.
 		err = errors.Join(err, s.spawn(mainstay, "kube-apiserver", append(flags, "--data-dir=store")...))
 	} else {
 		store, peer := fmt.Sprint("http://127.0.0.1:", ports[1]), fmt.Sprint("http://127.0.0.1:", ports[2])
@@ -142,13 +143,13 @@ func (s *Server) awaitReady() error {
 	return errors.New("the server is not ready after three minutes")
 }
 
-// Log returns the end of what a started server has written.
+// Log returns the tail of a started server's log.
 func (s *Server) Log() string {
 	log, _ := os.ReadFile(filepath.Join(s.directory, "log"))
 	return string(log[max(0, len(log)-3000):])
 }
 
-// Stop ends what Start has started, and removes its data.
+// Stop terminates the processes that Start has started, and removes their data.
 func (s *Server) Stop() {
 	for _, process := range s.processes {
 		_ = process.Process.Kill()

@@ -11,7 +11,7 @@ import (
 	"mainstay.dev/tests/interop/judge/tree"
 )
 
-// Aspects in which two verdicts can differ, the gravest first.
+// Aspects in which two verdicts can differ, the most severe first.
 const (
 	Accepted = "accepted" // we accept what the real server refuses
 	Refused  = "refused"  // we refuse what it accepts
@@ -47,7 +47,8 @@ type Tally struct {
 }
 
 // Compare compares a case's verdicts. It stops at the request after which the two servers hold
-// different objects, and reports different owners once, since later differences would only follow.
+// different objects, and reports different field owners only once, since later differences would just
+// be consequences.
 func (t *Tally) Compare(suite *cases.Suite, one *cases.Case, real, ours []Verdict) (differences []Difference) {
 	if t.Compared == nil {
 		t.Compared, t.Different = map[string]int{}, map[string]int{}
@@ -149,7 +150,7 @@ func trees(real, ours any) (cause, realPart, ourPart string) {
 
 var particulars = regexp.MustCompile(`\\?"(?:[^"\\]|\\[^"])*\\?"|\[[^\]]*\]|\{.*\}|\(.*\)|-?\b\d+\b`)
 
-// general reduces the first line to what many refusals share.
+// general strips the specifics from the first line, so that similar refusals are grouped together.
 func general(text []string) string {
 	if len(text) == 0 {
 		return ""

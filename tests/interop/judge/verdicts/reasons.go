@@ -11,7 +11,7 @@ import (
 	"mainstay.dev/tests/interop/judge/tables"
 )
 
-// Open is the name for differences that no reason covers: faults that are still to be mended.
+// Open is the name for differences that no reason covers: bugs that are not fixed yet.
 const Open = "open"
 
 // Reason says why some differences remain. They count in the figures like all others.

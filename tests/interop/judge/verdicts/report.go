@@ -39,7 +39,7 @@ func (r *Report) Add(suite *cases.Suite, one *cases.Case, real, ours []Verdict, 
 		}
 		r.Differences = append(r.Differences, d)
 	}
-	// The values of a generated custom resource can break its rules for changes.
+	// The values of a generated custom resource can violate its transition rules.
 	isWritten := one.Phase == "example" && one.Kind != cases.CustomKind
 	if step := slices.IndexFunc(real, func(v Verdict) bool { return !v.accepted() }); step >= 0 && isWritten {
 		r.Invalid = append(r.Invalid, fmt.Sprintf("%s, %s %s: %.600s", one.Source, one.Requests[step].Method, path.Base(one.Requests[step].Path), real[step].summary()))
@@ -99,7 +99,7 @@ type Listing struct {
 	Hidden Reasons
 	// ByMistake groups by kind, field and type of mistake, instead of by cause.
 	ByMistake bool
-	// Groups is the most groups of each aspect; Width is the most characters of a line.
+	// Groups is the maximum number of groups per aspect; Width is the maximum line length.
 	Groups, Width int
 }
 

@@ -16,12 +16,12 @@ import (
 	"mainstay.dev/tests/interop/judge/tree"
 )
 
-// Verdict is a reply without what must differ between two servers. Lists whose order comes from
-// Go's maps or from the clock are sorted.
+// Verdict is a reply without the values that necessarily differ between two servers. Lists whose order
+// comes from Go's maps or from the clock are sorted.
 type Verdict struct {
 	Code   int    `json:"code"`
 	Reason string `json:"reason,omitempty"`
-	// Fields are those that a refusal names.
+	// Fields are the fields that a refusal names.
 	Fields []string `json:"fields,omitempty"`
 	// Text has a line for each cause of a refusal, or its message.
 	Text     []string `json:"text,omitempty"`
@@ -98,7 +98,7 @@ func (m mask) verdict(reply servers.Reply) Verdict {
 		}
 	}
 	if tree.String(object, "kind") == "SelfSubjectRulesReview" {
-		// Rules come in the order of a map of bindings.
+		// The order of the rules comes from iterating over a map of bindings, so it is random.
 		for _, key := range []string{"resourceRules", "nonResourceRules"} {
 			slices.SortFunc(tree.List(object, "status", key), func(a, b any) int { return strings.Compare(tree.Text(a), tree.Text(b)) })
 		}
