@@ -92,7 +92,7 @@ func start(t *testing.T, dir, program string, flags ...string) (*process, io.Rea
 	return p, stdout
 }
 
-// stop interrupts the server, and waits until it has ended.
+// stop interrupts the server, and waits until it has exited.
 func (p *process) stop() {
 	_ = p.command.Process.Signal(syscall.SIGTERM)
 	<-p.ended
@@ -129,8 +129,8 @@ func ours(t *testing.T, dir string, port int, flags ...string) (*process, int) {
 	return p, port
 }
 
-// theirs starts the real kube-apiserver with the port and the keys of Mainstay's server, which must
-// have ended.
+// theirs starts the real kube-apiserver with the port and the keys of Mainstay's
+// server, which must have exited.
 func theirs(t *testing.T, dir, program string, port int, flags ...string) *process {
 	t.Helper()
 	key, public := "keys/service-accounts.key", "keys/service-accounts.pub"

@@ -19,7 +19,7 @@ const (
 	commandsFile    = "transcript/commands.sh"
 	recordedFile    = "transcript/recorded.txt"
 	differencesFile = "transcript/differences.tsv"
-	// patience is the longest time for a command.
+	// patience is the timeout of a command.
 	patience = time.Minute
 )
 
@@ -200,7 +200,7 @@ func compare(t *testing.T, got []entry) {
 }
 
 // unexplained returns the lines that only one of the servers prints, without the known differences.
-// Lines of the real server have a minus.
+// Lines of the real server are prefixed with a minus sign.
 func unexplained(want, got entry, known []*difference) []string {
 	before, after := strings.Split(strings.TrimSuffix(want.output, "\n"), "\n"), strings.Split(strings.TrimSuffix(got.output, "\n"), "\n")
 	var lines []string

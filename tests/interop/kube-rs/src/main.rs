@@ -69,7 +69,7 @@ async fn work(user: &User, everything: &Everything) -> Outcome {
     Ok(())
 }
 
-/// Creates the definition of the custom resource, and waits until it is served.
+/// Creates the CRD, and waits until it is served.
 async fn define(client: &Client) -> Outcome {
     let definitions: Api<CustomResourceDefinition> = Api::all(client.clone());
     let definition = Site::crd();

@@ -24,7 +24,7 @@ networkPolicy: {enabled: true, clients: [{ipBlock: {cidr: ` + node.Address + `/3
 env: {ETCD_QUOTA_BACKEND_BYTES: 8589934592}
 `
 
-// unusual has values that the others lack.
+// unusual has chart values that the other tests do not set.
 const unusual = `
 tls: {certManager: {issuerRef: {name: own, kind: ClusterIssuer}}}
 auth: {enabled: true}
@@ -90,7 +90,7 @@ func life(r *release) {
 		r.t.Errorf("the page is %.200q", page)
 	}
 
-	// What a bucket has not received yet would be lost with the volumes.
+	// Writes that have not reached the bucket yet would be lost with the volumes.
 	r.awaitBackup(w)
 	for _, dir := range []string{bucket, r.volume(0), r.volume(1), r.volume(2)} {
 		if r.hasWritesInClear(dir) {
@@ -113,7 +113,7 @@ func upgradeFirstChart(r *release) {
 	r.issue(render(r.t, "tls: {certManager: {issuerRef: {name: own}}}", "--namespace="+r.namespace))
 	r.tls = r.identity("store-mainstay-user-root")
 	current, image := r.chart, "{}"
-	// The program of that release, if there is one.
+	// Use that release's binary, if one is provided.
 	if old := os.Getenv("MAINSTAY_OLD_BIN"); old != "" {
 		link := filepath.Join(r.t.TempDir(), "etcd")
 		must(r.t, os.Symlink(old, link))
@@ -132,14 +132,14 @@ func upgradeFirstChart(r *release) {
 	r.replace(0, 3)
 	r.upgrade("replicas: 1")
 	w.check(1)
-	// The names of removed members are used again.
+	// Scaling up reuses the names of removed members, so their old claims must be deleted first.
 	r.refuses("kubectl delete pvc --namespace first-chart data-"+pod(1), "upgrade", "replicas: 3", "--reuse-values")
 	r.kubectl("delete", "pvc", "data-"+pod(1), "data-"+pod(2))
 	r.upgrade("replicas: 3")
 	w.check(3)
 }
 
-// useCertManager makes a cluster of three with certificates as the chart asks cert-manager for them.
+// useCertManager creates a three-member cluster with the certificates that the chart requests from cert-manager.
 func useCertManager(r *release) {
 	r.allowKinds()
 	all := render(r.t, unusual, "--namespace="+r.namespace)
@@ -167,13 +167,13 @@ func useCertManager(r *release) {
 		return nil
 	})
 
-	// The volumes outlive a release, and a new one continues with them.
+	// The volumes outlive a release, and a new release reuses them.
 	r.uninstall()
 	r.install(unusual)
 	w.check(3)
 }
 
-// applyRendered does without Helm's releases and hooks, and without TLS.
+// applyRendered applies the rendered chart with kubectl: without Helm's releases and hooks, and without TLS.
 func applyRendered(r *release) {
 	apply := func(values string) {
 		objects := r.Run("helm", "template", "store", r.chart, "--namespace="+r.namespace, "--set="+values)
@@ -203,7 +203,8 @@ func applyRendered(r *release) {
 	}
 }
 
-// stayAlone mends a failed installation of one member without TLS. When its volume is lost, it must not start empty.
+// stayAlone repairs a failed installation of one member without TLS. If its volume is lost, the member
+// must not start empty.
 func stayAlone(r *release) {
 	r.refuses("", "install", "{replicas: 1, image: {tag: missing, pullPolicy: Never}}", "--timeout=10s")
 	r.refuses("replicas cannot change", "upgrade", "replicas: 3")
@@ -213,7 +214,7 @@ func stayAlone(r *release) {
 	if !r.hasWritesInClear(r.volume(0)) {
 		r.t.Error("keys in clear are not found")
 	}
-	// Members that never got a volume can be taken back.
+	// A scale-up can be reverted if the new members never got a volume.
 	r.kubectl("create", "quota", "one", "--hard=persistentvolumeclaims=1")
 	r.upgrade("replicas: 3")
 	r.upgrade("replicas: 1")

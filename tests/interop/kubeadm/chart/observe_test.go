@@ -30,7 +30,7 @@ func (r *release) awaitBackup(w *writes) {
 	})
 }
 
-// awaitLog waits until the log of a member has a text this often.
+// awaitLog waits until the log of a member contains a text count times.
 func (r *release) awaitLog(ordinal int, text string, count int) {
 	r.t.Helper()
 	r.Await(text, func() error {
@@ -93,7 +93,7 @@ func (r *release) hasWritesInClear(dir string) (found bool) {
 	r.t.Helper()
 	size := 0
 	must(r.t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
-		// Files come and go.
+		// Files may be deleted during the walk, so read errors are ignored.
 		content, _ := os.ReadFile(path)
 		found, size = found || bytes.Contains(content, []byte(prefix)), size+len(content)
 		return nil

@@ -24,7 +24,7 @@ type release struct {
 	namespace string
 	// helm and chart are the paths that the next command uses.
 	helm, chart string
-	// tls is what clients of the test connect with; nil for none.
+	// tls is the TLS configuration of the test's clients; nil for plaintext.
 	tls *tls.Config
 }
 
@@ -69,7 +69,7 @@ func (r *release) upgrade(values string) {
 	must(r.t, r.try("upgrade", values, "--reuse-values"))
 }
 
-// refuses checks that Helm fails with a text.
+// refuses checks that Helm fails with an error that contains text.
 func (r *release) refuses(text, verb, values string, flags ...string) {
 	r.t.Helper()
 	if err := r.try(verb, values, flags...); err == nil || !strings.Contains(err.Error(), text) {
@@ -91,8 +91,8 @@ func (r *release) host(ordinal int) string {
 	return fmt.Sprintf("%s.store-mainstay-members.%s.svc.cluster.local", pod(ordinal), r.namespace)
 }
 
-// settle waits until this many pods are ready with the current template, and exactly they are the cluster's voters. It
-// returns the ids of the members.
+// settle waits until this many pods are ready with the current template, and the cluster's voters are exactly these
+// pods. It returns the ids of the members.
 func (r *release) settle(replicas int) []uint64 {
 	r.t.Helper()
 	r.kubectl("rollout", "status", "statefulset/store-mainstay", "--timeout="+node.Patience.String())
@@ -130,7 +130,7 @@ func (r *release) loseVolume(ordinal int) {
 	})
 }
 
-// replace has a member lose its volume, and checks that it alone returns under a new id.
+// replace deletes a member's volume, and checks that only this member gets a new id.
 func (r *release) replace(ordinal, replicas int) {
 	r.t.Helper()
 	before := r.settle(replicas)

@@ -29,7 +29,7 @@ affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{t
 clusterDomain: kube.test
 `
 
-// helms has the directories of both major versions.
+// helms has the directories of both major versions of Helm.
 var helms = []string{"conda", "helm3"}
 
 func helm(t *testing.T, version, values string, args ...string) (string, error) {
@@ -63,7 +63,7 @@ func renderChart(t *testing.T, chart, values string, flags ...string) objects {
 	return all
 }
 
-// at follows a path with dots. In a list, a step is the name of an item.
+// at follows a dotted path. In a list, a step is the name of an item.
 func at(value any, path string) any {
 	for step := range strings.SplitSeq(path, ".") {
 		switch parent := value.(type) {

@@ -54,9 +54,9 @@ type writes struct {
 	mutex sync.Mutex
 	// revisions has the revision of each acknowledged key.
 	revisions map[string]int64
-	// clusters has the last host that has answered for each cluster id.
+	// clusters maps each cluster id to the last host that reported it.
 	clusters map[uint64]string
-	// newest is the revision of the last acknowledged put, and failed counts the other puts.
+	// newest is the revision of the last acknowledged put, and failed counts the unacknowledged puts.
 	newest, failed int64
 }
 
@@ -96,7 +96,7 @@ func (w *writes) resume() {
 	w.t.Cleanup(w.stop)
 }
 
-// putSome uses a new connection, which the service may lead to another member.
+// putSome uses a new connection, which the service may route to another member.
 func (w *writes) putSome() {
 	connection, err := dial(w.tls, w.service())
 	if err != nil {
@@ -105,7 +105,7 @@ func (w *writes) putSome() {
 	}
 	defer connection.Close()
 	for range 20 {
-		// Only this goroutine changes both.
+		// Only this goroutine changes w.revisions and w.failed.
 		key := fmt.Sprintf("%s%d", prefix, int64(len(w.revisions))+w.failed)
 		ctx, cancel := context.WithTimeout(context.Background(), callLimit)
 		reply, err := pb.NewKVClient(connection).Put(ctx, &pb.PutRequest{Key: []byte(key), Value: []byte(key)})
@@ -125,7 +125,7 @@ func (w *writes) record(key string, header *pb.ResponseHeader) {
 		w.failed++
 		return
 	}
-	// A cluster that is made again from the same flags has the same id, but not the same revisions.
+	// A cluster that is recreated with the same flags has the same id, but not the same revisions.
 	if header.Revision <= w.newest {
 		w.t.Errorf("%s has the revision %d, after %d", key, header.Revision, w.newest)
 	}

@@ -30,7 +30,7 @@ type cluster struct {
 	*testing.T
 }
 
-// The same checks run with the real programs, so they ask nothing that these would not do.
+// The same checks also run against real etcd and kube-apiserver, so they require only upstream's behaviour.
 func TestARunningClusterChangesToMainstayAndBack(t *testing.T) {
 	if !node.Inside(t) {
 		return
@@ -57,7 +57,7 @@ func TestARunningClusterChangesToMainstayAndBack(t *testing.T) {
 
 func (c cluster) kubectl(args ...string) string { return c.Node.Run("kubectl", args...) }
 
-// expect repeats a command until its output, or its error, has a text.
+// expect repeats a command until its output, or its error, contains a text.
 func (c cluster) expect(text, input string, args ...string) {
 	c.Helper()
 	c.Await(strings.Join(args, " "), func() error {
@@ -87,18 +87,18 @@ func (c cluster) replace(name, program string) {
 
 func manifest(name string) string { return "/etc/kubernetes/manifests/" + name + ".yaml" }
 
-// process returns the id of etcd or kube-apiserver on a host, or an empty text.
+// process returns the PID of etcd or kube-apiserver on a host, or an empty string.
 func (c cluster) process(host node.Host, name string) string {
 	out, _ := c.Try("", "pgrep", "--newest", "--full", "^"+name+" .*--advertise-[a-z-]+=(https://)?"+host.Address)
 	return strings.TrimSpace(out)
 }
 
-// use does what needs a kubelet or a pod, on both nodes. It forwards from `port` and the next one.
+// use exercises the operations that need a kubelet or a pod, on both nodes. Port forwarding uses `port` and `port+1`.
 func (c cluster) use(port int) {
 	for index, name := range []string{"node", "second"} {
 		pod, secret := name+"-0", "secret of "+name
 		c.expect("started on "+name, "", "logs", pod)
-		// The command ends only if the end of its input is passed on.
+		// The command exits only if EOF on its input is forwarded.
 		c.expect("OLLEH", "olleh", "exec", "--stdin", pod, "--", "busybox", "tr", "a-z", "A-Z")
 		c.expect("exit code 7", "", "exec", pod, "--", "busybox", "sh", "-c", "exit 7")
 		for _, path := range []string{"pods/" + pod + "/proxy/www/", "services/" + name + ":web/proxy/www/", "services/http:" + name + ":80/proxy/www"} {
@@ -131,7 +131,7 @@ func (c cluster) use(port int) {
 	token := c.kubectl("get", "secret", legacy, "--template={{base64decode .data.token}}")
 	c.expect("authenticated: true", `{"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": "`+token+`"}}`, "create", "--filename=-", "--output=yaml")
 	c.expect("legacy-token-last-used=20", "", "get", "secret", legacy, "--show-labels")
-	// An endpoint that is no pod leads nowhere.
+	// The service proxy must not connect to an endpoint that is not a pod.
 	c.Apply(`---
 {apiVersion: v1, kind: Service, metadata: {name: forged}, spec: {ports: [{port: 80}]}}
 ---

@@ -14,7 +14,7 @@ import (
 
 const balancer = node.Address + ":7443"
 
-// Three nodes of kubeadm's control plane have a member each, and two of them an API server.
+// Each of kubeadm's three control plane nodes runs a member, and two of them also run an API server.
 func TestPodsAreScheduledWhileTheLeaderAndAnAPIServerAreKilled(t *testing.T) {
 	if !node.Inside(t) {
 		return
@@ -31,7 +31,7 @@ func TestPodsAreScheduledWhileTheLeaderAndAnAPIServerAreKilled(t *testing.T) {
 	c.kill(c.Hosts[2], "kube-apiserver")
 	c.expectEndpoints(c.Hosts[:2]...)
 
-	// Each is killed once, so the leading scheduler loses its server at least once.
+	// Each API server is killed once, so the leading scheduler loses its server at least once.
 	for turn, server := range c.Hosts[:2] {
 		c.runJob(fmt.Sprint("before-", turn))
 		leader := c.leader()
@@ -87,7 +87,7 @@ func (c cluster) leader() (leader node.Host) {
 	return leader
 }
 
-// kill ends a program at once. Without its manifest, the kubelet does not start it again.
+// kill terminates a program immediately. Its manifest is removed, so the kubelet does not restart it.
 func (c cluster) kill(host node.Host, name string) {
 	c.Node.Run("sh", "-c", `kill -KILL "$0" && mv "$1" "$2"`, c.process(host, name), host.Path(manifest(name)), host.Path("/etc/kubernetes/"+name))
 }
@@ -96,7 +96,7 @@ func (c cluster) revive(host node.Host, name string) {
 	c.Node.Run("mv", host.Path("/etc/kubernetes/"+name), host.Path(manifest(name)))
 }
 
-// expectEndpoints waits until the service `kubernetes` leads to exactly these hosts.
+// expectEndpoints waits until the service `kubernetes` points to exactly these hosts.
 func (c cluster) expectEndpoints(hosts ...node.Host) {
 	var addresses []string
 	for _, host := range hosts {
@@ -125,7 +125,7 @@ func balance(t *testing.T, servers int) {
 			}
 		}
 	}
-	// It ends with the namespaces.
+	// This goroutine runs until the namespaces are destroyed.
 	go func() {
 		for turn := 0; ; turn++ {
 			client, err := listener.Accept()

@@ -29,7 +29,7 @@ var (
 	part string
 )
 
-// labels chooses the specs. Those of features that are off by default need another configuration.
+// labels chooses the specs. Specs for features that are off by default need another configuration.
 const labels = "Conformance || ((sig-api-machinery || sig-auth) && !Feature: containsAny OffByDefault && !Disruptive)"
 
 func TestSpecs(t *testing.T) {
@@ -69,7 +69,7 @@ func TestSpecs(t *testing.T) {
 	for _, fault := range judge(specs, exceptions, required) {
 		t.Error(fault)
 	}
-	// The specs retry much, and might not notice a crash.
+	// The specs retry a lot, and might not notice a crash.
 	restarts := n.Run("kubectl", "get", "pods", "--namespace=kube-system", "--selector=tier=control-plane", "--output=jsonpath={..restartCount}")
 	if restarts != "0 0 0 0" {
 		t.Errorf("the programs of the control plane have restarted: %s", restarts)
@@ -87,7 +87,7 @@ func run(t *testing.T, n *node.Node, filters []string) []spec {
 	args = append(args, node.Installed(t, "e2e/e2e.test"), "--", "--provider=skeleton", "--num-nodes=2", "--dump-logs-on-failure=false")
 	cmd := n.Command(t.Context(), node.Installed(t, "e2e/ginkgo"), args...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	// It also fails for the exceptions, so the report decides.
+	// Ginkgo also fails for the expected failures, so the report decides the result, not the exit code.
 	exit := cmd.Run()
 	specs, err := parseReport(n.Read(dir + "/report.json").Data)
 	if err != nil {

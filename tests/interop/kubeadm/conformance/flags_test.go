@@ -16,7 +16,7 @@ func TestEveryFlagOfKubeAPIServerIsKnown(t *testing.T) {
 		t.Fatalf("%d flags: %v", len(flags), err)
 	}
 	isKnown := func(flag string) bool {
-		// Without a store, it never starts.
+		// Without a store, the API server exits instead of starting.
 		out, _ := exec.Command(node.Binary(t), "apiserver", flag).CombinedOutput()
 		return !strings.Contains(string(out), "unknown flag")
 	}

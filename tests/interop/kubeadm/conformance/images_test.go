@@ -52,7 +52,8 @@ func baseLayer(t *testing.T, n *node.Node) node.Layer {
 		layer["bin/"+applet] = node.File{Target: "busybox"}
 	}
 	layer["bin/busybox"] = n.Read(busybox)
-	// The shell of Debian's BusyBox prefers its own commands, and hides variables with a dash in their name from them.
+	// The shell of Debian's BusyBox prefers its built-in applets, and does not pass them variables with
+	// a dash in the name.
 	maps.Copy(layer, n.Program("bin/bash", "/bin/bash"))
 	layer["bin/sh"] = node.File{Target: "bash"}
 	return layer

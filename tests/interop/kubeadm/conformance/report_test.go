@@ -45,7 +45,7 @@ func parseReport(text []byte) ([]spec, error) {
 	return specs, nil
 }
 
-// parseExceptions returns parts of the names of the specs that do not pass with the real programs either.
+// parseExceptions returns name substrings of the specs that also fail with real etcd and kube-apiserver.
 func parseExceptions(table string) ([]string, error) {
 	var names []string
 	for _, line := range strings.Split(strings.TrimSpace(table), "\n")[1:] {

@@ -32,7 +32,7 @@ type File struct {
 // Layer has files by their relative paths.
 type Layer map[string]File
 
-// Process is what a container of an image runs, with the names of the OCI configuration.
+// Process is what a container of an image runs, with the field names of the OCI image configuration.
 type Process struct {
 	Entrypoint, Cmd, Env []string
 	User                 string
@@ -60,7 +60,7 @@ func (n *Node) Program(inside, program string) Layer {
 	return layer
 }
 
-// Read returns a file of the machine.
+// Read returns a file from the host machine.
 func (n *Node) Read(path string) File {
 	n.t.Helper()
 	data, err := os.ReadFile(path)
@@ -74,7 +74,7 @@ func (n *Node) Import(name string, process Process, layers ...Layer) {
 	process.Env = append(process.Env, "PATH=/usr/local/bin:/usr/bin:/bin")
 	n.importImage(name, Layer{}, nil, layers, map[string]any{
 		"architecture": runtime.GOARCH, "os": "linux", "config": process,
-		// Two images are different, even if they have the same files.
+		// This makes two images distinct even if they have the same files.
 		"author": name,
 		"rootfs": map[string]any{"type": "layers", "diff_ids": []any{}},
 	})
@@ -100,7 +100,7 @@ func (n *Node) importRelease() {
 	must(n.t, json.Unmarshal(blobs[manifests[0].Config].Data, &config))
 	const binary = "usr/local/bin/mainstay"
 	for _, layer := range manifests[0].Layers {
-		// Only one layer has it.
+		// Only one layer contains the binary, so errors are ignored.
 		_, _ = n.Try(string(blobs[layer].Data), "tar", "--extract", "--gzip", binary)
 	}
 	n.Mainstay = filepath.Join(room, binary)

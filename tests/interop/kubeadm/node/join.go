@@ -9,7 +9,7 @@ import (
 // Host is one node of the cluster, with a network, a container runtime and files of its own.
 type Host struct {
 	Name string
-	// Address is the first one in the network of its pods.
+	// Address is the first address in the node's pod network.
 	Address string
 
 	// pid is a process in its namespaces.
@@ -79,7 +79,7 @@ func (n *Node) newHost(name string) Host {
 func (n *Node) connectPods(host Host) {
 	n.t.Helper()
 	n.ip(host, "link set lo up",
-		// Without an address of its own, a bridge takes another one whenever a pod comes or goes.
+		// Without a fixed MAC address, a bridge changes its address whenever a pod is added or removed.
 		"link add name pods address 02:00:00:00:00:01 up type bridge",
 		"address add "+host.Address+"/16 dev pods",
 		"route add 10.96.0.0/16 dev pods")

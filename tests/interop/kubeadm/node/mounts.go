@@ -11,17 +11,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// room is the directory for the node's own files. It is in memory, and ends with the namespaces.
+// room is the directory for the node's own files. It is in memory, and disappears with the namespaces.
 const room = "/run/node"
 
-// kernelSettings has the values that the kubelet would set for the whole machine, unless it finds them.
+// kernelSettings has the values that the kubelet would set for the whole machine, unless they are already set.
 var kernelSettings = map[string]string{
 	"vm/overcommit_memory": "1", "vm/panic_on_oom": "0", "kernel/panic": "10", "kernel/panic_on_oops": "1",
 	"kernel/keys/root_maxkeys": "1000000", "kernel/keys/root_maxbytes": "25000000",
 }
 
-// isolate ends the test unless it has namespaces of its own. Then it makes the machine read-only, and mounts memory
-// where Kubernetes writes.
+// isolate fails the test unless it runs in dedicated namespaces. Then it makes the machine read-only, and mounts
+// in-memory file systems where Kubernetes writes.
 func isolate(t *testing.T) {
 	t.Helper()
 	must(t, proveIsolation(os.Getenv(outsideEnv)))
@@ -45,13 +45,13 @@ func isolate(t *testing.T) {
 			groups = append(groups, fields)
 		}
 	}
-	// Both must be mounted again to show the new namespaces.
+	// sysfs and the cgroups must be remounted to reflect the new namespaces.
 	must(t, unix.Unmount("/sys", unix.MNT_DETACH))
 	mount("sysfs", "/sys", "sysfs", 0, "")
 	mount("tmpfs", "/sys/fs/cgroup", "tmpfs", 0, "")
 	for _, group := range groups {
 		must(t, os.MkdirAll(group[1], 0o755))
-		// The list begins with the options of the mount, which the file system does not know.
+		// The list begins with generic mount options, which the cgroup file system does not accept.
 		controllers := slices.DeleteFunc(strings.Split(group[3], ","), func(option string) bool {
 			return slices.Contains([]string{"rw", "ro", "nosuid", "nodev", "noexec"}, option) || strings.HasSuffix(option, "atime")
 		})
@@ -59,7 +59,7 @@ func isolate(t *testing.T) {
 	}
 	readOnly("/")
 	mount("proc", "/proc", "proc", 0, "")
-	// The settings of the network belong to its namespace.
+	// Network sysctls are private to the network namespace.
 	mount("/proc/sys", "/proc/sys", "", unix.MS_BIND, "")
 	mount("/proc/sys/net", "/proc/sys/net", "", unix.MS_BIND, "")
 	must(t, unix.MountSetattr(unix.AT_FDCWD, "/proc/sys", 0, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}))
@@ -71,7 +71,7 @@ func isolate(t *testing.T) {
 		changes, work := filepath.Join(room, "changes", dir), filepath.Join(room, "work", dir)
 		must(t, os.MkdirAll(changes, 0o755))
 		must(t, os.MkdirAll(work, 0o755))
-		// The overlay takes its permissions from here.
+		// The overlay takes its permissions from its upper directory.
 		info, err := os.Stat(dir)
 		must(t, err)
 		must(t, os.Chmod(changes, info.Mode()))
@@ -82,7 +82,8 @@ func isolate(t *testing.T) {
 		write(t, file, value+"\n")
 		mount(file, "/proc/sys/"+name, "", unix.MS_BIND, "")
 	}
-	// Containers need that. No mount has a peer outside any more.
+	// Containers need shared mount propagation. This is safe, because no mount has a peer outside the
+	// namespace any more.
 	mount("none", "/", "", unix.MS_REC|unix.MS_SHARED, "")
 	must(t, os.Mkdir(room+"/tmp", 0o777))
 	t.Setenv("TMPDIR", room+"/tmp")

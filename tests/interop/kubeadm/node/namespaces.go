@@ -20,7 +20,7 @@ import (
 const (
 	// insideEnv is the environment variable with the name of the test that runs in its own namespaces.
 	insideEnv = "NODE_INSIDE"
-	// outsideEnv is the environment variable with the namespaces of the process that has started it.
+	// outsideEnv is the environment variable with the namespaces of the process that started the test.
 	outsideEnv = "NODE_OUTSIDE"
 )
 
@@ -31,7 +31,7 @@ var namespaces = map[string]uintptr{
 }
 
 // Inside runs the whole test again in new namespaces, and returns true in that process. In the original process it
-// returns false, and the test must return. Whatever the test has started ends with the namespaces.
+// returns false, and the test must return. Whatever the test has started is killed when the namespaces are destroyed.
 func Inside(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv(insideEnv) == t.Name() {
@@ -45,7 +45,7 @@ func Inside(t *testing.T) bool {
 	if _, subtests, found := strings.Cut(flag.Lookup("test.run").Value.String(), "/"); found {
 		chosen += "/" + subtests
 	}
-	// The shell is process 1, and collects the orphans that containers leave.
+	// The shell is PID 1, and reaps the orphans that containers leave.
 	cmd := exec.Command("sh", "-c", `"$@" & wait $!`, "sh", program, "-test.run="+chosen, "-test.v",
 		"-test.timeout="+flag.Lookup("test.timeout").Value.String())
 	flag.Visit(func(given *flag.Flag) {

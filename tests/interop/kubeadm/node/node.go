@@ -14,16 +14,16 @@ import (
 const (
 	// Address is the node's address, at which pods reach servers of the test.
 	Address = "10.244.0.1"
-	// Image is a name of the image under test. It also has the name that the release gives it.
+	// Image is a name of the image under test. The image also has the name that the release gives it.
 	Image = "node.test/mainstay:tested"
-	// APIServer is the image in kubeadm's manifest.
+	// APIServer is the kube-apiserver image in kubeadm's manifest.
 	APIServer = "node.test/kube-apiserver:" + Version
-	// Etcd is the other one, after [StartWith].
+	// Etcd is the etcd image in kubeadm's manifest, after [StartWith].
 	Etcd           = "node.test/etcd:" + defaultEtcdTag
 	defaultEtcdTag = "3.6.5-0"
 	// Busybox is the image of the pods' sandboxes. Its program is `busybox`.
 	Busybox = "node.test/pause:3.10.1"
-	// Version is that of Kubernetes.
+	// Version is the Kubernetes version.
 	Version = "v1.34.3"
 	// Volumes is the directory with the contents of all persistent volumes.
 	Volumes = "/var/lib/volumes"
@@ -52,7 +52,7 @@ type Node struct {
 type ControlPlane struct {
 	// Etcd is empty for the image of the release.
 	Etcd, APIServer string
-	// Balancer is the address of the API servers, if more will join. They then all use the store on three nodes.
+	// Balancer is the load balancer's address, if more API servers will join. They then all use a three-node store.
 	Balancer string
 	// Prepare runs when the network exists, before any program starts.
 	Prepare func()
@@ -122,7 +122,7 @@ func (n *Node) configure(etcdTag, balancer string) {
 		"${PLUGINS}", Installed(n.t, "debian/usr/lib/cni"))
 	entries, err := config.ReadDir("config")
 	must(n.t, err)
-	// The machine may have a Kubernetes of its own. This only hides it.
+	// The machine may have a Kubernetes of its own. Deleting its files from the overlay only hides them.
 	must(n.t, os.RemoveAll("/etc/kubernetes"))
 	must(n.t, os.RemoveAll("/etc/cni"))
 	for _, entry := range entries {
@@ -130,14 +130,14 @@ func (n *Node) configure(etcdTag, balancer string) {
 		must(n.t, err)
 		write(n.t, path.Join(room, entry.Name()), fill.Replace(string(text)))
 	}
-	// The plugin for the ports of hosts needs it. Debian makes this link when it installs the package.
+	// The CNI plugin for host ports needs iptables. Debian makes this link when it installs the package.
 	must(n.t, os.Mkdir(room+"/bin", 0o755))
 	must(n.t, os.Symlink(Installed(n.t, "debian/usr/sbin/xtables-nft-multi"), room+"/bin/iptables"))
 	n.Hosts = []Host{{"node", Address, fmt.Sprint(os.Getpid())}}
 	n.connectPods(n.Hosts[0])
 }
 
-// ImportAs makes an image in which a program has the name that a manifest of kubeadm calls.
+// ImportAs makes an image in which a program has the name that kubeadm's manifest invokes.
 func (n *Node) ImportAs(image, name, program string) {
 	n.t.Helper()
 	n.Import(image, Process{}, n.Program("usr/local/bin/"+name, program))
@@ -162,7 +162,7 @@ func (n *Node) startRuntime(etcdTag string, plane ControlPlane) {
 
 // startControlPlane runs `kubeadm init`, and starts the kubelet where systemd would.
 func (n *Node) startControlPlane() {
-	// These check the machine and pull images.
+	// These phases check the machine and pull images.
 	skipped := []string{"preflight", "addon"}
 	for _, phase := range []string{"certs all", "kubeconfig all", "etcd local", "control-plane all", "kubelet-start"} {
 		words := strings.Fields(phase)

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Patience is the limit for each command and each wait. The machine may be very busy.
+// Patience is the timeout for each command and each wait. The machine may be very busy.
 const Patience = 6 * time.Minute
 
 // Path returns a path in the repository, which must exist.
@@ -42,7 +42,8 @@ func Binary(t *testing.T) string {
 	return path
 }
 
-// Command prepares a program. It gets none of the test's variables, which may name proxies or other clusters.
+// Command prepares a program. It gets none of the test's environment variables, which may name proxies
+// or other clusters.
 func (n *Node) Command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir = room
@@ -67,7 +68,7 @@ func (n *Node) Try(input, program string, args ...string) (string, error) {
 	return string(out), err
 }
 
-// Run is like Try, but ends the test if the program fails.
+// Run is like Try, but fails the test if the program fails.
 func (n *Node) Run(program string, args ...string) string {
 	n.t.Helper()
 	out, err := n.Try("", program, args...)
@@ -114,7 +115,8 @@ func (n *Node) Await(what string, check func() error) {
 	}
 }
 
-// Report shows the pods of a namespace, and the ends of their logs. Those of kube-system include the node's programs.
+// Report shows the pods of a namespace, and the tails of their logs. For kube-system, it adds the logs
+// of the node's programs.
 func (n *Node) Report(namespace string) {
 	out, err := n.Try("", "kubectl", "get", "pods,pvc,events", "--namespace="+namespace, "--request-timeout=20s")
 	n.t.Log(out, err)

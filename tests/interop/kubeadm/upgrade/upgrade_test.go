@@ -10,7 +10,7 @@ import (
 	"mainstay.dev/tests/interop/kubeadm/node"
 )
 
-// etcdTag is the tag of kubeadm's own etcd. kubeadm knows the running version only by it.
+// etcdTag is the tag of kubeadm's own etcd. kubeadm infers the running version from the tag alone.
 const etcdTag = "3.6.5-0"
 
 func TestKubeadmAcceptsTheDocumentedTag(t *testing.T) {

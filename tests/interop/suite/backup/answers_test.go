@@ -24,7 +24,7 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// lateAfter is a little less than the age at which a backup in a directory is late.
+// lateAfter is a little less than the age at which a backup in a directory is reported as late.
 const lateAfter = 30 * time.Second
 
 // advice finds the flags that a failed restore suggests.
@@ -46,7 +46,7 @@ type offered struct {
 
 // TestAnswers damages real backups at random, and asks every command and page whether they can be
 // restored. All must give one answer, and it must be what `restore` achieves. BACKUP_CASES is the
-// number of cases, and BACKUP_SEED the first one.
+// number of cases, and BACKUP_SEED the seed of the first case.
 func TestAnswers(t *testing.T) {
 	t.Parallel()
 	key := filepath.Join(t.TempDir(), "key")
@@ -79,8 +79,8 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// bench has a location for a damaged backup, and for each sample the data of a member that only
-// looks at that location, because the lock of its writer is taken.
+// bench holds the location of a damaged backup, and a member's data directory for each sample. These
+// members only read the location, because the backup writer's lock is already held.
 type bench struct {
 	key, dir, target string
 	samples          []*sample
@@ -105,7 +105,7 @@ func (b *bench) try(t *testing.T, seed int) string {
 	random := rand.New(rand.NewPCG(uint64(seed), 35))
 	h := harmed{random: random, victim: b.samples[random.IntN(len(b.samples))], all: b.samples}
 	h.objects = h.victim.running(t)
-	// The first cases have each kind of harm once by itself.
+	// The first cases have each kind of damage once, in isolation.
 	done := []string{harms[seed%len(harms)].name}
 	harms[seed%len(harms)].do(&h)
 	for seed >= len(harms) && random.IntN(2) == 0 {
@@ -116,7 +116,7 @@ func (b *bench) try(t *testing.T, seed int) string {
 	h.write(t, b.target)
 	name := fmt.Sprintf("case %d, %v", seed, done)
 
-	// These must find the damage by themselves, before `verify` notes it in the backup.
+	// `show` and the member must detect the damage on their own, before `verify` records it in the backup.
 	quick, aware := map[string]report{"show": b.show(t)}, map[string]report{}
 	b.askMember(t, name, h.victim, aware)
 	whole, passes := b.ask(t, "verify")
@@ -137,7 +137,7 @@ func (b *bench) try(t *testing.T, seed int) string {
 		agree(t, name, who, said, whole)
 	}
 	if n := len(whole.Ranges); n > 0 && !strings.HasSuffix(whole.Ranges[n-1].Lineage, h.victim.cluster) {
-		// A cluster does not count the backup of another one as its own.
+		// A cluster does not count another cluster's backup as its own.
 		for who, said := range aware {
 			agree(t, name, who, said, report{Verdict: "foreign"})
 		}
@@ -163,15 +163,15 @@ func (b *bench) try(t *testing.T, seed int) string {
 
 func agree(t *testing.T, name, who string, said, right report) {
 	t.Helper()
-	// The backup can become late between two questions.
+	// The backup can become late between two queries.
 	isLate := (said.Verdict == "late" || right.Verdict == "late") && time.Since(right.Until) > lateAfter
 	if said.Revision != right.Revision || said.Verdict != right.Verdict && !isLate {
 		t.Fatalf("%s: %s says %+v, and verify %+v", name, who, said, right)
 	}
 }
 
-// checkRestores restores revisions that are offered, and some that are not. It returns the sample
-// whose data the newest one has.
+// checkRestores restores revisions that are offered, and some that are not. It returns the sample whose
+// data the newest revision contains.
 func (b *bench) checkRestores(t *testing.T, name string, h *harmed, said report) *sample {
 	t.Helper()
 	if len(said.Ranges) == 0 {
@@ -183,7 +183,7 @@ func (b *bench) checkRestores(t *testing.T, name string, h *harmed, said report)
 	newest := said.Ranges[len(said.Ranges)-1]
 	revision, from, stderr := b.restore(t)
 	if revision == 0 {
-		// It does not choose an older state by itself after it has found damage, but names it.
+		// After finding damage, `restore` does not fall back to an older state automatically, but suggests one.
 		for tries := 0; revision == 0 && advice.MatchString(stderr) && tries < 5; tries++ {
 			revision, from, stderr = b.restore(t, strings.Fields(advice.FindStringSubmatch(stderr)[1])...)
 		}
@@ -293,7 +293,7 @@ func (b *bench) askMember(t *testing.T, name string, victim *sample, answers map
 	doctor, _, err := try(t, "doctor", "--endpoints", member.Addr, "-o", "json")
 	var exit *exec.ExitError
 	losesWrites := !slices.Contains([]string{"current", "damaged", "drill-failed"}, overview.Verdict)
-	// The sentence names a time, which a new look may change.
+	// The headline contains a time, which may change with the next check.
 	headline, _, _ := strings.Cut(overview.Headline, ":")
 	isStable := status(t, member.Addr).Verdict == answers["status"].Verdict
 	if isStable && (strings.HasPrefix(stdout, "healthy") != isCurrent || strings.Contains(doctor, headline) == isCurrent ||
@@ -313,7 +313,7 @@ func (b *bench) askMember(t *testing.T, name string, victim *sample, answers map
 		Backup report
 	}](t, stdout)[0]
 	if fleet.Backup.Verdict == "" && fleet.Health == "red" {
-		// It has also looked for snapshot files.
+		// `fleet` has also looked for snapshot files.
 		fleet.Backup.Verdict = "empty"
 	}
 	if (fleet.Health == "green") != (fleet.Backup.Verdict == "current") {

@@ -17,7 +17,7 @@ import (
 
 const instanceFlag = "--instance-credentials"
 
-// keys takes keys from variables as people set them, and from a file that changes.
+// keys reads access keys from environment variables with stray whitespace, and from a file that changes.
 func (s stores) keys(t *testing.T) {
 	const target = "s3://backups/keys"
 	s.minio.use(t, s.minio.url())
@@ -51,7 +51,7 @@ func (s stores) keys(t *testing.T) {
 	run.end(syscall.SIGTERM)
 }
 
-// roles gets real temporary keys of MinIO from mocks of AWS's services.
+// roles gets real temporary MinIO credentials from mocks of AWS's services.
 func (s stores) roles(t *testing.T) {
 	const target = "s3://backups/roles"
 	role := s.minio.keyFor(t, documented...)
@@ -97,7 +97,7 @@ func (s stores) roles(t *testing.T) {
 		if asked.Load() < 2 {
 			t.Error("a key that has expired was not renewed")
 		}
-		// A role that fails is not replaced by that of the instance.
+		// If assuming a role fails, there is no fallback to the instance's role.
 		t.Setenv("AWS_WEB_IDENTITY_TOKEN_FILE", saved(t, "other-identity"))
 		if said := denied(t, listing(target, instanceFlag), "web identity: InvalidIdentityToken: not trusted"); strings.Contains(said, "other-identity") {
 			t.Errorf("the token is shown: %s", said)

@@ -70,7 +70,7 @@ func (s stores) google(t *testing.T) {
 		t.Errorf("%d conditional writes, %d parts", conditions.Load(), parts.Load())
 	}
 	denied(t, listing("gs://nosuch"), "create it first")
-	// A file that is of no use is not replaced by the instance's account.
+	// If the credentials file is unusable, there is no fallback to the instance's account.
 	_, other := serviceAccount(t)
 	for path, part := range map[string]string{
 		other:                                    "needs storage.objects.list",

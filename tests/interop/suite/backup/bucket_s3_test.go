@@ -22,7 +22,7 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// documented are the rights that docs/object-stores.md asks for.
+// documented lists the permissions that docs/object-stores.md asks for.
 var documented = []string{"s3:ListBucket", "s3:GetObject", "s3:PutObject", "s3:DeleteObject"}
 
 func isCompletion(r *http.Request) bool {
@@ -79,8 +79,8 @@ func (s stores) objectLock(t *testing.T) {
 	s.prunes(t, "s3://locked/"+folder+"/small")
 }
 
-// tooMany takes three full backups, and returns a command that removes at least one. The first of
-// an hour and the last are kept.
+// tooMany takes three full backups, and returns a command that removes at least one. The first backup
+// of each hour and the newest backup are kept.
 func (s stores) tooMany(t *testing.T, target string) []string {
 	t.Helper()
 	for range 3 {
@@ -124,7 +124,8 @@ func (s stores) encryption(t *testing.T) {
 	denied(t, s.small.now("s3://backups/customer"), "Server Side Encryption")
 }
 
-// hostStyleAndProxies reaches a server that has buckets only as hosts, through a proxy with a login.
+// hostStyleAndProxies reaches a server that supports only virtual-hosted buckets, through a proxy that
+// requires authentication.
 func (s stores) hostStyleAndProxies(t *testing.T) {
 	var requests, tunnels atomic.Int32
 	const host = "backups." + domain + ":1"
@@ -172,7 +173,7 @@ func (s stores) hostStyleAndProxies(t *testing.T) {
 	variables{"AWS_CA_BUNDLE": "", "SSL_CERT_FILE": other.certificate}.set(t)
 	denied(t, listing(target), "not signed by a trusted authority", "AWS_CA_BUNDLE")
 
-	// The short form of the loopback address is exempt only by NO_PROXY.
+	// The short form of the loopback address bypasses the proxy only if NO_PROXY lists it.
 	direct := mock(t, s.minio.pass)
 	short := strings.Replace(direct, "127.0.0.1", "127.1", 1)
 	s.minio.use(t, short)
@@ -207,8 +208,8 @@ func tunnel(w http.ResponseWriter, address string) {
 	_, _ = io.Copy(server, client)
 }
 
-// runsQuietly runs a writer until it has looked for unfinished uploads after its full backup, which
-// the server refuses with this code. The writer must not complain.
+// runsQuietly runs a writer until it has taken a full backup and tried to list unfinished uploads. The
+// server refuses the listing with this code, and the writer must not report an error.
 func (s stores) runsQuietly(t *testing.T, server upstream, target, code string) {
 	t.Helper()
 	var isStored, isRefused atomic.Bool
@@ -278,10 +279,11 @@ func (s stores) unfinishedUploads(t *testing.T) {
 	run.end(syscall.SIGTERM)
 }
 
-// oddServers meets a server whose clock differs, that knows neither ranges nor conditions, and that
-// lists one object at a time, among those of other programs. Then it meets servers of other protocols.
+// oddServers tests a server that has clock skew, supports neither range nor conditional requests, and
+// lists one object at a time, mixed with other programs' objects. Then it tests servers that speak
+// other protocols.
 func (s stores) oddServers(t *testing.T) {
-	// MinIO checks the signatures, and accepts this difference.
+	// MinIO checks the signatures, and accepts this clock skew.
 	const ahead = 10 * time.Minute
 	var pages atomic.Int32
 	s.minio.use(t, mock(t, func(r *http.Request, body []byte) *answer {

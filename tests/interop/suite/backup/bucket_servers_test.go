@@ -32,7 +32,7 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// domain is a name of the servers that is not exempt from proxies, and still means this machine.
+// domain is a name of the servers that is not exempt from proxies, but still resolves to this machine.
 const domain = "store.localhost"
 
 // variables are environment variables of the commands.
@@ -45,8 +45,8 @@ func (v variables) set(t *testing.T) {
 }
 
 // isolate removes this machine's settings for object stores and proxies. The metadata services of all
-// providers get the address of a server that fails the test, until the test names a mock. It is also
-// the proxy, so that no request can leave the machine.
+// providers get the address of a server that fails the test, until the test names a mock. That server
+// is also the proxy, so that no request can leave the machine.
 func isolate(t *testing.T) {
 	t.Helper()
 	theirs := regexp.MustCompile(`(?i)^(AWS_|AZURE_|GOOGLE_|GCE_|IDENTITY_|STORAGE_EMULATOR_|SSL_CERT_|\w+_PROXY$)`)
@@ -104,7 +104,7 @@ func installed(t *testing.T, name string) string {
 }
 
 // launch starts a server on a port that the system chooses, and returns the address that it prints
-// behind ready.
+// after the text `ready`.
 func launch(t *testing.T, ready string, environment []string, command ...string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -185,7 +185,7 @@ func (u upstream) pass(r *http.Request, body []byte) *answer {
 	return &answer{status: http.StatusBadGateway, body: []byte(err.Error())}
 }
 
-// mock starts a server whose answers a function gives, and returns its URL. If the function returns
+// mock starts a server that answers by calling a function, and returns its URL. If the function returns
 // nil, the connection breaks.
 func mock(t *testing.T, rule func(r *http.Request, body []byte) *answer) string {
 	return serve(t, func(w http.ResponseWriter, r *http.Request) {
@@ -274,7 +274,7 @@ type temporary struct {
 	Token  string `xml:"AssumeRoleResult>Credentials>SessionToken"`
 }
 
-// keyFor has MinIO make a key that has only these rights.
+// keyFor asks MinIO for a key that has only these permissions.
 func (u upstream) keyFor(t *testing.T, rights ...string) temporary {
 	t.Helper()
 	policy := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["` + strings.Join(rights, `","`) + `"],"Resource":["arn:aws:s3:::*"]}]}`

@@ -20,7 +20,7 @@ type source struct {
 	keys    *pb.RangeResponse
 }
 
-// keysOf returns the keys of the test. A backup adds others to its cluster.
+// keysOf returns the keys of the test. A backup adds its own keys to the cluster.
 func keysOf(t *testing.T, c *harness.Client) *pb.RangeResponse {
 	t.Helper()
 	list, err := c.KV.Range(harness.Context(t, 30*time.Second), &pb.RangeRequest{Key: []byte("key-"), RangeEnd: []byte("key.")})

@@ -111,7 +111,7 @@ func startBucket(t *testing.T, faulty bool) *bucket {
 	return b
 }
 
-// fault randomly chooses the fault that a request meets.
+// fault randomly chooses the fault to inject into a request.
 func (b *bucket) fault(r *http.Request) string {
 	b.lock.Lock()
 	defer b.lock.Unlock()

@@ -63,8 +63,8 @@ func TestNewCluster(t *testing.T) {
 		}
 		reached(t, target, put.Header.Revision+1)
 
-		// The restore plans by `--initial-cluster`. If a port is in use, all members are restored
-		// again with other ports.
+		// The restore plan for each value of `--initial-cluster`. If a port is in use, all members are
+		// restored again with other ports.
 		plans, ours := map[string]string{}, harness.MustTarget(t)
 		cluster := harness.StartRestored(t, func(name, peer, initial, dir string) error {
 			_, _ = c.KV.Put(ctx, &pb.PutRequest{Key: []byte("meanwhile")})

@@ -31,7 +31,7 @@ func BenchmarkCost(b *testing.B) {
 	for round := range rounds {
 		args := append(strings.Fields(os.Getenv("BACKUP_ARGS")), "--backup-to", b.TempDir())
 		var kept, bare float64
-		// In turn, so that a trend of the machine does not count for one of them.
+		// Alternate the order, so that drift in the machine's speed favours neither variant.
 		if round%2 == 0 {
 			kept, _ = steady(b, seconds, args, nil)
 			bare, _ = steady(b, seconds, nil, nil)
@@ -77,7 +77,7 @@ func steady(t testing.TB, seconds int, args []string, beside func(*harness.Serve
 	if beside != nil {
 		fill(t, c, 300_000)
 	} else if last := runtime.NumCPU() - 1; last > 0 {
-		// Whether both share a processor changes the cost of a put by half.
+		// The cost of a put varies by half depending on whether the server and the client share a CPU.
 		pin(t, server.Pid(), "0")
 		pin(t, os.Getpid(), strconv.Itoa(last))
 		defer pin(t, os.Getpid(), fmt.Sprintf("0-%d", last))
@@ -116,7 +116,7 @@ func steady(t testing.TB, seconds int, args []string, beside func(*harness.Serve
 	return float64(used.Microseconds()) / float64(rate*seconds), slices.Max(worst)
 }
 
-// pin lets all threads of a process run on these processors only.
+// pin restricts all threads of a process to these CPUs.
 func pin(t testing.TB, pid int, processors string) {
 	t.Helper()
 	if out, err := exec.Command("taskset", "-a", "-c", "-p", processors, strconv.Itoa(pid)).CombinedOutput(); err != nil {

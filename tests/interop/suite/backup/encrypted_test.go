@@ -19,9 +19,9 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// TestEncrypted keeps a backup that only a private key opens: the writer has the public one,
-// and goes on with it after a kill. The original program for the format reads the files, and
-// what it writes is read.
+// TestEncrypted keeps a backup that only a private key can decrypt. The writer has only the public key,
+// and resumes with it after a kill. The format's reference implementation must read our files, and we
+// must read its files.
 func TestEncrypted(t *testing.T) {
 	server := harness.Start(t, harness.MustTarget(t), harness.Options{})
 	dir, target := t.TempDir(), t.TempDir()
@@ -50,7 +50,7 @@ func TestEncrypted(t *testing.T) {
 		}
 	}
 
-	// The public key alone.
+	// With only the public key.
 	mainstay(t, "backup", "verify", "--to", target)
 	mainstay(t, "backup", "show", "--to", target, "1s ago")
 	mainstay(t, "backup", "prune", "--to", target, "--yes")
@@ -68,11 +68,11 @@ func TestEncrypted(t *testing.T) {
 		t.Errorf("a full in clear beside encrypted ones: %v, %s", err, stderr)
 	}
 
-	// The private one.
+	// With the private key.
 	mainstay(t, "backup", "verify", "--to", target, "--key-file", keyFile)
 	mainstay(t, "backup", "drill", "--to", target, "--key-file", keyFile)
 	said := restore(t, "--from", target, "--key-file", keyFile, "--data-dir", filepath.Join(dir, "data"))
-	// The writer's lock is a key, too.
+	// The writer's lock is stored as a key too, so the restored revision may be higher.
 	if said.Revision < last {
 		t.Errorf("revision %d was restored, and the last is %d at least", said.Revision, last)
 	}
@@ -80,7 +80,7 @@ func TestEncrypted(t *testing.T) {
 	testOriginal(t, target, keyFile)
 }
 
-// testOthers restores the first of two members, and the second one with the command that this prints.
+// testOthers restores the first of two members, and the second one with the command that the first restore prints.
 func testOthers(t *testing.T, target, keyFile string) {
 	dir := t.TempDir()
 	said := mainstay(t, "restore", "--from", target, "--key-file", keyFile, "--data-dir", filepath.Join(dir, "a"),
@@ -117,8 +117,8 @@ func files(t *testing.T, dir string) map[string][]byte {
 	return found
 }
 
-// testOriginal opens a full with the format's original library, encrypts it again, and has
-// `backup get` read that.
+// testOriginal decrypts a full backup with the format's reference library, encrypts it again, and has
+// `backup get` read the result.
 func testOriginal(t *testing.T, target, keyFile string) {
 	names, err := filepath.Glob(filepath.Join(target, "*", "full-*.db.gz.age"))
 	if err != nil || len(names) != 1 {

@@ -127,7 +127,7 @@ type harmed struct {
 	victim  *sample
 	all     []*sample
 	objects objects
-	// isOlder is set if the backup may be a whole one from an earlier time.
+	// isOlder is set if the backup may be an intact backup from an earlier time.
 	isHarmed, isOlder, isGone, isUnreachable bool
 }
 
@@ -144,7 +144,7 @@ var harms = []struct {
 		maps.DeleteFunc(h.objects, func(name string, _ []byte) bool { return min(one, other) <= name && name <= max(one, other) })
 	}},
 	{"full backups deleted", func(h *harmed) {
-		// One of them with its seal, or all.
+		// Delete either one full backup with its seal, or all full backups.
 		prefix, _, _ := strings.Cut(h.pick(h.objects, "/full-"), []string{".", "-0"}[h.random.IntN(2)])
 		maps.DeleteFunc(h.objects, func(name string, _ []byte) bool {
 			return strings.Contains(name, "/full-") && strings.HasPrefix(name, prefix)
@@ -182,7 +182,7 @@ var harms = []struct {
 	}},
 	{"objects of another cluster", func(h *harmed) {
 		other, kind := h.other(), []string{"-", h.kind()}[h.random.IntN(2)]
-		// In their own lineage, or in that of the victim.
+		// The objects go into either their own lineage or the victim's.
 		lineage := []string{other.offers.Lineage, h.victim.offers.Lineage}[h.random.IntN(2)]
 		for name, content := range other.objects {
 			if strings.Contains(name, kind) {

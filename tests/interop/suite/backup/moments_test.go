@@ -81,14 +81,14 @@ func testMoments(t *testing.T, bin harness.Binary) {
 	}
 }
 
-// TestReduced reduces old changes to few states: those are exact, and the next versions of
-// their keys, too. What was between them is refused.
+// TestReduced thins out old changes to a few states. These states must be restored exactly, and their
+// keys must get the right version on the next put. Revisions between the states are refused.
 func TestReduced(t *testing.T) {
 	server := harness.Start(t, harness.MustTarget(t), harness.Options{})
 	c, target := server.Client(t), t.TempDir()
 	var found []span
-	// Changes that are stored together with later ones than the last full backup stay until the
-	// next one, which is how a round can end on a busy machine.
+	// Changes are not reduced while they share an object with changes newer than the last full backup.
+	// On a busy machine a round can end that way, so the test retries.
 	for round := 0; len(found) < 2; round++ {
 		if round == 5 {
 			t.Fatalf("nothing was reduced: %v", found)
@@ -127,7 +127,7 @@ func TestReduced(t *testing.T) {
 	again := harness.Start(t, harness.MustTarget(t), harness.Options{DataDir: dir}).Client(t)
 	for _, kv := range list.Kvs {
 		if kv.Lease != 0 {
-			// It may end meanwhile.
+			// The lease may expire meanwhile.
 			continue
 		}
 		put := &pb.PutRequest{Key: kv.Key}

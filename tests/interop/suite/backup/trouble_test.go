@@ -35,8 +35,8 @@ func glob(t *testing.T, parts ...string) []string {
 	return paths
 }
 
-// TestRepairs damages the backups of four members while they write. Each must notice, count a
-// failure, and repair its backup. All run at once, because each waits for its next look.
+// TestRepairs damages the backups of four members while they write. Each must notice, count a failure,
+// and repair its backup. All run concurrently, because each waits for its next periodic check.
 func TestRepairs(t *testing.T) {
 	t.Parallel()
 	remove := func(paths ...string) {
@@ -84,7 +84,7 @@ func TestRepairs(t *testing.T) {
 		if said := restore(t, "--from", r.target, "--data-dir", filepath.Join(t.TempDir(), "data")); said.Revision < r.last {
 			t.Errorf("%s: revision %d was restored, and %d was written", name, said.Revision, r.last)
 		}
-		// A damaged object is reported until an operator gives it up.
+		// A damaged object is reported until an operator accepts the loss.
 		if _, stderr, err := try(t, "backup", "verify", "--from", r.target); (err != nil) != (name == "a bit flipped") {
 			t.Errorf("%s: verify: %v, %s", name, err, stderr)
 		}
@@ -99,7 +99,7 @@ func TestUnreachable(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	mount, away := filepath.Join(dir, "mount"), filepath.Join(dir, "away")
-	// A link can be replaced at once, before the writer creates the directory again.
+	// A symlink can be replaced atomically, before the writer creates the directory again.
 	point := func(at string) {
 		if err := os.Symlink(at, away); err != nil {
 			t.Fatal(err)
@@ -128,7 +128,7 @@ func TestUnreachable(t *testing.T) {
 	is("current")
 }
 
-// TestUsers restores moments before and after changes of users.
+// TestUsers restores points in time before and after changes of users.
 func TestUsers(t *testing.T) {
 	t.Parallel()
 	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
@@ -139,7 +139,7 @@ func TestUsers(t *testing.T) {
 		}
 		run := start(t, server.Addr, target)
 		putAndWait(t, c, target, "first")
-		// Restoring a time needs the full backup before it.
+		// Restoring a point in time needs an earlier full backup.
 		before := time.Now()
 		putAndWait(t, c, target, "second")
 		if _, err := c.Auth.RoleDelete(ctx, &pb.AuthRoleDeleteRequest{Role: "leaver"}); err != nil {
@@ -179,7 +179,7 @@ func TestUsers(t *testing.T) {
 	})
 }
 
-// TestFullDatabase starts two writers beside a cluster that refuses leases and puts. One must
+// TestFullDatabase starts two writers beside a cluster that refuses leases and puts. One of them must
 // store what operators delete meanwhile, and the backup must continue when there is room again.
 func TestFullDatabase(t *testing.T) {
 	t.Parallel()

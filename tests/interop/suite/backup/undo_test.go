@@ -204,7 +204,7 @@ func (term *terminal) shows(t *testing.T, text string) {
 	}
 }
 
-// TestUndo goes back to a time after the full backup, in a cluster with small limits.
+// TestUndo rolls back to a point in time after the full backup, in a cluster with small limits.
 func TestUndo(t *testing.T) {
 	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
 		u := startUndoing(t, bin, harness.Options{Args: []string{"--max-txn-ops=20", "--max-request-bytes=100000"}})
@@ -223,7 +223,7 @@ func TestUndo(t *testing.T) {
 		u.put("app/expires-late", "v", 3)
 		u.put("app0", "outside", 0)
 		before, revision := u.keys("app/", "app0"), newest(t, u.c)
-		// A time is only known in the backup if the revision was the newest before it.
+		// The backup maps a time to this revision only if it was the newest revision at that time.
 		at := ""
 		for limit := time.Now().Add(time.Minute); at == ""; time.Sleep(100 * time.Millisecond) {
 			now := time.Now().Add(-time.Second).UTC().Format(time.RFC3339)
@@ -252,7 +252,7 @@ func TestUndo(t *testing.T) {
 		d.ends(t, 1)
 		u.has(wrong)
 
-		// Between the question and the answer, keys change in each way, and the history is compacted.
+		// Between the prompt and the confirmation, keys change in every possible way, and the history is compacted.
 		d, term = u.startOnTerminal(at)
 		term.shows(t, "208 to bring back, 3 to change back, 2 to delete\r\nContinue? [y/N]")
 		for _, key := range []string{"app/000001", "app/000200", "app/new", "app/000050", "app/newest"} {
@@ -272,7 +272,7 @@ func TestUndo(t *testing.T) {
 		u.has(expected)
 		equal(t, u.keys("app0", "")["app0"], "wrong@0")
 
-		// With all keys, those of the backup itself are left alone.
+		// An undo of all keys leaves the backup's own keys alone.
 		u.put("mainstay/backup/newer", "v", 0)
 		own := u.keys("mainstay/", "mainstay0")
 		equal(t, u.undo(0, at, "--yes", "--include-leased", "--prefix=").other(), "")
@@ -283,8 +283,8 @@ func TestUndo(t *testing.T) {
 	})
 }
 
-// relay forwards connections to a server. After `bytes` from a client it forwards no more of them, and closes the
-// channel. The function cuts all connections.
+// relay forwards connections to a server. After `bytes` bytes from a client, it stops forwarding and closes the
+// returned channel. The returned function closes all connections.
 func relay(t *testing.T, server string, bytes int) (string, chan struct{}, func()) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -317,7 +317,7 @@ func relay(t *testing.T, server string, bytes int) (string, chan struct{}, func(
 	return listener.Addr().String(), held, cut
 }
 
-// TestUndoResumes ends an undo from an encrypted backup in the middle: by a kill, and by a lost connection.
+// TestUndoResumes interrupts an undo from an encrypted backup: by a kill, and by a lost connection.
 func TestUndoResumes(t *testing.T) {
 	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
 	key := filepath.Join(t.TempDir(), "key")
@@ -359,7 +359,7 @@ func TestUndoResumes(t *testing.T) {
 	if written := len(u.keys("app/", "app0")); written < 300 || written > 800 {
 		t.Fatalf("%d keys: it did not end in the middle", written)
 	}
-	// The first key was brought back already, and the others are still to be written.
+	// The first key was already restored, and the other keys are still to be written.
 	u.delete("app/000000", "")
 	u.put("app/000900", "later", 0)
 	u.delete("app/000901", "")
@@ -463,7 +463,7 @@ func TestUndoRefusals(t *testing.T) {
 	empty.refuses(2, "another cluster", revision, "--yes")
 }
 
-// TestUndoMany brings UNDO_KEYS keys of 1 KiB back, and reports time and memory.
+// TestUndoMany restores UNDO_KEYS keys of 1 KiB, and reports time and memory.
 func TestUndoMany(t *testing.T) {
 	keys := number("UNDO_KEYS", 0)
 	if keys == 0 {

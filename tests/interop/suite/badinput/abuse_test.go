@@ -33,11 +33,11 @@ const (
 	// release build on an idle machine (BADINPUT_QUIET). It is so large that the calls before the
 	// server recognises an attack are less than one percent.
 	samples, quietSamples = 2000, 10000
-	// patience limits the time for these calls, because each may wait for the processor on a busy
-	// machine. With fewer than enough samples, the 99th percentile has no meaning.
+	// patience limits the time for these calls, because each may wait for a CPU on a busy machine. With
+	// fewer than `enough` samples, the 99th percentile has no meaning.
 	patience, enough = 20 * time.Second, 200
-	// On an idle machine, calls may take twice as long as without an attack, plus spared, which
-	// covers the variation between runs. On all other machines, the limit is busy.
+	// On an idle machine, calls may take twice as long as without an attack, plus `spared`, which
+	// covers the variation between runs. On all other machines, the limit is `busy`.
 	spared, busy = 5 * time.Millisecond, time.Second
 	// attackers is the number of simultaneous attacking connections.
 	attackers = 4
@@ -60,16 +60,16 @@ var attacks = map[string]attack{
 	"headers that are too large": largeHeaders,
 }
 
-// leaveAlone uses as much processor time as an attack, but sends nothing to the server. It shows
-// how much of the delay is caused by the busy machine.
+// leaveAlone uses as much CPU time as an attack, but sends nothing to the server. It shows how much of
+// the delay is caused by the busy machine.
 const leaveAlone = "nothing but computing"
 
 // attackVar is the environment variable that turns a process of this test into an attacker. Its
 // value is "NAME@ADDRESS".
 const attackVar = "BADINPUT_ATTACK"
 
-// TestMain also runs the attacks, each in its own process with a low priority. Otherwise their
-// processor time would be mistaken for that of the server.
+// TestMain also runs the attacks, each in its own process with a low priority. Otherwise their CPU time
+// would be mistaken for the server's.
 func TestMain(m *testing.M) {
 	name, addr, found := strings.Cut(os.Getenv(attackVar), "@")
 	if !found {
@@ -89,7 +89,7 @@ func TestMain(m *testing.M) {
 		<-begun
 	}
 	fmt.Println("begun")
-	// The process that started this one closes its input to end it.
+	// The parent process stops this one by closing its standard input.
 	_, _ = io.Copy(io.Discard, os.Stdin)
 	cancel()
 	rounds := 0
@@ -259,7 +259,8 @@ func TestCrowd(t *testing.T) {
 			t.Logf("p99 %v before, %v beside %d connections, %d KiB more", before, during, count, grown>>10)
 			judge(t, before, during, grown, count)
 			if secure || name == "half a big header" {
-				// It is closed soon. Without TLS, clients have a minute for the start of their first request.
+				// The server must close the connection soon. Without TLS, clients have a minute for the
+				// start of their first request.
 				_ = conns[0].SetReadDeadline(time.Now().Add(30 * time.Second))
 				if _, err := io.Copy(io.Discard, conns[0]); err != nil && !strings.Contains(err.Error(), "reset") {
 					t.Errorf("it is still open: %v", err)

@@ -18,8 +18,8 @@ import (
 // versions are the releases of etcdctl to test.
 var versions = []string{"3.7", "3.5", "3.4"}
 
-// TestMain runs more tests in parallel than there are processors, because the tests mostly wait for
-// etcdctl, especially for `check perf`.
+// TestMain runs more tests in parallel than there are CPUs, because the tests mostly wait for etcdctl,
+// especially for `check perf`.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if err := flag.Set("test.parallel", "6"); err != nil {

@@ -32,7 +32,7 @@ const alarmMember = 0xabc
 type command struct {
 	args  []string
 	stdin string
-	// until is for commands that do not end by themselves. Once the output contains this text, the
+	// until is for commands that do not exit on their own. Once the output contains this text, the
 	// command is interrupted.
 	until string
 	// capture is the name under which the first group of pattern's match in the output is stored.

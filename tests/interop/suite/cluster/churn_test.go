@@ -81,7 +81,7 @@ func TestChurn(t *testing.T) {
 	}
 }
 
-// refusals requests changes from every member that any cluster must refuse.
+// refusals sends every member the membership changes that any cluster must refuse.
 func (g *group) refusals() {
 	g.Helper()
 	var own []string
@@ -113,8 +113,8 @@ func (g *group) refusals() {
 }
 
 // refusedWith repeats a request until the expected error is returned. A leader of etcd discards a
-// change if an earlier one is not applied yet. A follower of ours then returns a timeout after
-// seven seconds, and a follower of etcd never answers.
+// change if an earlier one is not applied yet. A Mainstay follower then returns a timeout after seven
+// seconds, and a follower of etcd never answers.
 func (g *group) refusedWith(s *harness.Server, want string, do func(context.Context) error) {
 	g.Helper()
 	for g.ctx.Err() == nil {

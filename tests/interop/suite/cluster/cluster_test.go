@@ -274,7 +274,7 @@ func (g *group) snapshotUnderLoad(l *load, i int, bin harness.Binary) {
 	for try := 0; ; try++ {
 		last := time.Now().After(released)
 		g.Members[i].Kill()
-		// These are more entries than the others keep for a member that is down.
+		// This is more entries than the other members keep for a member that is down.
 		l.await(g, 1000<<min(try, 2))
 		g.Revive(i, bin)
 		g.caughtUp(g.Members[i].Client(g.T))

@@ -244,9 +244,9 @@ func sameAt(compacted int64) judgement {
 	}
 }
 
-// sameOf expects correct hashes at the revision of a compaction itself. Members that ran the
-// compaction remember the hash of the older data, since the previous compaction. Members that were
-// restarted or received a snapshot since then calculate it from the remaining data.
+// sameOf expects correct hashes at the revision of a compaction itself. Members that ran the compaction
+// return the cached hash of the revisions since the previous compaction. Members that were restarted or
+// received a snapshot since then calculate it from the remaining data.
 func sameOf(previous, compacted int64) judgement {
 	return func(answers map[string]hashAnswer) (bool, error) {
 		groups := map[int64]map[string]hashAnswer{previous: {}, compacted: {}}

@@ -28,7 +28,7 @@ func TestHashes(t *testing.T) {
 				g.must(g.Members[i].Pause())
 				l.await(g, 100)
 				g.must(g.Members[i].Resume())
-				// Otherwise the next leader could send it a snapshot, which delays the next one.
+				// Otherwise the next leader could send this member a snapshot, which would delay the next snapshot.
 				g.caughtUp(g.Members[i].Client(t))
 			}
 			h.await(g, *thousandsFlag)

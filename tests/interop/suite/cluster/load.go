@@ -216,7 +216,7 @@ func (l *load) check(g *group) {
 }
 
 // firstAck sends puts to the members continuously. It returns the time from since until the first
-// put that was sent after it is acknowledged.
+// acknowledgement of a put that was sent after that time.
 func firstAck(ctx context.Context, since time.Time, clients []*harness.Client) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeWait)
 	var wait sync.WaitGroup

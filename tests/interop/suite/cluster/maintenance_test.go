@@ -116,7 +116,7 @@ func (d database) recovers() {
 	d.until("the alarms end", func() bool { return d.alarms() == 0 && d.put("large", 1_000_000) == nil })
 }
 
-// TestMaintenanceEndsFullDatabase needs no operator.
+// TestMaintenanceEndsFullDatabase checks that a full database recovers without an operator.
 func TestMaintenanceEndsFullDatabase(t *testing.T) {
 	t.Parallel()
 	bin := withFlags(t, "--auto-maintenance", smallQuota, "--auto-compaction-retention=3s")
@@ -134,7 +134,8 @@ func TestMaintenanceEndsFullDatabase(t *testing.T) {
 	}
 }
 
-// TestMaintenanceKeepsHistory stays full until a compaction makes enough room. Without the flag it stays full even then.
+// TestMaintenanceKeepsHistory checks that a database stays full until a compaction frees enough space. Without
+// --auto-maintenance it stays full even then.
 func TestMaintenanceKeepsHistory(t *testing.T) {
 	t.Parallel()
 	manual := databaseOf(t, harness.Start(t, withFlags(t, smallQuota), harness.Options{}))
@@ -153,7 +154,7 @@ func TestMaintenanceKeepsHistory(t *testing.T) {
 		d.compact()
 		d.recovers()
 
-		// Space also comes back without an alarm.
+		// Space is also reclaimed without an alarm.
 		d.until("the file grows", func() bool { return d.status().DbSize > 1_000_000 })
 		d.must(d.KV.DeleteRange(d.ctx, &pb.DeleteRangeRequest{Key: []byte("large")}))
 		d.compact()
@@ -162,7 +163,8 @@ func TestMaintenanceKeepsHistory(t *testing.T) {
 	manual.isFull()
 }
 
-// TestMaintenanceForOthers clears the alarm of a member without the flag when that has room, and not before.
+// TestMaintenanceForOthers clears the alarm of a member without --auto-maintenance, but only once that
+// member has space.
 func TestMaintenanceForOthers(t *testing.T) {
 	t.Parallel()
 	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
@@ -174,7 +176,7 @@ func TestMaintenanceForOthers(t *testing.T) {
 		id := fmt.Sprintf("%x", other.status().Header.MemberId)
 		d.until("the log names the other member", func() bool { return d.logged(alarmStays, id, "etcdctl defrag") })
 		d.isFull()
-		// Not earlier: a compaction alone makes room in our file if it frees the last pages.
+		// Compact only now: in Mainstay, a compaction alone makes room if it frees the last pages.
 		other.compact()
 		other.must(other.Maintenance.Defragment(other.ctx, &pb.DefragmentRequest{}))
 		d.recovers()

@@ -23,7 +23,7 @@ func TestMigration(t *testing.T) {
 }
 
 // TestMigrationFrom36 migrates a cluster from etcd 3.6 to the target. Before that, two members are
-// replaced and replaced back, which needs no downgrade while a member of 3.6 remains.
+// switched to the target and back, which needs no downgrade while a member of 3.6 remains.
 func TestMigrationFrom36(t *testing.T) {
 	old, target := harness.MustEtcd(t, "3.6"), harness.MustTarget(t)
 	g := start(t, []string{"--snapshot-count=100"}, old, old, old)

@@ -13,8 +13,8 @@ import (
 var roundsFlag = flag.Int("rounds", 0, "TestMigrationFrom35: how often members go to 3.7 and back, before all end at 3.6")
 
 // TestMigrationFrom35 migrates a cluster from etcd 3.5 to the target. Before that, two members are
-// replaced and replaced back. With -rounds, the cluster then changes to etcd 3.7 and back this many
-// times, and finally to etcd 3.6 through "downgrade enable".
+// switched to the target and back. With -rounds, the cluster then changes to etcd 3.7 and back this
+// many times, and finally to etcd 3.6 through "downgrade enable".
 func TestMigrationFrom35(t *testing.T) {
 	t.Parallel() // It mostly waits for members to catch up.
 	old, target := harness.MustEtcd(t, "3.5"), harness.MustTarget(t)

@@ -198,7 +198,7 @@ func (g *group) compareWatched(w *watchers, from int64) {
 	g.Logf("%d watchers got %d events", len(w.all), total)
 }
 
-// leasesEnded waits until all leases have ended. None may have ended early.
+// leasesEnded waits until all leases have expired. None may have expired early.
 func (g *group) leasesEnded(w *watchers, granted map[string]lease) {
 	g.Helper()
 	for {

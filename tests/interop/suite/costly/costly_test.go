@@ -63,7 +63,7 @@ func TestLargeValues(t *testing.T) {
 	r.send(Deletions(data)[1:], nil)
 }
 
-// The caller must not be told to try again.
+// The caller must not be told to retry.
 func TestTooManyOperations(t *testing.T) {
 	t.Parallel()
 	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
@@ -123,7 +123,7 @@ func start(t *testing.T, measured bool) *run {
 	r.capMiB, _ = size(t, "COSTLY_CAP_MIB", 0)
 	// The harness would shorten the timeouts.
 	args := []string{"--quota-backend-bytes=" + strconv.Itoa(64<<30), "--heartbeat-interval=100", "--election-timeout=1000"}
-	// Address space that is never used counts too, so this only protects the machine. The cap is for resident memory.
+	// The ulimit also counts unused address space, so it only protects the machine. capMiB limits resident memory.
 	places, bins := []harness.Place{capped(2 * r.capMiB)}, []harness.Binary{harness.MustTarget(t)}
 	r.cluster = harness.StartPlacedCluster(t, args, slices.Repeat(places, members), slices.Repeat(bins, members)...)
 	leader, err := r.cluster.Leader(r.ctx)

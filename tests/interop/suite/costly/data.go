@@ -27,8 +27,8 @@ func Key(n int) []byte {
 	return fmt.Appendf(nil, "key/%09d", n)
 }
 
-// value returns a value that no other key has. Values differ only at their end, so that a comparison reads all of
-// them, and their order is not that of the keys.
+// value returns a value that no other key has. Values differ only at their end, so that a comparison must read them in
+// full. They sort in a different order than the keys.
 func (d Data) value(n int) []byte {
 	return fmt.Appendf(make([]byte, d.ValueBytes-8, d.ValueBytes), "%08x", uint32(n)*2654435761)
 }

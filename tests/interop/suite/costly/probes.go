@@ -34,9 +34,9 @@ type Task struct {
 	Lease          int64
 }
 
-// Probe makes serializable reads and renews a lease while work runs. It does that in a copy of this program, whose
-// main function must call [RunProbe]: a client that receives a gigabyte pauses to collect garbage, which is no wait for
-// the server.
+// Probe makes serializable reads and renews a lease while work runs. It does that in a copy of this
+// program, whose main function must call [RunProbe]: a client that receives a gigabyte pauses to
+// collect garbage, which must not count as server latency.
 func Probe(ctx context.Context, task Task, work func()) (waits Waits, err error) {
 	text, err := json.Marshal(task)
 	if err != nil {

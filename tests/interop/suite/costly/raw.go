@@ -10,9 +10,9 @@ import (
 // smallBytes is the size of messages that are always kept.
 const smallBytes = 4 << 10
 
-// Raw is a reply that is not decoded. Decoding millions of pairs would take processor time from the member.
+// Raw is a reply that is not decoded. Decoding millions of pairs would take CPU time from the member.
 type Raw struct {
-	// Keep is set if Bytes must be the whole message. Otherwise it is only its beginning.
+	// Keep is set if Bytes must be the whole message. Otherwise Bytes holds only a prefix.
 	Keep  bool
 	Bytes []byte
 	Len   int

@@ -36,7 +36,7 @@ func nested(ops ...*pb.RequestOp) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Success: ops}}}
 }
 
-// write makes a transaction one that writes, without a change of the data.
+// write returns an operation that turns a transaction into a write, without changing the test data.
 func write() *pb.RequestOp {
 	return put(&pb.PutRequest{Key: []byte("mark")})
 }
@@ -77,7 +77,7 @@ func shapes(d Data) []shape {
 	return all
 }
 
-// compares returns comparisons of all keys that hold, so that none ends early.
+// compares returns comparisons over all keys that are true, so that none short-circuits.
 func compares(count int, target pb.Compare_CompareTarget) []*pb.Compare {
 	compare := &pb.Compare{Key: First, RangeEnd: End, Target: target, Result: pb.Compare_GREATER}
 	if target == pb.Compare_VALUE {
@@ -88,8 +88,9 @@ func compares(count int, target pb.Compare_CompareTarget) []*pb.Compare {
 	return slices.Repeat([]*pb.Compare{compare}, count)
 }
 
-// Reads returns requests that leave the values of d as they are. Each shape of a range is sent alone, in a read-only
-// transaction, and nested in one that writes; of large values, where each takes seconds, only in the last way.
+// Reads returns requests that leave the values of d as they are. Each shape of a range is sent alone,
+// in a read-only transaction, and nested in a write transaction. With large values each request takes
+// seconds, so only the last form is sent.
 func Reads(d Data) []Request {
 	large := d.ValueBytes >= 1<<20
 	var all []Request

@@ -24,8 +24,8 @@ var known = []allowance{
 	{rule: "2.13", matches: unorderedStream},
 }
 
-// unorderedStream matches a RangeStream with a sort target but without an order. The target sorts
-// the whole range by the sort target, and returns each key once.
+// unorderedStream matches a RangeStream with a sort target but without an order. The server under test
+// sorts the whole range by the sort target, and returns each key once.
 func unorderedStream(st step, reference, target outcome) bool {
 	stream, ok := st.(rangeStream)
 	if !ok || !reference.ok() || !target.ok() || stream.req.SortOrder != pb.RangeRequest_NONE || stream.req.SortTarget == pb.RangeRequest_KEY {

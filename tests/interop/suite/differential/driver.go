@@ -249,8 +249,8 @@ func (d *driver) settleWatcher(s *side, n int, id int64, w *watcher, want []*mvc
 	return false, nil
 }
 
-// catchUpTime is the time that a watcher of the past may need to find that there are no events for
-// it. There is no way to observe when it is finished.
+// catchUpTime is the time that a watcher that starts at an old revision may need to find that there are
+// no events for it. There is no way to observe when it is finished.
 const catchUpTime = 250 * time.Millisecond
 
 // beforeCompaction waits for watchers that catch up, so that a compaction rarely removes their

@@ -124,8 +124,8 @@ func (g *generator) filters(r *pb.RangeRequest) {
 	}
 }
 
-// compact plans a compaction. A background compaction is often followed by a physical one at the
-// same revision. It fails, but only after the first one is finished.
+// compact plans a compaction. A background compaction is often followed by a physical one at the same
+// revision. The physical one fails, but only after the background one has finished.
 func (g *generator) compact() planned {
 	// Chooses a revision in the older half, so that most of the history remains.
 	rev := g.compacted + 1 + g.rng.Int64N(max((g.rev-g.compacted)/2, 1))

@@ -26,7 +26,7 @@ type watchStream struct {
 	logs    map[int64]*watcherLog
 	// progress contains the header revisions of replies to progress requests.
 	progress []int64
-	// quiet is the number of progress replies so far if no more are allowed, and otherwise -1.
+	// quiet is -1 while progress replies are allowed. Otherwise it is the number received before they were forbidden.
 	quiet int
 	// asked is true after a progress request that the server may answer.
 	asked bool

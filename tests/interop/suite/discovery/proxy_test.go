@@ -91,7 +91,7 @@ func TestProxiesByDNS(t *testing.T) {
 				return string(read)
 			}
 			for !c.found {
-				// It continues with --endpoints, where no server listens.
+				// The proxy falls back to --endpoints, where no server listens.
 				if strings.Contains(text(), "failed to validate discovered endpoints") && strings.Contains(text(), `"endpoints":["127.0.0.1:1"]`) {
 					return
 				}

@@ -140,8 +140,8 @@ func TestStalledLeader(t *testing.T) {
 	x.end(t)
 }
 
-// TestFailedSync makes a sync fail on the leader, and then on a follower. The member must end
-// immediately, and return when its disk works again.
+// TestFailedSync makes a sync fail on the leader, and then on a follower. The member must exit
+// immediately, and rejoin when its disk works again.
 func TestFailedSync(t *testing.T) {
 	x := begin(t)
 	for _, who := range []string{"leader", "follower"} {

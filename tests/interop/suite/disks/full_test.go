@@ -111,7 +111,7 @@ func (x *full) put(name string) error {
 	return nil
 }
 
-// refuses writes until the member refuses a write.
+// refuses keeps writing until the member refuses a write.
 func (x *full) refuses(cycle int) {
 	x.t.Helper()
 	for n := range refuseTries {

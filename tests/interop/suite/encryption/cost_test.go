@@ -75,7 +75,7 @@ func BenchmarkCost(b *testing.B) {
 	flags := [2][]string{nil, {newKey(b).flag()}}
 	var figures [2][]map[string]float64
 	for round := range rounds {
-		// In turn, so that a trend of the machine does not count for one of them.
+		// Alternate the order, so that drift in the machine's speed favours neither variant.
 		for _, side := range []int{round % 2, 1 - round%2} {
 			figures[side] = append(figures[side], measure(b, keys, flags[side]))
 		}
@@ -146,13 +146,13 @@ func BenchmarkRotationCost(b *testing.B) {
 	s := harness.Start(b, ours(b, newKey(b).flag()), harness.Options{})
 	c := s.Client(b)
 	fill(b, c, number("ENCRYPTION_ROTATED_KEYS", 1_000_000))
-	// The first seconds still write what the filling has left.
+	// Warm up: in the first seconds, the server is still flushing data from the fill.
 	steady(b, c, func() { time.Sleep(3 * time.Second) })
 	for range rounds {
 		usual := steady(b, c, func() { time.Sleep(5 * time.Second) })
 		begun := time.Now()
 		during := steady(b, c, func() {
-			// It takes longer than other commands may.
+			// A rotation takes longer than the usual command timeout.
 			rotate := exec.CommandContext(b.Context(), harness.MustTarget(b).Path, "encryption", "rotate", "--wait", "--endpoints", s.Addr)
 			must(b, rotate.Run())
 		})

@@ -25,7 +25,7 @@ import (
 // limit is the deadline of each command, and of each wait.
 const limit = time.Minute
 
-// What must not be in any file. All password hashes of the tests begin with the third.
+// Markers that must not appear in any file. All password hashes in the tests begin with hashMarker.
 const (
 	keyMarker   = "marked-key-"
 	valueMarker = "marked-value-"
@@ -86,7 +86,7 @@ func run(t testing.TB, args ...string) string {
 	return out
 }
 
-// fails checks that a command fails with a text.
+// fails checks that a command fails with an error that contains text.
 func fails(t testing.TB, text string, args ...string) {
 	t.Helper()
 	if out, errs, code := attempt(t, nil, args...); code <= 0 || !strings.Contains(out+errs, text) {
@@ -156,7 +156,7 @@ type keyStatus struct {
 	Problem  string
 }
 
-// statusOf asks a cluster of one member, or reads a directory.
+// statusOf returns the key status of a single-member cluster, or of a data directory.
 func statusOf(t testing.TB, args ...string) keyStatus {
 	t.Helper()
 	out, errs, _ := attempt(t, nil, append([]string{"encryption", "status", "-o", "jsonl"}, args...)...)
@@ -187,7 +187,7 @@ func pair(n int) (key, value string) {
 	return fmt.Sprintf("%s%06d", keyMarker, n), value
 }
 
-// write puts the pairs from one number to before another.
+// write puts the pairs numbered `from` up to, but not including, `to`.
 func write(t testing.TB, s *harness.Server, from, to int) {
 	t.Helper()
 	c := s.Client(t)
@@ -202,7 +202,7 @@ func write(t testing.TB, s *harness.Server, from, to int) {
 	}
 }
 
-// holds checks that a server has exactly the pairs before a number.
+// holds checks that a server has exactly the first `count` pairs.
 func holds(t testing.TB, s *harness.Server, count int) {
 	t.Helper()
 	c := s.Client(t)
@@ -238,7 +238,7 @@ func eachFile(dir string, visit func(path string, contents []byte)) error {
 	})
 }
 
-// markersIn returns a file for each marker that is below a directory.
+// markersIn maps each marker found below a directory to a file that contains it.
 func markersIn(dir string) (map[string]string, error) {
 	found := map[string]string{}
 	err := eachFile(dir, func(path string, contents []byte) {
@@ -262,7 +262,7 @@ func digest(t testing.TB, dir string) string {
 	return fmt.Sprintf("%x", hash.Sum(nil))
 }
 
-// refuses checks that a server ends with a text in its log, and has served nothing.
+// refuses checks that a server exits with a text in its log, and has served nothing.
 func refuses(t testing.TB, bin harness.Binary, dir, text string) {
 	t.Helper()
 	s, err := harness.Spawn(bin, harness.Options{WorkDir: t.TempDir(), DataDir: dir})

@@ -128,7 +128,7 @@ func TestKMS(t *testing.T) {
 	s.Kill()
 	refuses(t, ours(t, key.flag()), s.DataDir, "give --encryption-kms-socket")
 
-	// A member waits for its plugin, and serves without it.
+	// A member waits for its plugin at startup, but then keeps serving without it.
 	p.server.Close()
 	late, err := harness.Spawn(ours(t, p.flag()), options)
 	must(t, err)

@@ -17,8 +17,8 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// TestMarkers takes marked data through everything that writes files. With a key no marker is in
-// any of them, and without one all are.
+// TestMarkers takes marked data through everything that writes files. With a key, no file contains a
+// marker. Without a key, every marker is found.
 func TestMarkers(t *testing.T) {
 	t.Parallel()
 	for _, encrypted := range []bool{true, false} {
@@ -68,8 +68,8 @@ func (j *journey) check(after, dir string) {
 	}
 }
 
-// watchTemp searches TMPDIR again and again, because its files exist only for a moment. The
-// result ends that.
+// watchTemp searches TMPDIR again and again, because its files exist only for a moment. The returned
+// function stops the search.
 func (j *journey) watchTemp() func() {
 	ctx, cancel := context.WithCancel(j.Context())
 	var watcher sync.WaitGroup

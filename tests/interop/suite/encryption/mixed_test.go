@@ -16,8 +16,8 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// TestMixedCluster switches encryption on and off member by member, under load. It begins and ends
-// with etcd, a member in clear and an encrypted one.
+// TestMixedCluster switches encryption on and off member by member, under load. It begins and ends with
+// etcd, a plaintext member and an encrypted member.
 func TestMixedCluster(t *testing.T) {
 	t.Parallel()
 	etcd, plain := harness.MustEtcd(t, "3.7"), ours(t)

@@ -30,7 +30,7 @@ func TestIndependentReader(t *testing.T) {
 	t.Parallel()
 	python, key := python(t), newKey(t)
 	s := harness.Start(t, ours(t, key.flag()), harness.Options{})
-	// The database must have the pairs before count, and the log those from logged on.
+	// The database must hold the first `count` pairs, and the log those numbered `logged` and up.
 	check := func(dataKey, logged, count int) {
 		t.Helper()
 		must(t, s.Stop())
@@ -55,7 +55,7 @@ func TestIndependentReader(t *testing.T) {
 			rows = append(rows, string(kv.Key)+"="+string(kv.Value))
 		}
 		for _, entry := range found.Entries {
-			// Changes of the membership are other messages.
+			// Membership changes have a different message type, and are skipped.
 			var request pb.InternalRaftRequest
 			if proto.Unmarshal(entry, &request) == nil && request.Put != nil {
 				puts = append(puts, string(request.Put.Key)+"="+string(request.Put.Value))

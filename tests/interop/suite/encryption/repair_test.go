@@ -8,8 +8,8 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// TestRepairWithTLS damages the database of a member. The others have keys of their own, so its new database
-// must be encrypted again on the way.
+// TestRepairWithTLS damages the database of a member. The other members have different keys, so the replacement
+// database must be re-encrypted during the transfer.
 func TestRepairWithTLS(t *testing.T) {
 	t.Parallel()
 	certs, err := harness.NewTLS(t.TempDir(), "root")

@@ -13,7 +13,7 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// TestKeyFileChanges replaces the key of a member that serves: in order, and by mistake.
+// TestKeyFileChanges replaces the key of a running member, both correctly and by mistake.
 func TestKeyFileChanges(t *testing.T) {
 	t.Parallel()
 	key, stranger := newKey(t), newKey(t)

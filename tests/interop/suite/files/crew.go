@@ -22,7 +22,7 @@ const (
 	crewWorkers = 32
 	// workerKeys is the number of keys that belong to each worker.
 	workerKeys = 60
-	// valueMax is the maximum size of an ordinary value. One of largeEvery values has largeBytes.
+	// valueMax is the maximum size of an ordinary value. One in every largeEvery values has largeBytes.
 	valueMax, largeEvery, largeBytes = 2500, 1000, 512 << 10
 	// crewLease is the id of the first lease for puts, and crewLeases is their number.
 	crewLease, crewLeases = 7000, 4
@@ -220,8 +220,8 @@ func (w *worker) deleteSome() *request {
 	}}
 }
 
-// txn writes some keys if another key has the expected revision. If it has not, the request returns
-// an error.
+// txn writes some keys if another key has the expected revision. Otherwise, the request
+// returns an error.
 func (w *worker) txn() *request {
 	guard := w.key()
 	req := &pb.TxnRequest{Compare: []*pb.Compare{{

@@ -188,8 +188,8 @@ func (e *endurance) killBooting(what string) {
 	s.Kill()
 }
 
-// pass lets the reader and then the last server open a copy of the directory. Both must find the
-// same data as the writer finds on another copy.
+// pass lets the reader and then `back` open a copy of the directory. Both must find the same data as
+// the writer finds on another copy.
 func (e *endurance) pass(what string) {
 	e.Helper()
 	own, other := filepath.Join(e.work, "own"), filepath.Join(e.work, "other")

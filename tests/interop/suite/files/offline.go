@@ -113,9 +113,8 @@ func decodeEntry(e *raftpb.Entry) error {
 	return nil
 }
 
-// checkNames returns an error if there are files that would affect the next start of etcd:
-// temporary WAL files that do not only contain zeros, and broken or temporary files in the snap
-// directory.
+// checkNames returns an error if there are files that would affect the next start of etcd: temporary
+// WAL files that contain non-zero bytes, and broken or temporary files in the snap directory.
 func checkNames(dataDir string) error {
 	entries, err := os.ReadDir(datadir.ToWALDir(dataDir))
 	if err != nil {

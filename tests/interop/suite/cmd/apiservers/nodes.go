@@ -27,7 +27,7 @@ const kubeconfig = `---
 {apiVersion: v1, kind: Config, current-context: c, contexts: [{name: c, context: {cluster: c, user: u}}],
   clusters: [{name: c, cluster: {server: %q, insecure-skip-tls-verify: true}}], users: [{name: u, user: {token: %s}}]}`
 
-// clusterRows has Kubernetes' objective for calls, and our own targets.
+// clusterRows has Kubernetes' SLO for API call latency, and our own targets.
 var clusterRows = []row{
 	{name: "filling the cluster: CPU time of a pod, ms"},
 	{name: "steady: CPU, % of a processor", ahead: 4},
@@ -62,7 +62,7 @@ func measureCluster(s system, dir string) (figures, error) {
 		return nil, err
 	}
 	s.access = []string{"--client-ca-file=" + authorityFile, "--authorization-mode=Node,RBAC", "--enable-admission-plugins=NodeRestriction"}
-	// The nodes stand for other machines, so they get the processors first.
+	// The nodes stand for other machines, so they get CPU priority over the servers.
 	s.niceness = 5
 	r, err := s.start(dir, false)
 	if err != nil {
@@ -88,7 +88,7 @@ func measureCluster(s system, dir string) (figures, error) {
 	if err := settle(cluster); err != nil {
 		return nil, err
 	}
-	// Otherwise the next collection could come in the middle of the restart.
+	// Otherwise the next garbage collection could come in the middle of the restart.
 	runtime.GC()
 	if err := settle(cluster); err != nil {
 		return nil, err

@@ -160,7 +160,8 @@ func (r *running) wait(url string) error {
 	return fmt.Errorf("%s is not ready: %w\n%s", url, last, said[max(0, len(said)-2000):])
 }
 
-// stop lets the programs exit by themselves if they are quick. Only then does an instrumented build write its profile.
+// stop gives the programs a few seconds to exit gracefully. An instrumented build writes its profile
+// only on a graceful exit.
 func (r *running) stop() {
 	for _, process := range slices.Backward(r.processes) {
 		_ = process.Process.Signal(syscall.SIGTERM)

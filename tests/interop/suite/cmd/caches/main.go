@@ -110,8 +110,8 @@ type reader struct {
 	took    []figures
 }
 
-// figures are the results of one round: memory in MiB, CPU use in percent of one processor, delays
-// in microseconds, and the number of events.
+// figures are the results of one round: memory in MiB, CPU use in percent of one CPU, delays in
+// microseconds, and the number of events.
 type figures struct{ memory, processor, p50, p99, events float64 }
 
 func (f figures) half() float64 { return f.p50 }

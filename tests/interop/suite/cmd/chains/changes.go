@@ -20,7 +20,7 @@ const (
 	tagRegistered = 0x88
 )
 
-// changes get any certificate of the case.
+// changes are the variations that apply to any one certificate of the case.
 var changes = []variation{
 	{"validity", func(g *generator, c *certificate) {
 		near := now.Add(time.Duration(g.IntN(3)-1) * time.Second)

@@ -23,7 +23,7 @@ func deviation(chains [][]*x509.Certificate, host string) (reason string) {
 	return reason
 }
 
-// hasUsualName reports whether the host matches without wildcards for top-level domains and names that end in a dot.
+// hasUsualName reports whether the host matches, ignoring wildcards for top-level domains and names that end in a dot.
 func hasUsualName(leaf *x509.Certificate, host string) bool {
 	usual := *leaf
 	usual.DNSNames = slices.DeleteFunc(slices.Clone(leaf.DNSNames), func(name string) bool {
@@ -36,7 +36,7 @@ func deviationOf(chain []*x509.Certificate) string {
 	if len(chain) > 8 {
 		return "more than 6 intermediate"
 	}
-	// Of the trusted certificate above a chain, the TLS library reads only the name, the key and the name constraints.
+	// The TLS library reads only the name, the key and the name constraints of a chain's trust anchor.
 	read := chain[:max(1, len(chain)-1)]
 	for i, c := range read {
 		sameNameAndKey := func(below *x509.Certificate) bool {
@@ -113,7 +113,7 @@ func deviationOfConstraints(c *x509.Certificate, below []*x509.Certificate) stri
 	return ""
 }
 
-// isMalformed lists those of the generated host names that Go compares with constraints although they are not valid.
+// isMalformed reports whether a generated host name is invalid, but is still checked against name constraints by Go.
 func isMalformed(name string) bool {
 	return slices.Contains([]string{"", "*", "*.example", "d*.a.example", "db.*.example", "*.*.example", "192.0.2.7"}, name)
 }

@@ -99,7 +99,7 @@ func (g *generator) reissue(c, issuer *certificate) *certificate {
 	return &again
 }
 
-// add puts a certificate at a random place behind the leaf, or among the trusted ones.
+// add puts a certificate at a random position after the leaf, or among the trusted ones.
 func (g *generator) add(c *certificate, trust bool) {
 	if trust {
 		g.trusted = slices.Insert(g.trusted, g.IntN(len(g.trusted)+1), c)
@@ -113,7 +113,7 @@ type variation struct {
 	apply func(g *generator, c *certificate)
 }
 
-// shapes get one of the authorities of the plain chain.
+// shapes are the variations of the chain's structure. Each receives one of the CAs of the plain chain.
 var shapes = []variation{
 	{"shuffled", func(g *generator, _ *certificate) {
 		others := g.presented[1:]

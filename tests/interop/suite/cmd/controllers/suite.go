@@ -60,8 +60,8 @@ func (s suite) run(assets string) ([]result, time.Duration, error) {
 	if err := os.RemoveAll(report); err != nil {
 		return nil, 0, err
 	}
-	// The tests run in their own network and process namespaces. So they cannot reach other
-	// machines, and the servers of an aborted run end with it.
+	// The tests run in their own network and process namespaces. So they cannot reach other machines,
+	// and the servers of an aborted run are killed with it.
 	words := []string{"--net", "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c",
 		`ip link set lo up && exec "$0" "$@"`, s.binary,
 		"-test.v", "-test.timeout=" + limit.String(), "-ginkgo.json-report=" + report, "-ginkgo.no-color"}

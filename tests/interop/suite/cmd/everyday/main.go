@@ -1,6 +1,6 @@
-// Command everyday is the load of a control plane, made by etcd's own client: one client at each member, each with a
-// watch of the prefix with previous values; updates by compare-and-put, and half as many linearizable gets, at
-// random moments. `bench compare` starts it, and measures the members (docs/benchmarks.md).
+// Command everyday generates the load of a control plane with etcd's own client: one client at each member, each with a
+// watch of the prefix with previous values; updates by compare-and-put, and half as many linearizable gets, at random
+// moments. `bench compare` starts it, and measures the members (docs/benchmarks.md).
 //
 // It prints "ready" when the keys are written and the load runs, and its latencies as JSON when the time is over.
 package main
@@ -35,7 +35,7 @@ const (
 	warmUp = 10 * time.Second
 )
 
-// An object is a key that nobody is updating, with its last revision.
+// An object is a key with no update in flight, with its last revision.
 type object struct {
 	key      string
 	revision int64
@@ -141,7 +141,7 @@ func (l *load) watch(client *clientv3.Client) {
 	}()
 }
 
-// write makes the transaction of kube-apiserver.
+// write sends the same transaction as kube-apiserver.
 func (l *load) write(client *clientv3.Client, old object) object {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()

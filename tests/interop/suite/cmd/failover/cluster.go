@@ -22,8 +22,8 @@ const size = 3
 // clusters counts the clusters so far. Each has addresses of its own.
 var clusters atomic.Int32
 
-// equipment defines which faults a cluster can have. Each costs some latency, so rows ask only for what
-// they use.
+// equipment defines which faults a cluster can have. Each kind adds some latency, so
+// rows ask only for what they use.
 type equipment struct{ network, disks bool }
 
 // cluster is three members with default flags.
@@ -133,7 +133,7 @@ func listens(url string) error {
 	return conn.Close()
 }
 
-// client connects to one member. It does not repeat calls, so that each error is seen when it arrives.
+// client connects to one member. It does not retry calls, so that each error is seen when it arrives.
 func (c *cluster) client(member int) (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{Endpoints: []string{c.endpoint(member)}, MaxUnaryRetries: 1, Logger: zap.NewNop()})
 }

@@ -14,7 +14,7 @@ import (
 const forever = time.Hour
 
 // disk delays a member's calls of fsync and fdatasync. The kernel reports them through seccomp, because
-// etcd does not use the C library, in which they could be replaced.
+// etcd does not use the C library, where they could be intercepted.
 type disk struct {
 	// delay is added to each sync, in nanoseconds.
 	delay atomic.Int64
@@ -61,7 +61,7 @@ func (d *disk) attach() error {
 	return nil
 }
 
-// serve lets each sync continue after the delay, until the member has ended.
+// serve lets each sync continue after the delay, until the member has exited.
 func (d *disk) serve(listener uintptr) {
 	var waiting sync.WaitGroup
 	defer unix.Close(int(listener))

@@ -15,7 +15,7 @@ const (
 
 var ofElections = []string{electionCount, putCount}
 
-// disturbance troubles a cluster until the context ends. Its random choices are the same for both servers.
+// disturbance injects faults into a cluster until the context ends. Its random choices are the same for both servers.
 type disturbance func(ctx context.Context, c *cluster, leader int) error
 
 // elections counts the terms that begin during a disturbance, under a light load.

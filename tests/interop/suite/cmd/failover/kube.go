@@ -36,8 +36,8 @@ type apiServer struct {
 	client *http.Client
 }
 
-// kube kills leaders below a real kube-apiserver. It knows all members, or only member 0, which is
-// then never killed.
+// kube kills leaders of the cluster behind a real kube-apiserver. The API server's endpoints are either
+// all members, or only member 0, which is then never killed.
 func kube(knowsAll bool) func(server) (result, error) {
 	return func(s server) (result, error) {
 		c, err := startCluster(s, equipment{})

@@ -16,7 +16,7 @@ import (
 const (
 	// pause is the time between two calls of a caller.
 	pause = 5 * time.Millisecond
-	// callTimeout is longer than the servers' own timeouts, so that errors come from them.
+	// callTimeout is longer than the servers' own timeouts, so that errors come from the servers.
 	callTimeout = 30 * time.Second
 )
 
@@ -142,7 +142,7 @@ func served(callers []*caller, after time.Time) error {
 	})
 }
 
-// waits returns the times from a first attempt until the next success, as successful calls.
+// waits returns one call for each success, lasting from the first attempt until that success.
 func (c *caller) waits(since time.Time) (waits []call) {
 	var first time.Time
 	for _, attempt := range c.since(since) {
@@ -170,7 +170,7 @@ func waitsOf(callers []*caller, since time.Time) (all []float64) {
 	return all
 }
 
-// longestWait needs callers that have been [served] since the moment.
+// longestWait returns the longest wait in milliseconds. The callers must have been [served] since the given time.
 func longestWait(callers []*caller, since time.Time) float64 {
 	return slices.Max(waitsOf(callers, since))
 }

@@ -49,7 +49,7 @@ func enterNamespace() (inside bool, err error) {
 	return false, cmd.Run()
 }
 
-// ip runs commands of iproute2. enter is put in front of its command line.
+// ip runs commands of iproute2. `enter` is prepended to the command line.
 func ip(enter []string, lines ...string) error {
 	command := append(append([]string{}, enter...), "ip", "-batch", "-")
 	cmd := exec.Command(command[0], command[1:]...)
@@ -60,14 +60,14 @@ func ip(enter []string, lines ...string) error {
 	return nil
 }
 
-// process is a child that ends with this program.
+// process is a child process that is killed when this program exits.
 type process struct {
 	*exec.Cmd
 	ended chan struct{}
 }
 
-// spawn starts a command on a thread of its own, after prepare has run there. The child inherits that
-// thread's filter of system calls, and is killed when the thread ends.
+// spawn starts a command on a dedicated thread, after prepare has run there. The child inherits that
+// thread's seccomp filter, and is killed when the thread ends.
 func spawn(cmd *exec.Cmd, prepare func() error) (*process, error) {
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = &syscall.SysProcAttr{}
@@ -76,7 +76,7 @@ func spawn(cmd *exec.Cmd, prepare func() error) (*process, error) {
 	p, started := &process{cmd, make(chan struct{})}, make(chan error)
 	go func() {
 		defer close(p.ended)
-		// It is never unlocked, so that the thread is not used again.
+		// The thread is never unlocked, so that it is not reused.
 		runtime.LockOSThread()
 		var err error
 		if prepare != nil {

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// outside is the port of a [network] at which the clients are.
+// outside is the port of a [network] that the clients are connected to.
 const outside = size
 
 // network is a switch for IP packets. Each member has a network namespace with a TUN device, so lost
@@ -127,7 +127,7 @@ func (n *network) forward(from int) {
 		if err != nil {
 			return
 		}
-		// The last byte of an IPv4 header's destination is the port.
+		// The last byte of an IPv4 header's destination is the switch port.
 		if length < 20 || buffer[0]>>4 != 4 || buffer[19] == 0 || int(buffer[19]) > len(queues) {
 			continue
 		}

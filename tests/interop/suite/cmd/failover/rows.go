@@ -19,7 +19,7 @@ const (
 	nextError   = "their next calls fail after, ms"
 )
 
-// row is one kind of trouble.
+// row is one kind of fault.
 type row struct {
 	name, group, title string
 	// figures are the names of its figures, in the order of the table.
@@ -96,7 +96,7 @@ func terminate(t *trial) (figures, error) {
 
 func hang(t *trial) (figures, error) {
 	t.disks[t.leader].delay.Store(int64(forever))
-	// That includes the moment at which a leader gives up its leadership.
+	// This period is long enough for the leader to step down.
 	measured, err := t.survivors(2500 * time.Millisecond)
 	return measured, errors.Join(err, t.disks[t.leader].used())
 }

@@ -11,7 +11,7 @@ import (
 const (
 	// sideBySide is the maximum number of clusters of one row.
 	sideBySide = 8
-	// stuck is the wait from which a figure depends on the server's timers rather than on the machine.
+	// stuck is the wait beyond which a result depends on the server's timers rather than on the machine.
 	stuck = 400 * time.Millisecond
 )
 

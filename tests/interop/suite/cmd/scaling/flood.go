@@ -14,7 +14,7 @@ import (
 
 const (
 	leases = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
-	// renewalMax is Kubernetes' objective for a write. A controller loses its lease after ten times as long.
+	// renewalMax is Kubernetes' latency SLO for a write. A controller loses its lease after ten times as long.
 	renewalMax = time.Second
 	floodTime  = 10 * time.Second
 )
@@ -44,7 +44,7 @@ func flood(s *server) error {
 					if _, err := s.send(request{method: "GET", path: pods, user: "system:serviceaccount:default:greedy"}, io.Discard); err == nil {
 						lists.Add(1)
 					} else {
-						// As the header Retry-After asks.
+						// Wait as long as the Retry-After header asks.
 						time.Sleep(time.Second)
 					}
 				}

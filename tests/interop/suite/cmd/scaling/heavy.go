@@ -38,7 +38,7 @@ func custom(kind, name, items string) string {
 
 func tinyMaps() string { return repeat(scaled(180_000), func(int) string { return `{"a":1}` }) }
 
-// memory compares what a list needs with its reply.
+// memory compares the memory that a list needs with the size of its reply.
 func memory(s *server) error {
 	entries := repeat(scaled(1000), func(n int) string { return fmt.Sprintf(`{"name":"entry-%d","value":"v"}`, n) })
 	many, err := s.define("Sheet", `{"type":"object","properties":{"items":{"type":"array","items":`+
@@ -63,7 +63,7 @@ func memory(s *server) error {
 		{"200 custom objects with many entries", many, inJSON}, {"9 custom objects of tiny maps", large, inJSON},
 		{"pods in JSON", pods, inJSON}, {"pods as a table", pods, asTable},
 	} {
-		// A new process has no freed memory in which a list could hide.
+		// A new process has no freed memory that a list could reuse unnoticed.
 		if err := s.restart(); err != nil {
 			return err
 		}
@@ -146,7 +146,7 @@ func livez(s *server) error {
 	return nil
 }
 
-// bindToManyRules gives a user a long role many times. It allows nothing that exists.
+// bindToManyRules binds a user to a large role many times. The role covers no existing resource.
 func (s *server) bindToManyRules(user string) error {
 	resources := repeat(scaled(50_000), func(n int) string { return fmt.Sprintf(`"r%09d"`, n) })
 	err := s.do("POST", rbac+"clusterroles", `{"metadata":{"name":"long"},"rules":[{"apiGroups":[""],"verbs":["list"],"resources":[`+resources+`]}]}`)

@@ -1,5 +1,5 @@
-// Command scaling measures whether the work of Mainstay's Kubernetes API server stays in step with
-// a request: beside many objects, with many watches, and while other requests are heavy.
+// Command scaling measures whether the work of Mainstay's Kubernetes API server stays proportional to
+// the request: with many stored objects, with many watches, and while other requests are heavy.
 //
 //	go run ./cmd/scaling MAINSTAY
 //
@@ -88,8 +88,8 @@ func row(name, measured, target string, reached bool) {
 	fmt.Printf("| %s | %s | %s |\n", name, measured, target)
 }
 
-// cost is that of one request: its median duration, and the mean processor time of the server,
-// which includes what the request causes in the background.
+// cost describes one request: its median duration, and the mean CPU time of the server, which includes
+// what the request causes in the background.
 type cost struct{ duration, processor time.Duration }
 
 // measure calls work with the numbers from 0 to repeats, one after the other. The first call may

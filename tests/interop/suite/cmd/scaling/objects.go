@@ -61,7 +61,7 @@ func objects(s *server) error {
 	return nil
 }
 
-// page measures the page that follows the first objects.
+// page measures the page of a list that follows the first `first` objects.
 func (s *server) page(first int) (cost, error) {
 	var body strings.Builder
 	if _, err := s.send(request{method: "GET", path: fmt.Sprintf("%s?limit=%d", pods, first)}, &body); err != nil {
@@ -133,7 +133,7 @@ func (s *server) watched() error {
 	return nil
 }
 
-// roles measures writes of roles and bindings. A quarter of the stored objects is of each of their kinds.
+// roles measures writes of roles and bindings. Each of the four RBAC kinds makes up a quarter of the stored objects.
 func roles(s *server) error {
 	create := func(n int) error {
 		scope, kind := "namespaces/default/", "Role"

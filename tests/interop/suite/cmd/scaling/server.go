@@ -108,8 +108,8 @@ func (s *server) remove() {
 	os.RemoveAll(s.dir)
 }
 
-// request is what a client sends. A method can be followed by the type of the body. Without a
-// user, it is the administrator's.
+// request is what a client sends. A method can be followed by the content type. Without a user, the
+// request is sent as the administrator.
 type request struct{ method, path, body, accept, user string }
 
 func (s *server) open(client *http.Client, r request) (*http.Response, error) {
@@ -158,7 +158,7 @@ func (s *server) await(path, text string) (err error) {
 	return errors.Join(fmt.Errorf("%s does not show %s", path, text), err)
 }
 
-// fill calls create with the numbers from first to before end, from many clients.
+// fill calls create for each number in the half-open range from first to end, from many clients.
 func fill(first, end int, create func(n int) error) error {
 	var next atomic.Int64
 	var all sync.WaitGroup
@@ -179,7 +179,7 @@ func fill(first, end int, create func(n int) error) error {
 	return nil
 }
 
-// processor returns the CPU time of the server with all its threads, also those that have ended.
+// processor returns the CPU time of the server with all its threads, including threads that have exited.
 func (s *server) processor() time.Duration {
 	// This is the number that clock_getcpuclockid returns for a process.
 	clock := int32(^s.process.Process.Pid<<3 | 2)

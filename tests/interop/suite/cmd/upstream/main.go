@@ -257,8 +257,8 @@ func binaries() (string, error) {
 // immediately.
 const network = "ip link set lo up && ip address add 192.0.2.1/24 dev lo && ip route add local default dev lo src 192.0.2.1"
 
-// leaks is the message of a test that has passed, but found a goroutine that still reads from an
-// ended process. This sometimes happens with etcd too.
+// leaks is the message of a test that has passed, but found a goroutine that still reads from a process
+// that has exited. This sometimes happens with etcd too.
 const leaks = "Unexpected goroutines running after all test(s)."
 
 // run runs one test in its own network namespace.

@@ -57,7 +57,7 @@ func runRobustness(rounds int) (failed int, err error) {
 }
 
 // buildRobustness compiles the tests. They skip every scenario unless the server has failpoints
-// compiled into its Go code, so that demand is switched off in the copy. The faults that remain come
+// compiled into its Go code, so that requirement is disabled in the copy. The faults that remain come
 // from outside: kills, a lossy or broken network, replaced members and downgrades.
 func buildRobustness() (suite, error) {
 	source, err := sources(*dir)

@@ -66,10 +66,11 @@ func (c *Cluster) config(user, group, agent string) (*rest.Config, error) {
 
 // Period is what the clients have seen during some time.
 type Period struct {
-	// Writes and Gets last from the moment that a call has its connection until the response. Kubernetes' objective
-	// begins later still, when the server has the request.
+	// Writes and Gets are latencies from when a call has its connection until the response. Kubernetes' SLO starts the
+	// clock even later, when the server has received the request.
 	Writes, Gets []time.Duration
-	// Calls are the same calls with the wait for a connection. Starts last from a pod's creation until it runs.
+	// Calls are the same latencies, including the wait for a connection. Starts are the times from a
+	// pod's creation until it runs.
 	Calls, Starts []time.Duration
 	// Failures counts the writes and gets without a response, or with 429 or an error of the server.
 	Failures int

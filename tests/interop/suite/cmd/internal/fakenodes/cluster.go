@@ -35,7 +35,8 @@ type Cluster struct {
 	created sync.Map
 }
 
-// Fill creates nodes with running pods. These name their node, because the scheduler would take longest.
+// Fill creates nodes with running pods. The pods are pre-assigned to nodes, because scheduling would be
+// the slowest step.
 func (c *Cluster) Fill(ctx context.Context, nodes int) error {
 	config, err := c.config("admin", "system:masters", "kube-controller-manager")
 	if err != nil {
@@ -72,7 +73,7 @@ func (c *Cluster) fillNode(ctx context.Context, node int) error {
 		return err
 	}
 	c.kubelets[node] = k
-	// The controller manager does this when a node is ready.
+	// The controller manager removes the taints when a node is ready.
 	_, err = c.admin.Nodes().Patch(ctx, k.name, types.MergePatchType, []byte(`{"spec":{"taints":null}}`), metav1.PatchOptions{})
 	for number := node; number < PodsOfNode*len(c.kubelets) && err == nil; number += len(c.kubelets) {
 		pod := c.Pod(number)

@@ -10,7 +10,7 @@ import (
 const heapOfNode = 1 << 20
 
 // ReserveHeap gives this process its memory in advance, in huge pages, and collects garbage only when that is used up.
-// Thousands of machines are one process here. Its page faults and collections would count as latency of the server.
+// This one process simulates thousands of machines, and its page faults and GC pauses would count as server latency.
 func ReserveHeap(nodes int) {
 	heap := make([]byte, max(nodes, 1000)*heapOfNode)
 	// Without huge pages, the nodes are only slower.

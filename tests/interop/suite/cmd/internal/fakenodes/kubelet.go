@@ -153,7 +153,7 @@ func every(ctx context.Context, interval time.Duration, work func()) {
 	}
 }
 
-// retry outlasts a restart of the server.
+// retry repeats work for long enough to survive a server restart.
 func retry(ctx context.Context, work func() error) (err error) {
 	for range 120 {
 		if err = work(); err == nil || ctx.Err() != nil {
@@ -164,7 +164,7 @@ func retry(ctx context.Context, work func() error) (err error) {
 	return err
 }
 
-// observer is the store of a reflector that keeps nothing.
+// observer is a reflector store that passes objects to a function and keeps nothing.
 type observer func(any)
 
 func (o observer) Add(object any) error    { o(object); return nil }
