@@ -25,19 +25,19 @@ const callLimit = 30 * time.Second
 // alarmMember is the member id for which alarms are raised.
 const alarmMember = 0xabc
 
-// call is one call of a command-line tool. Words in braces are placeholders: {lease} stands for a
-// text that an earlier call captured, {dir} for a directory of this side, and {endpoint} for the
-// address of its server.
+// call is one call of a command-line tool. Words in braces are placeholders: {lease} stands for a text
+// that an earlier call captured, {dir} for the directory of the [side] that runs the call, and
+// {endpoint} for the address of that side's server.
 type call struct {
 	args  []string
 	stdin string
 	env   []string
 	// bare is true for calls that do not get the server's address.
 	bare bool
-	// until is for commands that do not end by themselves. Once the output contains this text, the
+	// until is for commands that do not exit by themselves. Once the output contains this text, the
 	// command is interrupted.
 	until string
-	// untilKey is the same, but for a key that must exist on the server.
+	// untilKey is like until, but interrupts the command once this key exists on the server.
 	untilKey string
 	// capture is the name under which the first group of pattern's match in the output is stored.
 	capture string
@@ -46,7 +46,7 @@ type call struct {
 	alarm bool
 	// addsLearner is true for calls that add the only learner.
 	addsLearner bool
-	// loose replaces all numbers and column widths, for tables with sizes and indexes.
+	// loose masks all numbers and column widths, for tables with sizes and indexes.
 	loose bool
 	// limit is the maximum duration of a slow command.
 	limit time.Duration
@@ -141,7 +141,7 @@ func (s *side) run(ctx context.Context, c call) (result, error) {
 	if err := cmd.Start(); err != nil {
 		return result{}, err
 	}
-	// Fails if the tool has already ended.
+	// Fails if the tool has already exited.
 	_, _ = io.WriteString(in, s.expand(c.stdin))
 	if c.until == "" {
 		_ = in.Close()
@@ -205,7 +205,8 @@ func (s *side) expand(text string) string {
 	return text
 }
 
-// more replaces texts that differ between runs, in addition to [cli.Normalise].
+// more lists replacements for text that differs between runs. They are applied in addition to
+// [cli.Normalise].
 var more = []struct {
 	pattern *regexp.Regexp
 	with    string
@@ -221,7 +222,7 @@ var more = []struct {
 	{regexp.MustCompile(`(?m)^[0-9a-f]{16}$`), "LEASE"},
 	// The ids of new members depend on the time.
 	{regexp.MustCompile(`(?m)^[0-9a-f]{10,16}, unstarted, `), "ID, unstarted, "},
-	// Errors of resolvers contain the address of the name server, in different formats.
+	// DNS errors contain the address of the name server, in different formats.
 	{regexp.MustCompile(`lookup (_[a-z-]+\._tcp\.[a-z.]+)[^\n]*? and lookup (_[a-z-]+\._tcp\.[a-z.]+)[^\n]*`), "lookup $1 and lookup $2"},
 	// The command that `lock` runs gets the lock's key and revision.
 	{regexp.MustCompile(`ETCD_LOCK_REV=\d+`), "ETCD_LOCK_REV=N"},

@@ -49,9 +49,9 @@ func compare(t *testing.T, want, got *side, table []call, listed map[string]stri
 	Judge(t, names, different(t, want, got, table), listed)
 }
 
-// Judge checks the differences between two tools. names are all calls of the table, and differ
-// describes those that differ. Calls that differ must be listed with a reason, and listed calls
-// must differ.
+// Judge checks the differences between two tools. The argument names lists all calls of the table, and
+// the map differ describes each call whose results differ. Calls that differ must be listed with a
+// reason, and listed calls must differ.
 func Judge(t *testing.T, names []string, differ, listed map[string]string) {
 	t.Helper()
 	for name, how := range differ {
@@ -69,8 +69,8 @@ func Judge(t *testing.T, names []string, differ, listed map[string]string) {
 	t.Logf("%d calls, %d differ", len(names), len(differ))
 }
 
-// different runs the calls of a table with both tools, and returns a description of each difference
-// by call.
+// different runs the calls of a table with both tools, and returns a description of each difference,
+// keyed by call.
 func different(t *testing.T, want, got *side, table []call) map[string]string {
 	t.Helper()
 	differ := map[string]string{}
@@ -97,7 +97,7 @@ func different(t *testing.T, want, got *side, table []call) map[string]string {
 	return differ
 }
 
-// addTries is how often a learner is added at most.
+// addTries is the maximum number of attempts to add a learner.
 const addTries = 10
 
 // undoUnequalLearners removes the learners of both sides if their ids differ, and reports whether it
@@ -126,7 +126,8 @@ func undoUnequalLearners(t *testing.T, a, b *side) bool {
 			t.Fatal(err)
 		}
 	}
-	// The id of this second may be a removed one now.
+	// Waits for the next second, because the id derived from the current one may now be marked as
+	// removed.
 	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 	return true
 }

@@ -100,7 +100,7 @@ func data() []call {
 	for _, f := range formats {
 		cs = append(cs, ctl("put gone x"), ctl("del gone --prev-kv -w "+f))
 	}
-	// These commands come before the leases, because the hash includes the random ids of leases.
+	// These commands come before the leases, because the hash includes the random lease ids.
 	return append(cs, ctl("endpoint hashkv"), ctl("endpoint hashkv -w json"), ctl("endpoint hashkv -w fields"), ctl("endpoint hashkv -w table"), ctl("endpoint hashkv -w protobuf"),
 		ctl("endpoint hashkv --rev=20"), ctl("endpoint hashkv --rev=2000"), ctl("endpoint hashkv --rev=x"))
 }
@@ -296,7 +296,7 @@ func users() []call {
 			cs = append(cs, call)
 		}
 	}
-	// From here on, commands need a user.
+	// From here on, commands must authenticate.
 	return append(cs,
 		ctl("role revoke-permission readers z --from-key"), ctl("role grant-permission readers write z --from-key"),
 		ctl("auth enable"), ctl("get foo"), ctl("put foo x"), ctl("user list"), ctl("--user=root:wrong get foo"), ctl("--user=nobody:x get foo"), ctl("--user=root --password=rootpw get a"), ctl("--user=root get a").with("rootpw\n"),

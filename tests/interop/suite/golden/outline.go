@@ -10,9 +10,9 @@ var (
 	aDefault = regexp.MustCompile(` \(default .*\)$`)
 )
 
-// outline returns the parts of a help page on which scripts and users rely: its sections, the names
-// of commands, flags with their types and defaults, and the lines with the usage. It omits the
-// descriptions, because ours are worded differently.
+// outline returns the parts of a help page on which scripts and users rely: its sections, the names of
+// commands, flags with their types and defaults, and the usage lines. It omits the descriptions,
+// because ours are worded differently.
 func outline(page string) string {
 	var out strings.Builder
 	keep := func(line string) { out.WriteString(line + "\n") }

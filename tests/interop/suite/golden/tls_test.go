@@ -9,7 +9,7 @@ import (
 
 // tlsTable returns calls to a server that requires client certificates, with valid certificates and
 // without them. {plain} is the server's address without a scheme. The files named "other" belong to
-// another authority.
+// another certificate authority.
 func tlsTable() []call {
 	cs := []call{alone("--endpoints={plain} --command-timeout=500ms get a"), alone("--endpoints=https://{plain} --command-timeout=500ms get a")}
 	whole := "--cacert={ca} --cert={cert} --key={key} "

@@ -17,7 +17,7 @@ type Binary struct {
 	// Prefix contains the arguments before the flags: "server" for mainstay if it runs under its
 	// own name, and nothing for etcd.
 	Prefix []string
-	// Flags come after all others. They give one member of a cluster settings of its own.
+	// Flags are appended after all other flags. They give one member of a cluster its own settings.
 	Flags []string
 }
 

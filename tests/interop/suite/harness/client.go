@@ -11,8 +11,8 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 )
 
-// Client contains the generated gRPC clients on one connection. Unlike etcd's own client, it does
-// not repeat or change requests.
+// Client contains the generated gRPC clients on one connection. Unlike etcd's own client, it does not
+// retry or change requests.
 type Client struct {
 	// Conn is the connection of the gRPC clients.
 	Conn *grpc.ClientConn
@@ -28,8 +28,7 @@ type Client struct {
 	Health      healthpb.HealthClient
 }
 
-// Dial connects to HOST:PORT. It does not limit the size of messages, and does not repeat failed
-// calls.
+// Dial connects to HOST:PORT. It does not limit the size of messages, and does not retry failed calls.
 func Dial(addr string, extra ...grpc.DialOption) (*Client, error) {
 	opts := append([]grpc.DialOption{
 		grpc.WithTransportCredentials(insecure.NewCredentials()),

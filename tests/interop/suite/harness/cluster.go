@@ -19,19 +19,19 @@ import (
 // clusterArgs are flags that make elections fast.
 var clusterArgs = []string{"--heartbeat-interval=50", "--election-timeout=500"}
 
-// statusWait is the timeout for the status of one member. The connection to a process that has just
-// ended may remain without a reply.
+// statusWait is the timeout for the status of one member. A request to a process that has just exited
+// may never get a reply.
 const statusWait = 2 * time.Second
 
 // Cluster is a group of members, which may use different binaries.
 type Cluster struct {
-	// Members contains the servers by position. Ended servers keep their position.
+	// Members contains the servers by position. Servers that have exited keep their position.
 	Members []*Server
 
 	t    testing.TB
 	base Options
-	// places contains the places of the initial members. Members that are added later use the
-	// default place.
+	// places contains the [Place] of each initial member. Members that are added later use the default
+	// place.
 	places []Place
 	// peers contains the entries of --initial-cluster by position. The entry of a removed member is
 	// empty.
@@ -45,7 +45,7 @@ func StartCluster(t testing.TB, args []string, bins ...Binary) *Cluster {
 	return startCluster(t, Options{Args: args}, make([]Place, len(bins)), bins)
 }
 
-// StartPlacedCluster is [StartCluster] with a place for each member.
+// StartPlacedCluster is [StartCluster] with a [Place] for each member.
 func StartPlacedCluster(t testing.TB, args []string, places []Place, bins ...Binary) *Cluster {
 	t.Helper()
 	return startCluster(t, Options{Args: args}, places, bins)
@@ -85,14 +85,14 @@ func StartDiscovered(t testing.TB, args []string, bins ...Binary) *Cluster {
 	return startCluster(t, Options{Args: args, discovers: true}, make([]Place, len(bins)), bins)
 }
 
-// StartDiscoveredAt is [StartDiscovered] with a place for each member.
+// StartDiscoveredAt is [StartDiscovered] with a [Place] for each member.
 func StartDiscoveredAt(t testing.TB, args []string, places []Place, bins ...Binary) *Cluster {
 	t.Helper()
 	return startCluster(t, Options{Args: args, discovers: true}, places, bins)
 }
 
-// StartAutoTLSCluster is [StartCluster] with TLS between members. They create their certificates
-// themselves, which does not authenticate them.
+// StartAutoTLSCluster is [StartCluster] with TLS between members. The members use self-signed
+// certificates, so they do not authenticate each other.
 func StartAutoTLSCluster(t testing.TB, args []string, bins ...Binary) *Cluster {
 	t.Helper()
 	return startCluster(t, Options{Args: args, autoTLS: true}, make([]Place, len(bins)), bins)
@@ -178,7 +178,7 @@ func (c *Cluster) Swap(i int, bin Binary) {
 	c.Revive(i, bin)
 }
 
-// Revive replaces an ended member by a binary with the same directory and ports.
+// Revive restarts a member that has exited, with the given binary and the same directory and ports.
 func (c *Cluster) Revive(i int, bin Binary) {
 	c.t.Helper()
 	old := c.Members[i]
@@ -190,8 +190,8 @@ func (c *Cluster) Revive(i int, bin Binary) {
 	c.Members[i] = s
 }
 
-// ReviveAll does the same for all members, which must have ended. It starts them at once, because
-// none becomes ready without the others.
+// ReviveAll is [Cluster.Revive] for all members, which must have exited. It starts them together,
+// because none becomes ready without the others.
 func (c *Cluster) ReviveAll(bins ...Binary) {
 	c.t.Helper()
 	for i, bin := range bins {
@@ -220,8 +220,8 @@ func (c *Cluster) Running() []int {
 	return at
 }
 
-// Remove removes a running member from the cluster through the API of another one, and waits until
-// its process ends.
+// Remove removes a running member from the cluster through the API of another one, and waits until its
+// process exits.
 func (c *Cluster) Remove(ctx context.Context, i int) {
 	c.t.Helper()
 	st, err := c.Members[i].status(ctx)
@@ -239,12 +239,11 @@ func (c *Cluster) Remove(ctx context.Context, i int) {
 	}
 }
 
-// untilHealthy repeats a membership change as long as the cluster refuses it because of an earlier
+// untilHealthy retries a membership change as long as the cluster refuses it because of an earlier
 // change.
 //
-// A new leader of etcd discards membership changes until it has applied its whole log. The caller
-// gets no reply in this case. Therefore this function first waits until all members serve
-// linearizable reads.
+// A new etcd leader discards membership changes until it has applied its whole log. The caller gets no
+// reply in this case. Therefore this function first waits until all members serve linearizable reads.
 func (c *Cluster) untilHealthy(ctx context.Context, change func() error) {
 	c.t.Helper()
 	for _, i := range c.Running() {

@@ -69,7 +69,7 @@ func cleanEnv() []string {
 // ports contains the addresses of one server's listeners, each as HOST:PORT.
 type ports struct {
 	client, peer, metrics string
-	// front is announced to other members instead of peer, unless it is empty.
+	// front, if not empty, is advertised to other members instead of the address in peer.
 	front string
 	// held contains the open sockets that reserve the ports.
 	held []*os.File

@@ -37,8 +37,8 @@ func TestLifeOfAServer(t *testing.T) {
 	})
 }
 
-// TestSameIdentity checks that all single servers have the same ids, because they announce the same
-// peer URL. Other tests rely on that.
+// TestSameIdentity checks that all standalone servers have the same ids, because they advertise the
+// same peer URL. Other tests rely on that.
 func TestSameIdentity(t *testing.T) {
 	ctx := Context(t, time.Minute)
 	var ids [2]*pb.ResponseHeader
@@ -66,7 +66,7 @@ func TestCalledAsEtcd(t *testing.T) {
 	}
 }
 
-// TestUnknownFlag checks that the error of a server that cannot start contains its log.
+// TestUnknownFlag checks that the error for a server that cannot start contains the server's log.
 func TestUnknownFlag(t *testing.T) {
 	EachServer(t, func(t *testing.T, bin Binary) {
 		s, err := Launch(t.Context(), bin, Options{WorkDir: t.TempDir(), Args: []string{"--no-such-flag"}})

@@ -7,15 +7,15 @@ import "net"
 type Place struct {
 	// Host is an address that only this member uses, so that all its ports are free.
 	Host string
-	// Command is put in front of the member's command line. It must replace its own process by the
-	// member, because signals are sent to this process.
+	// Command is put in front of the member's command line. It must exec the member, because signals
+	// are sent to this process.
 	Command []string
-	// Front receives the member's peer address as HOST:PORT. It returns the address that is
-	// announced instead.
+	// Front receives the member's peer address as HOST:PORT. It returns the address that is advertised
+	// instead.
 	Front func(peer string) string
 }
 
-// move changes the ports according to the place.
+// move changes the ports according to the Place.
 func (p Place) move(at *ports) {
 	if p.Host != "" {
 		for to, port := range map[*string]string{&at.client: "2379", &at.peer: "2380", &at.metrics: "2381"} {

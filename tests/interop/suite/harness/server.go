@@ -21,10 +21,10 @@ const (
 	// stopWait is the maximum duration of a graceful stop. A leader may need 7 s to transfer its
 	// leadership.
 	stopWait = 30 * time.Second
-	// portTries is the maximum number of starts if other processes take the chosen ports.
+	// portTries is the maximum number of start attempts if other processes take the chosen ports.
 	portTries = 20
-	// advertisedPeer is the peer address that every single server announces. The ids of member and
-	// cluster are derived from it, so all single servers have the same ids.
+	// advertisedPeer is the peer address that all standalone servers advertise. The member and cluster
+	// ids are derived from it, so these servers have the same ids.
 	advertisedPeer = "127.0.0.1:2380"
 	// healthPath is used to check whether a server is ready. It ignores alarms, because a directory
 	// may already contain some.
@@ -84,7 +84,7 @@ type membership struct {
 	initial, state string
 }
 
-// Server is a process, which may have ended.
+// Server is a process, which may have exited.
 type Server struct {
 	// Bin is the binary of the process.
 	Bin Binary
@@ -187,7 +187,7 @@ func spawn(bin Binary, opts Options, at ports) (*Server, error) {
 	cmd := exec.Command(path, args...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = append(cleanEnv(), opts.Env...)
-	// Kills the server if the tests end unexpectedly.
+	// Kills the server if the test process dies.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", bin.Label, err)
@@ -211,7 +211,7 @@ func (s *Server) reap() {
 	close(s.done)
 }
 
-// waitReady polls /health until it reports success, the process ends, or the time is over.
+// waitReady polls /health until it reports success, the process exits, or the timeout expires.
 func (s *Server) waitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyWait)
 	defer cancel()
@@ -246,7 +246,7 @@ func (s *Server) healthy(ctx context.Context) bool {
 	return resp.StatusCode == http.StatusOK
 }
 
-// Memory returns the current and the highest memory use of the process in MiB.
+// Memory returns the current and the peak memory use of the process in MiB.
 func (s *Server) Memory() (now, most int) {
 	page, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.cmd.Process.Pid))
 	if err != nil {
@@ -274,15 +274,15 @@ func (s *Server) Running() bool {
 	}
 }
 
-// ExitError returns the result of the process, or nil while it runs.
+// ExitError returns the exit status of the process as an error, or nil while it runs.
 func (s *Server) ExitError() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.exitErr
 }
 
-// Stop sends SIGTERM and waits for the end of the process. If that takes too long, it kills the
-// process and returns an error.
+// Stop sends SIGTERM and waits for the process to exit. If that takes too long, it kills the process
+// and returns an error.
 func (s *Server) Stop() error {
 	if s.Running() {
 		_ = s.cmd.Process.Signal(syscall.SIGTERM)
@@ -313,7 +313,7 @@ func (s *Server) Dial() (*Client, error) {
 	return Dial(s.Addr)
 }
 
-// Kill sends SIGKILL and waits for the end of the process.
+// Kill sends SIGKILL and waits for the process to exit.
 func (s *Server) Kill() {
 	if s.Running() {
 		_ = s.cmd.Process.Kill()
@@ -321,7 +321,7 @@ func (s *Server) Kill() {
 	<-s.done
 }
 
-// WaitExit waits until the process ends by itself.
+// WaitExit waits until the process exits by itself.
 func (s *Server) WaitExit(limit time.Duration) error {
 	select {
 	case <-s.done:
@@ -344,7 +344,7 @@ func (s *Server) LogTail(n int) string {
 	return string(bytes.Join(lines, []byte("\n")))
 }
 
-// portTaken reports whether the process ended because another process uses one of its ports.
+// portTaken reports whether the process exited because another process uses one of its ports.
 func (s *Server) portTaken() bool {
 	tail := strings.ToLower(s.LogTail(30))
 	return strings.Contains(tail, "address already in use")

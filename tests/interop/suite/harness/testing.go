@@ -58,7 +58,7 @@ func (s *Server) Client(t testing.TB) *Client {
 	return c
 }
 
-// Context returns a context that ends with the test or after the limit.
+// Context returns a context that is cancelled when the test ends or the limit expires.
 func Context(t testing.TB, limit time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), limit)

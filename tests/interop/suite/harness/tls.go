@@ -75,8 +75,8 @@ func NewTLS(dir, commonName string) (*TLS, error) {
 	return t, t.load()
 }
 
-// OpenTLS reads existing files: a certificate authority, a certificate that it has signed, and its
-// key.
+// OpenTLS reads existing files: a certificate authority, a certificate that it has signed, and that
+// certificate's key.
 func OpenTLS(caFile, certFile, keyFile string) (*TLS, error) {
 	t := &TLS{CAFile: caFile, CertFile: certFile, KeyFile: keyFile}
 	return t, t.load()

@@ -10,7 +10,7 @@ import (
 // tick is the unit of CPU times in /proc.
 const tick = 10 * time.Millisecond
 
-// CPUTime returns the CPU time that a process has used, including that of the kernel on its behalf.
+// CPUTime returns the CPU time that a process has used, in both user and kernel mode.
 func CPUTime(pid int) (time.Duration, error) {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {

@@ -49,7 +49,7 @@ func Agree(ctx context.Context, t testing.TB, c *harness.Cluster) {
 	}
 }
 
-// pause waits for a short time. It fails the test if ctx has ended.
+// pause waits for a short time. It fails the test if ctx is done.
 func pause(ctx context.Context, t testing.TB, format string, args ...any) {
 	t.Helper()
 	select {

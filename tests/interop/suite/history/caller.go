@@ -21,7 +21,7 @@ type caller struct {
 	api        *harness.Client
 	member, id int
 	rng        *rand.Rand
-	// calls is the number of calls so far, which makes all values different.
+	// calls is the number of calls so far. It makes each written value unique.
 	calls int
 	// last is the content of the key lastKey that the caller saw last.
 	last    Seen
@@ -76,7 +76,7 @@ func (w *caller) once(ctx context.Context, kind Kind, key string, limit time.Dur
 	return op
 }
 
-// insist repeats a call until it is answered.
+// insist retries a call until it is answered.
 func (w *caller) insist(ctx context.Context, kind Kind, key string, limit time.Duration) error {
 	for {
 		op := w.once(ctx, kind, key, limit)
@@ -145,7 +145,8 @@ func (w *caller) ask(ctx context.Context, op *Op) (*pb.ResponseHeader, error) {
 	return r.Header, nil
 }
 
-// holds compares a key with a value. An empty value means that the key must not exist.
+// holds returns a compare that succeeds if the key has this value. An empty value means that the key
+// must not exist.
 func holds(key []byte, value string) *pb.Compare {
 	if value == "" {
 		return &pb.Compare{Key: key, Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{}}
@@ -162,8 +163,8 @@ func first(kvs []*mvccpb.KeyValue) Seen {
 
 func seen(kv *mvccpb.KeyValue) Seen { return Seen{string(kv.GetValue()), kv.GetModRevision()} }
 
-// neverLeft recognises the error of a call for which there was no connection. After any other
-// error, the member may have received the request.
+// neverLeft reports whether an error means that the call had no connection and was never sent. After
+// any other error, the member may have received the request.
 func neverLeft(err error) bool {
 	s := status.Convert(err)
 	return s.Code() == codes.Unavailable && strings.Contains(s.Message(), "Error while dialing")

@@ -81,8 +81,8 @@ func checkKeys(ops []Op) []faulty {
 	return all
 }
 
-// longest returns the start of the last answered call that the longest valid partial order
-// contains.
+// longest finds the longest partial linearization, and returns the start time of its last answered
+// call.
 func longest(info porcupine.LinearizationInfo) time.Duration {
 	var most []porcupine.Operation
 	for _, partition := range info.PartialLinearizationsOperations() {
@@ -101,8 +101,8 @@ func longest(info porcupine.LinearizationInfo) time.Duration {
 	return last
 }
 
-// checkRevisions checks all keys together. The revision of a reply must not be lower than that of
-// any earlier reply. The revision of a write must be higher, and no two writes may have the same.
+// checkRevisions checks all keys together. The revision of a reply must not be lower than that of any
+// earlier reply. The revision of a write must be higher, and no two writes may have the same revision.
 func checkRevisions(ops []Op) error {
 	var calls []Op
 	for _, op := range ops {

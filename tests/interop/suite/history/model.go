@@ -60,8 +60,8 @@ func step(s state, op Op) (bool, state) {
 	return true, s
 }
 
-// stepUnknown returns the state after a write without a reply was executed. If it was never
-// executed, it can be placed after all other calls.
+// stepUnknown returns the state after a write without a reply was executed. This also covers a write
+// that was never executed, because the checker can order it after all other calls.
 func stepUnknown(s state, op Op) state {
 	switch {
 	case op.Kind == Delete && s.value == "", op.Kind == Swap && s.value != op.Expect:
@@ -105,7 +105,7 @@ func byKey(ops []Op) map[string][]Op {
 	return keys
 }
 
-// operations converts the calls for porcupine. Calls without a reply never end.
+// operations converts the calls for porcupine. Calls without a reply are treated as never returning.
 func operations(ops []Op) []porcupine.Operation {
 	var end int64
 	for _, op := range ops {

@@ -47,7 +47,7 @@ type Op struct {
 
 	// Call and Return are the times of the request and of the reply.
 	Call, Return time.Duration
-	// Known is true if there was a reply. The following fields belong to it.
+	// Known is true if there was a reply. The following fields describe that reply.
 	Known bool
 	// Revision is the revision in the reply's header.
 	Revision int64

@@ -22,7 +22,7 @@ const (
 	longCallWait = 15 * time.Second
 	// probeWait is the timeout of each attempt of [Recorder.Write].
 	probeWait = 300 * time.Millisecond
-	// firstProbe is higher than the numbers of all clients.
+	// firstProbe is the id of the first additional caller. It is higher than all client ids.
 	firstProbe = 1000
 	// keysAtOnce is the number of keys that the clients share.
 	keysAtOnce = 3
@@ -40,7 +40,7 @@ type Load struct {
 	// Seed is the seed of the random calls.
 	Seed uint64
 	// Serializable makes reads serializable, so that the history is not linearizable. This verifies
-	// that the checker detects outdated reads.
+	// that the checker detects stale reads.
 	Serializable bool
 }
 
@@ -59,7 +59,7 @@ type Recorder struct {
 	turn int
 	// probes is the number of additional callers.
 	probes int
-	// acked is the number of answered calls. grown is closed and replaced after each.
+	// acked is the number of answered calls. The channel grown is closed and replaced after each one.
 	acked int
 	grown chan struct{}
 }
@@ -106,8 +106,8 @@ func (r *Recorder) dial(member, id int, seed uint64) (*caller, error) {
 // Now returns the time since the start of the recording.
 func (r *Recorder) Now() time.Duration { return time.Since(r.began) }
 
-// Turn makes the clients use new keys. This limits the number of calls on each key, and with it the
-// time of the check.
+// Turn makes the clients use new keys. This limits the number of calls on each key, and thus the time
+// that the check takes.
 func (r *Recorder) Turn() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -245,8 +245,7 @@ func (r *Recorder) End() {
 	r.wait.Wait()
 }
 
-// Answered returns the answered calls at these members that began at or after from and ended before
-// to.
+// Answered returns the answered calls at these members that lie within the interval [from, to).
 func (r *Recorder) Answered(from, to time.Duration, members ...int) []Op {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package kubernetes sends the exact requests of kube-apiserver 1.30 to 1.37, and checks the
-// properties of the replies on which it relies.
+// Package kubernetes sends the exact requests of kube-apiserver 1.30 to 1.37, and checks the properties
+// of the replies on which kube-apiserver relies.
 package kubernetes
 
 import (
@@ -63,8 +63,8 @@ func (a *apiserver) list(from, to string, limit, rev int64) *pb.RangeResponse {
 	return r
 }
 
-// optimisticPut puts a value if the key still has the mod revision mod. If onConflict is set, a
-// failed request returns the current pair.
+// optimisticPut puts a value if the key still has the mod revision mod. If onConflict is set, a failed
+// request returns the current key-value pair.
 func (a *apiserver) optimisticPut(key, value string, mod, lease int64, onConflict bool) *pb.TxnResponse {
 	a.Helper()
 	r := &pb.TxnRequest{

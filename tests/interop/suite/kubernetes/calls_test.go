@@ -25,7 +25,7 @@ type call struct {
 type table struct {
 	*apiserver
 	client *recorder
-	// watch is the watch of the watch cache, and compactions is the one of compact_rev_key.
+	// watch is the watch that the watch cache opens, and compactions is the watch on compact_rev_key.
 	watch, compactions clientv3.WatchChan
 	// stream contains the messages on the stream of the first watch.
 	stream *exchange
@@ -43,8 +43,8 @@ const (
 	compactKey = "compact_rev_key"
 )
 
-// calls contains all calls of 1.30 to 1.37. Their order ensures that each finds the data that it
-// needs. The first call needs a new store.
+// calls contains all calls of kube-apiserver 1.30 to 1.37. Their order ensures that each finds the data
+// that it needs. The first call needs a new store.
 var calls = []call{
 	{row: "current revision, fresh store", do: func(t *table) { t.revision("/registry/pods", 1) }, method: "KV/Range",
 		want: []proto.Message{&pb.RangeRequest{Key: []byte("/registry/pods"), Limit: 1}}},
@@ -156,7 +156,7 @@ func (t *table) plain(m proto.Message) string {
 	switch m := m.(type) {
 	case *pb.StatusResponse:
 		m.RaftTerm, m.RaftIndex, m.RaftAppliedIndex, m.DbSize, m.DbSizeInUse = 0, 0, 0, 0, 0
-		// It is set some time after the start, together with the cluster version.
+		// The storage version is set some time after the start, together with the cluster version.
 		m.StorageVersion = ""
 	case *pb.LeaseGrantResponse:
 		m.ID = 0

@@ -101,8 +101,8 @@ func TestProgressUnderLoad(t *testing.T) {
 	})
 }
 
-// TestProgressWaitsForTheFuture checks that there is no reply to a progress request if a watcher
-// starts at a future revision, because it is not synced.
+// TestProgressWaitsForTheFuture checks that there is no reply to a progress request if a watcher starts
+// at a future revision, because such a watcher is not synced.
 func TestProgressWaitsForTheFuture(t *testing.T) {
 	each(t, func(a *apiserver) {
 		rev := a.create("/registry/pods/a", "1")
@@ -138,8 +138,8 @@ func TestProgressWaitsForTheFuture(t *testing.T) {
 	})
 }
 
-// TestNoLeader checks watches without a leader. Those that require a leader must end after about
-// three election timeouts, and the others must continue.
+// TestNoLeader checks watches without a leader. Watches that require a leader must be cancelled after
+// about three election timeouts, and the others must continue.
 func TestNoLeader(t *testing.T) {
 	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
 		cluster := harness.StartCluster(t, nil, bin, bin, bin)

@@ -40,7 +40,7 @@ func newRecorder(addr string) (*recorder, error) {
 	return r, err
 }
 
-// take returns the calls since the last time.
+// take returns the calls recorded since the previous take.
 func (r *recorder) take() []*exchange {
 	r.mu.Lock()
 	defer r.mu.Unlock()

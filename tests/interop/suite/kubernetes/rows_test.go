@@ -186,7 +186,7 @@ func (t *table) status() {
 	}
 }
 
-// openWatch opens a watch like the watch cache after a list at revision 1.
+// openWatch opens a watch as the watch cache does after a list at revision 1.
 func (t *table) openWatch() {
 	t.Helper()
 	ctx := clientv3.WithRequireLeader(t.ctx)

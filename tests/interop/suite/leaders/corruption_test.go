@@ -99,9 +99,9 @@ func TestSpoiledMemberIsFound(t *testing.T) {
 				g.must(g.Members[0].Stop())
 				g.spoil(g.Members[0])
 				g.Revive(0, g.Members[0].Bin)
-				// Only the check of compaction hashes needs a compaction. For the periodic check it
-				// would do harm: at the revision of the last compaction, upstream returns the hash
-				// that it stored then, and the periodic check ignores that.
+				// Only the check of compaction hashes needs a compaction. A compaction would defeat the
+				// periodic check: at the compacted revision, upstream returns the hash that it stored
+				// during the compaction, which the periodic check ignores.
 				if len(args) > 1 {
 					_, err := g.Members[1].Client(t).KV.Compact(g.ctx, &pb.CompactionRequest{Revision: 21, Physical: true})
 					g.must(err)

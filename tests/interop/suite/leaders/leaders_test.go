@@ -1,6 +1,6 @@
-// Package leaders sends followers requests that only the leader can answer, in clusters of
-// upstream's members and the server under test. It also sends members the requests that they send
-// each other over the peer port.
+// Package leaders tests how followers handle requests that only the leader can answer, in clusters that
+// mix etcd and the server under test. It also tests the requests that members send each other over the
+// peer port.
 package leaders
 
 import (
@@ -228,7 +228,8 @@ func TestPromoteThroughFollower(t *testing.T) {
 	}
 }
 
-// leadVoters is lead for clusters whose last member is a learner, which serves few requests.
+// leadVoters is like [group.lead], for clusters whose last member is a learner. Learners refuse most
+// kinds of requests.
 func (g *group) leadVoters(i int) {
 	g.Helper()
 	all := g.Members

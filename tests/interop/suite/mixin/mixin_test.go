@@ -21,15 +21,15 @@ const (
 	limit = 2 * time.Minute
 	// pause is the real time between two scrapes. The monitor's clock advances by 30 seconds.
 	pause = 300 * time.Millisecond
-	// patience is the maximum time until the queries have the expected results, about six times as
-	// long as usual.
+	// patience is the maximum time until the queries have the expected results, about six times what
+	// they usually need.
 	patience = 40 * time.Second
-	// callWait is the timeout of a call of the load.
+	// callWait is the timeout of each call that the workload makes.
 	callWait = 2 * time.Second
 )
 
 // TestMixin checks that every selector has series and every panel has values. While the cluster is
-// healthy, no alert may fire. When members or the leader are lost, the alerts for that must fire.
+// healthy, no alert may fire. When members or the leader are lost, the corresponding alerts must fire.
 func TestMixin(t *testing.T) {
 	queries := table(t)
 	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
@@ -170,9 +170,9 @@ func (l load) use(s *harness.Server) {
 	l.wait.Go(func() { l.call(c, s.Addr) })
 }
 
-// call requires a leader, so that a member without one refuses the request immediately. Otherwise
-// the request would time out, and it depends on timing whether the server counts that as a failure
-// or as a cancellation.
+// call sends a request with the require-leader option, so that a member without a leader refuses the
+// request immediately. Otherwise the request would time out, and it depends on timing whether the
+// server counts that as a failure or as a cancellation.
 func (l load) call(c *harness.Client, name string) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()

@@ -41,7 +41,7 @@ type monitor struct {
 	engine *promql.Engine
 	parser parser.Parser
 	now    time.Time
-	// series contains all series so far, by their labels.
+	// series contains all series so far, keyed by their labels.
 	series map[string]*series
 	// down contains the error of the last scrape of each target, or nil.
 	down map[string]error
@@ -174,7 +174,8 @@ func (m *monitor) Querier(_, _ int64) (storage.Querier, error) {
 	return querier{storage.NoopQuerier(), m}, nil
 }
 
-// querier finds series. It inherits the functions for labels, which the engine does not call.
+// querier finds series. Its label methods come from the embedded querier, which the engine does not
+// call.
 type querier struct {
 	storage.Querier
 	m *monitor

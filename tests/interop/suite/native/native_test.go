@@ -220,8 +220,7 @@ func TestTransfer(t *testing.T) {
 	})
 }
 
-// TestDemo runs a demo cluster of three members with a load. It must end by itself and leave no
-// files.
+// TestDemo runs a demo cluster of three members with a load. It must exit by itself and leave no files.
 func TestDemo(t *testing.T) {
 	c := tool{path: harness.MustTarget(t).Path}
 	out, stderr, code := c.run(t, "", "demo", "--nodes", "3", "--load", "50", "--for", "3s")
@@ -244,7 +243,7 @@ func TestKilledDemo(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The members inherit standard error, so it ends with the last of them.
+	// The members inherit standard error, so the pipe reaches EOF when the last member exits.
 	stderr, theirs, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

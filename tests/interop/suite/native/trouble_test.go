@@ -48,7 +48,8 @@ func TestFullQuota(t *testing.T) {
 	})
 }
 
-// TestBenchWithLimits has an endpoint that is down, and more requests at once than the server allows.
+// TestBenchWithLimits runs a benchmark with one endpoint down, and with more concurrent requests than
+// the server allows.
 func TestBenchWithLimits(t *testing.T) {
 	ours := harness.MustTarget(t)
 	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
@@ -91,8 +92,8 @@ func TestInterruptedBench(t *testing.T) {
 	})
 }
 
-// TestFormsOfKeys imports the output of other commands, and files in the forms in which editors
-// save them.
+// TestFormsOfKeys imports the output of other commands, and files in the various forms that text
+// editors produce.
 func TestFormsOfKeys(t *testing.T) {
 	each(t, func(t *testing.T, c tool) {
 		c.run(t, "", "put", "a", "1")

@@ -23,7 +23,7 @@ const qemuEnv = "MAINSTAY_QEMU"
 // pageMax is the largest page size of Linux on arm64.
 const pageMax = 64 << 10
 
-// Flags of qemu. The oldest processors lack the atomic instructions that those of servers have.
+// Flags of qemu. The oldest arm64 CPUs lack the atomic instructions that server CPUs have.
 const (
 	smallBoard = "-cpu cortex-a53"
 	midPages   = "-cpu neoverse-n1 -p 16384"
@@ -47,13 +47,14 @@ func unpackBinary(t *testing.T, arch string) string {
 	return filepath.Join(dir, "mainstay")
 }
 
-// programs returns the binary for amd64, and a function that makes that for arm64 run on a machine
-// with these flags of qemu.
+// programs returns the amd64 binary, and a function that wraps the arm64 binary to run under qemu with
+// the given flags.
 func programs(t *testing.T) (amd64 harness.Binary, arm64 func(machine string) harness.Binary) {
 	t.Helper()
 	qemu := needsQemu(t)
 	binary := unpackBinary(t, "arm64")
-	// Otherwise the tests would repeat their commands until their time is over.
+	// Fails early if the binary cannot run. Otherwise the tests would retry their commands until they
+	// time out.
 	must(t, exec.Command(qemu, binary, "version"))
 	return harness.Binary{Label: "amd64", Path: unpackBinary(t, "amd64"), Prefix: []string{"server"}}, func(machine string) harness.Binary {
 		script := filepath.Join(t.TempDir(), "mainstay")

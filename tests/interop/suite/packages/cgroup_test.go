@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// ownCgroups makes an empty control group below the test's in each hierarchy, and returns their
+// ownCgroups creates an empty cgroup below the test's own cgroup in each hierarchy, and returns their
 // directories. They are removed at the end of the test, with the groups that were made in them.
 func ownCgroups(t *testing.T) (groups []string) {
 	t.Helper()
@@ -18,14 +18,14 @@ func ownCgroups(t *testing.T) (groups []string) {
 	lines, err := os.ReadFile("/proc/self/cgroup")
 	check(t, err)
 	for line := range strings.Lines(string(lines)) {
-		// Number, controllers, and the path in the hierarchy.
+		// The fields are the hierarchy id, the controllers, and the path in the hierarchy.
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		name := strings.TrimPrefix(fields[1], "name=")
 		if name == "" && !exists(root+"/cgroup.controllers") {
 			name = "unified"
 		}
 		parent := filepath.Join(root, name, fields[2])
-		// A new cpuset takes no processes, and systemd does not use that hierarchy.
+		// Processes cannot join a new, unconfigured cpuset, and systemd does not use that hierarchy.
 		if name == "cpuset" || !exists(parent) {
 			continue
 		}
@@ -34,7 +34,7 @@ func ownCgroups(t *testing.T) (groups []string) {
 		t.Cleanup(func() {
 			ctx, cancel := context.WithTimeout(context.Background(), limit)
 			defer cancel()
-			// A group is busy until its last process has ended.
+			// A group is busy until its last process has exited.
 			insist(ctx, t, func() error { return removeCgroup(group) })
 		})
 		check(t, os.Chmod(group, 0o755))
@@ -43,7 +43,7 @@ func ownCgroups(t *testing.T) (groups []string) {
 	return groups
 }
 
-// removeCgroup removes the directories from the bottom up. Their files go with them.
+// removeCgroup removes the directories from the bottom up. The kernel removes the files in them.
 func removeCgroup(group string) error {
 	var dirs []string
 	err := filepath.WalkDir(group, func(path string, entry fs.DirEntry, err error) error {

@@ -17,7 +17,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// everything changes every value of the chart.
+// everything is a values file that overrides every value of the chart.
 const everything = `
 replicas: 5
 image: {repository: registry.test/mainstay, tag: "1.2.3", pullPolicy: Always}

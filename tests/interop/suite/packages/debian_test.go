@@ -20,8 +20,8 @@ import (
 // debootstrap. The test does not change it.
 const debianEnv = "MAINSTAY_DEBIAN"
 
-// enter runs a script with one argument. The further arguments are control groups, which become the
-// roots of those that the script sees.
+// enter runs a script with one argument, in a new cgroup namespace. The remaining arguments are
+// cgroups, which the script sees as the root cgroups.
 const enter = `set -e
 script="$1" argument="$2"
 shift 2
@@ -100,7 +100,8 @@ func TestDebian(t *testing.T) {
 	system.run("dpkg -P mainstay-etcd mainstay && ! test -e /var/lib/etcd && ! getent passwd etcd")
 }
 
-// TestDebianOverEtcd installs both packages while those of Debian's etcd are installed and its service runs.
+// TestDebianOverEtcd installs both packages while Debian's etcd packages are installed and their
+// service is running.
 func TestDebianOverEtcd(t *testing.T) {
 	base := os.Getenv(debianEnv)
 	if base == "" {
@@ -178,8 +179,8 @@ func (d *debian) command(script string) *exec.Cmd {
 	return cmd
 }
 
-// underLoad puts the keys load/1, load/2, ... one after the other until the action has finished,
-// and returns the number of acknowledged puts. A put without a reply is repeated.
+// underLoad puts the keys load/1, load/2, ... one after the other until the action has finished, and
+// returns the number of acknowledged puts. A put without a reply is retried.
 func (d *debian) underLoad(ctx context.Context, action func()) int {
 	d.t.Helper()
 	client, over, written := dial(d.t, "127.0.0.1"), make(chan struct{}), make(chan int)

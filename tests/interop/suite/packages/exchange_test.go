@@ -60,7 +60,7 @@ func exchangeFiles(t *testing.T, writer, reader harness.Binary, isEncrypted bool
 	}
 	first := harness.Start(t, writer, harness.Options{Args: flags})
 	client := first.Client(t)
-	// What follows the full backup is stored as changes.
+	// Writes after the full backup are stored as deltas.
 	await(reader, "backup verify --from backup")
 	saved := fill(ctx, t, client, 1)
 	must(t, command(writer, "etcdctl snapshot save snapshot.db --endpoints", first.Addr))
@@ -82,8 +82,8 @@ func exchangeFiles(t *testing.T, writer, reader harness.Binary, isEncrypted bool
 	}
 }
 
-// TestArm64OpensLargePages continues with the database of an etcd on a kernel with large pages,
-// whose size bbolt takes for its own.
+// TestArm64OpensLargePages opens a database as etcd writes it on a kernel with large pages. bbolt uses
+// the kernel's page size as the page size of the database.
 func TestArm64OpensLargePages(t *testing.T) {
 	amd64, arm64 := programs(t)
 	ctx, etcd := harness.Context(t, 15*limit), harness.MustEtcd(t, "3.7")
@@ -149,13 +149,14 @@ const marker = "exchanged/"
 // state describes the keys at a revision.
 type state struct {
 	revision int64
-	// hash is the member's own, of the history; sum is that of the keys as a client gets them.
+	// hash is the member's own hash of the history; sum is a checksum of the keys as a client reads
+	// them.
 	hash uint32
 	sum  [sha256.Size]byte
 }
 
-// fill writes and deletes keys of any bytes, whose order depends on whether bytes have a sign, with
-// values from nothing to several of the largest pages.
+// fill writes and deletes keys with arbitrary bytes, whose order would change if bytes were compared as
+// signed. The values range from empty to several times the largest page size.
 func fill(ctx context.Context, t *testing.T, client *harness.Client, seed byte) state {
 	t.Helper()
 	random := rand.NewChaCha8([32]byte{seed})

@@ -49,8 +49,8 @@ var kubeadm = []string{
 	"--watch-progress-notify-interval=5s",
 }
 
-// TestImage reads the image as an OCI image and like `docker load`. It then starts the image with
-// the command line of kubeadm's static pod.
+// TestImage reads the image both as an OCI image and the way `docker load` does. It then starts the
+// image with the command line of kubeadm's static pod.
 func TestImage(t *testing.T) {
 	archive := release(t, "mainstay-*-linux-amd64.image.tar")
 	if !harness.Inside(t) {
@@ -110,8 +110,9 @@ func TestImage(t *testing.T) {
 	putAndGet(ctx, t, client, client, "/registry/health")
 }
 
-// TestImageAuthorities checks the image's root certificates, and that the binary trusts a server
-// exactly if its authority is in their file. Buckets are verified in the same way.
+// TestImageAuthorities checks the image's root certificates, and that the binary trusts a server if and
+// only if the server's CA is in that bundle. The certificates of object stores are verified in the same
+// way.
 func TestImageAuthorities(t *testing.T) {
 	archive := release(t, "mainstay-*-linux-amd64.image.tar")
 	if !harness.Inside(t) {

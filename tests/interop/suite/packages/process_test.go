@@ -67,7 +67,7 @@ func putAndGet(ctx context.Context, t *testing.T, writer, reader *harness.Client
 	})
 }
 
-// insist repeats a call until it succeeds.
+// insist retries a call until it succeeds.
 func insist(ctx context.Context, t *testing.T, call func() error) {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)

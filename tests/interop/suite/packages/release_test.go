@@ -102,7 +102,7 @@ func check(t *testing.T, err error) {
 var library = regexp.MustCompile(`/\S+`)
 
 // addLibraries copies the libraries that a binary needs into its root directory. The binary of a
-// release is static and needs none. It reports whether there were any.
+// release is static and needs none. The result reports whether any libraries were copied.
 func addLibraries(t *testing.T, root, path string) bool {
 	t.Helper()
 	binary, err := elf.Open(filepath.Join(root, path))

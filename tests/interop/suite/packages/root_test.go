@@ -13,7 +13,7 @@ import (
 )
 
 // TestEmptyRoot starts a cluster whose members find each other by name, in root directories that
-// contain nothing else but a hosts file.
+// contain only the unpacked archive and the files for name resolution.
 func TestEmptyRoot(t *testing.T) {
 	archive := release(t, "mainstay-*-linux-amd64.tar.gz")
 	if !harness.Inside(t) {
@@ -27,8 +27,8 @@ func TestEmptyRoot(t *testing.T) {
 	}
 	write(t, filepath.Join(root, "etc/hosts"), hosts)
 	if static {
-		// A static binary cannot load the name service modules of the host, so this file must not
-		// request any.
+		// A static binary cannot load the name service modules of the host, so it must resolve names
+		// even though this file asks for an unknown module.
 		write(t, filepath.Join(root, "etc/nsswitch.conf"), "hosts: elsewhere [!UNAVAIL=return]\n")
 	}
 	for i := 1; i <= 3; i++ {
@@ -42,7 +42,8 @@ func TestEmptyRoot(t *testing.T) {
 	putAndGet(harness.Context(t, limit), t, dial(t, "127.0.9.1"), dial(t, "127.0.9.3"), "k")
 }
 
-// TestArchiveSize checks the archive of a real release. That of the binary under test is larger.
+// TestArchiveSize checks the archive of a real release. An archive made from the binary under test
+// would be larger.
 func TestArchiveSize(t *testing.T) {
 	const bytesMax = 30_000_000
 	archive := release(t, "mainstay-*-linux-amd64.tar.gz")

@@ -17,7 +17,8 @@ type cut struct {
 type parts struct {
 	// dropped contains the links that drop packets.
 	dropped []link
-	// silent contains the members that must not answer. At least one of serving must answer.
+	// silent contains the members that must not answer, and serving the members of which at least one
+	// must answer.
 	silent, serving []int
 	// flaps is true if the links alternately drop and pass packets.
 	flaps bool
@@ -76,9 +77,9 @@ func oneWay(members []int, one int, sent bool) parts {
 	return p
 }
 
-// ring connects each member only to its neighbours. Three members in a ring are all connected, so
-// in this case they form a line with the leader at one end. Each member has a majority among itself
-// and its neighbours, or a neighbour that has one, so one of them must serve.
+// ring connects each member only to its neighbours. Three members in a ring are all connected, so in
+// this case they form a line with the leader at one end. Each member either forms a majority with its
+// neighbours, or has a neighbour that does, so at least one member must serve requests.
 func ring(members []int) parts {
 	p := parts{serving: members}
 	size := len(members)

@@ -42,8 +42,7 @@ type forwarder struct {
 	// pairs contains the open connections with their counterparts.
 	pairs map[*pair]bool
 	ended bool
-	// passed is the number of chunks, and spoiled is the number of those that were delayed or reset
-	// the connection.
+	// passed counts all chunks, and spoiled counts the chunks that were delayed or caused a reset.
 	passed, spoiled int
 }
 
@@ -71,7 +70,7 @@ func forward(t testing.TB, to string, seed uint64) *forwarder {
 // addr returns the address of the listener.
 func (f *forwarder) addr() string { return f.listener.Addr().String() }
 
-// change sets the weather.
+// change sets the [weather], the disturbances to apply from now on.
 func (f *forwarder) change(w weather) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -144,7 +143,7 @@ type late struct {
 	due  time.Time
 }
 
-// pass forwards the data of one direction, including its end.
+// pass forwards the data in one direction, including EOF.
 func (f *forwarder) pass(p *pair, from, to *net.TCPConn) {
 	queue := make(chan late, underWay)
 	var writer sync.WaitGroup

@@ -13,8 +13,9 @@ import (
 // namespace.
 const insideEnv = "PARTITIONS_INSIDE"
 
-// TestMain runs the tests in a new network namespace, so that they can change the network freely.
-// If the user cannot create one, even with a user namespace, only the tests without a network run.
+// TestMain runs the tests in a new network namespace, so that they can change the network freely. If
+// the user cannot create one, even with a user namespace, only the tests that need no namespace are
+// run.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if os.Getenv(insideEnv) == "" {

@@ -41,8 +41,8 @@ type host struct {
 // link is the connection from one host to another, in one direction.
 type link struct{ from, to int }
 
-// openRouter makes the network namespace of this process forward packets. It is separate from that
-// of the machine and has no connection to other networks.
+// openRouter makes the network namespace of this process forward packets. This namespace is separate
+// from the host's and has no connection to other networks.
 func openRouter() error {
 	if err := ip("link set lo up"); err != nil {
 		return err
@@ -57,7 +57,7 @@ func newNetwork(t testing.TB, hosts int) *network {
 	for i := range hosts {
 		h, err := n.newHost(i)
 		if h.holder != nil {
-			// The namespace and its interfaces disappear when its last process ends.
+			// The namespace and its interfaces disappear when its last process exits.
 			t.Cleanup(func() { _, _ = h.stdin.Close(), h.holder.Wait() })
 		}
 		if err != nil {
@@ -98,12 +98,12 @@ func (n *network) newHost(i int) (host, error) {
 	)
 }
 
-// enter puts the command that enters the host's namespace in front of another command.
+// enter prefixes a command so that it runs in the host's namespace.
 func (h host) enter(command ...string) []string {
 	return append([]string{"nsenter", "-t", fmt.Sprint(h.holder.Process.Pid), "-n", "--"}, command...)
 }
 
-// places returns the places for members on the hosts.
+// places returns a [harness.Place] for a member on each host.
 func (n *network) places() []harness.Place {
 	var places []harness.Place
 	for _, h := range n.hosts {
@@ -112,8 +112,9 @@ func (n *network) places() []harness.Place {
 	return places
 }
 
-// loopback returns places on the loopback interface. In a network namespace of its own, each member
-// has its own address, so that no other process can take its ports while it is down.
+// loopback returns a [harness.Place] on the loopback interface for each member. If the test runs in its
+// own network namespace, each member gets its own address, so that no other process can take its ports
+// while it is down.
 func loopback(members int) []harness.Place {
 	places := make([]harness.Place, members)
 	if noNetwork == nil {

@@ -85,8 +85,8 @@ func (h host) listen() (net.PacketConn, error) {
 	}
 	s, err := net.ListenPacket("udp4", h.addr+":0")
 	if back := unix.Setns(int(home.Fd()), unix.CLONE_NEWNET); back != nil {
-		// The thread stays locked, because its namespace is wrong. So it ends with this goroutine
-		// and is not reused.
+		// The thread stays locked, because it is in the wrong namespace. It therefore exits with this
+		// goroutine and is not reused.
 		return nil, back
 	}
 	runtime.UnlockOSThread()

@@ -12,7 +12,7 @@ import (
 // flapMost is the maximum time for which unstable links drop or forward packets.
 const flapMost = 500 * time.Millisecond
 
-// TestPartitions tests clusters with all kinds of cuts.
+// TestPartitions tests clusters with all kinds of partitions.
 func TestPartitions(t *testing.T) {
 	needNetwork(t)
 	eachCombination(t, func(t *testing.T, bins []harness.Binary) {
@@ -27,7 +27,7 @@ func TestPartitions(t *testing.T) {
 	})
 }
 
-// cut makes one cut and ends it.
+// cut creates one partition and then heals it.
 func (x *trial) cut(t *testing.T, n *network, c cut) {
 	t.Helper()
 	members := inOrder(x.rng, len(x.Members), x.leader(t))
@@ -42,7 +42,8 @@ func (x *trial) cut(t *testing.T, n *network, c cut) {
 	x.recovers(t)
 }
 
-// hold keeps a cut for a while. Disconnected members must not answer, and the others must continue.
+// hold keeps a partition in place for a while. Disconnected members must not answer, and the others
+// must continue.
 func (x *trial) hold(t *testing.T, n *network, p parts) {
 	t.Helper()
 	n.drop(p.dropped...)
@@ -71,7 +72,7 @@ func (x *trial) flap(t *testing.T, n *network, p parts) {
 }
 
 // TestSelfStale uses serializable reads in a partitioned etcd cluster. The checker must detect that
-// some of them return outdated data.
+// some of them return stale data.
 func TestSelfStale(t *testing.T) {
 	needNetwork(t)
 	t.Parallel()

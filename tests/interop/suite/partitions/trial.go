@@ -106,8 +106,8 @@ func (x *trial) serves(t *testing.T, members ...int) {
 	t.Logf("first acknowledged write after %s", took.Round(time.Millisecond))
 }
 
-// refuses sends requests to members that must not answer. It also checks that clients have received
-// no answers from them since the time since.
+// refuses sends requests to members that must not answer. It also checks that clients have received no
+// answers from these members after the given time.
 func (x *trial) refuses(t *testing.T, since time.Duration, members ...int) {
 	t.Helper()
 	if _, err := x.Try(t.Context(), members...); err != nil {
@@ -118,7 +118,7 @@ func (x *trial) refuses(t *testing.T, since time.Duration, members ...int) {
 	}
 }
 
-// lasts waits until a time on the recorder's clock, at which a fault ends.
+// lasts lets a fault continue until the given time on the recorder's clock.
 func (x *trial) lasts(t *testing.T, end time.Duration) {
 	t.Helper()
 	select {

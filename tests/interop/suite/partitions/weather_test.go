@@ -65,7 +65,7 @@ func (x *trial) disturb(t *testing.T, forwarders []*forwarder, w weather) {
 		x.serves(t, everybody...)
 		x.lasts(t, since+*holdFlag*time.Duration(n+1)/4)
 	}
-	// A short fault passes so few chunks that chance may spare them all.
+	// During a short fault, so few chunks are forwarded that by chance none may be disturbed.
 	lucky := func() bool {
 		_, spoiled := counts(forwarders)
 		return (w.loss > 0 || w.reset > 0) && spoiled == before
@@ -103,8 +103,8 @@ func (x *trial) unreachable(t *testing.T, forwarders []*forwarder) {
 	x.recovers(t)
 }
 
-// TestPauses pauses members with SIGSTOP and continues them. Their clocks and timers then jump, and
-// they answer old requests late.
+// TestPauses pauses members with SIGSTOP and resumes them. Their clocks and timers then jump, and they
+// answer old requests late.
 func TestPauses(t *testing.T) {
 	var pauses []time.Duration
 	for _, text := range strings.Split(*pausesFlag, ",") {
@@ -128,7 +128,7 @@ func TestPauses(t *testing.T) {
 	})
 }
 
-// pause pauses a minority of the members. It includes the leader if from is 0.
+// pause pauses a minority of the members. The minority includes the leader if the argument from is 0.
 func (x *trial) pause(t *testing.T, d time.Duration, from int) {
 	t.Helper()
 	members := inOrder(x.rng, len(x.Members), x.leader(t))
@@ -145,7 +145,7 @@ func (x *trial) pause(t *testing.T, d time.Duration, from int) {
 	x.recovers(t)
 }
 
-// pauseAll pauses all members for longer than an election timeout, and continues them one by one,
+// pauseAll pauses all members for longer than an election timeout, and resumes them one by one,
 // starting with the leader.
 func (x *trial) pauseAll(t *testing.T) {
 	t.Helper()

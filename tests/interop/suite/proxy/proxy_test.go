@@ -173,7 +173,8 @@ func TestRecipes(t *testing.T) {
 	})
 }
 
-// TestNamespace checks that clients see only the keys with the prefix, without the prefix.
+// TestNamespace checks that clients see only the keys under the namespace prefix, with that prefix
+// stripped.
 func TestNamespace(t *testing.T) {
 	each(t, func(t *testing.T, ctx context.Context, w world) {
 		inside, outside := dial(t, w.start(t, "grpc-proxy", "--namespace=ns/")), dial(t, w.server.Addr)
@@ -240,8 +241,8 @@ func TestUsers(t *testing.T) {
 	})
 }
 
-// TestLeasing checks that proxies answer reads of keys that they own, and release a key when a
-// client of another proxy writes it. The proxies are etcd's and ours.
+// TestLeasing checks that proxies answer reads of keys that they own, and release a key when a client
+// of another proxy writes it. The test mixes etcd's proxies and ours.
 func TestLeasing(t *testing.T) {
 	etcd, target := harness.MustEtcd(t, "3.7"), harness.MustTarget(t)
 	server := harness.Start(t, target, harness.Options{})
@@ -289,7 +290,7 @@ func TestLeasing(t *testing.T) {
 	if got := value(t, ctx, proxies[0], lock); got != "" {
 		t.Fatalf("%s holds %q", lock, got)
 	}
-	// A proxy reads its own keys without the server.
+	// A proxy answers reads of the keys that it owns without asking the server.
 	of(proxies[0].Put(ctx, "own", "v")).must(t)
 	direct := dial(t, server.Addr)
 	for value(t, ctx, direct, "lease/own") == "-" {

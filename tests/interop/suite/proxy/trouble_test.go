@@ -33,7 +33,8 @@ func eachServer(t *testing.T, test func(t *testing.T, ctx context.Context, serve
 	}
 }
 
-// settles waits until so many calls in a row succeed that each endpoint would have had several.
+// settles retries a call until it succeeds many times in a row, enough for each endpoint to get several
+// calls.
 func settles(t *testing.T, ctx context.Context, what string, call func(context.Context) error) {
 	t.Helper()
 	for successes := 0; successes < 8; successes++ {
@@ -57,14 +58,15 @@ func put(c pb.KVClient) func(context.Context) error {
 	}
 }
 
-// followerAndLeader returns a follower, and the flag with it and the leader as endpoints.
+// followerAndLeader returns a follower, and an --endpoints flag that lists this follower and the
+// leader.
 func followerAndLeader(t *testing.T, ctx context.Context, c *harness.Cluster) (*harness.Server, string) {
 	leader := of(c.Leader(ctx)).must(t)
 	follower := c.Members[(leader+1)%len(c.Members)]
 	return follower, "--endpoints=" + follower.Addr + "," + c.Members[leader].Addr
 }
 
-// TestFrozenMember checks that calls and open watches leave a member that is frozen.
+// TestFrozenMember checks that calls and open watches move away from a frozen member.
 func TestFrozenMember(t *testing.T) {
 	eachServer(t, func(t *testing.T, ctx context.Context, server, proxy harness.Binary) {
 		follower, endpoints := followerAndLeader(t, ctx, harness.StartCluster(t, nil, server, server, server))
@@ -94,14 +96,15 @@ func TestFrozenMember(t *testing.T) {
 	})
 }
 
-// TestFrozenMemberWithClientCertificates has members that refuse the gateway's own connections.
+// TestFrozenMemberWithClientCertificates uses members that require client certificates, and therefore
+// refuse the gateway's own connections.
 func TestFrozenMemberWithClientCertificates(t *testing.T) {
 	eachServer(t, func(t *testing.T, ctx context.Context, server, proxy harness.Binary) {
 		certs := of(harness.NewTLS(t.TempDir(), "member")).must(t)
 		frozen, other := harness.Start(t, server, harness.Options{TLS: certs, Metrics: true}), harness.Start(t, server, harness.Options{TLS: certs, Metrics: true})
 		c := of(harness.Dial(start(t, proxy, "gateway", "--endpoints="+frozen.Addr+","+other.Addr), certs.Dial())).must(t)
 		defer c.Close()
-		// The client is connected to one of them.
+		// The client may be connected to either member, so both are frozen in turn.
 		for _, s := range []*harness.Server{other, frozen} {
 			settles(t, ctx, "before", put(c.KV))
 			succeed(t, s.Pause())
@@ -128,16 +131,16 @@ func TestMemberWithoutLeader(t *testing.T) {
 		for i, c := range clients {
 			settles(t, ctx, fmt.Sprint("client ", i), put(c))
 		}
-		// When no member can serve, those that are left still get calls.
+		// When no member is healthy, the proxies still forward calls to the members that are running.
 		single.Kill()
 		for i, c := range clients {
 			settles(t, ctx, fmt.Sprint("serializable read ", i), func(ctx context.Context) error {
-				// The gRPC proxy has no reply for a new key in its cache.
+				// Uses a new key each time, so that the gRPC proxy cannot answer from its cache.
 				_, err := c.Range(ctx, &pb.RangeRequest{Key: fmt.Append(nil, time.Now().UnixNano()), Serializable: true})
 				return err
 			})
 		}
-		// The last client is one of the gRPC proxy.
+		// The last client is connected to the gRPC proxy.
 		if err := put(clients[len(clients)-1])(clientv3.WithRequireLeader(ctx)); rpctypes.Error(err) != rpctypes.ErrNoLeader {
 			t.Errorf("a write without a leader: %v", err)
 		}

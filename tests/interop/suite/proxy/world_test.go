@@ -19,7 +19,7 @@ import (
 // limit is the maximum duration of each test.
 const limit = 30 * time.Second
 
-// portTries is the maximum number of starts if other processes take the chosen port.
+// portTries is the maximum number of start attempts if other processes take the chosen port.
 const portTries = 20
 
 // world is a server, and the program that runs the proxies in front of it.
@@ -70,8 +70,8 @@ func start(t *testing.T, bin harness.Binary, kind string, args ...string) string
 	return ""
 }
 
-// run starts a proxy. It returns false if the proxy ends immediately, for example because its port
-// is in use.
+// run starts a proxy. It returns false if the proxy exits immediately, for example because its port is
+// in use.
 func run(t *testing.T, bin harness.Binary, addr string, args []string) bool {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "log")

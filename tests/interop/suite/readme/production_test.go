@@ -10,8 +10,8 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// machines stands in for three machines: each has a network namespace and a directory. ssh and scp reach
-// them, and systemctl starts the program with the variables of the unit's file.
+// machines stands in for three machines: each has a network namespace and a directory. ssh and scp
+// reach them, and systemctl starts the program with the variables from the unit's environment file.
 const machines = `
 mount -t tmpfs none /run
 ip link add name switch type bridge
@@ -44,7 +44,8 @@ export -f chown systemctl
 trap 'tail -n 15 */log' EXIT
 `
 
-// refusals follows the page. The fourth machine tries to join with certificates that must not do.
+// refusals is a script that runs after the page's commands. In it, a fourth machine tries to join with
+// certificates that must be rejected.
 const refusals = `
 refused() { local text=$1; shift; if "$@" > refusal 2>&1; then exit 1; fi; grep -q -- "$text" refusal || { cat refusal; exit 1; }; }
 test "$(mainstay get shop/open --endpoints 10.0.0.3)" = yes
@@ -83,7 +84,7 @@ refused 'annot assign requested address' ssh root@10.0.0.4 $joins --name db5 --l
 test "$(mainstay member list -o name | wc -l)" = 3
 `
 
-// TestProduction runs the commands of the page for production, and then what must be refused.
+// TestProduction runs the commands of the production page, and then commands that must be refused.
 func TestProduction(t *testing.T) {
 	t.Parallel()
 	target := harness.MustTarget(t)

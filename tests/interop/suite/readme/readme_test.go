@@ -135,7 +135,7 @@ func command(t *testing.T, target harness.Binary, dir, script string) *exec.Cmd 
 	return shell
 }
 
-// run waits for a shell, up to the limit, and returns the path of its output.
+// run waits for a shell to exit or time out, and returns the path of its output.
 func run(t *testing.T, shell *exec.Cmd) string {
 	t.Helper()
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
@@ -174,7 +174,7 @@ func replace(t *testing.T, text, old, with string) string {
 	return strings.ReplaceAll(text, old, with)
 }
 
-// paste starts a shell. The shell and its child processes end with the test.
+// paste starts a shell. The shell and its child processes are killed when the test ends.
 func paste(t *testing.T, shell *exec.Cmd) {
 	t.Helper()
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
@@ -236,7 +236,7 @@ func serves(t *testing.T, size int) {
 	round(clients[minority:], "majority")
 }
 
-// insist repeats a call until it succeeds.
+// insist retries a call until it succeeds.
 func insist(ctx context.Context, t *testing.T, call func() error) {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
@@ -254,7 +254,7 @@ func insist(ctx context.Context, t *testing.T, call func() error) {
 	}
 }
 
-// kill ends the member with this data directory.
+// kill kills the member with this data directory.
 func kill(t *testing.T, dataDir string) {
 	t.Helper()
 	lines, err := filepath.Glob("/proc/[0-9]*/cmdline")

@@ -16,7 +16,7 @@ type process struct {
 	cmd *exec.Cmd
 	// lines receives the lines of the output, and is closed at the end.
 	lines chan string
-	// end waits for the end of the process. It may be called once.
+	// end waits for the process to exit. It may be called only once.
 	end func() error
 }
 
@@ -50,7 +50,7 @@ func (w *world) start(k kind, args ...string) *process {
 	return p
 }
 
-// interrupt sends SIGINT to the process and waits until it ends.
+// interrupt sends SIGINT to the process and waits until it exits.
 func (p *process) interrupt() error {
 	if err := p.cmd.Process.Signal(os.Interrupt); err != nil {
 		return err
@@ -60,7 +60,7 @@ func (p *process) interrupt() error {
 	return nil
 }
 
-// kill ends the process without giving it time to delete its keys.
+// kill terminates the process without giving it time to delete its keys.
 func (p *process) kill() error {
 	if err := p.cmd.Process.Kill(); err != nil {
 		return err

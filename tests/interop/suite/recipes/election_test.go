@@ -25,8 +25,8 @@ func (w *world) proclaim(leader *v3electionpb.LeaderKey, value string) error {
 	return err
 }
 
-// TestSuccession checks that a client of each kind waits for one of each other kind, and becomes
-// the next leader.
+// TestSuccession checks that for every pair of client kinds, a candidate of one kind waits while a
+// client of the other kind leads, and then becomes the leader.
 func TestSuccession(t *testing.T) {
 	compare(t, func(w *world) {
 		for _, a := range kinds {

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// TestExclusion checks that a client of each kind waits for one of each other kind, and is the next
-// to get the lock.
+// TestExclusion checks that for every pair of client kinds, a client of one kind waits while a client
+// of the other kind holds the lock, and then gets it.
 func TestExclusion(t *testing.T) {
 	compare(t, func(w *world) {
 		for _, a := range kinds {

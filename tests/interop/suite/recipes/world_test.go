@@ -20,8 +20,8 @@ import (
 const (
 	// limit is the maximum duration of each scenario on one server.
 	limit = 2 * time.Minute
-	// longTTL is the TTL of leases that do not expire during a test, and shortTTL is that of leases
-	// that do. Both are in seconds.
+	// longTTL is the TTL of leases that do not expire during a test, and shortTTL is for leases that
+	// do. Both are in seconds.
 	longTTL, shortTTL = 600, 2
 )
 
@@ -97,7 +97,7 @@ func (w *world) keys(name string) []string {
 func (w *world) inLine(name string, count int) []string {
 	w.t.Helper()
 	for {
-		// Ends with the context of the test.
+		// The loop ends when the test's context is done.
 		if keys := w.keys(name); len(keys) == count {
 			return keys
 		}
@@ -124,7 +124,7 @@ func (w *world) watchers(count int) {
 	}
 }
 
-// await receives a value. It fails the test if the time is over.
+// await receives a value. It fails the test on a timeout.
 func await[T any](w *world, from <-chan T, what string) T {
 	w.t.Helper()
 	select {

@@ -47,8 +47,7 @@ func TestCertificates(t *testing.T) {
 	if err != nil || string(after) == string(before) {
 		t.Errorf("the certificate is the old one, %v", err)
 	}
-	// Running members use the new certificate, and accept certificates of both the old and the new
-	// authority.
+	// Running members use the new certificate, and accept certificates of both the old and the new CA.
 	put(t, cluster.Members[1].Client(t), "k")
 	ann, err := harness.OpenTLS(file("ca.crt"), file("ann.crt"), file("ann.key"))
 	if err != nil {

@@ -67,8 +67,8 @@ type process struct {
 	log string
 }
 
-// serve runs a shell command in a directory, with mainstay on the PATH. The process ends with the
-// test.
+// serve runs a shell command in a directory, with mainstay on the PATH. The process is killed when the
+// test ends.
 func serve(t testing.TB, dir, line string) *process {
 	t.Helper()
 	bin := t.TempDir()

@@ -31,7 +31,7 @@ func TestEmptyMembers(t *testing.T) {
 	runs.Wait()
 }
 
-// restoreSnapshot stops the cluster, and restores it by etcdutl under another token.
+// restoreSnapshot stops the cluster, and restores it with etcdutl under a different cluster token.
 func (w *world) restoreSnapshot() {
 	file := filepath.Join(w.dir, "snapshot")
 	mainstay(w, "etcdctl", "--endpoints", w.address(1, 2379), "snapshot", "save", file)
@@ -59,7 +59,8 @@ func besideRestoredEtcd(t *testing.T) {
 	w.settle()
 }
 
-// beforeThePeers starts an empty member while no other one runs. It cannot know that it is not new.
+// beforeThePeers starts an empty member while all other members are down. The member cannot know that
+// it already belonged to a cluster.
 func beforeThePeers(t *testing.T) {
 	w := newWorld(t, 3, "--strict-reconfig-check=false")
 	w.found()
@@ -75,8 +76,9 @@ func beforeThePeers(t *testing.T) {
 	w.settle()
 }
 
-// firstOfAGrownCluster loses the member whose flags name only itself, as kubeadm writes them. They
-// make it a cluster of one with the old ids, until the leader reaches it.
+// firstOfAGrownCluster wipes the first member, whose --initial-cluster names only itself, as with
+// kubeadm. With these flags it forms a one-member cluster with the old ids, until the real leader
+// reaches it.
 func firstOfAGrownCluster(t *testing.T) {
 	w := newWorld(t, 1, "--strict-reconfig-check=false")
 	w.start(1)
@@ -102,7 +104,8 @@ func firstOfAGrownCluster(t *testing.T) {
 	})
 }
 
-// oldCopies puts back the directory of a follower, and one from the time when its member was alone.
+// oldCopies puts back old copies of data directories: a follower's, and one from the time when the
+// cluster had a single member.
 func oldCopies(t *testing.T) {
 	h := &history{world: newWorld(t, 1, "--strict-reconfig-check=false"), copies: map[int]oldCopy{}}
 	h.found()
@@ -113,7 +116,8 @@ func oldCopies(t *testing.T) {
 		h.settle()
 	}
 	h.listed = h.members
-	// A leader that was elected after the loss cannot reveal it, so this may take another attempt.
+	// A leader that was elected after the loss cannot detect that the directory is old, so this may
+	// take another attempt.
 	for range 5 {
 		if h.keepCopy(3); h.putBack(3) {
 			break
@@ -131,8 +135,8 @@ func oldCopies(t *testing.T) {
 	h.settle()
 }
 
-// takeover replaces a cluster member by member by a new one with another token, as etcd allows. The
-// new one begins when the last old member has gone.
+// takeover replaces a cluster, one member at a time, with a new cluster that has a different token, as
+// etcd allows. The new cluster begins when the last old member has gone.
 func takeover(t *testing.T) {
 	w := newWorld(t, 3)
 	for _, n := range w.members {

@@ -6,8 +6,8 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// TestJoin adds two members to a single one. They get only a data directory and the address of the
-// first member. Members that are killed while they join must continue after a restart, and no
+// TestJoin adds two members to a one-member cluster. They get only a data directory and the address of
+// the first member. Members that are killed while they join must continue after a restart, and no
 // unused member may remain.
 func TestJoin(t *testing.T) {
 	t.Parallel()
@@ -33,7 +33,7 @@ func TestJoin(t *testing.T) {
 				p.waitForLog(t, moment)
 				p.kill()
 			}
-			// A member that starts meanwhile would take the free ports of this one.
+			// Waits until this member is ready. Otherwise the next member could take its ports first.
 			serve(t, dir, second).waitForLog(t, "ready to serve client requests")
 			// The client port and the peer port of any member are accepted.
 			serve(t, dir, "mainstay server --data-dir m3 --join http://127.0.0.1:2380")

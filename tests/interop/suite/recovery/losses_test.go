@@ -22,7 +22,7 @@ import (
 // TestLosses takes clusters of 1, 3 and 5 members through random losses and repairs. No two clusters
 // may answer, no empty or outdated store may be served, and no refused command may change a directory.
 //
-// MEMBERSHIP_SEEDS=FIRST-LAST chooses other seeds, and MEMBERSHIP_STEPS longer runs.
+// MEMBERSHIP_SEEDS=FIRST-LAST chooses other seeds, and MEMBERSHIP_STEPS makes the runs longer.
 func TestLosses(t *testing.T) {
 	t.Parallel()
 	target(t)
@@ -32,7 +32,7 @@ func TestLosses(t *testing.T) {
 	first, last, steps := 1, 1, 4
 	var flags []string
 	if seeds := os.Getenv("MEMBERSHIP_SEEDS"); seeds == "" {
-		// Otherwise each change of the members waits for five seconds.
+		// Otherwise each membership change waits for five seconds.
 		flags = []string{"--strict-reconfig-check=false"}
 	} else if _, err := fmt.Sscanf(seeds, "%d-%d", &first, &last); err != nil {
 		t.Fatalf("MEMBERSHIP_SEEDS: %v", err)
@@ -40,7 +40,7 @@ func TestLosses(t *testing.T) {
 	if given, err := strconv.Atoi(os.Getenv("MEMBERSHIP_STEPS")); err == nil {
 		steps = given
 	}
-	// The runs mostly wait, so more of them than processors can run at a time.
+	// The runs mostly wait, so their concurrency is not limited to the number of CPUs.
 	var runs sync.WaitGroup
 	room := make(chan struct{}, 3)
 	for seed := first; seed <= last; seed++ {
@@ -59,18 +59,19 @@ func TestLosses(t *testing.T) {
 	runs.Wait()
 }
 
-// history chooses what happens to a world. Each step begins and ends with a whole cluster.
+// history chooses the random steps that are applied to a [world]. Each step begins and ends with a
+// complete, healthy cluster.
 type history struct {
 	*world
 	rng  *rand.Rand
 	size int
-	// copies has an earlier directory for some machines.
+	// copies holds earlier copies of data directories, keyed by machine.
 	copies map[int]oldCopy
 }
 
 type oldCopy struct {
 	path string
-	// members are those of the cluster at that time.
+	// members lists the cluster's members at the time of the copy.
 	members []int
 }
 
@@ -108,7 +109,7 @@ func (h *history) run(steps int) {
 	}
 }
 
-// some returns this number of members.
+// some returns count members, chosen at random.
 func (h *history) some(count int) []int {
 	members := slices.Clone(h.members)
 	h.rng.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
@@ -130,14 +131,14 @@ func without(members []int, gone ...int) []int {
 	return slices.DeleteFunc(slices.Clone(members), func(n int) bool { return slices.Contains(gone, n) })
 }
 
-// knowsOne tells whether --initial-cluster of a member names one of these others.
+// knowsOne reports whether the --initial-cluster flag of member n names any of the given members.
 func (w *world) knowsOne(n int, others []int) bool {
 	return slices.Contains(w.listed, n) && slices.ContainsFunc(others, func(other int) bool {
 		return other != n && slices.Contains(w.listed, other)
 	})
 }
 
-// finding returns the flags with which a lost member finds one of these others.
+// finding returns the flags that lost member n needs to find one of the given members.
 func (w *world) finding(n int, others []int, more ...string) []string {
 	if w.knowsOne(n, others) {
 		return more
@@ -145,7 +146,8 @@ func (w *world) finding(n int, others []int, more ...string) []string {
 	return append(more, "--join="+w.address(others[0], 2379))
 }
 
-// alarm raises an alarm of a member that is about to go. The next write shows that it has gone, too.
+// alarm raises a NOSPACE alarm for a member that is about to be removed. The next write succeeds only
+// if the alarm was removed with the member.
 func (w *world) alarm(n int) {
 	w.until("an alarm", func(ctx context.Context) bool {
 		status, err := w.clients[n].Maintenance.Status(ctx, &pb.StatusRequest{})
@@ -156,7 +158,8 @@ func (w *world) alarm(n int) {
 	})
 }
 
-// restore replaces the cluster by its backup. Then it loses directories, as many as it can survive.
+// restore replaces the cluster with a restore of its backup. Then a minority of the members lose their
+// data.
 func (h *history) restore() {
 	backups := h.TempDir()
 	if h.either() {
@@ -186,7 +189,7 @@ func (h *history) restore() {
 	}
 }
 
-// loseMinority loses the directories or the logs of members, and replaces them.
+// loseMinority deletes the data directories or the WALs of a minority, and replaces those members.
 func (h *history) loseMinority() {
 	lost := h.some(1 + h.rng.IntN((len(h.members)-1)/2))
 	left := without(h.members, lost...)
@@ -206,8 +209,8 @@ func (h *history) loseMinority() {
 	}
 }
 
-// loseMajority continues with one survivor. The others have lost their directories, or were cut off
-// and return with them.
+// loseMajority continues with one survivor. The other members have either lost their directories, or
+// were cut off and return with their old data.
 func (h *history) loseMajority() {
 	survivor := h.some(1)[0]
 	others := without(h.members, survivor)
@@ -222,7 +225,8 @@ func (h *history) loseMajority() {
 		if early {
 			h.kill(survivor)
 		}
-		// They are a majority, and must not become a cluster, whether the survivor runs or not.
+		// The wiped members are a majority, but must not form a cluster, whether the survivor runs or
+		// not.
 		for _, n := range informed {
 			h.start(n, replace)
 		}
@@ -254,12 +258,12 @@ func (h *history) recoverRemoved() {
 	h.takeOut(survivor)
 	others := h.members
 	h.wipe(others...)
-	// It may have stopped before the entry that removes it.
+	// The survivor may have stopped before it received the entry that removes it.
 	h.recover(survivor, "was removed")
 	h.rejoin(others)
 }
 
-// recover runs the commands that make a new cluster of a survivor.
+// recover runs the commands that create a new cluster from a survivor's data.
 func (h *history) recover(survivor int, warning string) {
 	h.retire()
 	var plan, warned string
@@ -283,7 +287,7 @@ func (h *history) recover(survivor int, warning string) {
 	h.settle()
 }
 
-// rejoin lets members join, until the cluster has its first size. The rest stay empty.
+// rejoin lets members join, until the cluster has its original size. The remaining machines stay empty.
 func (h *history) rejoin(members []int) {
 	h.wipe(members...)
 	if h.either() {
@@ -300,12 +304,12 @@ func (h *history) join(n int) {
 	h.members = append(h.members, n)
 }
 
-// forceLearner adds a learner by hand. It cannot become a cluster by --force-new-cluster.
+// forceLearner adds a learner by hand, and checks that the learner refuses --force-new-cluster.
 func (h *history) forceLearner() {
 	n := h.vacant()
 	h.insist("member", "add", fmt.Sprintf("m%d", n), h.peerURL(n))
 	existing := []string{"--initial-cluster-state=existing", "--initial-cluster=" + h.list(append(slices.Clone(h.members), n))}
-	// Every member must know the learner, which asks all of them.
+	// The learner contacts all members at its start, so each of them must have applied its addition.
 	h.write()
 	m := h.start(n, existing...)
 	h.until("the learner", func(context.Context) bool { return m.said("ready to serve client requests") })
@@ -319,7 +323,7 @@ func (h *history) forceLearner() {
 	h.members = append(h.members, n)
 }
 
-// remove removes a member. Its flags do not bring it back.
+// remove removes a member, and checks that restarting it with its old flags does not bring it back.
 func (h *history) remove() {
 	n := h.some(1)[0]
 	h.alarm(n)
@@ -334,7 +338,7 @@ func (h *history) remove() {
 	}
 }
 
-// takeOut removes a member that runs, and waits for its end.
+// takeOut removes a running member, and waits for it to exit.
 func (h *history) takeOut(n int) {
 	h.members = without(h.members, n)
 	name := fmt.Sprintf("m%d", n)
@@ -360,7 +364,8 @@ func (h *history) keepCopy(n int) {
 // rollBack puts an earlier directory back. The member must catch up, or be replaced.
 func (h *history) rollBack() {
 	members := h.some(len(h.members))
-	// Only other members can reveal that a directory is old, so it must know one of them.
+	// Only other members can reveal that a directory is old, so the chosen member must know a current
+	// one.
 	at := slices.IndexFunc(members, func(n int) bool {
 		old, found := h.copies[n]
 		if len(old.members) == 1 {
@@ -379,8 +384,8 @@ func (h *history) rollBack() {
 	}
 }
 
-// putBack starts a member on the copy of its directory, and tells whether it ends. A leader that was
-// elected meanwhile knows nothing of the lost entries, and sends them again.
+// putBack starts a member on the copy of its directory, and reports whether the member exits. A leader
+// that was elected meanwhile knows nothing of the lost entries, and sends them again.
 func (h *history) putBack(n int) bool {
 	h.write()
 	h.wipe(n)

@@ -17,7 +17,7 @@ import (
 const keys = 200
 
 // TestLostQuorum permanently loses two of three members, and runs the commands that `recover plan`
-// prints. The result must be a cluster of three members with all data of the remaining one.
+// prints. The result must be a cluster of three members with all data of the surviving member.
 func TestLostQuorum(t *testing.T) {
 	t.Parallel()
 	ours := target(t)
@@ -102,7 +102,7 @@ func TestMajorityLeft(t *testing.T) {
 	}
 }
 
-// printed returns the commands of mainstay in a text.
+// printed returns the mainstay commands that appear in a text.
 func printed(text string) []string {
 	var commands []string
 	for line := range strings.Lines(strings.ReplaceAll(text, "\\\n", "")) {

@@ -27,16 +27,17 @@ import (
 const (
 	// machines is the number of addresses that members can have.
 	machines = 6
-	// counterKey has the number of the last write. It exists from the first moment of a cluster.
+	// counterKey holds the number of the last write. It is written as soon as a cluster is created.
 	counterKey = "counter"
 	replace    = "--replace-lost-member"
 )
 
-// networks counts the worlds of this process. Each has its own loopback addresses.
+// networks counts the [world] instances in this process. Each has its own loopback addresses.
 var networks atomic.Int32
 
-// world is a cluster on numbered machines, which is run by the commands of the manual. It needs a
-// network namespace of its own. A watcher asks all machines as long as the world exists.
+// world is a cluster on numbered machines, operated with the commands from the manual. It needs its own
+// network namespace. A background goroutine, the watcher, keeps polling all machines and checks their
+// answers.
 type world struct {
 	*testing.T
 	dir     string
@@ -45,9 +46,10 @@ type world struct {
 	flags []string
 	// peerScheme is http or https.
 	peerScheme string
-	// etcd has the machines that run etcd.
+	// etcd holds the binary of each machine that runs etcd instead of Mainstay.
 	etcd map[int]harness.Binary
-	// members are the machines that the cluster lists, and listed those in --initial-cluster.
+	// members holds the machines in the cluster's member list, and listed holds the machines in
+	// --initial-cluster.
 	members, listed []int
 	running         map[int]*member
 	clients         map[int]*harness.Client
@@ -55,9 +57,10 @@ type world struct {
 
 	// acknowledged is the counter that every linearizable read must have reached.
 	acknowledged atomic.Int64
-	// mu is held while the watcher asks a machine.
+	// mu is held while the watcher polls a machine.
 	mu sync.Mutex
-	// cluster is the id that may answer; 0 until the first answer after a restore or a recovery.
+	// cluster is the only cluster id that may appear in answers. It is 0 until the first answer after a
+	// restore or a recovery.
 	cluster uint64
 	retired []uint64
 }
@@ -151,7 +154,7 @@ func counter(reply *pb.RangeResponse) int64 {
 	return value
 }
 
-// retire says that the cluster has stopped, and must never answer again.
+// retire records that the current cluster has stopped, and must never answer again.
 func (w *world) retire() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -178,7 +181,7 @@ func (w *world) list(members []int) string {
 	return strings.Join(pairs, ",")
 }
 
-// endpoints returns the flag for commands, with the members that run.
+// endpoints returns an --endpoints flag that lists the running members.
 func (w *world) endpoints() string {
 	var addresses []string
 	for _, n := range w.up() {
@@ -187,12 +190,12 @@ func (w *world) endpoints() string {
 	return "--endpoints=" + strings.Join(addresses, ",")
 }
 
-// up returns the members that run.
+// up returns the running members.
 func (w *world) up() []int {
 	return slices.DeleteFunc(slices.Clone(w.members), func(n int) bool { return w.running[n] == nil })
 }
 
-// start starts a member with the flags of its first start, and these.
+// start starts a member with its original flags, plus the given ones.
 func (w *world) start(n int, more ...string) *member {
 	clients := "http://" + w.address(n, 2379)
 	args := []string{
@@ -230,7 +233,7 @@ func (w *world) kill(members ...int) {
 	}
 }
 
-// wipe loses the directories of members.
+// wipe deletes the data directories of members.
 func (w *world) wipe(members ...int) {
 	w.kill(members...)
 	for _, n := range members {
@@ -272,7 +275,7 @@ func (w *world) until(what string, ask func(ctx context.Context) bool) {
 	})
 }
 
-// ends waits until a member has ended with an error that has this advice.
+// ends waits until a member has exited with an error that contains this advice.
 func (w *world) ends(n int, advice string) {
 	w.Helper()
 	m := w.running[n]
@@ -295,8 +298,9 @@ func (w *world) unchanged(n int, refusal func()) {
 	}
 }
 
-// files describes the log, the snapshots and the database of a member, and all that is beside
-// `member`. Checksums and preallocated files are left out: opening a directory renews them.
+// files describes the log, the snapshots and the database of a member, and everything next to its
+// `member` directory. Checksum files and preallocated files are left out, because opening a data
+// directory rewrites them.
 func (w *world) files(n int) map[string]string {
 	found := map[string]string{}
 	_ = filepath.WalkDir(w.data(n), func(path string, entry fs.DirEntry, err error) error {
@@ -315,7 +319,8 @@ func (w *world) files(n int) map[string]string {
 	return found
 }
 
-// settle waits until the cluster has exactly its members, all of them vote, and all have a new write.
+// settle waits until the cluster has exactly the expected members, all of them are voters, and all have
+// applied a new write.
 func (w *world) settle() {
 	w.Helper()
 	for _, n := range w.members {
@@ -336,7 +341,7 @@ func (w *world) settle() {
 	w.write()
 }
 
-// write increases the counter, and waits until all members that run have it.
+// write increases the counter, and waits until all running members have the new value.
 func (w *world) write() {
 	w.Helper()
 	last, up := w.acknowledged.Load(), w.up()
@@ -363,7 +368,7 @@ func (w *world) write() {
 	w.watch(up[0])
 }
 
-// insist repeats a command that the cluster refuses until its members have been connected for a while.
+// insist retries a command that the cluster refuses until its members have been connected for a while.
 func (w *world) insist(args ...string) string {
 	w.Helper()
 	var said string

@@ -6,7 +6,7 @@ import "strings"
 type call struct {
 	tool string
 	args []string
-	// anySize ignores the sizes of files that both tools have written, because they arrange pages
+	// anySize ignores the sizes of files that both tools have written, because the tools arrange pages
 	// differently.
 	anySize bool
 	// anyHash ignores the hash of the whole file, for the same reason or because of a listed

@@ -89,7 +89,7 @@ func TestDamageWithoutDigest(t *testing.T) {
 	})
 }
 
-// kind is the use of a page.
+// kind says what a page is used for.
 type kind int
 
 const (
@@ -100,7 +100,7 @@ const (
 	overflow
 )
 
-// pageKinds returns the use of each page.
+// pageKinds returns the [kind] of each page.
 func pageKinds(t *testing.T, us tools, file string) map[int]kind {
 	t.Helper()
 	r, err := us.run(t.Context(), filepath.Dir(file), "bbolt", "pages", file)

@@ -30,7 +30,7 @@ const digestLen = 32
 // removed member, and a compaction.
 var source = files.Fixture{Name: "utl", Writes: 900, SnapshotCount: 200, CompactEvery: 250, Leases: true, Users: true, Learner: true, LargeValues: 2}
 
-// made is a stopped data directory with a snapshot of it and a description.
+// made is the data directory of a stopped member, with a snapshot and a description of its contents.
 type made struct {
 	dir, snapshot string
 	known         *files.Manifest

@@ -110,7 +110,7 @@ func (m made) restoreAndServe(t *testing.T, r restorer, file string, servers []h
 			return want.CheckHashes(ctx, c)
 		})
 		if err == nil {
-			// Repeats the check, because the server has now opened the directory before.
+			// Repeats the check, this time on a directory that the server has opened before.
 			err = files.WithServer(ctx, server, t.TempDir(), replica, func(c *harness.Client) error { return want.CheckHashes(ctx, c) })
 		}
 		if err != nil {
@@ -139,8 +139,8 @@ func TestUsers(t *testing.T) {
 	}
 }
 
-// TestOlder restores snapshots of etcd 3.6 and 3.5. That release and our server must both be able
-// to open the results.
+// TestOlder restores snapshots of etcd 3.6 and 3.5. Both the release that wrote a snapshot and our
+// server must be able to open the results.
 func TestOlder(t *testing.T) {
 	with := restorers(t)[:2]
 	for _, minor := range []string{"3.6", "3.5"} {
@@ -187,8 +187,8 @@ func TestDeprecated(t *testing.T) {
 	}
 }
 
-// TestBumpedRounds restores with higher revisions than any client can have seen, using both tools.
-// Both servers open the results, and must report the same revisions and hashes.
+// TestBumpedRounds restores with a revision bump beyond any revision that a client can have seen, using
+// both tools. Both servers open the results, and must report the same revisions and hashes.
 func TestBumpedRounds(t *testing.T) {
 	up, us := upstream(t), ours(t)
 	etcd, target := harness.MustEtcd(t, "3.7"), harness.MustTarget(t)
@@ -240,8 +240,8 @@ func TestBumpedRounds(t *testing.T) {
 	}
 }
 
-// TestClusterOfThree restores three members from one snapshot with both tools. The members, which
-// are etcd and ours, must form a cluster.
+// TestClusterOfThree restores three members from one snapshot with both tools. The members, a mix of
+// etcd and Mainstay, must form a cluster.
 func TestClusterOfThree(t *testing.T) {
 	up, us := upstream(t), ours(t)
 	etcd, target := harness.MustEtcd(t, "3.7"), harness.MustTarget(t)

@@ -125,7 +125,7 @@ var (
 )
 
 // wrongPage is the message with which upstream's check of a damaged file panics. Sometimes the
-// goroutine that waits for the check ends the process first, with another error and exit code.
+// goroutine that waits for the check exits the process first, with a different error and exit code.
 const wrongPage = "panic: assertion failed: Page expected to be"
 
 // normalised removes everything that differs between runs.
