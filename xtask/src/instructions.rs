@@ -119,7 +119,7 @@ fn works(program: &Path) -> Result<Vec<Work>> {
 
 /// The cost of one repetition: the difference between N and 2N repetitions, which excludes the start-up.
 fn instructions(program: &Path, work: &Work) -> Result<u64> {
-    // Both runs at the same time, since counting is slow.
+    // Starts both runs in parallel, since counting is slow.
     let runs = [work.count, 2 * work.count].map(|count| start(program, work, count));
     let [some, twice] = runs.map(|run| run.and_then(|run| counted(run, &work.name)));
     let more = twice?
@@ -133,7 +133,7 @@ fn start(program: &Path, work: &Work, count: u64) -> Result<Child> {
     if work.counted.is_empty() {
         valgrind.args(["--tool=cachegrind", "--cache-sim=no", "--cachegrind-out-file=/dev/null"]);
     } else {
-        // Cachegrind cannot count a single function with all that it calls.
+        // Cachegrind cannot count only one function and its callees.
         valgrind.args(["--tool=callgrind", "--callgrind-out-file=/dev/null"]);
         valgrind.arg(format!("--toggle-collect={}", work.counted));
     }

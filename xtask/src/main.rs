@@ -117,8 +117,8 @@ fn target(root: &Path) -> PathBuf {
     env::var("CARGO_TARGET_DIR").map_or_else(|_| root.join("target"), |dir| root.join(dir))
 }
 
-/// Runs Cargo without the variables that it has set for this package. Build scripts watch them and would all
-/// run again.
+/// Runs Cargo without the variables that it has set for this package. Build scripts depend on these variables and
+/// would otherwise all run again.
 fn cargo() -> Command {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     let of_package = |name: &str| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");

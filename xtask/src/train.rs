@@ -19,7 +19,7 @@ const LOADS: [(&str, u32); 3] = [
     ("--requests 20000 --members 3 --tls 1 --only put,get", 1),
     ("--members 3 --tls 1 --only everyday-300", 100),
 ];
-/// The same for the API server, with fake nodes.
+/// The options and the weight of the API server's load, which uses fake nodes.
 const NODES: (&str, u32) = ("-nodes 200 -period 20s", 20);
 
 /// Builds an instrumented binary, runs the loads on it, and stores the profile.

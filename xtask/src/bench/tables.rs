@@ -8,7 +8,7 @@ pub(super) fn begin(table: &str) -> String {
     format!("<!-- {table}: written by cargo xtask bench -->")
 }
 
-/// The rows of the first table: the label, and the part, the work and the name of the figure.
+/// The rows of the first table: a label, followed by the part, workload and name that locate the figure.
 const ROWS: [(&str, &str, &str, &str); 12] = [
     (
         "**Everyday**, 300 updates/s: CPU of all members, % of a processor",
@@ -46,7 +46,7 @@ fn number(value: &Value) -> f64 {
     value.as_f64().unwrap_or(f64::NAN)
 }
 
-/// About three digits, with commas between thousands.
+/// Formats a number with about three significant digits, with commas between thousands.
 fn short(value: f64) -> String {
     match value {
         1e6.. => format!("{:.1} million", value / 1e6),
@@ -72,7 +72,7 @@ fn comparison(figures: &Value) -> String {
         let row =
             items(&figures[part]["rows"]).iter().find(|row| row["work"] == work && row["figure"] == name);
         let row = row.unwrap_or(&Value::Null);
-        // The floor keeps no data, so its memory says nothing.
+        // The floor (bare processes without a store) keeps no data, so its memory use is meaningless.
         let floor = row["floor"]["median"].as_f64().filter(|_| !name.starts_with("resident"));
         let (ours, theirs, ratio) =
             (spread(&row["mainstay"]), spread(&row["etcd"]), short(number(&row["ratio"])));

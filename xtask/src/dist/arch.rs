@@ -1,4 +1,4 @@
-//! The architectures of a release, and which one a binary is for.
+//! The architectures of a release, and detection of a binary's architecture.
 
 use std::{env::consts, fmt, fs::File, io::Read, path::Path};
 

@@ -39,7 +39,7 @@ pub(crate) fn mainstay(release: &Release, files: &Files) -> Result<Vec<u8>> {
     package(release, "mainstay", files.arch.name(), data, &texts)
 }
 
-/// Creates the package with the names of etcd's commands and service.
+/// Creates the package that provides etcd's command and service names.
 pub(crate) fn etcd(release: &Release) -> Result<Vec<u8>> {
     let mut data = Tree::new();
     for name in LINKS {
@@ -54,8 +54,7 @@ pub(crate) fn etcd(release: &Release) -> Result<Vec<u8>> {
     package(release, "mainstay-etcd", "all", data, &files)
 }
 
-/// Adds the files in `packaging/deb/NAME` to the data, and packs everything with the scripts in the same
-/// folder.
+/// Adds the files in `packaging/deb/NAME` to the data, and packs everything with the scripts in the same directory.
 fn package(
     release: &Release,
     name: &str,

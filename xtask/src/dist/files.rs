@@ -14,7 +14,7 @@ pub(crate) fn page_of(link: &str) -> String {
     if link == "etcd" { "mainstay-server.1".into() } else { format!("mainstay-{link}.1") }
 }
 
-/// What the packages of one architecture contain.
+/// The contents of the packages for one architecture.
 pub(crate) struct Files {
     pub(crate) arch: Arch,
     pub(crate) binary: Vec<u8>,

@@ -29,7 +29,7 @@ pub(crate) struct Image {
     arch: Arch,
     manifest: Vec<u8>,
     config: Vec<u8>,
-    /// Compressed.
+    /// The compressed layer.
     layer: Vec<u8>,
 }
 
@@ -60,20 +60,20 @@ impl Image {
     }
 }
 
-/// Returns all images under one tag, as a single file. A machine takes the one for its architecture.
+/// Returns all images under one tag, as a single file. A container runtime picks the image for its architecture.
 pub(crate) fn multi_arch(release: &Release, images: &[Image]) -> Result<Vec<u8>> {
     let pointer = |image: &Image| {
         let mut pointer = descriptor(MANIFEST, &image.manifest);
         pointer["platform"] = json!({"architecture": image.arch.name(), "os": "linux"});
         pointer
     };
-    // The entries of `index.json` are tags, so the images need an index of their own below it.
+    // The entries of `index.json` are tags, so the images need a nested index.
     let platforms = serde_json::to_vec(&index(images.iter().map(pointer).collect()))?;
     let blobs = images.iter().flat_map(Image::blobs).chain([platforms.as_slice()]);
     tar(&layout(release, descriptor(INDEX, &platforms), blobs)?, "", release.time)
 }
 
-/// The files of an image layout in which `tagged` has the release's name.
+/// The files of an image layout in which the blob `tagged` carries the release's tag.
 fn layout<'a>(
     release: &Release,
     mut tagged: Value,
@@ -122,7 +122,7 @@ fn root(release: &Release, files: &Files) -> Result<Tree> {
 /// Mozilla's root certificates in PEM, for public services such as object stores. `Cargo.lock` fixes their
 /// version.
 fn authorities() -> String {
-    /// The bytes in a line of 64 characters.
+    /// The number of bytes that base64 encodes as a line of 64 characters.
     const LINE_BYTES: usize = 48;
     let mut text = String::new();
     for certificate in webpki_root_certs::TLS_SERVER_ROOT_CERTS {

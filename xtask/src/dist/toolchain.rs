@@ -55,12 +55,13 @@ impl Toolchain {
             format!("--remap-path-prefix={home}=cargo"),
         ];
         if self.arch == Arch::Arm64 {
-            // Static arm64 binaries have a fixed address anyway. This keeps the table of arm64.ld small.
+            // Static arm64 binaries have a fixed address anyway. This flag shrinks the global offset table, whose
+            // size arm64.ld limits.
             flags.push("-Crelocation-model=static".to_owned());
         }
         match guidance {
             Guidance::Record => flags.push("-Cprofile-generate".to_owned()),
-            // Function names differ with another target or profile.
+            // The recorded counts do not apply to another target or Cargo profile, where symbol names differ.
             Guidance::Use if self.arch != Arch::Amd64 || profile != PROFILE => {}
             Guidance::Use => flags.push(format!("-Cprofile-use={}", root.join(TRAINING).display())),
         }
@@ -73,7 +74,7 @@ impl Toolchain {
         // The flags apply only to this target, so build scripts and macros are built as usual.
         let status = cargo
             .args(["rustc", "--locked", "--profile", profile, "--package", "mainstay", "--target", target])
-            // Cargo has checked the version when it built this program, unless the caller has waived that.
+            // Cargo already checked the Rust version when it built xtask, unless the caller disabled that check.
             .args(["--ignore-rust-version", "--bin", "mainstay", "--"])
             .args(self.link_arguments(root)?.iter().map(|argument| format!("-Clink-arg={argument}")))
             .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}"))

@@ -1,5 +1,5 @@
-//! What OpenAPI says about fields beyond their types. The release's documents have all of it but the enums,
-//! which come from the types.
+//! OpenAPI information about fields, beyond their types. It comes from the release's OpenAPI documents, except for
+//! the enums, which come from the Go types.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

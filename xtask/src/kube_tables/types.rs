@@ -78,8 +78,8 @@ impl Types {
         Ok(types)
     }
 
-    /// Returns how the tables write a Go type, and adds the structs in it. If it is an enum or holds one,
-    /// `choices` gets the values.
+    /// Returns the tables' notation for a Go type, and adds the structs that the type contains. If the type is or
+    /// contains an enum, `choices` receives the enum's values.
     fn resolve(
         &mut self,
         source: &mut Source,
@@ -112,7 +112,7 @@ impl Types {
             self.add_struct(source, &name, declaration)?;
             return Ok(name);
         };
-        // A struct that is defined as another one has a name of its own, and the same fields.
+        // A struct that is defined as another struct (`type A B`) has its own name, but the same fields.
         if let Some((path, bare)) =
             underlying.rsplit_once('.').filter(|(path, _)| path.starts_with("k8s.io/"))
             && let Some(original) = source.package(path)?.types.get(bare)
