@@ -1,9 +1,7 @@
-//! Measurements, run manually: `cargo test --release -p bolt --test bench -- --ignored --nocapture`.
+//! Measurements, run manually: `cargo test --release -p bolt --test main bench:: -- --ignored --nocapture`.
 //!
 //! They use the CPU time of this thread, including system calls, because it varies less than elapsed time on
 //! a shared machine.
-
-#![allow(clippy::unwrap_used, reason = "a failed test panics")]
 
 use std::{fs, path::Path, sync::Arc};
 
