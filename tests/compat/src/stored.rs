@@ -1,5 +1,5 @@
-//! The data of releases. [`store`] creates it, [`open`] opens it, and [`facts`] describes its content as
-//! lines to compare. [`backup`] and [`kubernetes`] do the same for backups and for the API server.
+//! Test fixtures: data written by each release. [`store`] creates it, [`open`] opens it, and [`facts`] describes its
+//! content as lines to compare. [`backup`] and [`kubernetes`] do the same for backups and for the API server.
 
 pub mod backup;
 pub mod encrypted;
@@ -20,7 +20,7 @@ pub use facts::facts;
 
 /// The first release, which had no backups and no API server.
 const FIRST_RELEASE: &str = "461d878";
-/// Marks the keys in stored data.
+/// A notice stored with the fixtures' private keys and tokens, saying that they are not secret.
 const TEST_KEY: &str = "TEST KEY: it is public, and protects only data that was made up for tests.";
 
 /// A kind of data that is kept for each release.

@@ -67,8 +67,7 @@ impl Authority {
             _ => {
                 let key = KeyPair::generate()?;
                 let certificate = params().self_signed(&key)?.pem();
-                // The key is written first. After a crash, a certificate without a key would look like a
-                // complete pair.
+                // The key is written first. This way, a crash cannot leave a new certificate without its key.
                 write(&key_path, &key.serialize_pem(), 0o600)?;
                 write(&path, &certificate, 0o644)?;
                 (certificate, key)

@@ -106,8 +106,8 @@ pub const DEPTH_MAX: usize = 120;
 /// The stack size that a thread needs to work on the deepest objects and expressions.
 pub const STACK_BYTES: usize = 16 << 20;
 
-/// Maximum total length of the field names that lead to a value, in bytes. The path is copied for each value
-/// that is reported or owned, so a long name could be copied a million times.
+/// Maximum total length of the field names that lead to a value, in bytes. Each field error and each managed field
+/// gets its own copy of the path, so a long name could be copied a million times.
 pub const PATH_MAX: usize = 16 << 10;
 
 /// Whether the field names that lead to each value have at most `left` bytes in total.

@@ -41,7 +41,7 @@ pub(crate) struct Order {
 /// Takes a full backup. Blocks until it is stored. It uses a separate connection, so other requests are not delayed.
 ///
 /// # Errors
-/// If the snapshot cannot be received, checked or stored. The backup then has no new full backup.
+/// If the snapshot cannot be received, checked or stored. In that case, no full backup is added to the target.
 pub(crate) fn take(
     settings: &client::Settings,
     target: &Target,

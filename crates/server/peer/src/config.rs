@@ -51,8 +51,7 @@ pub struct Config {
     pub disk: Arc<dyn Disk>,
     /// The directory of snapshot files: `member/snap`.
     pub snap_dir: PathBuf,
-    /// Checks the received file of the snapshot at an index before it is renamed to its final name. May
-    /// block.
+    /// Checks a received snapshot file, given its path and Raft index, before the file gets its final name. May block.
     pub check: SnapshotCheck,
     /// Serves data to members that are repairing their files; `None` refuses such requests.
     pub donor: Option<Arc<dyn Donor>>,

@@ -7,7 +7,7 @@ use std::{
 
 use crate::chain::{CONTROLLERS, Random, members::Members, network::MEMBERS};
 
-/// Longer than the lifetime of a session: a leader that is disconnected for this time is replaced.
+/// Longer than the session TTL, so the leading controller loses its leadership if it is disconnected this long.
 const LONG: (u64, u64) = (2500, 4000);
 const SHORT: (u64, u64) = (200, 2000);
 

@@ -14,7 +14,8 @@ import (
 // Key identifies a difference: its case, the request and the aspect.
 func Key(d verdicts.Difference) string { return fmt.Sprint(d.ID(), "/", d.Step, "/", d.Aspect) }
 
-// SaveKnown writes the table of known differences. An unexplained difference is described by its cause.
+// SaveKnown writes the table of known differences. If no reason is listed for a difference, its row also includes the
+// Cause text.
 func SaveKnown(file string, differences []verdicts.Difference, reasons verdicts.Reasons) error {
 	var rows []string
 	for _, d := range differences {

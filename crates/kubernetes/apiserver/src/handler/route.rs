@@ -1,4 +1,4 @@
-//! Finds the resource of a request, and checks that it has this path, verb and method.
+//! Finds the resource that a request addresses, and checks that it supports the request's path, verb and method.
 
 use std::sync::Arc;
 
@@ -64,7 +64,7 @@ fn check_verb(resource: &Resource, target: &Target) -> Result<()> {
     }
 }
 
-/// Built-in resources have no `HEAD`, except where a request is passed on, and no updates of a whole collection.
+/// Built-in resources reject `HEAD` (except on the `proxy` subresource), and `PUT` or `PATCH` on a collection.
 pub(super) fn check_method(resource: &Resource, target: &Target, method: &Method) -> Result<()> {
     let is_missing = match *method {
         Method::HEAD => target.subresource != "proxy",

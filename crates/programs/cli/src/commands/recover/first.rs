@@ -68,9 +68,8 @@ fn text(live: &[Live], directories: &[String]) -> String {
     let names: Vec<String> = live.iter().map(|member| label(&member.name, &member.id)).collect();
     let all = voters(&[], live).0.len();
     let found = match live {
-        [] => {
-            "A member that has started without a quorum answers no clients, so some may still run.".to_owned()
-        }
+        [] => "Some members may still be running: one that starts without a quorum does not answer clients."
+            .to_owned(),
         _ => format!(
             "Without a leader: {}. {} of the {all} voting members must run and reach each other.",
             names.join(", "),

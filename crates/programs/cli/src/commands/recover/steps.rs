@@ -19,7 +19,7 @@ pub(super) fn text(verdict: &Verdict, left: &[Survivor], live: &[Live], key_flag
             "{here}, which is a majority. Start them as before, each with its own data directory: nothing is lost.\n"
         ),
         Verdict::Stop => format!(
-            "{here}, and {} must run. The logs of running members cannot be compared: stop them, and run this command with\n\
+            "{here}, but a quorum needs {}. The logs of running members cannot be compared: stop them, and run this command with\n\
              their data directories. On another machine, `mainstay recover plan DIRECTORY -o json > m2.json` prints what this\n\
              command needs to know; copy the file here, and pass it instead of the directory.\n",
             all.len() / 2 + 1
@@ -27,7 +27,7 @@ pub(super) fn text(verdict: &Verdict, left: &[Survivor], live: &[Live], key_flag
         Verdict::Renew { chosen } => {
             let best = &left[*chosen];
             let mut text =
-                format!("{here}, and {} must run. {}\n\n", all.len() / 2 + 1, choice(left, *chosen));
+                format!("{here}, but a quorum needs {}. {}\n\n", all.len() / 2 + 1, choice(left, *chosen));
             text.push_str(&format!(
                 "On the machine of {}, with no member running on {}:\n\n  mainstay recover apply {}{}{} --state {}\n\n{}",
                 label(&best.name, &best.id),
@@ -180,7 +180,7 @@ mod tests {
         left[0].members[3].client_urls = vec!["https://db4.example:2379".into()];
         let text = text(&Verdict::Renew { chosen: 0 }, &left, &[], "");
         for part in [
-            "2 of 5 voting members are left, and 3 must run. m1 has the newest data.",
+            "2 of 5 voting members are left, but a quorum needs 3. m1 has the newest data.",
             "m2 has entries of the log that m1 lacks (27);",
             "Writes that only m3, m4, m5 had are lost.",
             "\n  mainstay recover apply /data/1 --state 5-20-abc\n",

@@ -107,7 +107,7 @@ fn driver_of(sources: Node<'_>) -> Option<String> {
     })
 }
 
-/// A signer trusts what the request says about the node, the pod and its service account.
+/// Checks the node, pod and service account named in a `PodCertificateRequest`, because signers trust these fields.
 pub(super) fn check_certificate(attributes: &Attributes<'_>, node: &str, request: &Value) -> Result<()> {
     let is_creation = attributes.operation == Operation::Create;
     attributes.demand(is_creation, || format!("unexpected operation {}", attributes.operation.word()))?;
