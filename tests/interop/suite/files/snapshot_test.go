@@ -33,12 +33,7 @@ func TestSnapshot(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = WithServer(ctx, bin, t.TempDir(), dir, func(c *harness.Client) error {
-			if err := waitStorage(ctx, c, "3.7.0"); err != nil {
-				return err
-			}
-			return saveSnapshot(ctx, c, file)
-		})
+		err = WithServer(ctx, bin, t.TempDir(), dir, func(c *harness.Client) error { return saveSnapshot(ctx, c, file) })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -161,6 +156,10 @@ func restoreArgs(file, dir string) []string {
 
 // saveSnapshot writes a snapshot to a file and checks the messages of the stream.
 func saveSnapshot(ctx context.Context, c *harness.Client, path string) error {
+	// A new cluster sets its storage version some time after it begins to serve.
+	if err := waitStorage(ctx, c, "3.7.0"); err != nil {
+		return err
+	}
 	stream, err := c.Maintenance.Snapshot(ctx, &pb.SnapshotRequest{})
 	if err != nil {
 		return err
